@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -170,7 +171,8 @@ func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "LINE\tDIRECTIVE\tEFFECT\tWHAT OR WHY")
 	for _, d := range directives {
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, format.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, d.Meaning)
+		meaning, _ := hint.Split(d.Meaning)
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, format.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, meaning)
 	}
 	_ = table.Flush()
 }

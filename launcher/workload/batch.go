@@ -13,8 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Batch is the part of a [Spec] for a job of Zorilla's sbatch. Such a job gets its whole project at
-// the same absolute path as here, and its result files are put in place.
+// Batch is the part of a [Spec] for a job submitted with Zorilla's sbatch. Such a job gets its whole
+// project at the same absolute path as on this machine, and its result files are copied back into the
+// project.
 //
 // The other fields of the Spec are taken literally: Command begins with the name of the script's
 // interpreter, every entry of Env has a value, and Dir is absolute.

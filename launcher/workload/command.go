@@ -19,9 +19,9 @@ import (
 
 // A RewriteError reports a command that has to be written in another way.
 type RewriteError struct {
-	// Problem is the text before the new command.
+	// Problem says why the command cannot run as written.
 	Problem string
-	// Words is the new command. It may begin with flags.
+	// Words is the command to use instead. It may begin with flags.
 	Words []string
 	// Sbatch is set if Words are arguments for "zorilla slurm" rather than for the zorilla command that
 	// the user ran.
@@ -29,7 +29,7 @@ type RewriteError struct {
 }
 
 func (e *RewriteError) Error() string {
-	return e.Problem + " write: " + shellquote.JoinReadable(e.Words)
+	return hint.Add(e.Problem, "use this command instead: "+shellquote.JoinReadable(e.Words))
 }
 
 // readCommand sets the job's program and arguments from the command.
@@ -76,12 +76,14 @@ var schedulerPattern = lazyregexp.New(`%[0-9]*[jJAaxNnut]`)
 func checkForeignSyntax(words, outputs []string) error {
 	for _, word := range words[1:] {
 		if word == ":::" || word == "::::" {
-			return fmt.Errorf("%s is GNU parallel's; write the values before the command: --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES", word)
+			return hint.Errorf(fmt.Errorf("%s is GNU parallel syntax, which zorilla does not support", word),
+				"give the values before the command, with --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES")
 		}
 	}
 	for _, output := range outputs {
 		if schedulerPattern.MatchString(output) {
-			return fmt.Errorf("--output %s: it says which files come home; what is printed is in the directory of --out DIR, as worker-0/stdout or task-1/stdout", output)
+			return hint.Errorf(fmt.Errorf("--output %s looks like a log file name for sbatch, but --output selects the result files to download", output),
+				"use --out DIR; the printed output is saved there as worker-0/stdout or task-1/stdout")
 		}
 	}
 	return nil
@@ -117,7 +119,7 @@ func (r *resolver) checkProgram() error {
 		program = j.Path(program)
 	}
 	if _, err := exec.LookPath(program); err != nil {
-		return fmt.Errorf("%s: no such file here, and no program of that name on the PATH", j.App)
+		return fmt.Errorf("%s is neither a local file nor a program on the PATH", j.App)
 	}
 	return nil
 }
@@ -168,20 +170,22 @@ func (r *resolver) decideOnce() error {
 	case j.Sweep != nil && manyHosts:
 		return r.sweepOnManyHosts()
 	case j.Sweep != nil && spec.Once:
-		return errors.New("--once is for -n N; each task of a sweep runs the command by itself")
+		return errors.New("--once cannot be used in a sweep: it applies only to a parallel job (-n N)")
 	case manyHosts && spec.Workers != 0 && j.Workers != script.Hosts:
-		return fmt.Errorf("%s asks for %d hosts, each of which is a worker; leave -n out, or change the script", script.file, script.Hosts)
+		return hint.Errorf(fmt.Errorf("-n conflicts with %s, which requests %d hosts with one worker each", script.file, script.Hosts),
+			"remove -n, or change the number of nodes in the script")
 	case manyHosts:
 		j.Workers = script.Hosts
 	case j.Sweep != nil || j.Workers < 2:
 		return nil
 	case script != nil && (spec.Once || r.command.Starter() != ""):
-		return fmt.Errorf("%s asks for one host; leave -n out, and ask for %d nodes in its directives", script.file, j.Workers)
+		return hint.Errorf(fmt.Errorf("-n conflicts with %s, which requests one host", script.file),
+			"remove -n, and request %d nodes in the script's directives", j.Workers)
 	case !spec.Once && !r.command.IsMPIRun():
 		return r.checkMPI()
 	}
 	if j.Min != 0 && j.Min < j.Workers || j.OnFailure == job.Ignore {
-		return errors.New("a command that runs once needs all its workers: leave out --min and --on-failure ignore")
+		return hint.Errorf(errors.New("a command that runs only in worker 0 needs all of its workers"), "remove --min and --on-failure ignore")
 	}
 	j.Once = &wire.Once{MPI: r.command.MPIRun()}
 	if script == nil {
@@ -193,16 +197,16 @@ func (r *resolver) decideOnce() error {
 // sweepOnManyHosts returns the error for a sweep whose job script asks for several hosts.
 func (r *resolver) sweepOnManyHosts() error {
 	spec, script := &r.spec, r.script
-	problem := fmt.Sprintf("%s asks for %d hosts, but each task of a sweep has one", script.file, script.Hosts)
+	problem := fmt.Sprintf("%s requests %d hosts, but each task of a sweep runs on one host", script.file, script.Hosts)
 	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Grid) > 0 {
-		return errors.New(problem + "; ask for one node, or run the tasks one by one")
+		return hint.Errorf(errors.New(problem), "request one node in the script, or start a separate run for each task")
 	}
 	words := []string{"sbatch", "--wait"}
 	if len(spec.Array) > 0 {
 		words = append(words, "--array", strings.Join(spec.Array, ","))
 	}
 	return &RewriteError{
-		Problem: problem + "; to make a job of each task,",
+		Problem: problem,
 		Words:   append(words, spec.Command...),
 		Sbatch:  true,
 	}
@@ -215,16 +219,17 @@ func (r *resolver) checkMPI() error {
 	switch starter := c.Starter(); starter {
 	case "":
 	case "srun":
-		return fmt.Errorf("each of %d workers would start all processes of srun; leave srun out: -n %[1]d starts %[1]d processes itself, and for MPI write -n %[1]d mpirun PROGRAM", workers)
+		return hint.Errorf(fmt.Errorf("each of the %d workers would run srun and start all of its processes", workers),
+			"remove srun, because -n %d already starts %[1]d processes; for MPI, use -n %[1]d mpirun PROGRAM", workers)
 	default:
 		return &RewriteError{
-			Problem: fmt.Sprintf("each of %d workers would start all processes of %s; to run it once, with a rank in each worker,", workers, starter),
+			Problem: fmt.Sprintf("each of the %d workers would run %s and start all of its processes", workers, starter),
 			Words:   append([]string{"--once"}, r.spec.Command...),
 		}
 	}
 	if user := c.MPIUser(); user != "" {
 		return &RewriteError{
-			Problem: user + " uses MPI: its processes find each other only when mpirun starts them;",
+			Problem: user + " uses MPI, so its processes must be started by mpirun",
 			Words:   append([]string{"mpirun", c.App}, c.Args...),
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
@@ -35,17 +36,17 @@ func expandVariable(entry string) (string, error) {
 	name, value, hasValue := strings.Cut(entry, "=")
 	switch {
 	case !variableName.MatchString(name):
-		return "", errors.New("want K=V or K, where K is made of letters, digits and _ and does not begin with a digit")
+		return "", errors.New("expected NAME=VALUE or NAME, where NAME consists of letters, digits and _ and does not start with a digit")
 	case strings.HasPrefix(name, "ZORILLA_"):
-		return "", errors.New("names that begin with ZORILLA_ are ours")
+		return "", errors.New("variable names that start with ZORILLA_ are reserved")
 	case strings.ContainsRune(value, 0):
-		return "", errors.New("the value holds a NUL")
+		return "", errors.New("the value contains a NUL byte")
 	case hasValue:
 		return entry, nil
 	}
 	value, isSet := os.LookupEnv(name)
 	if !isSet {
-		return "", fmt.Errorf("%s is not set here; write %[1]s=VALUE", name)
+		return "", hint.Errorf(fmt.Errorf("%s is not set in your environment", name), "use --env %s=VALUE", name)
 	}
 	return name + "=" + value, nil
 }

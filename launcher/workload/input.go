@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
@@ -21,7 +22,7 @@ type Input struct {
 	// ReadOnly lets all workers of a host read one copy.
 	ReadOnly bool `json:"read_only,omitempty"`
 
-	// An input that is not on this machine has a Dst and one of the following.
+	// An input that is not on this machine has a Dst and one of the following two fields.
 
 	// Site names the site on whose host Src is a path. Such an input is always read-only.
 	Site string `json:"site,omitempty"`
@@ -53,7 +54,7 @@ func ParseInput(dir, text string) (Input, error) {
 		}
 		in.ReadOnly = true
 		if strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == "." {
-			return in, errors.New("what is only read needs a name of its own: write SRC:NAME:ro")
+			return in, hint.Errorf(errors.New("a read-only input needs a destination name"), "use --input SRC:NAME:ro")
 		}
 		return in, nil
 	}
@@ -71,7 +72,7 @@ func ParseInput(dir, text string) (Input, error) {
 		return in, err
 	}
 	if in.Dst == "" && in.Src != text {
-		return in, errors.New("no destination after the colon")
+		return in, errors.New("the destination after the colon is empty")
 	}
 	return in, nil
 }
@@ -91,7 +92,8 @@ func parseRemoteInput(text string) (in Input, err error) {
 		in = Input{Src: m[1], SHA256: m[2], Dst: m[3]}
 		name = path.Base(u.Path)
 	case strings.HasPrefix(rest, "//"):
-		return in, errors.New("write https://HOST/PATH#sha256=DIGEST, with the digest that sha256sum prints for the file")
+		return in, hint.Errorf(errors.New("a URL input must use http or https and have a SHA-256 digest"),
+			"use --input 'https://HOST/PATH#sha256=DIGEST', with the digest that sha256sum prints for the file")
 	default:
 		in.Site = site
 		in.Src, in.Dst, _ = strings.Cut(rest, ":")
@@ -109,23 +111,23 @@ func (in Input) check(dir string) error {
 	inside := filepath.IsLocal(filepath.FromSlash(in.Dst))
 	if in.SHA256 != "" {
 		if u, err := url.Parse(in.Src); err == nil && u.User != nil {
-			return errors.New("a login in a URL would be written into reports; put it into ~/.netrc")
+			return hint.Errorf(errors.New("the URL contains a login, which would be saved in reports"), "move the login to ~/.netrc")
 		}
 	}
 	if in.Away() {
 		if !inside || path.Clean(in.Dst) == "." {
-			return errors.New("it needs a name below the worker's directory: write SRC:NAME")
+			return hint.Errorf(errors.New("a remote input needs a destination name inside the worker's directory"), "use --input SRC:NAME")
 		}
 		return nil
 	}
 	if in.Src == "" {
-		return errors.New("no source; write SRC or SRC:DST")
+		return hint.Errorf(errors.New("the source path is empty"), "use --input SRC or --input SRC:DST")
 	}
 	if _, err := os.Stat(format.PathIn(dir, in.Src)); err != nil {
 		return errors.Unwrap(err)
 	}
 	if in.Dst != "" && !inside {
-		return fmt.Errorf("the destination %q leads out of the worker's directory", in.Dst)
+		return fmt.Errorf("the destination %q is outside the worker's directory", in.Dst)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-func TestInputsAway(t *testing.T) {
+func TestParseRemoteInput(t *testing.T) {
 	sum := strings.Repeat("ab", 32)
 	for typed, want := range map[string]workload.Input{
 		"das:/data/x/":                              {Site: "das", Src: "/data/x/", Dst: "x"},
@@ -17,20 +17,20 @@ func TestInputsAway(t *testing.T) {
 		"https://h/a.tar#sha256=" + sum + ":b/c:ro": {Src: "https://h/a.tar", SHA256: sum, Dst: "b/c", ReadOnly: true},
 	} {
 		if got, err := workload.ParseInput("", typed); err != nil || got != want {
-			t.Errorf("%s: %+v, %v; want %+v", typed, got, err, want)
+			t.Errorf("ParseInput(%q) = %+v, %v; want %+v", typed, got, err, want)
 		}
 	}
 	for typed, want := range map[string]string{
 		"https://h/a":                     "#sha256=",
 		"https://h/a#sha256=abc":          "#sha256=",
 		"https://me:pw@h/a#sha256=" + sum: ".netrc",
-		"https://h#sha256=" + sum:         "a name",
+		"https://h#sha256=" + sum:         "SRC:NAME",
 		"s3://bucket/a":                   "https://",
-		"das:/":                           "a name",
-		"das:/data:../x":                  "a name",
+		"das:/":                           "SRC:NAME",
+		"das:/data:../x":                  "SRC:NAME",
 	} {
 		if _, err := workload.ParseInput("", typed); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", typed, err, want)
+			t.Errorf("ParseInput(%q) = %v, want an error that contains %q", typed, err, want)
 		}
 	}
 }

@@ -44,11 +44,12 @@ type Job struct {
 	// Sweep lists the tasks. If it is nil, each worker runs the program once. App and Args
 	// contain the placeholders for the values of a task.
 	Sweep *tasks.Sweep
-	// Again names the run whose unfinished tasks this job runs, in the same output directory.
+	// Again is the ID of an earlier run whose unfinished tasks this job runs, in the same output
+	// directory.
 	Again string
-	// Same gives the tasks the files that run Again had, not the current ones.
+	// Same gives the tasks the saved files of the earlier run instead of the current ones.
 	Same bool
-	// Resume takes over run Again, whose launcher was killed, and starts no new run.
+	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
 	Resume bool
 
 	Workers int   // at least 1; in a sweep, 0 means as many as there are slots
@@ -60,8 +61,7 @@ type Job struct {
 	// Sites restricts the job to these sites of its session. Empty means all sites.
 	Sites []string
 
-	// GangWait is how long pilots are held for a job that has fewer than Min slots.
-	// Zero means [job.defaultGangWait].
+	// GangWait is how long pilots are held for a job that has fewer than Min slots. Zero means 10 minutes.
 	GangWait  time.Duration
 	OnFailure job.FailurePolicy // what to do when a worker is lost; empty means that it is replaced
 	Retries   int               // restarts of a program that failed by itself
@@ -99,7 +99,7 @@ type Job struct {
 	InPlace bool
 	// OnEnd is a shell command that is saved in the state of the run, for the caller to run.
 	OnEnd string
-	// HasOnEnd is set if the job has such a command, or inherits that of run Again.
+	// HasOnEnd is set if the job has an OnEnd command, or inherits one from the earlier run.
 	HasOnEnd bool
 
 	// Unlisted marks a job that is not a run of its own. The ps and logs commands do not show it, and it
@@ -110,8 +110,8 @@ type Job struct {
 	Unseen bool
 
 	CommandLine []string // shown by ps and in the report
-	Remarks     []string // reported at the start
-	Warnings    []string // reported at the start
+	Remarks     []string // informational messages, printed when the job starts
+	Warnings    []string // warnings, printed when the job starts
 }
 
 // Wanted returns the resources that the sites must be able to provide for the job.
@@ -156,7 +156,7 @@ func (j *Job) Exclusive() bool { return j.Script != nil && j.Script.Exclusive }
 // Submitted reports whether the job was given to Zorilla's sbatch.
 func (j *Job) Submitted() bool { return j.Script != nil && j.Script.Submitted != nil }
 
-// Path returns the path by which this process finds a file that the user has named.
+// Path resolves a file name given by the user against Dir.
 func (j *Job) Path(name string) string { return format.PathIn(j.Dir, name) }
 
 // Locate applies [Job.Path] to the files of the job.

@@ -26,9 +26,9 @@ type Machines struct {
 	// applies to every selected site that accepts the key. It is an error if it applies to none.
 	Set []string `json:"set,omitempty"`
 
-	// Session names a session that "zorilla up" has started. Empty means the one that is up.
+	// Session names a session started by "zorilla up". Empty means the running session, if any.
 	Session string `json:"session,omitempty"`
-	// New asks for new machines even if a session is up.
+	// New requests new machines even if a session is running.
 	New bool `json:"new,omitempty"`
 
 	// Size is the amount of resources that a session for many jobs requests from queues and clouds.
@@ -36,7 +36,7 @@ type Machines struct {
 	// Idle is how long a pilot of such a session waits for work. Zero means 10 minutes.
 	Idle time.Duration `json:"idle,omitempty"`
 
-	// MaxCost is how much all clouds together may cost. If it is zero, the user is asked.
+	// MaxCost limits the total cost of all cloud sites. If it is zero, the user is asked.
 	MaxCost iaas.Money `json:"max_cost,omitempty"`
 	// Lease is how long workers keep running without contact to this machine. Zero means 16 hours.
 	Lease time.Duration `json:"lease,omitempty"`
@@ -80,7 +80,7 @@ func (s Size) Wanted() sites.Wanted {
 // Check returns an error if a number is out of its range.
 func (m *Machines) Check() error {
 	if m.Lease != 0 && m.Lease < sites.MinLease {
-		return fmt.Errorf("--lease: %v is too short; want at least %v", m.Lease, sites.MinLease)
+		return fmt.Errorf("--lease %v is too short: the minimum is %v", m.Lease, sites.MinLease)
 	}
 	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), CheckGPUs(m.Size.GPUs))
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrNoSweep matches the error of [ReadSweep] for a run that is not a sweep.
-var ErrNoSweep = errors.New("it is no sweep")
+var ErrNoSweep = errors.New("the run is not a sweep")
 
 // Save writes the request to a state directory. Only the user can read the file, because arguments
 // and variables may be secret.
@@ -65,7 +65,7 @@ func ReadRequest(stateDir string) (Request, error) {
 		return Request{}, err
 	}
 	if info.Size() > maxRequestSize {
-		return Request{}, fmt.Errorf("%s has %d bytes", path, info.Size())
+		return Request{}, fmt.Errorf("%s is too large: %d bytes", path, info.Size())
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -87,7 +87,7 @@ func ReadSweep(stateDir string) (Request, error) {
 		err = earlier.Sweep.Check()
 	}
 	if err != nil {
-		return Request{}, fmt.Errorf("run %s: its saved sweep: %w", run, err)
+		return Request{}, fmt.Errorf("read the saved sweep of run %s: %w", run, err)
 	}
 	return r, nil
 }

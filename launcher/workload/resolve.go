@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,8 +21,8 @@ import (
 type Target struct {
 	// Machines are saved with the run.
 	Machines Machines
-	// Schedulers returns the queueing system of each site. If a job script has directives for several
-	// systems, the result decides which are used. It may be nil.
+	// Schedulers returns the scheduler of each site. If a job script has directives for several
+	// schedulers, the result decides which are used. It may be nil.
 	Schedulers func() []string
 	// Remote is set if some site is another machine.
 	Remote bool
@@ -33,7 +34,7 @@ type Target struct {
 	Session string
 	// Sites restricts the job to these sites of that session. Empty means all sites.
 	Sites []string
-	// Cores and GPUs are those of the session. They are the defaults of the job.
+	// Cores and GPUs are the session's resources per worker, and the defaults for the job.
 	Cores, GPUs int
 
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
@@ -45,7 +46,7 @@ type Target struct {
 }
 
 // ErrNoCommand is the error of [Resolve] for a Spec without a command.
-var ErrNoCommand = errors.New("no COMMAND: write what is to run, as you would without zorilla")
+var ErrNoCommand = hint.Errorf(errors.New("no command to run"), "add the command as you would type it without zorilla, such as python3 train.py")
 
 // Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
 // [ErrNoCommand], [*ScriptError] and [*RewriteError].
@@ -63,7 +64,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.checkExpansion,
 		r.readSweep,
 		r.readCommand,
-		r.placeValues,
+		r.preparePlaceholders,
 		r.adoptRanks,
 		r.checkNumbers,
 		r.decideOnce,
@@ -168,9 +169,9 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 	return nil
 }
 
-// Restore completes a sweep that its first launcher has saved, for a launcher that takes it over.
-// It replaces [Resolve], which could give another job, or none, after the user has edited files.
-// Spec.Earlier must be set.
+// Restore completes a sweep job that was saved by one launcher, so that another launcher can take it over.
+// Use it instead of [Resolve], which could fail or return a different job if the user has edited files
+// since. Spec.Earlier must be set.
 func (j *Job) Restore(spec Spec, target Target) error {
 	j.Dir = spec.Dir
 	j.continueSweep(&spec)
@@ -205,7 +206,7 @@ func (r *resolver) checkNumbers() error {
 // CheckReversePorts returns an error if ports has more distinct ports than a job can share.
 func CheckReversePorts(ports []uint16) error {
 	if n := len(slices.Compact(slices.Sorted(slices.Values(ports)))); n > wire.MaxReversePorts {
-		return fmt.Errorf("--share: %d ports; at most %d are possible", n, wire.MaxReversePorts)
+		return fmt.Errorf("--share has %d ports, but the limit is %d", n, wire.MaxReversePorts)
 	}
 	return nil
 }
@@ -238,7 +239,7 @@ func (r *resolver) findPackages() (err error) {
 // adoptSessionSize gives the job the cores and GPUs of the session, unless it has its own.
 func (r *resolver) adoptSessionSize() {
 	j, target := r.job, &r.target
-	remark := "in session " + target.Session
+	remark := "running in session " + target.Session
 	if n := len(target.Sites); n > 0 {
 		remark += fmt.Sprintf(", only at %s %s", format.Plural(n, "site"), strings.Join(target.Sites, ", "))
 	}
@@ -251,7 +252,7 @@ func (r *resolver) adoptSessionSize() {
 		remark += fmt.Sprintf(", with its --gpus %d", j.GPUs)
 	}
 	if target.Session != "" && !j.Unlisted {
-		j.Remarks = append(j.Remarks, remark+"; --new takes other machines")
+		j.Remarks = append(j.Remarks, hint.Add(remark, "add --new to use other machines"))
 	}
 }
 

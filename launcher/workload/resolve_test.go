@@ -21,12 +21,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// newProject returns a directory with some files. It is not the current directory, and its name has
-// wildcards.
+// newProject returns a directory with some files. It is not the current directory, and its name contains
+// glob characters.
 func newProject(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS == "windows" {
-		t.Skip("the project has scripts for sh")
+		t.Skip("the test project has shell scripts")
 	}
 	dir := filepath.Join(t.TempDir(), "[a]*")
 	for name, text := range map[string]string{
@@ -53,7 +53,7 @@ func resolve(t *testing.T, spec workload.Spec, target workload.Target) *workload
 	return job
 }
 
-// sameJob compares what two jobs do, and ignores what they were made from.
+// sameJob compares two jobs, ignoring the requests that they were resolved from.
 var sameJob = cmp.Options{
 	cmpopts.IgnoreFields(workload.Job{}, "Request"),
 	cmp.Exporter(func(reflect.Type) bool { return true }),
@@ -100,7 +100,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 	for field, sample := range reflect.ValueOf(samples).Fields() {
 		base := workload.Spec{Dir: dir, Command: []string{"true"}, Workers: 2}
 		switch field.Name {
-		case "View": // it is only saved
+		case "View": // View is only saved, and does not affect the job
 			continue
 		case "Array", "Each", "Grid":
 			base.Workers = 0
@@ -115,11 +115,11 @@ func TestResolveUsesEveryField(t *testing.T) {
 	}
 }
 
-// Every field and every byte of a request is saved, in a private file.
+// A request is saved without loss, in a file that only the user can read.
 func TestRequestIsExact(t *testing.T) {
 	dir := t.TempDir()
 	want := controltest.Filled[workload.Request](controltest.Awkward)
-	want.Spec.Batch.Script.Directives = nil // sbatch has evaluated them, and passes none on
+	want.Spec.Batch.Script.Directives = nil // sbatch evaluates the directives and does not pass them on
 	if err := want.Save(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -133,8 +133,8 @@ func TestRequestIsExact(t *testing.T) {
 	}
 }
 
-// The first run, a rerun and a take-over have the same options for their workers, whatever fields those
-// have. They also have the same tasks, even if the files that a glob matched are gone.
+// The first run, a rerun and a takeover have the same worker options, including any field added later.
+// They also have the same tasks, even if the files that a glob matched have been deleted.
 func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	dir, state := newProject(t), t.TempDir()
 	spec := workload.Spec{
@@ -155,7 +155,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	}
 	rerun := resolve(t, saved.Spec, workload.Target{Machines: saved.Machines})
 	takenOver := *first
-	takenOver.Sweep, takenOver.Request = nil, workload.Request{} // as the first launcher saves it
+	takenOver.Sweep, takenOver.Request = nil, workload.Request{} // the first launcher does not save these fields with the job
 	if err := takenOver.Restore(saved.Spec, workload.Target{Machines: saved.Machines}); err != nil {
 		t.Fatal(err)
 	}
@@ -170,7 +170,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 			t.Errorf("%s: values %q, want %q", name, got, want)
 		}
 		if job != first && (job.Again != "run" || job.Out != "/out") {
-			t.Errorf("%s: continues run %q in %q", name, job.Again, job.Out)
+			t.Errorf("%s: Again = %q, Out = %q; want run and /out", name, job.Again, job.Out)
 		}
 	}
 }
@@ -184,14 +184,14 @@ func TestSecretsAreNotSaved(t *testing.T) {
 	}
 	data, err := os.ReadFile(filepath.Join(state, "spec.json"))
 	if err != nil || bytes.Contains(data, []byte("secret")) {
-		t.Errorf("saved %s, %v", data, err)
+		t.Errorf("spec.json = %s, %v; want no secrets in it", data, err)
 	}
 	if _, err := workload.ReadSweep(state); !errors.Is(err, workload.ErrNoSweep) {
 		t.Errorf("ReadSweep: %v, want ErrNoSweep", err)
 	}
 }
 
-// A zero field takes its value from the job script or the session, and None does not.
+// A zero field takes its value from the job script or the session. A field set to None does not.
 func TestDefaults(t *testing.T) {
 	dir := newProject(t)
 	for _, tt := range []struct {

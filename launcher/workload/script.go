@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -28,7 +29,7 @@ type scriptFile struct {
 	warnings []string
 }
 
-// A ScriptError reports a job script with directives that cannot be obeyed.
+// A ScriptError reports a job script with unsupported or invalid directives.
 type ScriptError struct {
 	Err        error
 	Directives []jobscript.Directive // all directives of the script
@@ -46,7 +47,7 @@ func (r *resolver) readScript() error {
 	file := words[0]
 	if len(words) > 1 && slices.Contains([]string{"sbatch", "qsub", "bsub"}, file) {
 		if jobscript.Read(command.ScriptText(r.job.Path(words[1])), jobscript.Flags{}) != nil {
-			return fmt.Errorf("leave %s out: zorilla reads the directives of %s itself", file, words[1])
+			return hint.Errorf(fmt.Errorf("%s is not needed, because zorilla reads the directives of %s itself", file, words[1]), "remove %s from the command", file)
 		}
 	}
 	if !r.detectsRuntime() {
@@ -78,7 +79,7 @@ func (s *Spec) overrides() jobscript.Flags {
 		jobscript.FlagDisk:     s.Disk != 0,
 		jobscript.FlagGPUs:     s.GPUs != 0,
 		jobscript.FlagWalltime: s.Walltime != 0,
-		jobscript.FlagArray:    s.wantedTasks().Any(),
+		jobscript.FlagArray:    s.sweepFlags().Any(),
 		jobscript.FlagRetries:  s.Retries != 0,
 		jobscript.FlagStdin:    s.Stdin != "",
 	} {
@@ -127,9 +128,9 @@ func (r *resolver) applyScript() error {
 	}
 	j.Remarks = append(j.Remarks, fmt.Sprintf("%s asks for %v (%s)", s.file, s.Script, source))
 	if s.Mail && !j.HasOnEnd {
-		j.Remarks = append(j.Remarks, s.file+" asks for mail, which is not sent; --on-end COMMAND runs a command here when the run ends")
+		j.Remarks = append(j.Remarks, hint.Add(s.file+" requests mail, but zorilla sends none", "add --on-end COMMAND to run a local command when the run ends"))
 	}
-	s.placeFiles(j)
+	s.locateFiles(j)
 	s.sendVariables(j)
 	return s.Validate()
 }
@@ -169,9 +170,9 @@ func arrayOf(sweep *tasks.Sweep) wire.Array {
 	return jobscript.ArrayOf(slices.Sorted(slices.Values(sweep.Numbers)))
 }
 
-// placeFiles decides where the script starts and where its output files are. Output files are
+// locateFiles decides where the script starts and where its output files are. Output files are
 // always inside the worker's directory, so that they become results.
-func (s *scriptFile) placeFiles(j *Job) {
+func (s *scriptFile) locateFiles(j *Job) {
 	start := "." // relative to the worker's directory
 	inside := func(file string) (string, bool) { return path.Clean(file), filepath.IsLocal(file) && file[0] != '~' }
 	if j.Project != nil {
@@ -187,9 +188,9 @@ func (s *scriptFile) placeFiles(j *Job) {
 			dir = filepath.ToSlash(rel)
 			s.Dir = dir
 		case path.IsAbs(s.Dir):
-			s.warn("it starts in %s on hosts that have that directory, and what it writes there stays there; elsewhere it starts in its copy of this one", s.Dir)
+			s.warn("the script starts in %s on hosts that have that directory, and files written there are not downloaded; on other hosts it starts in its copy of the current directory", s.Dir)
 		default:
-			s.warn("%s does not go along: it starts in its copy of this directory", s.Dir)
+			s.warn("the directory %s is not sent, so the script starts in its copy of the current directory", s.Dir)
 			s.Dir = ""
 		}
 	}
@@ -206,7 +207,7 @@ func (s *scriptFile) placeFiles(j *Job) {
 		at, ok := inside(file)
 		if !ok {
 			at = path.Join(start, path.Base(file))
-			s.warn("%s lies outside of the results: the file is %s in them", file, path.Base(file))
+			s.warn("%s is outside the directory that is sent, so the output is saved as %s in the results", file, path.Base(file))
 		}
 		if len(j.Outputs) > 0 {
 			j.Outputs = append(slices.Clip(j.Outputs), batchjob.Expand(at, func(byte, int) string { return "*" }))
@@ -233,9 +234,9 @@ func (s *scriptFile) sendVariables(j *Job) {
 	j.Env = append(v.Set, j.Env...)
 	s.Defaults, s.Withheld = v.Defaults, v.Withheld
 	if names := variableNames(v.Defaults); len(names) > 0 {
-		j.Remarks = append(j.Remarks, fmt.Sprintf("takes the %s %s along, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
+		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
 	}
 	if len(v.NeedFlag) > 0 {
-		s.warn("it reads %s, which may be secret and stays here; to send it write --env %s", strings.Join(v.NeedFlag, ", "), strings.Join(v.NeedFlag, " --env "))
+		s.warn(hint.Add("not sending %s, which the script reads, because the value may be secret", "add --env %s"), strings.Join(v.NeedFlag, ", "), strings.Join(v.NeedFlag, " --env "))
 	}
 }

@@ -51,7 +51,7 @@ type Spec struct {
 	// Jobs limits the number of tasks that run at once. Zero means the limit in Array, if any.
 	// [None] means no limit.
 	Jobs int `json:"jobs,omitempty"`
-	// MaxFails ends a sweep when that many tasks have failed. Zero means never.
+	// MaxFails ends a sweep when this many tasks have failed. Zero means no limit.
 	MaxFails int `json:"max_fails,omitempty"`
 
 	// Retries is how often a program that failed is started again. Zero means what the job script
@@ -145,7 +145,7 @@ const (
 // CheckWorkers returns an error if a job cannot have n workers.
 func CheckWorkers(n int) error {
 	if n < 1 || n > maxWorkers {
-		return fmt.Errorf("-n %d: want 1 to %d workers", n, maxWorkers)
+		return fmt.Errorf("-n %d: the number of workers must be between 1 and %d", n, maxWorkers)
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func CheckWorkers(n int) error {
 // CheckMin returns an error if a job with the given workers cannot start with n of them.
 func CheckMin(n, workers int) error {
 	if n < 1 || n > workers {
-		return fmt.Errorf("--min %d: want 1 to %d, the number of workers", n, workers)
+		return fmt.Errorf("--min %d: the value must be between 1 and the number of workers, %d", n, workers)
 	}
 	return nil
 }
@@ -167,9 +167,9 @@ func CheckGPUs(n int) error { return checkRange("--gpus", n, 0, sites.MaxGPUs) }
 // CheckRetries returns an error if a program cannot be started n more times.
 func CheckRetries(n int) error { return checkRange("--retries", n, 0, maxRetries) }
 
-func checkRange(flag string, n, least, most int) error {
-	if n < least || n > most {
-		return fmt.Errorf("%s %d: want %d to %d", flag, n, least, most)
+func checkRange(flag string, n, low, high int) error {
+	if n < low || n > high {
+		return fmt.Errorf("%s %d: the value must be between %d and %d", flag, n, low, high)
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func count(n int) int {
 	return n
 }
 
-// wantedTasks returns the fields that describe a sweep.
-func (s *Spec) wantedTasks() tasks.Wanted {
+// sweepFlags returns the fields that describe a sweep.
+func (s *Spec) sweepFlags() tasks.Wanted {
 	return tasks.Wanted{Array: s.Array, Each: s.Each, Grid: s.Grid, Most: count(s.Jobs)}
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // A File is an open [os.File].
@@ -35,13 +36,13 @@ func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 	j.StdinFrom = nil
 	info, err := f.Stat()
 	if err != nil {
-		return fmt.Errorf("standard input: %w", err)
+		return fmt.Errorf("read standard input: %w", err)
 	}
 	from := io.Reader(f)
 	if info.Mode().IsRegular() {
 		at, err := f.Seek(0, io.SeekCurrent)
 		if err != nil {
-			return fmt.Errorf("standard input: %w", err)
+			return fmt.Errorf("read standard input: %w", err)
 		}
 		if path := pathOf(f, info); at == 0 && path != "" {
 			j.Stdin = path
@@ -52,7 +53,7 @@ func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 	}
 	copied, err := os.OpenFile(copyPath, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("standard input: %w", err)
+		return fmt.Errorf("save standard input: %w", err)
 	}
 	type end struct {
 		n   int64
@@ -69,9 +70,9 @@ func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 	case e := <-done:
 		switch {
 		case e.err != nil:
-			return fmt.Errorf("standard input: %w", e.err)
+			return fmt.Errorf("save standard input: %w", e.err)
 		case e.n > maxStdin:
-			return fmt.Errorf("standard input has more than %s; write it to a file, and give that with --stdin FILE", bytesize.Format(maxStdin))
+			return hint.Errorf(fmt.Errorf("standard input is larger than %s", bytesize.Format(maxStdin)), "save it to a file, and use --stdin FILE")
 		}
 	case <-ctx.Done():
 		return ctx.Err()
@@ -110,7 +111,7 @@ func (r *resolver) checkStdin() error {
 	case err != nil:
 		return fmt.Errorf("--stdin: %w", err)
 	case info.IsDir():
-		return fmt.Errorf("--stdin %s: is a directory", j.Stdin)
+		return fmt.Errorf("--stdin %s is a directory, not a file", j.Stdin)
 	case !info.Mode().IsRegular():
 		j.Stdin = ""
 	}
@@ -135,7 +136,7 @@ func (j *Job) OpenStdin(name string, own *os.File) (opened *os.File, err error) 
 		}
 	case "-":
 		if err != nil || term.IsTerminal(int(own.Fd())) {
-			return nil, errors.New("--stdin -: there is nothing to read; write COMMAND | zorilla run --stdin - ..., or zorilla run ... < FILE")
+			return nil, hint.Errorf(errors.New("--stdin -: standard input is neither a pipe nor a file"), "use COMMAND | zorilla run --stdin - ..., or zorilla run ... < FILE")
 		}
 		j.StdinFrom = own
 	default: // such as the pipe of a shell's <(...)

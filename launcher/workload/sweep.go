@@ -12,6 +12,7 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -25,7 +26,7 @@ func (r *resolver) readSweep() error {
 		r.job.continueSweep(spec)
 		return nil
 	}
-	wanted := spec.wantedTasks()
+	wanted := spec.sweepFlags()
 	fromScript := script != nil && script.Tasks != ""
 	if fromScript {
 		if spec.Jobs != 0 {
@@ -35,15 +36,15 @@ func (r *resolver) readSweep() error {
 	}
 	switch {
 	case !wanted.Any() && spec.Jobs != 0:
-		return errors.New("--jobs is for tasks; say which with --array, --each or --grid")
+		return hint.Errorf(errors.New("--jobs applies only to a sweep"), "define the tasks with --array, --each or --grid")
 	case !wanted.Any() && spec.MaxFails != 0:
-		return errors.New("--max-fails is for tasks; say which with --array, --each or --grid")
+		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), "define the tasks with --array, --each or --grid")
 	case !wanted.Any():
 		return nil
 	case spec.Workers != 0, spec.Min != 0:
-		return errors.New("-n starts one parallel program; a sweep takes as many places as there are, or -j N at most")
+		return hint.Errorf(errors.New("-n and --min apply to a parallel job, not to a sweep"), "a sweep uses all free slots; to run at most N tasks at once, use -j N")
 	case slices.Contains(wanted.Each, "-") && spec.Stdin == "-":
-		return errors.New("--each - and --stdin - would read the same pipe")
+		return errors.New("--each - and --stdin - cannot both read standard input")
 	}
 	sweep, err := tasks.Parse(wanted, tasks.Files{Read: r.readList, Glob: r.glob})
 	if err != nil && fromScript {
@@ -79,8 +80,8 @@ func (j *Job) continueSweep(spec *Spec) {
 // and {/}.
 var parallelPlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)\}`)
 
-// placeValues checks the placeholders in the command of a sweep, and prepares it for the values.
-func (r *resolver) placeValues() error {
+// preparePlaceholders checks the placeholders in the command of a sweep, and prepares it for the values.
+func (r *resolver) preparePlaceholders() error {
 	j, c, words := r.job, r.command, r.spec.Command
 	if j.Sweep == nil {
 		return nil
@@ -90,10 +91,11 @@ func (r *resolver) placeValues() error {
 	}
 	j.Workers = 0
 	for _, name := range j.Sweep.Command(words).Unused() {
-		c.Notes = append(c.Notes, fmt.Sprintf("the command has no {%s}, so it does not get the values of --grid %[1]s", name))
+		c.Notes = append(c.Notes, fmt.Sprintf("the command does not contain {%s}, so the values of --grid %[1]s are not passed to it", name))
 	}
 	if found := parallelPlaceholder.FindString(strings.Join(words, " ")); found != "" {
-		c.Notes = append(c.Notes, found+` is GNU parallel's, and stays as it is; a line for the shell can cut a value: 'f={}; echo "${f%.*}" "${f##*/}"'`)
+		c.Notes = append(c.Notes, hint.Add(found+" is a GNU parallel placeholder, which zorilla does not replace",
+			`use a shell command to get part of a value: 'f={}; echo "${f%.*}" "${f##*/}"'`))
 	}
 	if err := c.Separate(j.Sweep.IsPlace, j.Sweep.Each() >= 0); err != nil {
 		return err
@@ -117,11 +119,11 @@ func (r *resolver) readList(name string) ([]byte, error) {
 		from = f
 	}
 	if from == nil {
-		return nil, errors.New("there is no standard input")
+		return nil, errors.New("standard input is not available")
 	}
 	data, err := io.ReadAll(io.LimitReader(from, maxListSize+1))
 	if err == nil && len(data) > maxListSize {
-		err = fmt.Errorf("%s: a list has at most %d MB", name, maxListSize>>20)
+		err = fmt.Errorf("the list %s is larger than %d MiB", name, maxListSize>>20)
 	}
 	return data, err
 }
@@ -157,7 +159,7 @@ func (r *resolver) checkExpansion() error {
 		}
 		more := leadingWords(spec.Command, func(word string) bool { return r.likelySameGlob(first, word) && isFile(word) })
 		if len(more) > 0 && isFile(first) {
-			return fmt.Errorf("--each: your shell has written out the pattern before we saw it; put it in quotes: --each '%s'", commonPattern(first, more))
+			return hint.Errorf(errors.New("your shell expanded the pattern of --each"), "quote the pattern: --each '%s'", commonPattern(first, more))
 		}
 	}
 	for _, first := range spec.Grid {
@@ -167,16 +169,16 @@ func (r *resolver) checkExpansion() error {
 			values = append(values, strings.TrimPrefix(word, name+"="))
 		}
 		if len(values) > 1 {
-			return fmt.Errorf("--grid: your shell has written out the braces before we saw them; write --grid %s=%s", name, strings.Join(values, ","))
+			return hint.Errorf(errors.New("your shell expanded the braces in the value of --grid"), "use --grid %s=%s", name, strings.Join(values, ","))
 		}
 	}
 	for _, first := range spec.Array {
 		more := leadingWords(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
 		if len(more) == 1 {
-			return fmt.Errorf("--array: the numbers have to be one word: --array %s,%s", first, more[0])
+			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s,%s", first, more[0])
 		}
 		if len(more) > 1 {
-			return fmt.Errorf("--array: the numbers have to be one word: --array %s-%s", first, more[len(more)-1])
+			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s-%s", first, more[len(more)-1])
 		}
 	}
 	return nil

@@ -37,17 +37,17 @@ type Command struct {
 	// Mend is set if Script has Windows line endings or a byte order mark; see [Mend].
 	Mend bool
 
-	// Notes are warnings for the user about places where the command is not taken as written.
+	// Notes are warnings for the user about the ways in which the command is changed before it runs.
 	Notes []string
 
-	dir   string // base of relative paths; empty means the current directory
-	line  int    // index in Args of the shell command line; 0 if there is none
-	shell string // the shell that runs that line
-	own   bool   // the shell command line was the user's only argument
+	dir      string // base of relative paths; empty means the current directory
+	line     int    // index in Args of the shell command line; 0 if there is none
+	shell    string // the shell that runs that line
+	lineOnly bool   // the shell command line was the user's only argument
 }
 
 // Literal returns a command whose first argument is not interpreted. It is the name of a program at the
-// sites if atSites is set, and otherwise the path of a local file.
+// sites if useSiteProgram is set, and otherwise the path of a local file.
 func Literal(dir string, words []string, atSites bool) *Command {
 	return &Command{App: words[0], Args: slices.Clone(words[1:]), Site: atSites, dir: dir}
 }
@@ -56,7 +56,7 @@ func Literal(dir string, words []string, atSites bool) *Command {
 // errors are mistakes of the user.
 func Read(dir string, words []string) (*Command, error) {
 	if len(words) == 0 || words[0] == "" {
-		return nil, errors.New(`the command is empty: "" names no program`)
+		return nil, errors.New("the command is empty: its first argument must name a program")
 	}
 	c := Literal(dir, words, false)
 	info, err := os.Stat(c.path(c.App))
@@ -69,25 +69,25 @@ func Read(dir string, words []string) (*Command, error) {
 		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
 			"write zorilla run jupyter nbconvert --to notebook --execute %s", shellquote.Readable(c.App))
 	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
-		c.atSites(filepath.Base(c.App))
+		c.useSiteProgram(filepath.Base(c.App))
 		c.Reads = c.Reads || isInstalled(c.path(words[0]))
 	case err == nil && info.Mode().IsRegular() && !(bare && c.isData(info)):
-		return c, c.file(info)
+		return c, c.inspectFile(info)
 	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n|;&<>"):
 		return c, c.setLine(c.App)
 	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // the path may be that of a site's interpreter
-		c.atSites(filepath.Base(c.App))
-	case variableSet.MatchString(c.App):
-		return nil, fmt.Errorf("%s: a variable is set by a flag before the command: --env %s", c.App, shellquote.Readable(c.App))
+		c.useSiteProgram(filepath.Base(c.App))
+	case assignment.MatchString(c.App):
+		return nil, hint.Errorf(fmt.Errorf("%s is a variable assignment, not a program", c.App), "to set the variable, put --env %s before the command", shellquote.Readable(c.App))
 	case bare:
-		c.atSites(c.App)
+		c.useSiteProgram(c.App)
 		if path, err := exec.LookPath(words[0]); err == nil && isInstalled(path) {
 			c.Reads = true // a script in a virtual environment, possibly the project's own
 		}
 	case err == nil && info.IsDir():
-		return nil, fmt.Errorf("%s: application is a directory; name the program in it", c.App)
+		return nil, fmt.Errorf("%s is a directory, not a program", c.App)
 	case err == nil:
-		return nil, fmt.Errorf("%s: it is no regular file", c.App)
+		return nil, fmt.Errorf("%s is not a regular file", c.App)
 	default:
 		return nil, fmt.Errorf("%s: %w", c.App, errors.Unwrap(err))
 	}
@@ -97,11 +97,11 @@ func Read(dir string, words []string) (*Command, error) {
 // path returns the path by which this process finds a file that the command names.
 func (c *Command) path(name string) string { return format.PathIn(c.dir, name) }
 
-// variableSet matches a shell variable assignment, such as A=1 before a command.
-var variableSet = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
+// assignment matches a shell variable assignment, such as A=1 before a command.
+var assignment = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
-// atSites makes the program the one with the given name on each site's PATH.
-func (c *Command) atSites(name string) {
+// useSiteProgram makes the program the one with the given name on each site's PATH.
+func (c *Command) useSiteProgram(name string) {
 	c.App, c.Site = name, true
 	c.Reads = isInterpreter(name) || readsDirectory(name)
 	switch {
@@ -109,7 +109,7 @@ func (c *Command) atSites(name string) {
 		c.findJar()
 	case isInterpreter(name):
 		c.findScript()
-		c.look()
+		c.checkEncoding()
 	}
 	c.findLine()
 }
@@ -118,10 +118,10 @@ func (c *Command) atSites(name string) {
 func (c *Command) setLine(line string) error {
 	shell, err := shellFor(line)
 	if err != nil {
-		return fmt.Errorf("%s: no such file here, and no line for a shell either: %w", line, err)
+		return fmt.Errorf("%s is neither a local file nor a valid shell command: %w", line, err)
 	}
 	c.App, c.Site, c.Args = shell, true, []string{"-c", line}
-	c.line, c.shell, c.own = 1, shell, true
+	c.line, c.shell, c.lineOnly = 1, shell, true
 	f, _ := parse(shell, line)
 	syntax.Walk(f, func(node syntax.Node) bool {
 		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {

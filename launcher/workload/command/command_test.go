@@ -2,6 +2,7 @@ package command_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
-// TestRead says what words mean, in a directory with some files.
+// TestRead checks how commands are interpreted in a directory with various kinds of files.
 func TestRead(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("files have no mode there")
+		t.Skip("Windows has no executable permission bit")
 	}
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
@@ -37,8 +39,8 @@ func TestRead(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		words []string
-		want  string // the command of a site, or of a file here, which begins with "./"; "!" and the beginning of an error
-		flags string // r: reads its directory, m: its script is mended, n: something is noted
+		want  string // the resulting command, with "./" before a local program; "!" if Read must fail
+		flags string // r: Reads is set, m: the script needs fixing, n: there is a warning
 	}{
 		{[]string{"python3", "sim.py", "1"}, "python3 sim.py 1", "r"},
 		{[]string{"python3", "-m", "http.server"}, "python3 -m http.server", "r"},
@@ -48,7 +50,7 @@ func TestRead(t *testing.T) {
 		{[]string{"hostname"}, "hostname", ""},
 		{[]string{"cat", "data.csv"}, "cat data.csv", ""},
 		{[]string{"uv", "run", "sim.py"}, "uv run sim.py", "r"},
-		{[]string{"sh", "-x"}, "sh -x", "r"}, // though there is a note of that name
+		{[]string{"sh", "-x"}, "sh -x", "r"}, // the text file named sh is not the program
 		{[]string{"sim.py", "1"}, "python3 sim.py 1", "r"},
 		{[]string{"./fit.R"}, "Rscript ./fit.R", "r"},
 		{[]string{"job.sh", "a"}, shell + " job.sh a", "rmn"},
@@ -65,17 +67,15 @@ func TestRead(t *testing.T) {
 		{[]string{"echo", "a | wc"}, "echo 'a | wc'", ""},
 		{[]string{"java", "-Xmx1g", "-jar", "sim.jar", "7"}, "./sim.jar 7", ""},
 		{[]string{"java", "-cp", ".", "Main"}, "java -cp . Main", "r"},
-		{[]string{"echo 'a"}, "!echo 'a: no such file here, and no line for a shell either: ", ""},
-		{[]string{"./nowhere"}, "!./nowhere: no such file", ""},
-		{[]string{"venv/bin"}, "!venv/bin: application is a directory", ""},
-		{[]string{"A=1", "sim.py"}, "!A=1: a variable is set by a flag before the command: --env A=1", ""},
-		{[]string{""}, "!the command is empty", ""},
+		{[]string{"echo 'a"}, "!", ""},
+		{[]string{"./nowhere"}, "!", ""},
+		{[]string{"venv/bin"}, "!", ""},
+		{[]string{"A=1", "sim.py"}, "!", ""},
+		{[]string{""}, "!", ""},
 	} {
 		c, err := command.Read("", tt.words)
-		if text, bad := strings.CutPrefix(tt.want, "!"); bad {
-			if err == nil || !strings.HasPrefix(err.Error(), text) {
-				t.Errorf("%q: got %v, want %s", tt.words, err, text)
-			}
+		if tt.want == "!" {
+			golden.Check(t, fmt.Sprintf("%q", tt.words), err)
 			continue
 		}
 		if err != nil {
@@ -103,7 +103,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// A program that is linked to MPI is known by its libraries.
+// A program that uses MPI is detected from the libraries that it is linked to.
 func TestLinkedToMPI(t *testing.T) {
 	testbed.Require(t, "gcc", "openmpi-bin")
 	t.Chdir(t.TempDir())
@@ -118,7 +118,7 @@ func TestLinkedToMPI(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := c.MPIUser(); got != want {
-			t.Errorf("%s: %q uses MPI, want %q", line, got, want)
+			t.Errorf("%s: MPIUser() = %q, want %q", line, got, want)
 		}
 	}
 }

@@ -9,51 +9,53 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// file determines how to start the local file c.App: directly, or through an interpreter.
-func (c *Command) file(info fs.FileInfo) error {
-	head, err := beginning(c.path(c.App))
+// inspectFile determines how to start the local file c.App: directly, or through an interpreter.
+func (c *Command) inspectFile(info fs.FileInfo) error {
+	head, err := readHead(c.path(c.App))
 	if err != nil {
 		return err
 	}
 	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
 		c.Script, c.Reads = c.App, true
-		c.look()
+		c.checkEncoding()
 		line, _, _ := bytes.Cut(first, []byte("\n"))
-		if !c.Mend && !namesOwnInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
+		if !c.Mend && !hasLocalInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
 			return nil
 		}
 		if words := interpreterOf(string(line)); len(words) > 0 {
-			c.through(words)
+			c.useInterpreter(words)
 		}
 		return nil
 	}
-	if name := byEnding[filepath.Ext(c.App)]; name != "" && !isProgram(head) {
+	if name := interpreterByExtension[filepath.Ext(c.App)]; name != "" && !isProgram(head) {
 		if name == "bash" && filepath.Ext(c.App) == ".sh" {
 			if _, err := exec.LookPath(name); err != nil {
 				name = "sh"
 			}
 		}
 		c.Script, c.Reads = c.App, true
-		c.look()
-		c.through([]string{name})
+		c.checkEncoding()
+		c.useInterpreter([]string{name})
 		return nil
 	}
 	// As a shell does, run an executable text file without a "#!" line as a shell script.
 	if filepath.Separator == '/' && info.Mode()&0o111 != 0 && len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0}) {
 		c.Script, c.Reads = c.App, true
-		c.look()
-		c.note("%s does not say in its first line what runs it, such as #!/bin/sh: sh does", c.App)
-		c.through([]string{"sh"})
+		c.checkEncoding()
+		c.warn("%s has no #! line, such as #!/bin/sh, so it is run with sh", c.App)
+		c.useInterpreter([]string{"sh"})
 	}
 	return nil
 }
 
-// namesOwnInterpreter reports whether a script's "#!" line names an interpreter by a path that may differ
+// hasLocalInterpreter reports whether a script's "#!" line names an interpreter by a path that may differ
 // on other machines. The system's shells have the same path everywhere.
-func namesOwnInterpreter(line string) bool {
+func hasLocalInterpreter(line string) bool {
 	words := strings.Fields(line)
 	return len(words) > 0 && isInterpreter(words[0]) && !(isSystem(words[0]) && strings.HasSuffix(words[0], "sh"))
 }
@@ -62,15 +64,15 @@ func namesOwnInterpreter(line string) bool {
 // program itself. An example is a text file called make.
 func (c *Command) isData(info fs.FileInfo) bool {
 	name := c.App
-	if _, err := exec.LookPath(name); err != nil || info.Mode()&0o111 != 0 || byEnding[filepath.Ext(name)] != "" {
+	if _, err := exec.LookPath(name); err != nil || info.Mode()&0o111 != 0 || interpreterByExtension[filepath.Ext(name)] != "" {
 		return false
 	}
-	head, err := beginning(c.path(name))
+	head, err := readHead(c.path(name))
 	return err == nil && !isProgram(head) && !bytes.HasPrefix(head, []byte("#!"))
 }
 
-// through makes the command run c.Script with the given interpreter and interpreter arguments.
-func (c *Command) through(words []string) {
+// useInterpreter makes the command run c.Script with the given interpreter and interpreter arguments.
+func (c *Command) useInterpreter(words []string) {
 	c.Args = append(append(append([]string{}, words[1:]...), c.Script), c.Args...)
 	c.App, c.Site = words[0], true
 }
@@ -101,12 +103,12 @@ func isProgram(head []byte) bool {
 	return false
 }
 
-// beginning returns the first 512 bytes of a file. Text with a byte order mark is converted to plain
+// readHead returns the first 512 bytes of a file. Text with a byte order mark is converted to plain
 // UTF-8.
-func beginning(path string) ([]byte, error) {
+func readHead(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("%s: application cannot be read: %w; chmod +r may help", path, err)
+		return nil, hint.Errorf(fmt.Errorf("cannot read the program: %w", err), "run chmod +r %s", shellquote.Readable(path))
 	}
 	defer f.Close()
 	head := make([]byte, 512)

@@ -16,7 +16,7 @@ func ScriptText(path string) string {
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScript {
 		return ""
 	}
-	if head, err := beginning(path); err != nil || isProgram(head) || bytes.Contains(head, []byte{0}) {
+	if head, err := readHead(path); err != nil || isProgram(head) || bytes.Contains(head, []byte{0}) {
 		return ""
 	}
 	data, _ := os.ReadFile(path) // Read reports the error later
@@ -28,7 +28,7 @@ func ScriptText(path string) string {
 // Otherwise it comes from the script's first line or file extension, and the default is sh.
 func JobScript(dir string, words []string, text, shell string) *Command {
 	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), Reads: true, dir: dir}
-	c.look()
+	c.checkEncoding()
 	first, _, _ := strings.Cut(text, "\n")
 	var interpreter []string
 	if line, ok := strings.CutPrefix(first, "#!"); ok {
@@ -39,9 +39,9 @@ func JobScript(dir string, words []string, text, shell string) *Command {
 		interpreter = named
 	}
 	if len(interpreter) == 0 {
-		interpreter = []string{cmp.Or(byEnding[filepath.Ext(c.Script)], "sh")}
+		interpreter = []string{cmp.Or(interpreterByExtension[filepath.Ext(c.Script)], "sh")}
 	}
-	c.through(interpreter)
+	c.useInterpreter(interpreter)
 	return c
 }
 

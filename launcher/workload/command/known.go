@@ -23,7 +23,7 @@ var readers = []string{
 	"uv", "uvx", "poetry", "pipenv", "pdm", "hatch", "rye", "pixi", "conda", "mamba", "micromamba", "npm", "npx", "yarn", "pnpm", "bundle",
 	"pytest", "tox", "nox", "ipython", "jupyter", "papermill", "torchrun", "accelerate", "deepspeed", "snakemake", "nextflow", "dvc", "quarto",
 	"matlab", "stata", "sas", "maple", "mathematica", "wolframscript",
-	"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec", // for the sake of the programs that these start
+	"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec", // wrappers: the programs that they start may read files
 }
 
 func readsDirectory(name string) bool { return slices.Contains(readers, name) }
@@ -49,8 +49,8 @@ func isInstalled(path string) bool {
 	return err == nil && filepath.Base(filepath.Dir(path)) == "bin"
 }
 
-// byEnding maps a file extension to the interpreter for a script that does not name one.
-var byEnding = map[string]string{
+// interpreterByExtension maps a file extension to the interpreter for a script that does not name one.
+var interpreterByExtension = map[string]string{
 	".py": "python3", ".R": "Rscript", ".r": "Rscript", ".jl": "julia", ".js": "node", ".mjs": "node", ".pl": "perl", ".rb": "ruby",
 	".lua": "lua", ".php": "php", ".tcl": "tclsh", ".sh": "bash", ".bash": "bash", ".zsh": "zsh",
 }

@@ -10,6 +10,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
@@ -17,14 +18,14 @@ import (
 // shells are the shells that accept a command line with -c.
 var shells = []string{"sh", "bash", "dash", "ash", "ksh", "zsh"}
 
-// starters are the programs that run the command given by their trailing arguments.
-var starters = []string{"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec"}
+// wrappers are the programs that run the command given by their trailing arguments.
+var wrappers = []string{"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec"}
 
 // findLine locates the shell command line in a command such as sh -c LINE.
 func (c *Command) findLine() {
 	words := append([]string{c.App}, c.Args...)
 	at := 0
-	if slices.Contains(starters, c.App) {
+	if slices.Contains(wrappers, c.App) {
 		at = slices.IndexFunc(words, func(w string) bool { return slices.Contains(shells, filepath.Base(w)) })
 	}
 	if at < 0 || !slices.Contains(shells, filepath.Base(words[at])) {
@@ -155,38 +156,38 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 	return list, words
 }
 
-// places matches possible placeholders, such as {} or {seed}. It also matches a shell's ${NAME}, so that
+// placeholderPattern matches possible placeholders, such as {} or {seed}. It also matches a shell's ${NAME}, so that
 // the caller can skip it.
-var places = lazyregexp.New(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
+var placeholderPattern = lazyregexp.New(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 
-// variable is the name prefix of the shell variables that pass the values to a command line.
-const variable = "zorilla_"
+// variablePrefix is the name prefix of the shell variables that pass the values to a command line.
+const variablePrefix = "zorilla_"
 
 // firstMark replaces the first placeholder while a line is parsed, and the following code points replace
 // the others. They are Unicode private-use characters, which a shell treats as plain text in every
 // context.
 const firstMark = '\uE000'
 
-// maxPlaces is the maximum number of distinct placeholders in a command line.
-const maxPlaces = 1000
+// maxPlaceholders is the maximum number of distinct placeholders in a command line.
+const maxPlaceholders = 1000
 
 // Separate turns each placeholder in the shell command line, such as {} or {seed}, into a separate
 // argument, which the line reads through a variable. A value is therefore never parsed as shell code,
 // whatever it contains. This also works inside "{}" and '{}'.
 //
-// The function is reports which names are placeholders. If last is set and the line was the user's only
-// argument, a line without placeholders gets {} appended. Separate does nothing if the command has no
-// shell command line.
-func (c *Command) Separate(is func(name string) bool, last bool) error {
+// The function isPlaceholder reports which names are placeholders. If appendValue is set and the line was
+// the user's only argument, a line without placeholders gets {} appended. Separate does nothing if the
+// command has no shell command line.
+func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue bool) error {
 	if c.line == 0 {
 		return nil
 	}
 	line := c.Args[c.line]
 	var names []string
 	find := func(line string) string {
-		return places.ReplaceAllStringFunc(line, func(text string) string {
+		return placeholderPattern.ReplaceAllStringFunc(line, func(text string) string {
 			name := strings.Trim(text, "{}")
-			if text[0] == '$' || !is(name) {
+			if text[0] == '$' || !isPlaceholder(name) {
 				return text
 			}
 			i := slices.Index(names, text)
@@ -197,18 +198,18 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 		})
 	}
 	marked := find(line)
-	if len(names) == 0 && last && c.own {
+	if len(names) == 0 && appendValue && c.lineOnly {
 		marked = find(line + " {}")
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	if len(names) > maxPlaces || strings.ContainsFunc(line, isMark) {
-		return fmt.Errorf("the line for the shell has too many places, or characters that are nobody's")
+	if len(names) > maxPlaceholders || strings.ContainsFunc(line, isMark) {
+		return fmt.Errorf("the shell command has more than %d placeholders, or contains Unicode private-use characters", maxPlaceholders)
 	}
 	f, err := parse(c.shell, marked)
 	if err == nil {
-		marked, names = wholePaths(f, marked, names)
+		marked, names = mergePathPlaceholders(f, marked, names)
 		f, err = parse(c.shell, marked)
 	}
 	if err != nil {
@@ -223,7 +224,7 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 			b.WriteRune(r)
 			continue
 		}
-		value := "${" + variable + fmt.Sprint(i+1) + "}"
+		value := "${" + variablePrefix + fmt.Sprint(i+1) + "}"
 		j := slices.IndexFunc(texts, func(l leaf) bool { return at >= l.from && at < l.to })
 		if j < 0 { // in a comment
 			b.WriteString(names[i])
@@ -237,7 +238,7 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 		case ansi:
 			b.WriteString(`'"` + value + `"$'`)
 		case literal:
-			return fmt.Errorf("%s is in a here-document whose end is quoted, where a shell puts nothing in; write its end without quotes", names[i])
+			return hint.Errorf(fmt.Errorf("%s cannot be replaced in a here-document with a quoted delimiter", names[i]), "remove the quotes from the delimiter, as in <<END")
 		case arithmetic:
 			numbers[i] = true
 			b.WriteString(value)
@@ -259,12 +260,12 @@ func (c *Command) Separate(is func(name string) bool, last bool) error {
 func prologue(n int, numbers map[int]bool) string {
 	var b strings.Builder
 	for i := range n {
-		fmt.Fprintf(&b, "%s%d=${%d} ", variable, i+1, i+1)
+		fmt.Fprintf(&b, "%s%d=${%d} ", variablePrefix, i+1, i+1)
 	}
 	fmt.Fprintf(&b, "&& shift %d; ", n)
 	for i := range n {
 		if numbers[i] {
-			fmt.Fprintf(&b, `case $%s%d in ""|*[!0-9.+-]*) echo "not a number: $%[1]s%[2]d" >&2; exit 2;; esac; `, variable, i+1)
+			fmt.Fprintf(&b, `case $%s%d in ""|*[!0-9.+-]*) echo "not a number: $%[1]s%[2]d" >&2; exit 2;; esac; `, variablePrefix, i+1)
 		}
 	}
 	return b.String()
@@ -274,7 +275,7 @@ func prologue(n int, numbers map[int]bool) string {
 // its values substituted.
 func Text(argv []string) string {
 	for i, line := range argv[:max(0, len(argv)-2)] {
-		m := begins.FindStringSubmatch(line)
+		m := prologuePattern.FindStringSubmatch(line)
 		if m == nil {
 			continue
 		}
@@ -284,8 +285,8 @@ func Text(argv []string) string {
 		if n > len(values) {
 			continue
 		}
-		line = reads.ReplaceAllStringFunc(line, func(text string) string {
-			k, _ := strconv.Atoi(strings.Join(reads.FindStringSubmatch(text)[1:], ""))
+		line = referencePattern.ReplaceAllStringFunc(line, func(text string) string {
+			k, _ := strconv.Atoi(strings.Join(referencePattern.FindStringSubmatch(text)[1:], ""))
 			if k < 1 || k > n {
 				return text
 			}
@@ -301,6 +302,6 @@ func Text(argv []string) string {
 }
 
 var (
-	begins = regexp.MustCompile(`^` + variable + `1=\$\{1\} .*?&& shift (\d+); (?:case .*? esac; )*`)
-	reads  = regexp.MustCompile(strings.ReplaceAll(`''"V"\$?''|'"V"\$?'|"V"|V`, "V", `\$\{`+variable+`(\d+)\}`))
+	prologuePattern  = regexp.MustCompile(`^` + variablePrefix + `1=\$\{1\} .*?&& shift (\d+); (?:case .*? esac; )*`)
+	referencePattern = regexp.MustCompile(strings.ReplaceAll(`''"V"\$?''|'"V"\$?'|"V"|V`, "V", `\$\{`+variablePrefix+`(\d+)\}`))
 )

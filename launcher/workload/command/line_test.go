@@ -1,24 +1,25 @@
 package command_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
-// nasty is a value that a shell would make much of, were it read as a part of a line.
+// nasty is a value that would run commands if a shell parsed it as code.
 const nasty = "a  b'\"$(touch bad)`touch bad`;touch bad;\\ *\n#{}"
 
-// A value stays data wherever its place is in the line.
+// A value is never parsed as shell code, in any quoting context.
 func TestSeparate(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("there is no sh")
+		t.Skip("Windows has no sh")
 	}
 	for _, tt := range []struct{ line, want string }{
 		{`printf %s {}`, nasty},
@@ -45,7 +46,7 @@ func TestSeparate(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := c.Separate(isPlace, true); err != nil {
+			if err := c.Separate(isPlaceholder, true); err != nil {
 				t.Errorf("%s: %v", tt.line, err)
 				continue
 			}
@@ -66,14 +67,14 @@ func TestSeparate(t *testing.T) {
 	}
 }
 
-func isPlace(name string) bool { return name == "" || name == "n" }
+func isPlaceholder(name string) bool { return name == "" || name == "n" }
 
-// What is told of a task is the line with its values, though the shell gets another.
+// A task's command is displayed with its values substituted, although the shell reads them from variables.
 func TestSeparateText(t *testing.T) {
 	for _, tt := range []struct {
 		words  []string
 		values []string
-		want   string // or an error, after "!"
+		want   string // "!" if Separate must fail
 	}{
 		{[]string{"./sim {} > '{}'.txt"}, []string{"7"}, "./sim 7 > 7.txt"},
 		{[]string{"./sim {n} {}"}, []string{"3", "a b"}, "./sim 3 'a b'"},
@@ -82,24 +83,22 @@ func TestSeparateText(t *testing.T) {
 		{[]string{"bash", "-ec", "echo {} $1", "x", "y"}, []string{"v"}, "bash -ec 'echo v $1' x y"},
 		{[]string{"nice", "sh", "-c", "echo {}"}, []string{"v"}, "nice sh -c 'echo v' sh"},
 		{[]string{"echo", "sh", "-c", "echo {}"}, nil, "echo sh -c 'echo {}'"},
-		{[]string{"cat <<'END'\n{}\nEND"}, nil, "!{} is in a here-document whose end is quoted"},
+		{[]string{"cat <<'END'\n{}\nEND"}, nil, "!"},
 	} {
 		c, err := command.Read("", tt.words)
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = c.Separate(isPlace, true)
-		if text, bad := strings.CutPrefix(tt.want, "!"); bad {
-			if err == nil || !strings.HasPrefix(err.Error(), text) {
-				t.Errorf("%q: got %v, want %s", tt.words, err, text)
-			}
+		err = c.Separate(isPlaceholder, true)
+		if tt.want == "!" {
+			golden.Check(t, fmt.Sprintf("%q", tt.words), err)
 			continue
 		}
 		argv := append([]string{c.App}, c.Args...)
 		for i, a := range argv {
 			if (a == "{}" || a == "{n}") && len(tt.values) > 0 {
 				argv[i], tt.values = tt.values[0], tt.values[1:]
-			} else if a == "{}.txt" { // a path is one place
+			} else if a == "{}.txt" { // the whole path becomes one argument
 				argv[i] = argv[i-1] + ".txt"
 			}
 		}
@@ -109,7 +108,7 @@ func TestSeparateText(t *testing.T) {
 	}
 }
 
-// Words that name files may be replaced, in a line for the shell too.
+// Arguments that may name files can be replaced, including those inside a shell command line.
 func TestPaths(t *testing.T) {
 	for _, tt := range []struct {
 		words []string

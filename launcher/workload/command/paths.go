@@ -27,7 +27,7 @@ func (c *Command) Paths(change func(word string) string) {
 	if err != nil {
 		return // the shell will report the syntax error
 	}
-	for _, w := range lastFirst(f) {
+	for _, w := range wordsInReverse(f) {
 		text, ok := pathOf(w)
 		if !ok {
 			continue
@@ -91,27 +91,27 @@ func pathOf(w *syntax.Word) (text string, ok bool) {
 	return textOf(w.Parts)
 }
 
-// lastFirst returns the words of a line in reverse order, so that replacing one does not change the
+// wordsInReverse returns the words of a line in reverse order, so that replacing one does not change the
 // offsets of the remaining ones.
-func lastFirst(f *syntax.File) []*syntax.Word {
+func wordsInReverse(f *syntax.File) []*syntax.Word {
 	_, words := leaves(f)
 	slices.SortFunc(words, func(a, b *syntax.Word) int { return int(b.Pos().Offset()) - int(a.Pos().Offset()) })
 	return words
 }
 
-// wholePaths replaces each path that contains a placeholder, such as /data/{}.csv, with a single
+// mergePathPlaceholders replaces each path that contains a placeholder, such as /data/{}.csv, with a single
 // placeholder. The path then becomes a separate argument that is examined for each task, as in a command
 // without a shell. The line contains a mark (see firstMark) for each element of names. The results are the
 // new line and names.
-func wholePaths(f *syntax.File, line string, names []string) (string, []string) {
+func mergePathPlaceholders(f *syntax.File, line string, names []string) (string, []string) {
 	var pairs []string
 	for i, name := range names {
 		pairs = append(pairs, string(firstMark+rune(i)), name)
 	}
 	unmark := strings.NewReplacer(pairs...)
-	for _, w := range lastFirst(f) {
+	for _, w := range wordsInReverse(f) {
 		text, ok := pathOf(w)
-		if !ok || !isPathWithPlace(w, text) || strings.ContainsAny(line[w.Pos().Offset():w.End().Offset()], `\*?[{`) || len(names) >= maxPlaces {
+		if !ok || !isPathWithPlaceholder(w, text) || strings.ContainsAny(line[w.Pos().Offset():w.End().Offset()], `\*?[{`) || len(names) >= maxPlaceholders {
 			continue
 		}
 		line = line[:w.Pos().Offset()] + string(firstMark+rune(len(names))) + line[w.End().Offset():]
@@ -123,9 +123,9 @@ func wholePaths(f *syntax.File, line string, names []string) (string, []string) 
 // plainName matches a file name that consists of letters, digits and placeholder marks.
 var plainName = lazyregexp.New(`^[\w\x{E000}-\x{E3E7}-]{2,}$`)
 
-// isPathWithPlace reports whether the word w, whose unquoted text is given, may be a path that contains a
+// isPathWithPlaceholder reports whether the word w, whose unquoted text is given, may be a path that contains a
 // placeholder mark and needs no expansion by the shell.
-func isPathWithPlace(w *syntax.Word, text string) bool {
+func isPathWithPlaceholder(w *syntax.Word, text string) bool {
 	slash := strings.LastIndex(text, "/")
 	if !strings.ContainsAny(text, "/.") && !plainName.MatchString(w.Lit()) || !strings.ContainsFunc(text, isMark) {
 		return false
@@ -138,4 +138,4 @@ func isPathWithPlace(w *syntax.Word, text string) bool {
 	return !strings.Contains(text, "~")
 }
 
-func isMark(r rune) bool { return r >= firstMark && r < firstMark+maxPlaces }
+func isMark(r rune) bool { return r >= firstMark && r < firstMark+maxPlaceholders }

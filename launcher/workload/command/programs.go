@@ -12,8 +12,8 @@ import (
 
 // scriptText returns the text of a file that may be a script.
 func scriptText(path string) string {
-	const most = 1 << 20
-	if info, err := os.Stat(path); err != nil || info.Size() > most {
+	const maxSize = 1 << 20
+	if info, err := os.Stat(path); err != nil || info.Size() > maxSize {
 		return ""
 	}
 	text, _ := os.ReadFile(path)

@@ -8,7 +8,7 @@
 // memory are powers of 1024. The tests compare the results with a real Slurm, Grid Engine and OpenPBS.
 // Support for LSF is based only on its manual.
 //
-// Each option becomes a [Directive] with one [Effect]: it is obeyed, it is a name that only some clusters
+// Each option becomes a [Directive] with one [Effect]: it is applied, it is a name that only some clusters
 // know, it has no meaning in Zorilla, or it is refused. No option is dropped silently.
 //
 // [Uses] finds the files and variables that the script's commands name.

@@ -16,14 +16,14 @@ func gridEngine() *dialect {
 		"l=":     func(r *reader, v string) { r.each("-l ", strings.Split(v, ","), r.gridEngineResource) },
 		"pe=":    parallelEnvironment,
 		"t=":     tasks,
-		"tc=":    mostTasks,
+		"tc=":    maxConcurrentTasks,
 		"r=":     requeue,
 		"notify": notify,
 
 		"N=":  jobName,
 		"o=":  func(r *reader, v string) { r.setText(&r.Stdout, gridEnginePath(v, StdoutName), keyStdout) },
 		"e=":  func(r *reader, v string) { r.setText(&r.Stderr, gridEnginePath(v, StderrName), keyStderr) },
-		"j=":  func(r *reader, v string) { join(r, yes(v)) },
+		"j=":  func(r *reader, v string) { join(r, isYes(v)) },
 		"i=":  stdin,
 		"cwd": inSubmitDir,
 		"wd=": directory,
@@ -38,7 +38,7 @@ func gridEngine() *dialect {
 
 		"m=":                     mail,
 		"M=":                     forAddress,
-		"a= h":                   later,
+		"a= h":                   deferredStart,
 		"hold_jid= hold_jid_ad=": dependency,
 		"binding=":               func(r *reader, v string) { r.operands(); forBinding(r, v) },
 
@@ -51,12 +51,12 @@ func gridEngine() *dialect {
 // slots on one host.
 func parallelEnvironment(r *reader, _ string) {
 	if len(r.rest) == 0 {
-		r.refuse("want a name and a number of slots, such as -pe smp 4")
+		r.refuse("expected a name and a number of slots, such as -pe smp 4")
 		return
 	}
 	slots := r.rest[0]
 	r.text, r.rest = r.text+" "+slots, r.rest[1:]
-	cores(r, least(slots, "-"))
+	cores(r, lowerBound(slots, "-"))
 }
 
 // gridEngineSize is the form of a size in Grid Engine. Lower-case units are powers of 1000, and upper-case
@@ -68,7 +68,7 @@ var gridEngineSize = form[int64]{
 		}
 		return parseSize(s, 1, 1024)
 	},
-	bytesize.FormatBinary, size(1).want}
+	bytesize.FormatBinary, size(1).expected}
 
 // gridEngineResource handles one resource of -l.
 func (r *reader) gridEngineResource(name, value, text string) {
@@ -77,7 +77,7 @@ func (r *reader) gridEngineResource(name, value, text string) {
 		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
 	case "s_rt":
 		if r.find(keyWalltime) != nil {
-			r.note(NoMeaning, "h_rt is the wall time")
+			r.record(NoMeaning, "h_rt sets the wall time instead")
 			return
 		}
 		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
@@ -88,18 +88,18 @@ func (r *reader) gridEngineResource(name, value, text string) {
 			r.memories = make(map[string]int64)
 		}
 		var n int64
-		set(r, &n, gridEngineSize, value, "memory for each core ("+name+")", FlagMemory)
+		set(r, &n, gridEngineSize, value, "memory per core ("+name+")", FlagMemory)
 		r.memories[name], r.MemoryPerCore = n, 0
 		for _, n := range r.memories {
 			r.MemoryPerCore = max(r.MemoryPerCore, n)
 		}
 	case "gpu", "gpus", "ngpus", "gpu_card":
-		if value == "" || yes(value) {
+		if value == "" || isYes(value) {
 			value = "1"
 		}
 		gpus(r, value)
 	case "exclusive", "excl":
-		if !yes(cmp.Or(value, "y")) {
+		if !isYes(cmp.Or(value, "y")) {
 			forQueue(r, value)
 			return
 		}
@@ -115,7 +115,7 @@ func (r *reader) gridEngineResource(name, value, text string) {
 
 func notify(r *reader, _ string) {
 	r.Warning = wire.Warning{Signal: "USR2", Before: time.Minute, Shell: true}
-	r.obey(keyWarning, "%s: SIGUSR2, 60 s before", keyWarning)
+	r.apply(keyWarning, "%s: SIGUSR2, 60 s earlier", keyWarning)
 }
 
 // gridEnginePath converts an output path with Grid Engine's variables to one with the placeholders of

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -15,8 +16,8 @@ import (
 // lsf returns the dialect for the options of bsub(1).
 func lsf() *dialect {
 	return dialect{scheduler: wire.LSF, title: "LSF", prefix: "#BSUB", finish: finishLSF}.with(true, map[string]handler{
-		"n=":      func(r *reader, v string) { processes(r, least(v, ",")) },
-		"nnodes=": func(r *reader, v string) { hosts(r, v); r.Exclusive = !r.given(FlagCores) },
+		"n=":      func(r *reader, v string) { processes(r, lowerBound(v, ",")) },
+		"nnodes=": func(r *reader, v string) { hosts(r, v); r.Exclusive = !r.flagIsSet(FlagCores) },
 		"x":       exclusive,
 		"R=":      lsfResources,
 		"M=":      func(r *reader, v string) { lsfMemory(r, &r.Memory, v, keyMemory) },
@@ -24,7 +25,7 @@ func lsf() *dialect {
 		"W=":      func(r *reader, v string) { set(r, &r.Walltime, lsfTime, v, keyWalltime, FlagWalltime) },
 		"wa=":     func(r *reader, v string) { set(r, &r.Warning.Signal, signal, v, keyWarning, "") },
 		"wt=": func(r *reader, v string) {
-			set(r, &r.Warning.Before, lsfTime, v, "time from that signal to the end", "")
+			set(r, &r.Warning.Before, lsfTime, v, "time between the warning signal and the time limit", "")
 		},
 		"r":  fixed(requeue, "y"),
 		"rn": fixed(requeue, "n"),
@@ -49,10 +50,10 @@ func lsf() *dialect {
 
 		"B N Ne":                  mail,
 		"u=":                      forAddress,
-		"b= H":                    later,
+		"b= H":                    deferredStart,
 		"w=":                      dependency,
 		"I Is Ip":                 interactive,
-		"E= Ep= f=":               refused("there is no such thing here; put the command into the script"),
+		"E= Ep= f=":               refused(hint.Add("this option is not supported", "remove the line, and put its command in the script")),
 		"g= sp= We= Jd= k= t= Q=": forQueue,
 		"K ul csm= outdir=":       forSubmit,
 		"c= C= D= F= S= T= p= v=": forLimit,
@@ -93,7 +94,8 @@ func lsfMemory(r *reader, to *int64, value, what string) {
 		unit = 1024 * mb
 	}
 	if set(r, to, size(unit), value, what, FlagMemory) && err == nil {
-		r.last().Warning = "LSF's unit of memory differs from cluster to cluster: " + value + " is read as " + bytesize.FormatBinary(*to) + "; write a unit, or give --memory"
+		r.last().Warning = hint.Add("the memory size "+value+" is read as "+bytesize.FormatBinary(*to)+", but LSF's default unit differs between clusters",
+			"add a unit to the size, or use --memory")
 	}
 }
 
@@ -116,14 +118,14 @@ func lsfResources(r *reader, value string) {
 			switch name {
 			case "mem":
 				if amount, per, _ := strings.Cut(value, "/"); per == "job" || per == "host" {
-					lsfMemory(r, &r.leastMemory, amount, "memory, at least")
+					lsfMemory(r, &r.minMemory, amount, "minimum memory")
 				} else {
-					lsfMemory(r, &r.MemoryPerCore, amount, "memory for each core")
+					lsfMemory(r, &r.MemoryPerCore, amount, "memory per core")
 				}
 			case "ngpus_physical", "ngpus_excl_p":
 				gpus(r, value)
 			case "hosts":
-				hosts(r, least(value, "-"))
+				hosts(r, lowerBound(value, "-"))
 			case "ptile":
 				perHost(r, value)
 			default:

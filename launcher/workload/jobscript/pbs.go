@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -23,7 +24,7 @@ func pbs() *dialect {
 		"o=":    func(r *reader, v string) { r.setText(&r.Stdout, pbsPath(v, StdoutName), keyStdout) },
 		"e=":    func(r *reader, v string) { r.setText(&r.Stderr, pbsPath(v, StderrName), keyStderr) },
 		"j=":    pbsJoin,
-		"k= R=": noMeaning("output always comes home"),
+		"k= R=": noMeaning("output is always downloaded"),
 		"d= w=": directory,
 		"S=":    shell,
 		"v=":    export,
@@ -35,7 +36,7 @@ func pbs() *dialect {
 
 		"m=":       mail,
 		"M=":       forAddress,
-		"a= h":     later,
+		"a= h":     deferredStart,
 		"I":        interactive,
 		"p= c= u=": forQueue,
 		"f z X C=": forSubmit,
@@ -56,7 +57,7 @@ func finishPBS(r *reader) {
 // pbsResource handles one resource of -l. If a resource is requested twice, the first request wins.
 func (r *reader) pbsResource(name, value, text string) {
 	if slices.Contains(r.resources, name) {
-		r.ignore("PBS takes the first " + name + " of a script, not this one")
+		r.ignore("this line is ignored, because PBS uses the first request for " + name + " in a script")
 		return
 	}
 	r.resources = append(r.resources, name)
@@ -72,7 +73,7 @@ func (r *reader) pbsResource(name, value, text string) {
 		case strings.Contains(value, "excl"):
 			exclusive(r, value)
 		case r.packed:
-			r.note(Obeyed, "all chunks are on one host")
+			r.record(Obeyed, "all chunks run on one host")
 		default:
 			forHosts(r, value)
 		}
@@ -98,15 +99,15 @@ func (r *reader) pbsAmount(name, value string) bool {
 	case "mpiprocs", "ppn", "procs":
 		processes(r, value)
 	case "ompthreads":
-		set(r, &r.ProcessCores, positive, value, "threads of each process", FlagCores)
+		set(r, &r.ProcessCores, positive, value, "threads per process", FlagCores)
 	case "ngpus", "gpus":
 		gpus(r, value)
 	case "mem":
 		set(r, &r.Memory, size(1), value, keyMemory, FlagMemory)
 	case "vmem":
-		set(r, &r.leastMemory, size(1), value, "memory, at least", FlagMemory)
+		set(r, &r.minMemory, size(1), value, "minimum memory", FlagMemory)
 	case "pmem", "pvmem":
-		set(r, &r.MemoryPerCore, size(1), value, "memory for each core", FlagMemory)
+		set(r, &r.MemoryPerCore, size(1), value, "memory per core", FlagMemory)
 	default:
 		return false
 	}
@@ -117,12 +118,12 @@ func (r *reader) pbsAmount(name, value string) bool {
 // COUNT|HOST:NAME=VALUE:PROPERTY....
 func (r *reader) pbsChunks(option, value string) {
 	if n := strings.Count(value, "+"); n > 0 {
-		r.refuse("it asks for %d kinds of hosts; %s", n+1, alike)
+		r.refuse("the directive requests %d kinds of hosts, but %s", n+1, uniformWorkers)
 		return
 	}
 	parts := strings.Split(value, ":")
 	r.hosts, r.text = 1, option+parts[0]
-	if _, err := strconv.Atoi(parts[0]); err == nil || unfilled(parts[0]) != "" && !strings.Contains(parts[0], "=") {
+	if _, err := strconv.Atoi(parts[0]); err == nil || placeholderWarning(parts[0]) != "" && !strings.Contains(parts[0], "=") {
 		hosts(r, parts[0])
 		parts = parts[1:]
 	} else if !strings.Contains(parts[0], "=") {
@@ -134,7 +135,7 @@ func (r *reader) pbsChunks(option, value string) {
 		case "host", "vnode":
 			r.setName(gat.NodeName, value)
 		case "shared", "exclusive", "exclusive_process", "exclusive_thread", "default":
-			r.note(NoMeaning, "a worker has its GPUs for itself")
+			r.record(NoMeaning, "a worker always has exclusive use of its GPUs")
 		default:
 			if !r.pbsAmount(name, value) {
 				r.addName(gat.ConstraintName, text)
@@ -149,9 +150,10 @@ func (r *reader) pbsAttribute(name, value, text string) {
 	case strings.Contains(text, "depend="):
 		dependency(r, value)
 	case name == "stagein", name == "stageout":
-		r.refuse("the directory goes along and results come home; remove the line, and name other files with --input")
+		r.refuse(hint.Add("staging directives are not supported: zorilla sends the directory and downloads the results itself",
+			"remove the line, and send other files with --input FILE"))
 	case name == "max_run_subjobs":
-		mostTasks(r, value)
+		maxConcurrentTasks(r, value)
 	case name == "block", name == "umask", name == "sandbox":
 		forSubmit(r, value)
 	default:
@@ -168,9 +170,9 @@ func join(r *reader, on bool) {
 	meaning := ""
 	r.Join = on
 	if on {
-		meaning = "standard output and error are one"
+		meaning = "standard output and standard error are merged"
 	}
-	r.obey("join", "%s", cmp.Or(meaning, "standard output and error stay apart"))
+	r.apply("join", "%s", cmp.Or(meaning, "standard output and standard error are separate"))
 }
 
 // pbsPath converts an output path with Torque's variables, or PBS Professional's ^array_index^, to one

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
@@ -84,9 +85,10 @@ func readLines(text string, flags Flags, readers ...*reader) []*reader {
 		switch {
 		case len(r.Directives) >= maxDirectives:
 		case commands && !r.anywhere:
-			r.ignore(fmt.Sprintf("%s after the first command does not count, as for %s; move it up", prefix, r.title))
+			r.ignore(fmt.Sprintf(hint.Add("%s lines after the first command are ignored, as in %s",
+				"move them above the first command"), prefix, r.title))
 		case line[0] != '#' && !r.indented:
-			r.ignore(fmt.Sprintf("%s after blanks does not count, as for %s; remove them", prefix, r.title))
+			r.ignore(fmt.Sprintf(hint.Add("indented %s lines are ignored, as in %s", "remove the indentation"), prefix, r.title))
 		default:
 			r.readLine(rest)
 		}
@@ -155,11 +157,12 @@ func (r *reader) readLine(line string) {
 		return
 	}
 	if found := template.FindString(strings.Join(r.rest, " ")); found != "" {
-		r.refuse("%s", unfilled(found))
+		r.refuse("%s", placeholderWarning(found))
 		return
 	}
 	if slices.ContainsFunc(r.rest, func(w string) bool { return typographic.Replace(w) != w }) {
-		r.refuse("it has a typographic dash, quote or space, as web pages do, which %s does not read; type the line anew, with - or -- before the option", r.title)
+		r.refuse(hint.Add("the line contains a typographic dash, quote or space, which %s does not accept",
+			"retype the line instead of pasting it, with - or -- before the option"), r.title)
 		return
 	}
 	for len(r.rest) > 0 && len(r.Directives) < maxDirectives {
@@ -196,10 +199,11 @@ func (r *reader) operands() string {
 func (r *reader) stray() {
 	r.text = r.operands()
 	if r.text == "hetjob" || r.text == "packjob" {
-		r.refuse("it asks for a job of several parts; %s", alike)
+		r.refuse("heterogeneous jobs are not supported: %s", uniformWorkers)
 		return
 	}
-	r.ignore(fmt.Sprintf("%q is no option and is left out; a value with spaces needs quotes, a comment a #", r.text))
+	r.ignore(fmt.Sprintf(hint.Add("%q is not an option and is ignored",
+		"quote a value that contains spaces, or start a comment with #"), r.text))
 }
 
 // unknown handles an unknown option, which a cluster may have added.
@@ -209,7 +213,7 @@ func (r *reader) unknown() {
 	if long, ok := strings.CutPrefix(r.text, "--"); ok {
 		name := long[:strings.IndexAny(long+"=", "= ")]
 		if near := format.Nearest(name, slices.Sorted(maps.Keys(r.handlers))); near != "" {
-			r.last().Warning = fmt.Sprintf("%s has no --%s, unless a cluster has added it; did you mean --%s?", r.title, name, near)
+			r.last().Warning = fmt.Sprintf(hint.Add("%s has no standard option --%s", "did you mean --%s?"), r.title, name, near)
 		}
 	}
 }
@@ -242,7 +246,7 @@ func split(line string) (words []string, err error) {
 		inWord = true
 	}
 	if quote != 0 {
-		return nil, errors.New("a quote is not closed")
+		return nil, errors.New("a closing quote is missing")
 	}
 	if inWord {
 		words = append(words, word.String())
@@ -250,15 +254,16 @@ func split(line string) (words []string, err error) {
 	return words, nil
 }
 
-// unfilled returns a message for the user if value contains a variable or a template placeholder.
+// placeholderWarning returns a message for the user if value contains a variable or a template placeholder.
 // Otherwise it returns "".
-func unfilled(value string) string {
+func placeholderWarning(value string) string {
 	if found := variable.FindString(value); found != "" {
-		return fmt.Sprintf("no scheduler replaces %s in a directive; write its value", found)
+		return fmt.Sprintf(hint.Add("variables such as %s are not expanded in directives",
+			"replace the variable with its value"), found)
 	}
 	for _, pattern := range []*lazyregexp.Regexp{template, placeholder} {
 		if found := pattern.FindString(value); found != "" {
-			return fmt.Sprintf("%s is a placeholder of a template; write a value in its place", found)
+			return fmt.Sprintf(hint.Add("%s is an unfilled template placeholder", "replace the placeholder with a value"), found)
 		}
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -13,109 +14,115 @@ func read(t testing.TB, text string, flags jobscript.Flags) *jobscript.Script {
 	t.Helper()
 	kinds := jobscript.Read(text, flags)
 	if len(kinds) != 1 {
-		t.Fatalf("%q has lines for %d schedulers, want 1", text, len(kinds))
+		t.Fatalf("%q has directives for %d schedulers, want 1", text, len(kinds))
 	}
 	return kinds[0]
 }
 
-func TestAsksFor(t *testing.T) {
-	for text, want := range map[string]string{
-		"#SBATCH --mem=4000 --time=90":                           "1 core, 3.9 GB and 1 h 30 min",
-		"#SBATCH --time=UNLIMITED":                               "1 core",
-		"\ufeff#!/bin/sh\r\n\r\n#SBATCH -c2 # two\r\n":           "2 cores",
-		"#SBATCH -c 2\n#SBATCH -c 3\ntrue\n#SBATCH -c 4":         "3 cores",
-		"#SBATCH -n 4 -c 2 --mem-per-cpu=1g":                     "8 cores for 4 processes and 8 GB",
-		"#SBATCH -N 1-4 --tasks-per-node 2 --gpus-per-task=1":    "2 cores for 2 processes and 2 GPUs",
-		"#SBATCH -G a100:2 --cpus-per-gpu=3 --mem-per-gpu=1G":    "6 cores, 2 a100 GPUs and 2 GB",
-		"#SBATCH --gres=gpu:v100,lscratch:10":                    "1 core and 1 v100 GPU",
-		"#SBATCH --mem=0":                                        "a whole host",
-		"#SBATCH --array=[1-9:2]%3 -t 1-2":                       "tasks 1-9:2%3, 1 core and 26 h each",
-		"#SBATCH -n 5 --tasks-per-node=2":                        "3 nodes, each with 2 cores for 2 processes",
-		"#SBATCH -N 2 -G 4 -c 3 --mem=1G":                        "2 nodes, each with 3 cores, 2 GPUs and 1 GB",
-		"#SBATCH -N 2 --gres=gpu:4":                              "2 nodes, each with 1 core and 4 GPUs",
-		"#PBS -l select=2:ncpus=4:mpiprocs=2:mem=2gb":            "2 nodes, each with 4 cores for 2 processes and 2 GB",
-		"#PBS -l nodes=2:ppn=2,mem=2gb":                          "2 nodes, each with 2 cores for 2 processes and 1 GB",
-		"#BSUB -n 8 -R span[ptile=4]":                            "2 nodes, each with 4 cores for 4 processes",
-		"#PBS -l nodes=1:ppn=4:gpus=1,pmem=1gb,walltime=90":      "4 cores for 4 processes, 1 GPU, 4 GB and 1 min 30 s",
-		"#PBS -lselect=2:ncpus=3:mem=1gb -l place=pack":          "6 cores for 2 processes and 2 GB",
-		"#PBS -l ncpus=2\n#PBS -l ncpus=3":                       "2 cores",
-		"#PBS -J 1-4 -W max_run_subjobs=2 -l place=excl":         "tasks 1-4%2, a whole host each",
-		"true\n#$ -pe smp 2-8 -l h_vmem=2G,mem_free=1G,h_rt=1::": "2 cores, 4 GB and 1 h",
-		`#BSUB -n 2 -W 1:30 -R "rusage[mem=2GB]" -gpu -`:         "2 cores for 2 processes, 1 GPU, 4 GB and 1 h 30 min",
-		"#BSUB -J a[1-3]%2 -M 4194304":                           "tasks 1-3%2, 1 core and 4 GB each",
+func TestResourceRequests(t *testing.T) {
+	for _, text := range []string{
+		"#SBATCH --mem=4000 --time=90",
+		"#SBATCH --time=UNLIMITED",
+		"\ufeff#!/bin/sh\r\n\r\n#SBATCH -c2 # two\r\n",
+		"#SBATCH -c 2\n#SBATCH -c 3\ntrue\n#SBATCH -c 4",
+		"#SBATCH -n 4 -c 2 --mem-per-cpu=1g",
+		"#SBATCH -N 1-4 --tasks-per-node 2 --gpus-per-task=1",
+		"#SBATCH -G a100:2 --cpus-per-gpu=3 --mem-per-gpu=1G",
+		"#SBATCH --gres=gpu:v100,lscratch:10",
+		"#SBATCH --mem=0",
+		"#SBATCH --array=[1-9:2]%3 -t 1-2",
+		"#SBATCH -n 5 --tasks-per-node=2",
+		"#SBATCH -N 2 -G 4 -c 3 --mem=1G",
+		"#SBATCH -N 2 --gres=gpu:4",
+		"#PBS -l select=2:ncpus=4:mpiprocs=2:mem=2gb",
+		"#PBS -l nodes=2:ppn=2,mem=2gb",
+		"#BSUB -n 8 -R span[ptile=4]",
+		"#PBS -l nodes=1:ppn=4:gpus=1,pmem=1gb,walltime=90",
+		"#PBS -lselect=2:ncpus=3:mem=1gb -l place=pack",
+		"#PBS -l ncpus=2\n#PBS -l ncpus=3",
+		"#PBS -J 1-4 -W max_run_subjobs=2 -l place=excl",
+		"true\n#$ -pe smp 2-8 -l h_vmem=2G,mem_free=1G,h_rt=1::",
+		`#BSUB -n 2 -W 1:30 -R "rusage[mem=2GB]" -gpu -`,
+		"#BSUB -J a[1-3]%2 -M 4194304",
 	} {
-		if s := read(t, text, jobscript.Flags{}); s.String() != want || s.Err("job") != nil {
-			t.Errorf("%q asks for %v (%v), want %s", text, s, s.Err("job"), want)
+		s := read(t, text, jobscript.Flags{})
+		if err := s.Err("job"); err != nil {
+			t.Errorf("%q: %v", text, err)
 		}
+		golden.Check(t, fmt.Sprintf("%+q", text), s)
 	}
 }
 
 func TestNoJobScript(t *testing.T) {
 	for _, text := range []string{"", "##SBATCH -c 2", "# SBATCH -c 2", "#$Id: run.sh $", "#$HOME/bin/sim -x", "#PBS settings", "#$ -----", "echo '#SBATCH -c 2'"} {
 		if jobscript.Read(text, jobscript.Flags{}) != nil {
-			t.Errorf("%q is taken for a job script", text)
+			t.Errorf("Read treats %q as a job script", text)
 		}
 	}
 }
 
-func TestRefused(t *testing.T) {
-	for text, want := range map[string]string{
-		"#SBATCH -J {{ name }}":      "{{ name }} is a placeholder",
-		"#PBS -l select=1:ncpus=<N>": "<N> is a placeholder",
-		"#SBATCH -c $CORES":          "no scheduler replaces $CORES",
-		"#SBATCH \u2013\u2013time=5": "typographic",
-		"#$ \u2014cwd":               "typographic",
-		"#SBATCH -J 'open":           "quote is not closed",
-		"#SBATCH --time":             "needs a value",
-		"#SBATCH --mem=lots":         "want a size",
-		"#SBATCH -n 60000 -c 60000":  "more than any host has",
-		"#SBATCH hetjob":             "several parts",
-		"#PBS -l nodes=1+1":          "2 kinds of hosts",
-		"#PBS -W depend=afterok:1":   "waits for other jobs",
-		"#$ -hold_jid 1":             "waits for other jobs",
-		"#BSUB -w done(1)":           "waits for other jobs",
+func TestRefusedDirectives(t *testing.T) {
+	for _, text := range []string{
+		"#SBATCH -J {{ name }}",
+		"#PBS -l select=1:ncpus=<N>",
+		"#SBATCH -c $CORES",
+		"#SBATCH \u2013\u2013time=5",
+		"#$ \u2014cwd",
+		"#SBATCH -J 'open",
+		"#SBATCH --time",
+		"#SBATCH --mem=lots",
+		"#SBATCH -n 60000 -c 60000",
+		"#SBATCH hetjob",
+		"#PBS -l nodes=1+1",
+		"#PBS -W depend=afterok:1",
+		"#$ -hold_jid 1",
+		"#BSUB -w done(1)",
 	} {
-		if err := read(t, "#!/bin/sh\n"+text, jobscript.Flags{}).Err("job"); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "job:2: ") {
-			t.Errorf("%q: %v, want %q at job:2", text, err, want)
+		err := read(t, "#!/bin/sh\n"+text, jobscript.Flags{}).Err("job")
+		if err == nil || !strings.HasPrefix(err.Error(), "job:2: ") {
+			t.Errorf("%q: Err() = %v, want an error at job:2", text, err)
 		}
+		golden.Check(t, text, err)
 	}
 }
 
 func TestWarnings(t *testing.T) {
-	for text, want := range map[string]string{
-		"true\n#PBS -N a\n#PBS -V": "job, lines 2, 3: #PBS after the first command",
-		"  #SBATCH -c 2":           "after blanks",
-		"#SBATCH -A <ACCOUNT>":     "<ACCOUNT> is a placeholder",
-		"#SBATCH -J $USER":         "no scheduler replaces $USER",
-		"#SBATCH -J my job":        `"job" is no option`,
-		"#SBATCH time=5":           `"time=5" is no option`,
-		"#SBATCH --begin=noon":     "the run begins now",
+	for _, text := range []string{
+		"true\n#PBS -N a\n#PBS -V",
+		"  #SBATCH -c 2",
+		"#SBATCH -A <ACCOUNT>",
+		"#SBATCH -J $USER",
+		"#SBATCH -J my job",
+		"#SBATCH time=5",
+		"#SBATCH --begin=noon",
 	} {
 		s := read(t, text, jobscript.Flags{})
-		if got := s.Warnings("job"); len(got) != 1 || !strings.Contains(got[0], want) || s.Err("job") != nil || s.Names != nil {
-			t.Errorf("%q: warnings %q, error %v, names %v; want only %q", text, got, s.Err("job"), s.Names, want)
+		got := s.Warnings("job")
+		if len(got) != 1 || s.Err("job") != nil || s.Names != nil {
+			t.Errorf("%q: warnings %q, error %v, names %v; want only one warning", text, got, s.Err("job"), s.Names)
 		}
+		golden.Check(t, fmt.Sprintf("%q", text), strings.Join(got, "\n"))
 	}
 }
 
-func TestMisspelled(t *testing.T) {
-	if got := read(t, "#SBATCH --cpu-per-task=4", jobscript.Flags{}).Warnings("job"); !strings.Contains(fmt.Sprint(got), "did you mean --cpus-per-task?") {
-		t.Errorf("warnings %q", got)
+func TestMisspelledOption(t *testing.T) {
+	if got := read(t, "#SBATCH --cpu-per-task=4", jobscript.Flags{}).Warnings("job"); !strings.Contains(fmt.Sprint(got), "--cpus-per-task") {
+		t.Errorf("Warnings() = %q, want a suggestion of --cpus-per-task", got)
 	}
 }
 
-func TestFlagsWin(t *testing.T) {
+func TestFlagsOverrideDirectives(t *testing.T) {
 	flags := jobscript.Flags{Set: []string{"cores", "gpus", "walltime"}, Cores: 2, GPUs: 1}
 	s := read(t, "#SBATCH -n 8 -c 4 --exclusive --mem-per-cpu=1G -G a100:4 -t <TIME>", flags)
-	if want := "2 cores for 2 processes, 1 GPU and 2 GB"; s.String() != want || s.Err("job") != nil {
-		t.Errorf("asks for %v (%v), want %s", s, s.Err("job"), want)
+	if s.Cores != 2 || s.Processes != 2 || s.GPUs != 1 || s.GPUModel != "" || s.Memory != 2<<30 || s.Exclusive || s.Walltime != 0 || s.Err("job") != nil {
+		t.Errorf("got %v (%v), want Cores=2 Processes=2 GPUs=1 Memory=2GiB", s, s.Err("job"))
 	}
 }
 
 func TestNames(t *testing.T) {
 	s := read(t, "#SBATCH -p a -p b,c --acco=x -C 'p|q' --image img --gres=nvme:1", jobscript.Flags{})
 	if got, want := fmt.Sprint(s.Names), "[partition b partition c account x constraint p|q option --image img resource nvme:1]"; got != want {
-		t.Errorf("names %s, want %s", got, want)
+		t.Errorf("Names = %s, want %s", got, want)
 	}
 }
 
@@ -124,11 +131,11 @@ func TestUses(t *testing.T) {
 		for seed in $SEEDS; do ./sim --in=$own/$seed.csv $1 $SCRATCH/x /etc/hosts $((N+1)) <list >out/x; done
 		cd sub && run "$SLURM_SUBMIT_DIR/image.sif" ../../up ../../$1 runs/$SLURM_JOB_ID`, ".", true, func(string) string { return "" })
 	if want := "{[../up data/*.csv image.sif list sim sub sub/runs/SLURM_JOB_ID] [out/x] [LR N SCRATCH SEEDS SLURM_JOB_ID SLURM_SUBMIT_DIR]}"; fmt.Sprint(got) != want {
-		t.Errorf("uses %v, want %s", got, want)
+		t.Errorf("Uses() = %v, want %s", got, want)
 	}
 	got = jobscript.Uses(`open("data/x.csv"), os.environ.get('LR')`, ".", false, nil)
 	if !slices.Contains(got.Reads, "data/x.csv") || !slices.Equal(got.Variables, []string{"LR"}) {
-		t.Errorf("a script in Python uses %v", got)
+		t.Errorf("Uses() of a Python script = %v, want data/x.csv and LR", got)
 	}
 }
 
@@ -175,7 +182,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, s := range jobscript.Read(text, jobscript.Flags{}) {
 			if s.Err("job") == nil && (s.Cores < 1 || s.Memory < 0 || s.GPUs < 0 || s.Walltime < 0 || s.Tasks != "" && s.Setting(jobscript.FlagArray) == nil) {
-				t.Errorf("asks for %v", s)
+				t.Errorf("Read accepts the invalid request %v", s)
 			}
 		}
 		jobscript.Uses(text, ".", true, func(string) string { return "" })

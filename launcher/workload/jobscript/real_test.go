@@ -18,15 +18,16 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
-// held is what a scheduler tells of a job that it holds, and what we read of its script.
+// held pairs a real scheduler's description of a held job with our parse of the same script.
 type held struct {
 	*testing.T
 	*jobscript.Script
 	form, told string
 }
 
-// hold submits a script for each form, whose lines stand apart by " | ". A line that begins with a
-// dash gets the prefix. Submit is sh that reads a script, prints the job and removes it.
+// hold submits one script for each line of forms, and calls check with the result. Within a form, " | "
+// separates the lines of the script, and a line that starts with a dash gets the directive prefix. The
+// submit argument is shell code that reads a script, submits it on hold, prints the job and cancels it.
 func hold(t *testing.T, system testbed.System, prefix, submit, forms string, check func(held)) {
 	t.Parallel()
 	head := testbed.SharedCluster(t, testbed.Spec{Name: "reed", System: system, Nodes: 1}).Head
@@ -38,17 +39,17 @@ func hold(t *testing.T, system testbed.System, prefix, submit, forms string, che
 			}
 			text += line + "\n"
 		}
-		told, err := head.ExecAs(t.Context(), head.User, "sh", "-c", `cd /tmp; PATH=$PATH:/opt/pbs/bin; printf '%strue\n' "$0" | { `+submit+`; }`, text)
+		output, err := head.ExecAs(t.Context(), head.User, "sh", "-c", `cd /tmp; PATH=$PATH:/opt/pbs/bin; printf '%strue\n' "$0" | { `+submit+`; }`, text)
 		s := read(t, text, jobscript.Flags{})
 		if err != nil || s.Err("job") != nil {
-			t.Errorf("%s: the scheduler says %v %s; we say %v", form, err, told, s.Err("job"))
+			t.Errorf("%s: scheduler: %v %s; Read: %v", form, err, output, s.Err("job"))
 			continue
 		}
-		check(held{t, s, strings.TrimSpace(form), string(told)})
+		check(held{t, s, strings.TrimSpace(form), string(output)})
 	}
 }
 
-// find returns the group of a pattern in what the scheduler tells.
+// find returns the first submatch of pattern in the scheduler's output, or "".
 func (h held) find(pattern string) string {
 	if m := regexp.MustCompile(pattern).FindStringSubmatch(h.told); m != nil {
 		return m[1]
@@ -59,7 +60,7 @@ func (h held) find(pattern string) string {
 func (h held) same(what string, theirs, ours any) {
 	h.Helper()
 	if fmt.Sprint(theirs) != fmt.Sprint(ours) {
-		h.Errorf("%s: %s is %v for the scheduler, %v for us", h.form, what, theirs, ours)
+		h.Errorf("%s: %s: the scheduler has %v, Read has %v", h.form, what, theirs, ours)
 	}
 }
 
@@ -73,7 +74,7 @@ func (h held) name(kind gat.NameKind) string {
 	return strings.Join(list, ",")
 }
 
-// inSeconds reads [D-]HH:MM:SS or seconds.
+// inSeconds parses [D-]HH:MM:SS or a number of seconds.
 func inSeconds(text string) (n int) {
 	parts := strings.FieldsFunc(text, func(c rune) bool { return c == ':' || c == '-' })
 	slices.Reverse(parts)
@@ -84,7 +85,7 @@ func inSeconds(text string) (n int) {
 	return n
 }
 
-// inBytes reads a number with K, M or G for powers of 1024.
+// inBytes parses a size with an optional suffix K, M or G (powers of 1024).
 func inBytes(text string) int64 {
 	text = strings.TrimSuffix(strings.ToUpper(text), "B")
 	digits := strings.TrimRight(text, "KMG")
@@ -92,7 +93,7 @@ func inBytes(text string) int64 {
 	return int64(n * map[string]float64{"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30}[text[len(digits):]])
 }
 
-func TestAsSlurmReads(t *testing.T) {
+func TestReadMatchesSlurm(t *testing.T) {
 	const submit = `id=$(sbatch -H --parsable) && scontrol show job $id && scancel $id`
 	hold(t, testbed.Slurm, "#SBATCH", submit, `
 		--time=90
@@ -195,7 +196,7 @@ func from(dir, file string) string {
 	return path.Join(dir, file)
 }
 
-func TestAsGridEngineReads(t *testing.T) {
+func TestReadMatchesGridEngine(t *testing.T) {
 	const submit = `id=$(qsub -h -terse -w n | tail -n 1) && qstat -j ${id%%.*} && qdel ${id%%.*}`
 	hold(t, testbed.SGE, "#$", submit, `
 		-l h_rt=90
@@ -235,7 +236,7 @@ func TestAsGridEngineReads(t *testing.T) {
 	})
 }
 
-func TestAsPBSReads(t *testing.T) {
+func TestReadMatchesPBS(t *testing.T) {
 	const submit = `id=$(qsub -f -h) && qstat -f -w "$id" && qdel "$id"`
 	hold(t, testbed.PBS, "#PBS", submit, `
 		-l walltime=90

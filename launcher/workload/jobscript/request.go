@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -17,9 +18,9 @@ type request struct {
 	processesPerGPU int
 	coresPerGPU     int
 	memoryPerGPU    int64
-	leastMemory     int64            // lower bound from a secondary memory resource, such as vmem
+	minMemory       int64            // lower bound from a secondary memory resource, such as vmem
 	memories        map[string]int64 // Grid Engine: memory per core, by resource name
-	mostTasks       int              // limit on the array tasks that run at once
+	maxConcurrent   int              // limit on the array tasks that run at once
 	resources       []string         // PBS: names of the resources seen so far
 	chunks          int              // PBS: number of chunks
 	packed          bool             // all chunks are on one host
@@ -30,16 +31,16 @@ type request struct {
 // The keys of the directives that are used in several places. They also appear in messages.
 const (
 	keyHosts     = "hosts"
-	keyPerHost   = "processes on each host"
+	keyPerHost   = "processes per host"
 	keyProcesses = "processes"
 	keyMemory    = "memory"
 	keyWalltime  = "wall time"
-	keyWarning   = "signal before the end"
+	keyWarning   = "signal before the time limit"
 	keyStdout    = "file for standard output"
 	keyStderr    = "file for standard error"
 )
 
-const alike = "the workers of a job are all alike"
+const uniformWorkers = "all workers of a job have the same resources"
 
 // total computes the resources that one worker needs.
 func (r *reader) total() {
@@ -48,30 +49,31 @@ func (r *reader) total() {
 		r.Processes, r.PerHost = cmp.Or(r.Processes, r.perHost), true
 	}
 	r.GPUs = max(r.GPUs, r.ProcessGPUs*max(r.Processes, 1))
-	if r.given(FlagGPUs) {
+	if r.flagIsSet(FlagGPUs) {
 		r.GPUs = r.flags.GPUs
 	}
 	r.Processes = cmp.Or(r.Processes, r.processesPerGPU*r.GPUs)
 	r.Cores = max(r.Cores, max(r.Processes, 1)*max(r.ProcessCores, 1), r.coresPerGPU*r.GPUs)
-	if r.given(FlagCores) {
+	if r.flagIsSet(FlagCores) {
 		r.Cores = max(r.flags.Cores, 1)
 		r.Processes = min(r.Processes, r.Cores)
 		r.AllProcesses = min(r.AllProcesses, r.Processes*r.Hosts)
 		r.ProcessCores = r.Cores / max(r.Processes, 1)
 	}
 	if r.Cores > wire.MaxCores || r.GPUs > wire.MaxCores {
-		r.refuse("the script asks for %d cores and %d GPUs, more than any host has; --cores N and --gpus N ask for fewer", r.Cores, r.GPUs)
+		r.refuse(hint.Add("the script requests %d cores and %d GPUs, which is more than any host has",
+			"request fewer with --cores N and --gpus N"), r.Cores, r.GPUs)
 		return
 	}
-	r.Memory = max(r.Memory, r.leastMemory, times(r.MemoryPerCore, r.Cores), times(r.memoryPerGPU, r.GPUs))
+	r.Memory = max(r.Memory, r.minMemory, times(r.MemoryPerCore, r.Cores), times(r.memoryPerGPU, r.GPUs))
 	if r.GPUs == 0 {
 		r.GPUModel = ""
 	}
 	if r.GPUModel != "" {
 		r.Names = append(r.Names, gat.Name{Kind: gat.GPUName, Value: r.GPUModel, Scheduler: r.scheduler})
 	}
-	if r.mostTasks > 0 && r.Tasks != "" && !strings.Contains(r.Tasks, "%") {
-		r.Tasks += "%" + strconv.Itoa(r.mostTasks)
+	if r.maxConcurrent > 0 && r.Tasks != "" && !strings.Contains(r.Tasks, "%") {
+		r.Tasks += "%" + strconv.Itoa(r.maxConcurrent)
 	}
 	if r.joinToStderr {
 		r.Stdout = r.Stderr
@@ -120,32 +122,32 @@ func processes(r *reader, value string) { set(r, &r.Processes, positive, value, 
 
 func perHost(r *reader, value string) { set(r, &r.perHost, positive, value, keyPerHost, "") }
 
-func tasks(r *reader, value string) { set(r, &r.Tasks, array, value, "tasks of a sweep", FlagArray) }
+func tasks(r *reader, value string) { set(r, &r.Tasks, array, value, "sweep tasks", FlagArray) }
 
-func mostTasks(r *reader, value string) {
-	set(r, &r.mostTasks, count, value, "tasks at once", FlagArray)
+func maxConcurrentTasks(r *reader, value string) {
+	set(r, &r.maxConcurrent, count, value, "maximum concurrent tasks", FlagArray)
 }
 
 func exclusive(r *reader, _ string) {
-	if r.given(FlagCores) {
-		r.note(Ignored, "--cores replaces it")
+	if r.flagIsSet(FlagCores) {
+		r.record(Ignored, "overridden by --cores")
 		return
 	}
 	r.Exclusive = true
-	r.note(Obeyed, "a host for itself, with all that it has")
+	r.record(Obeyed, "exclusive use of a whole host")
 }
 
 // setText applies an option whose value is a name or a path.
 func (r *reader) setText(to *string, value, what string) {
 	*to = value
-	if d := r.obey(what, "%s: %s", what, value); unfilled(value) != "" {
-		d.Warning = unfilled(value) + "; it is taken as it is written"
+	if d := r.apply(what, "%s: %s", what, value); placeholderWarning(value) != "" {
+		d.Warning = "the value is used literally: " + placeholderWarning(value)
 	}
 }
 
-func jobName(r *reader, value string) { r.setText(&r.Name, value, "name of the job") }
+func jobName(r *reader, value string) { r.setText(&r.Name, value, "job name") }
 
-func directory(r *reader, value string) { r.setText(&r.Dir, value, "directory to start in") }
+func directory(r *reader, value string) { r.setText(&r.Dir, value, "working directory") }
 
 func shell(r *reader, value string) {
 	path, _, _ := strings.Cut(value, "@") // PBS allows PATH@HOST, to name a shell for each host
@@ -154,7 +156,7 @@ func shell(r *reader, value string) {
 
 func stdin(r *reader, value string) {
 	if value == "none" || value == "/dev/null" {
-		r.note(Obeyed, "it has no standard input")
+		r.record(Obeyed, "the script has no standard input")
 		return
 	}
 	file := form[string]{func(s string) (string, bool) { return s, !strings.ContainsAny(s, "%$") }, strconv.Quote, "a file that is the same for all tasks"}
@@ -171,7 +173,7 @@ func export(r *reader, value string) {
 			r.Export = append(r.Export, one)
 		}
 	}
-	r.note(Obeyed, "as --env").Warning = unfilled(value)
+	r.record(Obeyed, "same as --env").Warning = placeholderWarning(value)
 }
 
 // exportOnly is like export, for schedulers that send no other variables unless the list contains ALL.
@@ -182,31 +184,31 @@ func exportOnly(r *reader, value string) {
 	switch {
 	case len(r.Export) > 0:
 	case r.OnlyExport:
-		r.last().Meaning = "no variable of this terminal goes along"
+		r.last().Meaning = "none of your environment variables are sent to the workers"
 	default:
-		r.last().Meaning = "the variables that the script reads go along"
+		r.last().Meaning = "the variables that the script reads are sent to the workers"
 	}
 }
 
 // requeue handles an option that says whether a job may be restarted.
 func requeue(r *reader, value string) {
 	const key = "requeue"
-	r.Requeue, r.NoRequeue = yes(value), !yes(value)
+	r.Requeue, r.NoRequeue = isYes(value), !isYes(value)
 	switch {
 	case r.NoRequeue:
-		r.obey(key, "a worker that is lost with its host does not start again (--on-failure cancel); tasks of a sweep always do")
-	case r.given(FlagRetries):
+		r.apply(key, "a worker whose host is lost is not restarted (--on-failure cancel), but the tasks of a sweep always are")
+	case r.flagIsSet(FlagRetries):
 		r.Requeue = false
-		r.replace(key, Ignored, "--retries replaces it")
+		r.replace(key, Ignored, "overridden by --retries")
 	default:
-		r.obey(key, "it starts again when its host is lost, and once when it fails (--retries 1)")
+		r.apply(key, "the script is restarted if its host is lost, and once if it fails (--retries 1)")
 	}
 }
 
 // mail handles an option that lists the events on which a job wants mail.
 func mail(r *reader, value string) {
 	r.Mail = !strings.EqualFold(value, "none") && value != "n"
-	r.note(NoMeaning, noMail)
+	r.record(NoMeaning, noMail)
 }
 
 // fixed returns a handler for an option without a value, which calls h with the given value.

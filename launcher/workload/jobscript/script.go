@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Script is the request that a script's directives make of one scheduler. A zero field was not
+// A Script is the resource request in a job script's directives for one scheduler. A zero field was not
 // requested.
 type Script struct {
 	// The embedded Script is the part that is sent to the worker. Stdout, Stderr and Dir are as written in
@@ -49,7 +49,7 @@ type Directive struct {
 	Line    int    `json:"line"`
 	Text    string `json:"text"`
 	Effect  Effect `json:"effect"`
-	Meaning string `json:"meaning"` // what Zorilla does, or why it does not
+	Meaning string `json:"meaning"` // what Zorilla does, or why it does not; may end with a hint
 
 	// Warning is shown to the user at each run. It is usually empty.
 	Warning string `json:"warning,omitempty"`
@@ -107,7 +107,7 @@ func Prefer(kinds []*Script, schedulers []string) *Script {
 		if other == chosen {
 			continue
 		}
-		why := fmt.Sprintf("the %s lines count, not the %s lines", chosen.Prefix, other.Prefix)
+		why := fmt.Sprintf("the %[2]s lines are ignored, because the %[1]s lines are used", chosen.Prefix, other.Prefix)
 		hasSite := slices.Contains(schedulers, other.Scheduler)
 		if hasSite {
 			chosen.Names = append(chosen.Names, other.Names...)

@@ -7,30 +7,31 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // slurm returns the dialect for the options of sbatch(1).
 func slurm() *dialect {
 	return dialect{scheduler: wire.Slurm, title: "Slurm", prefix: "#SBATCH", finish: finishSlurm}.with(false, map[string]handler{
-		"nodes|N=":                        func(r *reader, v string) { hosts(r, least(v, "-")) },
+		"nodes|N=":                        func(r *reader, v string) { hosts(r, lowerBound(v, "-")) },
 		"ntasks|n=":                       processes,
 		"ntasks-per-node|tasks-per-node=": perHost,
-		"ntasks-per-gpu=":                 func(r *reader, v string) { set(r, &r.processesPerGPU, positive, v, "processes for each GPU", "") },
-		"cpus-per-task|c=":                func(r *reader, v string) { set(r, &r.ProcessCores, positive, v, "cores of each process", FlagCores) },
-		"cpus-per-gpu=":                   func(r *reader, v string) { set(r, &r.coresPerGPU, positive, v, "cores for each GPU", FlagCores) },
+		"ntasks-per-gpu=":                 func(r *reader, v string) { set(r, &r.processesPerGPU, positive, v, "processes per GPU", "") },
+		"cpus-per-task|c=":                func(r *reader, v string) { set(r, &r.ProcessCores, positive, v, "cores per process", FlagCores) },
+		"cpus-per-gpu=":                   func(r *reader, v string) { set(r, &r.coresPerGPU, positive, v, "cores per GPU", FlagCores) },
 		"mincpus=":                        cores,
 		"exclusive":                       exclusive,
 
 		"mem=":         func(r *reader, v string) { slurmMemory(r, &r.Memory, v, "") },
-		"mem-per-cpu=": func(r *reader, v string) { slurmMemory(r, &r.MemoryPerCore, v, " for each core") },
-		"mem-per-gpu=": func(r *reader, v string) { slurmMemory(r, &r.memoryPerGPU, v, " for each GPU") },
+		"mem-per-cpu=": func(r *reader, v string) { slurmMemory(r, &r.MemoryPerCore, v, " per core") },
+		"mem-per-gpu=": func(r *reader, v string) { slurmMemory(r, &r.memoryPerGPU, v, " per GPU") },
 		"tmp=":         func(r *reader, v string) { set(r, &r.Disk, size(mb), v, "scratch space", FlagDisk) },
 
 		"gres=":                           gres,
 		"gpus|G=":                         func(r *reader, v string) { slurmGPUs(r, &r.GPUs, v, "GPUs"); r.allGPUs = true },
 		"gpus-per-node= gpus-per-socket=": func(r *reader, v string) { slurmGPUs(r, &r.GPUs, v, "GPUs"); r.allGPUs = false },
-		"gpus-per-task=":                  func(r *reader, v string) { slurmGPUs(r, &r.ProcessGPUs, v, "GPUs of each process") },
+		"gpus-per-task=":                  func(r *reader, v string) { slurmGPUs(r, &r.ProcessGPUs, v, "GPUs per process") },
 
 		"time|t=":    func(r *reader, v string) { set(r, &r.Walltime, slurmTime, v, keyWalltime, FlagWalltime) },
 		"signal=":    slurmSignal,
@@ -58,10 +59,10 @@ func slurm() *dialect {
 
 		"mail-type=":          mail,
 		"mail-user=":          forAddress,
-		"begin|b= hold|H":     later,
+		"begin|b= hold|H":     deferredStart,
 		"dependency|d=":       slurmDependency,
-		"clusters|cluster|M=": noMeaning("--site chooses the cluster"),
-		"wrap= export-file= nodefile|F= container= bb= bbf= uid= gid=": refused("there is no such thing here; remove the line"),
+		"clusters|cluster|M=": noMeaning("--site selects the cluster instead"),
+		"wrap= export-file= nodefile|F= container= bb= bbf= uid= gid=": refused(hint.Add("this option is not supported", "remove the line")),
 
 		"nice priority= time-min= deadline= comment= wckey= prefer= oversubscribe|s|share overcommit|O kill-on-invalid-dep= profile= acctg-freq= reboot": forQueue,
 		"parsable verbose|v quiet|Q wait|W test-only ignore-pbs propagate":                                                                               forSubmit,
@@ -77,8 +78,8 @@ func finishSlurm(r *reader) {
 		r.hosts = min(r.hosts, r.Processes)
 	}
 	if d := r.find(keyMemory); d != nil && r.Memory+r.MemoryPerCore+r.memoryPerGPU == 0 {
-		d.Meaning = "memory: all that the host has"
-		r.Exclusive = !r.given(FlagCores)
+		d.Meaning = "memory: all memory of the host"
+		r.Exclusive = !r.flagIsSet(FlagCores)
 	}
 }
 
@@ -121,7 +122,7 @@ func gres(r *reader, list string) {
 func slurmGPUs(r *reader, to *int, value, what string) {
 	model, number, both := strings.Cut(value, ":")
 	switch {
-	case unfilled(value) != "", !both && strings.Trim(value, "0123456789-") == "":
+	case placeholderWarning(value) != "", !both && strings.Trim(value, "0123456789-") == "":
 		model, number = "", value
 	case !both:
 		number = "1"
@@ -129,7 +130,7 @@ func slurmGPUs(r *reader, to *int, value, what string) {
 	if set(r, to, count, number, what, FlagGPUs) {
 		r.GPUModel = model
 		if model != "" {
-			r.last().Meaning += ", of a host whose GPUs are named " + model
+			r.last().Meaning += ", on a host with GPU model " + model
 		}
 	}
 }
@@ -143,12 +144,12 @@ func slurmSignal(r *reader, value string) {
 	name, before, _ := strings.Cut(rest, "@")
 	n, err := strconv.ParseUint(cmp.Or(before, "60"), 10, 16)
 	if err != nil {
-		r.refuse("want up to 65535 seconds behind the @")
+		r.refuse("expected at most 65535 seconds after the @")
 		return
 	}
 	if set(r, &r.Warning.Signal, signal, name, keyWarning, "") {
 		r.Warning.Before, r.Warning.Shell = time.Duration(n)*time.Second, strings.ContainsAny(to, "Bb")
-		r.last().Meaning += ", " + strconv.Itoa(int(n)) + " s before its own or its pilot's wall time ends (stop_before)"
+		r.last().Meaning += ", " + strconv.Itoa(int(n)) + " s before the wall time of the job or of its pilot ends (stop_before)"
 	}
 }
 
@@ -160,17 +161,17 @@ func slurmPath(value string) string {
 }
 
 func openMode(r *reader, value string) {
-	meaning := "output files begin anew"
+	meaning := "output files are truncated"
 	r.Append = strings.HasPrefix(strings.ToLower(value), "a")
 	if r.Append {
-		meaning = "output is added to its files"
+		meaning = "output is appended to existing files"
 	}
-	r.obey("open-mode", "%s", meaning)
+	r.apply("open-mode", "%s", meaning)
 }
 
 func slurmDependency(r *reader, value string) {
 	if value == "singleton" || value == "" {
-		r.note(NoMeaning, "each run has its own copy of the directory, and waits for no other")
+		r.record(NoMeaning, "runs never wait for each other, because each has its own copy of the directory")
 		return
 	}
 	dependency(r, value)

@@ -11,20 +11,20 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-// TestFormsInUse counts what becomes of the directives that people write. ZORILLA_DIRECTIVES
-// names a table with a line for each form: scheduler, number of repositories, and the form, in which
-// 9 stands for a number and NAME for a word. Each number is read as 1, so a form for hosts counts
-// as obeyed; with a larger one it is refused.
+// TestFormsInUse counts the effects of the directives found in real scripts. ZORILLA_DIRECTIVES is the
+// path of a table with one line for each form of directive: the scheduler, the number of repositories that
+// use the form, and the form itself. In a form, 9 stands for any number and NAME for any word. The test
+// replaces each number with 1.
 func TestFormsInUse(t *testing.T) {
 	if os.Getenv("ZORILLA_DIRECTIVES") == "" {
-		t.Skip("ZORILLA_DIRECTIVES names no table of directives")
+		t.Skip("set ZORILLA_DIRECTIVES to a table of directives to run this test")
 	}
 	table, err := os.ReadFile(os.Getenv("ZORILLA_DIRECTIVES"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	prefixes := map[string]string{"slurm": "#SBATCH ", "pbs": "#PBS ", "lsf": "#BSUB "}
-	// The table hides the names of LSF's long options and of signals, too.
+	// The table also replaces the names of signals and of LSF's long options with NAME.
 	fill := strings.NewReplacer("-gNAME", "-gpu", "-aNAME \"", "-alloc_flags \"", "-sNAME", "-sp", "-cNAME ", "-cwd ", "-eNAME '", "-ext '", "-eNAME ", "-eo ",
 		"signal=NAME", "signal=SIGUSR1", "NAME", "word", "9", "1")
 	const unknown = "unknown option"
@@ -53,6 +53,6 @@ func TestFormsInUse(t *testing.T) {
 		t.Logf("%5.2f %% %s", 100*counts[i]/all, effect)
 	}
 	if share := 1 - (counts[len(worst)-1]+counts[len(worst)-2])/all; !(share >= 0.99) {
-		t.Errorf("%.2f %% of the lines are obeyed or left out, want 99", 100*share)
+		t.Errorf("%.2f%% of the directives are neither ignored nor refused, want at least 99%%", 100*share)
 	}
 }

@@ -65,12 +65,12 @@ func (u *usage) visit(node syntax.Node) bool {
 	switch n := node.(type) {
 	case *syntax.ParamExp:
 		if n.Param != nil {
-			u.reads(n.Param.Value)
+			u.recordVariable(n.Param.Value)
 		}
 	case *syntax.ArithmExp:
 		syntax.Walk(n, func(node syntax.Node) bool { // in arithmetic, a variable needs no $
 			if lit, ok := node.(*syntax.Lit); ok {
-				u.reads(lit.Value)
+				u.recordVariable(lit.Value)
 			}
 			return true
 		})
@@ -80,7 +80,7 @@ func (u *usage) visit(node syntax.Node) bool {
 		}
 		switch {
 		case n.Naked: // export NAME
-			u.reads(n.Name.Value)
+			u.recordVariable(n.Name.Value)
 		case n.Value != nil:
 			syntax.Walk(n.Value, u.visit)
 			u.values[n.Name.Value] = u.expand(n.Value.Parts)
@@ -91,22 +91,22 @@ func (u *usage) visit(node syntax.Node) bool {
 	case *syntax.DeclClause: // programs may read the files that exported variables name
 		for _, a := range n.Args {
 			if a.Value != nil && n.Variant.Value == "export" {
-				u.names(a.Value)
+				u.recordReads(a.Value)
 			}
 		}
 	case *syntax.ArrayElem:
 		if n.Value != nil {
-			u.names(n.Value)
+			u.recordReads(n.Value)
 		}
 	case *syntax.WordIter:
 		u.values[n.Name.Value] = "*"
-		u.names(n.Items...)
+		u.recordReads(n.Items...)
 	case *syntax.Redirect:
 		switch n.Op {
 		case syntax.RdrIn:
-			u.names(n.Word)
+			u.recordReads(n.Word)
 		case syntax.RdrOut, syntax.AppOut, syntax.RdrAll, syntax.AppAll:
-			u.makes(n.Word)
+			u.recordWrites(n.Word)
 		}
 	case *syntax.CallExpr:
 		u.call(n.Args)
@@ -130,23 +130,23 @@ func (u *usage) call(args []*syntax.Word) {
 			u.values[a.Lit()] = "*"
 		}
 	case name == "mkdir", name == "touch", name == "tee":
-		u.makes(args[1:]...)
+		u.recordWrites(args[1:]...)
 	case slices.Contains(readNoFiles, name):
 	case strings.Contains(name, "/"):
-		u.names(args...)
+		u.recordReads(args...)
 	default:
-		u.names(args[1:]...)
+		u.recordReads(args[1:]...)
 	}
 }
 
-func (u *usage) reads(name string) {
+func (u *usage) recordVariable(name string) {
 	if _, set := u.values[name]; !set && syntax.ValidName(name) {
 		u.Variables = append(u.Variables, name)
 	}
 }
 
-// names records words that may name input files, either as a whole or after an "=".
-func (u *usage) names(words ...*syntax.Word) {
+// recordReads records words that may name input files, either as a whole or after an "=".
+func (u *usage) recordReads(words ...*syntax.Word) {
 	for _, w := range words {
 		text := u.expand(w.Parts)
 		for _, field := range append(strings.Fields(text), text) {
@@ -160,8 +160,8 @@ func (u *usage) names(words ...*syntax.Word) {
 	}
 }
 
-// makes records words that name files which the script writes.
-func (u *usage) makes(words ...*syntax.Word) {
+// recordWrites records words that name files which the script writes.
+func (u *usage) recordWrites(words ...*syntax.Word) {
 	for _, w := range words {
 		if file, ok := u.resolve(u.expand(w.Parts)); ok {
 			u.Writes = append(u.Writes, file)
@@ -271,7 +271,7 @@ func (u *usage) guess(text string) {
 			}
 		}
 		for _, m := range likeVariable.FindAllStringSubmatch(strings.ReplaceAll(line, "$ENV{", "ENV{"), -1) {
-			u.reads(m[1] + m[2])
+			u.recordVariable(m[1] + m[2])
 		}
 	}
 }

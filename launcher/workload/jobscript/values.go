@@ -29,8 +29,8 @@ func parseCount(s string) (int, bool) {
 	return n, err == nil && n >= 0 && n <= wire.MaxCores
 }
 
-// least returns the lower bound of a range such as 2-8. The lower bound of -8 is 1.
-func least(value, dash string) string {
+// lowerBound returns the lower bound of a range such as 2-8. The lower bound of -8 is 1.
+func lowerBound(value, dash string) string {
 	if strings.HasPrefix(value, dash) {
 		return "1"
 	}
@@ -132,7 +132,7 @@ var signal = form[string]{
 	},
 	func(s string) string { return "SIG" + s }, "a signal such as USR1 or TERM"}
 
-// yes reports whether a value means yes.
-func yes(value string) bool {
+// isYes reports whether a value means yes.
+func isYes(value string) bool {
 	return slices.Contains([]string{"y", "yes", "true", "1"}, strings.ToLower(value))
 }

@@ -18,7 +18,7 @@ import (
 // build builds a wheel from a package's source on this machine. It fails unless the wheel is pure Python,
 // or the target platform accepts wheels built for this machine.
 func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
-	w.tell(fmt.Sprintf("builds %s %s", p.Name, p.Version))
+	w.report(fmt.Sprintf("building %s %s from source", p.Name, p.Version))
 	dir, err := os.MkdirTemp(w.dir, "build-")
 	if err != nil {
 		return artefact{}, err
@@ -26,19 +26,19 @@ func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
 	defer removeDir(filepath.Join(dir, cloneName))
 	source, err := w.sourceOf(p, dir)
 	if err != nil {
-		return artefact{}, fmt.Errorf("source of %s %s: %w", p.Name, p.Version, err)
+		return artefact{}, fmt.Errorf("download the source of %s %s: %w", p.Name, p.Version, err)
 	}
 	out := filepath.Join(dir, "out")
 	if _, err := w.uv.run(w.ctx, dir, "build", "--wheel", "--python", fmt.Sprintf("3.%d", minor), "--out-dir", out, source); err != nil {
-		return artefact{}, fmt.Errorf("build of %s %s: %w", p.Name, p.Version, err)
+		return artefact{}, fmt.Errorf("build %s %s: %w", p.Name, p.Version, err)
 	}
 	made, _ := filepath.Glob(filepath.Join(out, "*.whl"))
 	if len(made) != 1 {
-		return artefact{}, fmt.Errorf("build of %s %s: it made %d wheels", p.Name, p.Version, len(made))
+		return artefact{}, fmt.Errorf("the build of %s %s produced %d wheels instead of one", p.Name, p.Version, len(made))
 	}
 	wheel := artefact{Path: made[0]}
-	if here, err := parsePlatform(Here()); !strings.HasSuffix(made[0], "-any.whl") && (err != nil || w.platform.takes(here) == 0) {
-		return artefact{}, fmt.Errorf("%s %s was built for this machine, and does not run on %v", p.Name, p.Version, w.platform)
+	if here, err := parsePlatform(Here()); !strings.HasSuffix(made[0], "-any.whl") && (err != nil || w.platform.compatibility(here) == 0) {
+		return artefact{}, fmt.Errorf("%s %s was compiled for this machine, and does not run on %v", p.Name, p.Version, w.platform)
 	}
 	f, err := os.Open(made[0])
 	if err != nil {
@@ -56,8 +56,8 @@ func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
 // cloneName is the name of the directory into which a package's git repository is cloned.
 const cloneName = "clone"
 
-// cloneTime is the timeout for the git commands that fetch a package's source.
-const cloneTime = 30 * time.Minute
+// cloneTimeout is the timeout for the git commands that fetch a package's source.
+const cloneTimeout = 30 * time.Minute
 
 // sourceOf downloads or clones the source of a package into dir, and returns its path.
 func (w *preparation) sourceOf(p lockedPackage, dir string) (string, error) {
@@ -69,9 +69,9 @@ func (w *preparation) sourceOf(p lockedPackage, dir string) (string, error) {
 		return archive, os.Symlink(w.cache.fileOf(*a), archive)
 	}
 	if p.VCS == nil || !isHex(p.VCS.Commit) || !filepath.IsLocal(cmp.Or(p.VCS.Subdirectory, ".")) {
-		return "", errors.New("the lock file names no archive and no commit")
+		return "", errors.New("the lock file lists neither a source archive nor a git commit")
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, cloneTime)
+	ctx, cancel := context.WithTimeout(w.ctx, cloneTimeout)
 	defer cancel()
 	clone := filepath.Join(dir, cloneName)
 	for _, args := range [][]string{
@@ -82,7 +82,7 @@ func (w *preparation) sourceOf(p lockedPackage, dir string) (string, error) {
 		cmd := exec.CommandContext(ctx, "git", args...)
 		cmd.Env, cmd.WaitDelay = append(os.Environ(), "GIT_TERMINAL_PROMPT=0"), time.Second
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("git: %s", complaint(string(out), err))
+			return "", fmt.Errorf("git: %s", errorMessage(string(out), err))
 		}
 	}
 	return filepath.Join(clone, p.VCS.Subdirectory), nil

@@ -39,15 +39,15 @@ type Cache struct{ Dir string }
 func OpenCache(dir string) (*Cache, error) {
 	dir, err := cacheDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("place for packages: %w", err)
+		return nil, fmt.Errorf("open the package cache: %w", err)
 	}
 	c := &Cache{dir}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
-		return nil, fmt.Errorf("place for packages: %w", err)
+		return nil, fmt.Errorf("open the package cache: %w", err)
 	}
-	for _, path := range []string{dir, c.at(filesName), c.at(usedName), c.at(setsName), c.at(toolsName)} {
+	for _, path := range []string{dir, c.join(filesName), c.join(usedName), c.join(setsName), c.join(toolsName)} {
 		if err := disk.SafeDir(path); err != nil {
-			return nil, fmt.Errorf("place for packages: %w", err)
+			return nil, fmt.Errorf("open the package cache: %w", err)
 		}
 	}
 	return c, nil
@@ -62,19 +62,19 @@ func cacheDir(dir string) (string, error) {
 	return filepath.Join(base, "zorilla", "packages"), err
 }
 
-func (c *Cache) at(parts ...string) string {
+func (c *Cache) join(parts ...string) string {
 	return filepath.Join(append([]string{c.Dir}, parts...)...)
 }
 
 // Installed returns the directory in which the packages of jobs on this machine are installed.
-func (c *Cache) Installed() string { return c.at(treesName) }
+func (c *Cache) Installed() string { return c.join(treesName) }
 
 // lock prevents two runs from downloading the same files at once.
 func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
-	path := c.at("lock")
+	path := c.join("lock")
 	f, err := filelock.WaitPath(ctx, path, filelock.Exclusive)
 	if err != nil {
-		return nil, fmt.Errorf("%s is held by another run: %w", path, err)
+		return nil, fmt.Errorf("%s is locked by another run: %w", path, err)
 	}
 	return f, nil
 }
@@ -82,18 +82,18 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 // touch records the use of the file at path, if it is an artefact. It does not change the file's own
 // modification time, because another job may be sending the file and would treat a new time as a change.
 func (c *Cache) touch(path string) {
-	if filepath.Dir(path) != c.at(filesName) {
+	if filepath.Dir(path) != c.join(filesName) {
 		return
 	}
-	mark, now := c.at(usedName, filepath.Base(path)), time.Now()
+	mark, now := c.join(usedName, filepath.Base(path)), time.Now()
 	if os.Chtimes(mark, now, now) != nil {
-		os.WriteFile(mark, nil, 0o600) //nolint:errcheck // the artefact may go sooner
+		os.WriteFile(mark, nil, 0o600) //nolint:errcheck // at worst, the artefact is evicted earlier
 	}
 }
 
 // lastUse returns when an artefact was fetched or last used.
 func (c *Cache) lastUse(artefact fs.FileInfo) time.Time {
-	if mark, err := os.Stat(c.at(usedName, artefact.Name())); err == nil && mark.ModTime().After(artefact.ModTime()) {
+	if mark, err := os.Stat(c.join(usedName, artefact.Name())); err == nil && mark.ModTime().After(artefact.ModTime()) {
 		return mark.ModTime()
 	}
 	return artefact.ModTime()
@@ -110,10 +110,10 @@ func (c *Cache) useSet(dir string) *Set {
 	return s
 }
 
-// prune removes the least recently used artefacts until the rest total at most the given number of bytes.
-// It then removes the sets with missing files. The caller must hold the cache's lock.
-func (c *Cache) prune(most int64) error {
-	entries, err := os.ReadDir(c.at(filesName))
+// prune removes the least recently used artefacts until the rest total at most limit bytes. It then
+// removes the sets with missing files. The caller must hold the cache's lock.
+func (c *Cache) prune(limit int64) error {
+	entries, err := os.ReadDir(c.join(filesName))
 	if err != nil {
 		return err
 	}
@@ -129,17 +129,17 @@ func (c *Cache) prune(most int64) error {
 	var errs []error
 	for _, info := range infos {
 		total += info.Size()
-		if total > most {
-			errs = append(errs, os.Remove(c.at(filesName, info.Name())), disk.Remove(c.at(usedName, info.Name())))
+		if total > limit {
+			errs = append(errs, os.Remove(c.join(filesName, info.Name())), disk.Remove(c.join(usedName, info.Name())))
 		}
 	}
-	sets, err := os.ReadDir(c.at(setsName))
+	sets, err := os.ReadDir(c.join(setsName))
 	for _, e := range sets {
 		info, err := e.Info()
 		if err != nil || strings.HasPrefix(e.Name(), "new-") && time.Since(info.ModTime()) < 24*time.Hour {
 			continue // the set is still being prepared
 		}
-		if dir := c.at(setsName, e.Name()); readSet(dir) == nil {
+		if dir := c.join(setsName, e.Name()); readSet(dir) == nil {
 			errs = append(errs, disk.Remove(dir))
 		}
 	}
@@ -185,7 +185,7 @@ func Clear(dir string) error {
 		return err
 	}
 	c := &Cache{path}
-	busy, cancel := context.WithTimeoutCause(context.Background(), time.Second, errors.New("it fetches packages"))
+	busy, cancel := context.WithTimeoutCause(context.Background(), time.Second, errors.New("that run is downloading packages"))
 	defer cancel()
 	lock, err := c.lock(busy)
 	if err != nil {
@@ -196,7 +196,7 @@ func Clear(dir string) error {
 	_, err = installed.Clear()
 	errs := []error{err}
 	for _, name := range []string{setsName, filesName, usedName, toolsName} {
-		errs = append(errs, disk.Remove(c.at(name)))
+		errs = append(errs, disk.Remove(c.join(name)))
 	}
 	return errors.Join(errs...)
 }

@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// TestUseChangesNoArtefact: the one that was used last stays, with the time that a job which sends it has seen.
-func TestUseChangesNoArtefact(t *testing.T) {
+// Recording the use of an artefact protects it from eviction. It must not change the file's modification
+// time, which a job that is sending the file relies on.
+func TestTouchPreservesModTime(t *testing.T) {
 	c, err := OpenCache(filepath.Join(t.TempDir(), "cache"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	used, unused := c.at(filesName, "used"), c.at(filesName, "unused")
+	used, unused := c.join(filesName, "used"), c.join(filesName, "unused")
 	old := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	for path, at := range map[string]time.Time{used: old, unused: old.Add(time.Hour)} {
 		if err := errors.Join(os.WriteFile(path, []byte("x"), 0o600), os.Chtimes(path, at, at)); err != nil {
@@ -23,9 +24,9 @@ func TestUseChangesNoArtefact(t *testing.T) {
 	}
 	c.touch(used)
 	if err := c.prune(1); err != nil || isFile(unused) {
-		t.Errorf("the unused one stays: %v", err)
+		t.Errorf("prune() = %v, want nil and the unused artefact removed", err)
 	}
 	if info, err := os.Stat(used); err != nil || !info.ModTime().Equal(old) {
-		t.Errorf("the used one is gone or has changed: %v", err)
+		t.Errorf("the used artefact was removed or modified: %v", err)
 	}
 }

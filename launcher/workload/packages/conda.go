@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
@@ -35,7 +36,7 @@ func (o *Options) conda() (source, error) {
 	prefix, named := o.Getenv("CONDA_PREFIX"), o.Choice == Conda
 	switch {
 	case prefix == "" && named:
-		return nil, errors.New("--packages conda: no conda environment is active; type \"conda activate NAME\" first")
+		return nil, hint.Errorf(errors.New("--packages conda: no conda environment is active"), "run conda activate NAME first")
 	case prefix == "" || !named && (o.Getenv("CONDA_DEFAULT_ENV") == "base" || isDir(filepath.Join(prefix, "condabin"))):
 		return nil, nil
 	case !named && !o.runsFrom(prefix):
@@ -64,7 +65,7 @@ func (s *condaSource) identify(w io.Writer) error {
 		all = append(all, found...)
 	}
 	if len(all) == 0 {
-		return fmt.Errorf("%s is no conda environment", s.prefix)
+		return fmt.Errorf("%s is not a conda environment", s.prefix)
 	}
 	fmt.Fprintf(w, "%q", all)
 	return nil
@@ -74,10 +75,11 @@ func (s *condaSource) identify(w io.Writer) error {
 func (s *condaSource) prepare(w *preparation) error {
 	here, err := parsePlatform(Here())
 	if err != nil || here.family != w.platform.family || here.machine != w.platform.machine {
-		return fmt.Errorf("it runs on %v, and not on %v: a lock file has packages for both", here, w.platform)
+		return hint.Errorf(fmt.Errorf("the environment was built for %v, but the site runs %v", here, w.platform),
+			"use a lock file, which works on both: --packages uv.lock (see zorilla help packages)")
 	}
 	archive := s.archive
-	if w.planned {
+	if w.planOnly {
 		return nil
 	}
 	if archive == "" {
@@ -107,7 +109,7 @@ func (w *preparation) activateConda(tree string) {
 
 // pack runs conda-pack to archive the environment, stores the archive in the cache, and returns its path.
 func (s *condaSource) pack(w *preparation) (string, error) {
-	w.tell("packs it with conda-pack")
+	w.report("conda-pack packs it into an archive, which can take minutes")
 	out := filepath.Join(w.dir, "packed.tar.gz")
 	step := progress.Watch(w.ctx, "packing the conda environment", func() int64 { return sizeBelow(w.dir) })
 	defer step.End()
@@ -116,11 +118,11 @@ func (s *condaSource) pack(w *preparation) (string, error) {
 		cmd := exec.CommandContext(w.ctx, own, args...)
 		cmd.Env = append(os.Environ(), "TMPDIR="+w.dir) // it writes the archive to a temporary file first
 		if text, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("conda-pack: %s", complaint(string(text), err))
+			return "", fmt.Errorf("conda-pack: %s", errorMessage(string(text), err))
 		}
 	} else {
-		if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
-			return "", fmt.Errorf("it needs conda-pack: \"conda install conda-pack\" brings it: %w", err)
+		if w.uv, err = w.cache.uv(w.ctx, w.report); err != nil {
+			return "", hint.Errorf(fmt.Errorf("sending a conda environment needs conda-pack or uv: %w", err), "run conda install conda-pack")
 		}
 		if _, err := w.uv.run(w.ctx, w.dir, append([]string{"tool", "run", "--with", "setuptools<81", "conda-pack"}, args...)...); err != nil {
 			return "", err
@@ -135,8 +137,8 @@ func (s *condaSource) pack(w *preparation) (string, error) {
 	if _, err := io.Copy(h, f); err != nil {
 		return "", err
 	}
-	kept := w.cache.at(filesName, hex.EncodeToString(h.Sum(nil)))
-	return kept, os.Rename(out, kept)
+	cached := w.cache.join(filesName, hex.EncodeToString(h.Sum(nil)))
+	return cached, os.Rename(out, cached)
 }
 
 // sizeBelow returns the total size in bytes of the files directly below dir. It ignores errors.

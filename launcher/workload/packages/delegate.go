@@ -21,7 +21,7 @@ type description struct {
 func (d description) label() string            { return d.From }
 func (d description) identify(io.Writer) error { return nil } // the name is already known
 func (d description) prepare(*preparation) error {
-	return errors.New("only the command that named these packages can fetch them")
+	return errors.New("these packages can be downloaded only by the zorilla command that submitted the job")
 }
 
 // GobEncode describes the packages to another process of this machine.

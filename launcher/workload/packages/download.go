@@ -11,7 +11,7 @@ import (
 
 // ErrUnreachable reports that a server could not be reached or denied access. The download may succeed
 // from another machine.
-var ErrUnreachable = errors.New("not reachable")
+var ErrUnreachable = errors.New("server is unreachable")
 
 // unreachable wraps an error so that it matches [ErrUnreachable].
 type unreachable struct{ error }

@@ -27,16 +27,16 @@ func TestDownload(t *testing.T) {
 	}))
 	defer server.Close()
 	dir, sum := filepath.Join(t.TempDir(), "cache"), fmt.Sprintf("%x", sha256.Sum256([]byte("/data")))
-	for path, want := range map[string]string{"/circle": "10 redirects", "/missing": "404", "/other": "its hash is"} {
+	for path, want := range map[string]string{"/circle": "10 redirects", "/missing": "404", "/other": sum[:16]} {
 		if _, err := packages.Download(t.Context(), dir, server.URL+path, sum, nil, func() {}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", path, err, want)
+			t.Errorf("Download(%s) = %v, want an error that contains %q", path, err, want)
 		}
 	}
 	fetches := 0
 	for range 2 {
 		file, err := packages.Download(t.Context(), dir, server.URL+"/data", sum, nil, func() { fetches++ })
 		if data, _ := os.ReadFile(file); err != nil || string(data) != "/data" || fetches != 1 {
-			t.Errorf("%q after %d fetches, %v", data, fetches, err)
+			t.Errorf("Download() = %q, %v after %d requests; want /data after 1", data, err, fetches)
 		}
 	}
 }

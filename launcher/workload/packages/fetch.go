@@ -18,23 +18,24 @@ import (
 	"github.com/hashicorp/go-retryablehttp"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Limits on downloads.
 const (
-	downloads   = 8           // concurrent downloads
-	maxArtefact = 8 << 30     // bytes per artefact
-	stall       = time.Minute // timeout while no data arrives
-	maxResumes  = 20          // resumptions per download
+	maxDownloads = 8           // concurrent downloads
+	maxArtefact  = 8 << 30     // bytes per artefact
+	stallTimeout = time.Minute // timeout while no data arrives
+	maxResumes   = 20          // resumptions per download
 )
 
 // fetch downloads the artefacts that are not in the cache, and verifies each against the hash in the lock
 // file.
 func (w *preparation) fetch(list []artefact) error {
 	g, ctx := errgroup.WithContext(w.ctx)
-	g.SetLimit(downloads)
+	g.SetLimit(maxDownloads)
 	d := newDownloader(&w.logins)
 	d.step = progress.Start(ctx, "downloading packages", 0)
 	defer d.step.End()
@@ -58,7 +59,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 	to := c.fileOf(a)
 	h, want := a.digest()
 	if h == nil {
-		return errors.New("the lock file has no hash of it, SHA-256 or SHA-512")
+		return errors.New("the lock file has no SHA-256 or SHA-512 hash for this file")
 	}
 	if isFile(to) {
 		c.touch(to)
@@ -69,7 +70,7 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 		return err
 	}
 	defer from.Close()
-	f, err := os.CreateTemp(c.at(filesName), "new-")
+	f, err := os.CreateTemp(c.join(filesName), "new-")
 	if err != nil {
 		return err
 	}
@@ -79,10 +80,10 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 		return err
 	}
 	if n > maxArtefact {
-		return fmt.Errorf("it has more than %d GiB; download it, and name the file", maxArtefact>>30)
+		return hint.Errorf(fmt.Errorf("the file exceeds the download limit of %d GiB", maxArtefact>>30), "download the file yourself, and give its local path")
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); got != want {
-		return fmt.Errorf("what came is not what was locked: its hash is %.16s..., want %.16s...", got, want) //nolint:staticcheck // the dots mark a shortened hash
+		return fmt.Errorf("the download does not match the expected hash: got %.16s..., want %.16s...", got, want) //nolint:staticcheck // the dots mark a shortened hash
 	}
 	return os.Rename(f.Name(), to)
 }
@@ -104,7 +105,7 @@ func isHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefA
 // fileOf returns the path of an artefact in the cache.
 func (c *Cache) fileOf(a artefact) string {
 	_, sum := a.digest()
-	return c.at(filesName, sum)
+	return c.join(filesName, sum)
 }
 
 // A downloader downloads files from registries.
@@ -120,7 +121,7 @@ func newDownloader(l *logins) *downloader {
 	client.Logger = nil
 	client.RetryMax = 3
 	if t, ok := client.HTTPClient.Transport.(*http.Transport); ok {
-		t.ResponseHeaderTimeout = stall
+		t.ResponseHeaderTimeout = stallTimeout
 	}
 	return &downloader{client: client, logins: l, step: new(progress.Step)}
 }
@@ -157,9 +158,9 @@ func (r *resuming) Read(p []byte) (int, error) {
 		return n, err
 	}
 	r.from, r.resumes = r.read, r.resumes+1
-	rest, again := r.get(r.read)
-	if again != nil {
-		return n, fmt.Errorf("%w, and then: %w", err, again)
+	rest, resumeErr := r.get(r.read)
+	if resumeErr != nil {
+		return n, fmt.Errorf("%w; resuming the download: %w", err, resumeErr)
 	}
 	r.Close()
 	r.ReadCloser = rest
@@ -179,7 +180,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
 	}
 	res, err := d.client.Do(req)
-	if err == nil && wantsLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
+	if err == nil && mayNeedLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
 		if header := d.logins.header(ctx, req.URL); header != "" {
 			res.Body.Close()
 			req.Header.Set("Authorization", header) // a redirect to another host drops this header
@@ -196,18 +197,17 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusPartialContent {
 		res.Body.Close()
 		cancel(nil)
-		hint := ""
-		if wantsLogin(res) {
-			hint = "; a login for it is taken from ~/.netrc and from the settings of uv, pip and npm"
+		err := fmt.Errorf("%s returned %s", req.URL.Host, res.Status)
+		if mayNeedLogin(res) {
+			err = hint.Errorf(err, "if the server needs a login, add it to ~/.netrc or to the settings of uv, pip or npm")
 		}
-		err := fmt.Errorf("%s answers: %s%s", req.URL.Host, res.Status, hint)
 		if res.StatusCode == http.StatusForbidden {
 			err = unreachable{err}
 		}
 		return nil, err
 	}
 	b := &body{ReadCloser: res.Body, length: res.ContentLength, cancel: cancel}
-	b.timer = time.AfterFunc(stall, func() { cancel(fmt.Errorf("%s sends nothing any more", req.URL.Host)) })
+	b.timer = time.AfterFunc(stallTimeout, func() { cancel(fmt.Errorf("the download from %s stalled", req.URL.Host)) })
 	if res.StatusCode == http.StatusOK { // the server sent the whole file: skip to the offset
 		if _, err := io.CopyN(io.Discard, b, from); err != nil {
 			b.Close()
@@ -217,13 +217,13 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 	return b, nil
 }
 
-// wantsLogin reports whether a request may succeed with a login. That includes 404, because some
+// mayNeedLogin reports whether a request may succeed with a login. That includes 404, because some
 // registries hide private packages.
-func wantsLogin(res *http.Response) bool {
+func mayNeedLogin(res *http.Response) bool {
 	return res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound
 }
 
-// A body is an HTTP response body whose request is canceled if no data arrives for the duration stall.
+// A body is an HTTP response body whose request is canceled if no data arrives for stallTimeout.
 type body struct {
 	io.ReadCloser
 	length int64 // -1 if unknown
@@ -233,7 +233,7 @@ type body struct {
 
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.timer.Reset(stall)
+	b.timer.Reset(stallTimeout)
 	return n, err
 }
 
@@ -243,4 +243,4 @@ func (b *body) Close() error {
 	return b.ReadCloser.Close()
 }
 
-func removeDir(dir string) { disk.Remove(dir) } //nolint:errcheck // the cache is pruned
+func removeDir(dir string) { disk.Remove(dir) } //nolint:errcheck // pruning the cache removes leftovers

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -202,7 +203,7 @@ func (o *Options) named(path string) (source, error) {
 		path = filepath.Join(o.Dir, path)
 	}
 	if !isFile(path) {
-		return nil, fmt.Errorf("--packages %s: there is no such file", o.Choice)
+		return nil, fmt.Errorf("--packages %s: the file does not exist", o.Choice)
 	}
 	switch base := filepath.Base(path); {
 	case base == "uv.lock":
@@ -218,7 +219,8 @@ func (o *Options) named(path string) (source, error) {
 	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
 		return &pythonSource{o: o, kind: requirements, path: path}, nil
 	}
-	return nil, fmt.Errorf("--packages %s: it is none of uv.lock, pylock.toml, requirements.txt, package-lock.json, the .tar.gz of conda-pack and the .tar of pixi-pack", o.Choice)
+	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
+		"use uv.lock, pylock.toml, requirements.txt, package-lock.json, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
 }
 
 // script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""
@@ -235,7 +237,7 @@ func (o *Options) script() string {
 		if !filepath.IsAbs(word) {
 			word = filepath.Join(o.Dir, word)
 		}
-		if text, err := readSmall(word); err == nil && listOf(text) != "" {
+		if text, err := readSmall(word); err == nil && inlineMetadata(text) != "" {
 			return word
 		}
 		break
@@ -243,8 +245,8 @@ func (o *Options) script() string {
 	return ""
 }
 
-// listOf returns the inline metadata (PEP 723) of a script, or "" if the script lists no dependencies.
-func listOf(script []byte) string {
+// inlineMetadata returns the inline metadata (PEP 723) of a script, or "" if the script lists no dependencies.
+func inlineMetadata(script []byte) string {
 	text := "\n" + strings.ReplaceAll(string(script), "\r\n", "\n") + "\n"
 	_, rest, ok := strings.Cut(text, "\n# /// script\n")
 	if !ok {
@@ -275,10 +277,10 @@ func readExact(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	const most = 64 << 20
-	data, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err == nil && len(data) > most {
-		err = errors.New("it has more than 64 MiB")
+	const maxSize = 64 << 20
+	data, err := io.ReadAll(io.LimitReader(f, maxSize+1))
+	if err == nil && len(data) > maxSize {
+		err = errors.New("the file is larger than 64 MiB")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -286,8 +288,8 @@ func readExact(path string) ([]byte, error) {
 	return data, nil
 }
 
-// readIfThere is like readSmall, but returns nil and no error for a file that does not exist.
-func readIfThere(path string) ([]byte, error) {
+// readIfExists is like readSmall, but returns nil and no error for a file that does not exist.
+func readIfExists(path string) ([]byte, error) {
 	data, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

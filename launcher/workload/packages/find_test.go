@@ -5,10 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/golden"
 )
 
-// lay writes files, of which those that end in "/" are directories.
-func lay(t *testing.T, root string, files map[string]string) {
+// writeFiles writes files below root, creating their directories. The keys are slash-separated paths.
+func writeFiles(t *testing.T, root string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
 		path := filepath.Join(root, filepath.FromSlash(name))
@@ -29,53 +31,59 @@ func TestFind(t *testing.T) {
 		command string
 		choice  string
 		env     map[string]string
-		want    string // what names them, or a part of the error
+		want    string // the base name of the source, or "!" if Find must fail
 	}{
-		"nothing":                 {nil, "python3 x.py", "", nil, ""},
-		"a list":                  {map[string]string{"requirements.txt": ""}, "python3 x.py", "", nil, "requirements.txt"},
-		"a lock before a list":    {map[string]string{"requirements.txt": "", "uv.lock": ""}, "./x.py", "", nil, "uv.lock"},
-		"the nearest":             {map[string]string{"sub/requirements.txt": "", "uv.lock": ""}, "pytest", "", nil, "requirements.txt"},
-		"of the project above":    {map[string]string{"pylock.toml": ""}, "python3.12 x.py", "", nil, "pylock.toml"},
-		"another language":        {map[string]string{"requirements.txt": ""}, "Rscript x.R", "", nil, ""},
-		"no language":             {map[string]string{"requirements.txt": ""}, "hostname", "", nil, ""},
-		"a shell may start it":    {map[string]string{"requirements.txt": ""}, "sh -c ./run", "", nil, "requirements.txt"},
-		"node":                    {map[string]string{"requirements.txt": "", "package-lock.json": ""}, "node x.js", "", nil, "package-lock.json"},
-		"a script's own list":     {map[string]string{"sub/x.py": list}, "python3 x.py", "", nil, "x.py"},
-		"a lock before that":      {map[string]string{"sub/x.py": list, "uv.lock": ""}, "python3 x.py", "", nil, "uv.lock"},
-		"but not for uv":          {map[string]string{"sub/x.py": list, "uv.lock": ""}, "uv run x.py", "", nil, "x.py"},
-		"unless it runs python":   {map[string]string{"sub/x.py": list, "uv.lock": ""}, "uv run python x.py", "", nil, "uv.lock"},
-		"uv alone":                {nil, "uv run x.py", "", nil, "the command"},
-		"conda's R":               {map[string]string{"c/conda-meta/a.json": "", "c/bin/Rscript": ""}, "ROOT/c/bin/Rscript x.R", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "the conda environment c"},
-		"an environment":          {map[string]string{"sub/.venv/pyvenv.cfg": ""}, "python3 x.py", "", nil, ".venv"},
-		"the active environment":  {map[string]string{"mine/pyvenv.cfg": ""}, "python3 x.py", "", map[string]string{"VIRTUAL_ENV": "ROOT/mine"}, "mine"},
-		"none":                    {map[string]string{"requirements.txt": ""}, "python3 x.py", "none", nil, ""},
-		"a named file":            {map[string]string{"sub/dev.txt": "", "uv.lock": ""}, "./any", "dev.txt", nil, "dev.txt"},
-		"a named file not there":  {nil, "./any", "dev.txt", nil, "there is no such file"},
-		"a named file of no kind": {map[string]string{"sub/x.yaml": ""}, "./any", "x.yaml", nil, "none of uv.lock"},
-		"no conda":                {nil, "python3 x.py", "conda", nil, "conda activate"},
-		"conda":                   {map[string]string{"c/conda-meta/a.json": ""}, "python3 x.py", "conda", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "the conda environment c"},
-		"conda's own program":     {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "the conda environment c"},
-		"another one's program":   {map[string]string{"c/conda-meta/a.json": ""}, "/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, ""},
-		"conda's base":            {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c", "CONDA_DEFAULT_ENV": "base"}, ""},
+		"nothing":                               {nil, "python3 x.py", "", nil, ""},
+		"requirements file":                     {map[string]string{"requirements.txt": ""}, "python3 x.py", "", nil, "requirements.txt"},
+		"lock file wins over requirements":      {map[string]string{"requirements.txt": "", "uv.lock": ""}, "./x.py", "", nil, "uv.lock"},
+		"nearest file wins":                     {map[string]string{"sub/requirements.txt": "", "uv.lock": ""}, "pytest", "", nil, "requirements.txt"},
+		"file in a parent directory":            {map[string]string{"pylock.toml": ""}, "python3.12 x.py", "", nil, "pylock.toml"},
+		"another language":                      {map[string]string{"requirements.txt": ""}, "Rscript x.R", "", nil, ""},
+		"no language":                           {map[string]string{"requirements.txt": ""}, "hostname", "", nil, ""},
+		"shell command":                         {map[string]string{"requirements.txt": ""}, "sh -c ./run", "", nil, "requirements.txt"},
+		"node":                                  {map[string]string{"requirements.txt": "", "package-lock.json": ""}, "node x.js", "", nil, "package-lock.json"},
+		"inline script metadata":                {map[string]string{"sub/x.py": list}, "python3 x.py", "", nil, "x.py"},
+		"lock file wins over inline metadata":   {map[string]string{"sub/x.py": list, "uv.lock": ""}, "python3 x.py", "", nil, "uv.lock"},
+		"uv run prefers inline metadata":        {map[string]string{"sub/x.py": list, "uv.lock": ""}, "uv run x.py", "", nil, "x.py"},
+		"uv run python ignores inline metadata": {map[string]string{"sub/x.py": list, "uv.lock": ""}, "uv run python x.py", "", nil, "uv.lock"},
+		"uv run without a project":              {nil, "uv run x.py", "", nil, "command"},
+		"conda's R":                             {map[string]string{"c/conda-meta/a.json": "", "c/bin/Rscript": ""}, "ROOT/c/bin/Rscript x.R", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},
+		"virtual environment in .venv":          {map[string]string{"sub/.venv/pyvenv.cfg": ""}, "python3 x.py", "", nil, ".venv"},
+		"active virtual environment":            {map[string]string{"mine/pyvenv.cfg": ""}, "python3 x.py", "", map[string]string{"VIRTUAL_ENV": "ROOT/mine"}, "mine"},
+		"none":                                  {map[string]string{"requirements.txt": ""}, "python3 x.py", "none", nil, ""},
+		"explicit file":                         {map[string]string{"sub/dev.txt": "", "uv.lock": ""}, "./any", "dev.txt", nil, "dev.txt"},
+		"explicit file is missing":              {nil, "./any", "dev.txt", nil, "!"},
+		"explicit file of unknown type":         {map[string]string{"sub/x.yaml": ""}, "./any", "x.yaml", nil, "!"},
+		"conda is not active":                   {nil, "python3 x.py", "conda", nil, "!"},
+		"conda":                                 {map[string]string{"c/conda-meta/a.json": ""}, "python3 x.py", "conda", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},
+		"program from conda":                    {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},
+		"program from outside conda":            {map[string]string{"c/conda-meta/a.json": ""}, "/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, ""},
+		"conda base environment":                {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c", "CONDA_DEFAULT_ENV": "base"}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			root := t.TempDir()
-			lay(t, root, c.files)
-			lay(t, root, map[string]string{"sub/.python-version": "3.12\n"})
+			writeFiles(t, root, c.files)
+			writeFiles(t, root, map[string]string{"sub/.python-version": "3.12\n"})
 			o := Options{Command: strings.Fields(strings.ReplaceAll(c.command, "ROOT", root)), Dir: filepath.Join(root, "sub"), Root: root, Choice: c.choice,
 				Cache: filepath.Join(root, "cache"), Getenv: func(name string) string { return strings.ReplaceAll(c.env[name], "ROOT", root) }}
 			if name == "node" {
-				lay(t, root, map[string]string{"package.json": "{}"})
+				writeFiles(t, root, map[string]string{"package.json": "{}"})
 			}
 			p, err := Find(o)
-			got := ""
-			if err != nil {
-				got = err.Error()
-			} else if p != nil {
-				got = p.From()
+			if c.want == "!" {
+				golden.Check(t, "", err)
+				return
 			}
-			if got != c.want && (err == nil || !strings.Contains(got, c.want)) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			if p != nil {
+				got = p.From()
+				got = got[strings.LastIndex(got, " ")+1:]
+			}
+			if got != c.want {
 				t.Errorf("%s: got %q, want %q", c.command, got, c.want)
 			}
 		})

@@ -8,12 +8,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// TestMain brings uv where real tools are wanted and it is not there.
+// TestMain installs uv if it is missing and ZORILLA_TESTBED=install is set.
 func TestMain(m *testing.M) {
 	_, err := exec.LookPath("uv")
 	if err == nil || os.Getenv("ZORILLA_TESTBED") != "install" {
@@ -22,12 +23,12 @@ func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "uv-")
 	if err == nil {
 		c := &Cache{dir}
-		if err = os.Mkdir(c.at(toolsName), 0o700); err == nil {
-			err = c.uvByPip(context.Background(), c.at("uv"))
+		if err = os.Mkdir(c.join(toolsName), 0o700); err == nil {
+			err = c.uvByPip(context.Background(), c.join("uv"))
 		}
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "uv cannot be had:", err)
+		fmt.Fprintln(os.Stderr, "install uv:", err)
 		os.Exit(1)
 	}
 	os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
@@ -36,28 +37,28 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// needUV skips a test where there is no uv.
+// needUV skips the test if uv is not installed.
 func needUV(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("uv"); err != nil {
-		t.Skip("no uv here: pip install uv")
+		t.Skip("uv is not installed; run pip install uv")
 	}
 }
 
-// needRegistry skips a test that asks registries of packages.
+// needRegistry skips the test unless it may use the public package registries.
 func needRegistry(t *testing.T) {
 	t.Helper()
 	if os.Getenv("ZORILLA_TESTBED") != "install" {
-		t.Skip("it asks the registries of packages: ZORILLA_TESTBED=install")
+		t.Skip("set ZORILLA_TESTBED=install to run tests that use package registries")
 	}
 	needUV(t)
 }
 
-// A host installs packages as a pilot does, but for its guard.
+// A host installs packages as a pilot does, but without a sandbox.
 type host struct {
 	t     *testing.T
 	store install.Store
-	env   []string // of its user
+	env   []string // environment of the host's user
 }
 
 func newHost(t *testing.T) *host {
@@ -71,7 +72,7 @@ func newHost(t *testing.T) *host {
 	return h
 }
 
-// install brings packages to the host, and returns the place that they are at.
+// install prepares the packages, installs them on the host, and returns the installation.
 func (h *host) install(p *Packages) (*install.Place, error) {
 	h.t.Helper()
 	var lacks []string
@@ -100,7 +101,7 @@ func (h *host) install(p *Packages) (*install.Place, error) {
 			return nil, err
 		}
 		if place.Ready() {
-			h.t.Fatal("it is installed already")
+			h.t.Fatal("the packages are already installed")
 		}
 		err = place.Install(h.t.Context(), recipe, files, func(ctx context.Context, argv, env []string) error {
 			cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -131,7 +132,7 @@ func (h *host) at(dir, name string) string {
 	return path
 }
 
-// run runs a command as a worker there would, in a copy of a directory.
+// run runs a command as a worker would, in a copy of dir, and returns its output.
 func (h *host) run(place *install.Place, dir string, argv ...string) string {
 	h.t.Helper()
 	worker := h.t.TempDir()
@@ -146,16 +147,16 @@ func (h *host) run(place *install.Place, dir string, argv ...string) string {
 	cmd := exec.Command("env", argv...)
 	cmd.Dir = worker
 	cmd.Env = append(place.Environ(h.env), "ZORILLA_SCRATCH="+worker)
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		h.t.Fatalf("%v: %v: %s", argv, err, complaints.String())
+		h.t.Fatalf("%v: %v: %s", argv, err, stderr.String())
 	}
 	return strings.TrimSpace(string(out))
 }
 
-// find is [Find] for a command in a directory.
+// find calls [Find] for a command in dir, and fails the test if it finds no packages.
 func find(t *testing.T, dir, command string, change func(*Options)) *Packages {
 	t.Helper()
 	o := Options{Command: strings.Fields(command), Dir: dir, Cache: filepath.Join(t.TempDir(), "cache"), Getenv: func(string) string { return "" }}
@@ -167,16 +168,17 @@ func find(t *testing.T, dir, command string, change func(*Options)) *Packages {
 		t.Fatal(err)
 	}
 	if p == nil {
-		t.Fatalf("%s needs no packages", command)
+		t.Fatalf("Find found no packages for %s", command)
 	}
 	return p
 }
 
-// small makes a wheel of one module, which says a word, and returns its name and SHA-256.
-func small(t *testing.T, dir, module, word string) (name, sum string) {
+// writeWheel writes a wheel with one module whose main function prints word. It returns the wheel's file name
+// and SHA-256.
+func writeWheel(t *testing.T, dir, module, word string) (name, sum string) {
 	t.Helper()
-	own := &ownPackage{Name: module, Version: "1.0", Sources: []string{"."}, Scripts: map[string]string{module: module + ":main"}}
-	name, data, err := own.wheelOf(map[string]string{module + ".py": fmt.Sprintf("def main(): print(%s)\n", inPython(word))})
+	own := &localPackage{Name: module, Version: "1.0", Sources: []string{"."}, Scripts: map[string]string{module: module + ":main"}}
+	name, data, err := own.wheelOf(map[string]string{module + ".py": fmt.Sprintf("def main(): print(%s)\n", pythonLiteral(word))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -186,13 +188,13 @@ func small(t *testing.T, dir, module, word string) (name, sum string) {
 	return name, sumOf(data)
 }
 
-// A lock file's wheel is installed once for all, and a program finds it.
+// A wheel from a lock file is installed once, and works for every way of starting Python.
 func TestLockFile(t *testing.T) {
 	t.Parallel()
 	needUV(t)
 	dir := t.TempDir()
-	wheel, sum := small(t, dir, "small", "a word")
-	lay(t, dir, map[string]string{"pylock.toml": lockOf("small", wheel, sum), "x.py": "import small; small.main()\n"})
+	wheel, sum := writeWheel(t, dir, "small", "a word")
+	writeFiles(t, dir, map[string]string{"pylock.toml": lockOf("small", wheel, sum), "x.py": "import small; small.main()\n"})
 	h := newHost(t)
 	place, err := h.install(find(t, dir, "python3 x.py", nil))
 	if err != nil {
@@ -200,52 +202,52 @@ func TestLockFile(t *testing.T) {
 	}
 	for _, command := range []string{"python3 x.py", "small", "uv run python x.py"} {
 		if got := h.run(place, dir, strings.Fields(command)...); got != "a word" {
-			t.Errorf("%s says %q", command, got)
+			t.Errorf("%s printed %q", command, got)
 		}
 	}
 }
 
-// lockOf is a lock file of one wheel beside it.
+// lockOf returns a lock file that lists one wheel in the same directory.
 func lockOf(name, wheel, sum string) string {
 	return fmt.Sprintf("lock-version = '1.0'\ncreated-by = 'test'\n[[packages]]\nname = '%s'\nversion = '1.0'\n[[packages.wheels]]\npath = '%s'\nhashes = {sha256 = '%s'}\n", name, wheel, sum)
 }
 
-// What is wrong with a lock file is told before anything is sent.
+// An invalid lock file is reported before anything is sent.
 func TestBadLockFiles(t *testing.T) {
 	t.Parallel()
 	needUV(t)
 	dir := t.TempDir()
-	wheel, sum := small(t, dir, "small", "a word")
+	wheel, sum := writeWheel(t, dir, "small", "a word")
 	for name, c := range map[string]struct{ lock, want string }{
-		"another glibc":        {lockOf("small", "small-1.0-cp311-cp311-manylinux_2_99_x86_64.whl", sum), "wheel"},
-		"it does not parse":    {"lock-version = '1.0'\n[[packages\n", "pylock.toml: "},
-		"wrong bytes":          {lockOf("small", wheel, strings.Repeat("0", 64)), "not what was locked"},
-		"not there":            {lockOf("small", "gone/"+wheel, sum), "no such file"},
-		"no hash":              {lockOf("small", wheel, ""), "hash"},
-		"for another system":   {lockOf("small", "small-1.0-cp313-cp313-win_amd64.whl", sum), "wheel"},
-		"a source that builds": {"lock-version = '1.0'\ncreated-by = 'test'\n[[packages]]\nname = 'small'\nversion = '1.0'\n[packages.sdist]\npath = 'small-1.0.tar.gz'\nhashes = {sha256 = '" + sum + "'}\n", "--build"},
+		"newer glibc":            {lockOf("small", "small-1.0-cp311-cp311-manylinux_2_99_x86_64.whl", sum), "small 1.0"},
+		"syntax error":           {"lock-version = '1.0'\n[[packages\n", "pylock.toml: "},
+		"wrong hash":             {lockOf("small", wheel, strings.Repeat("0", 64)), sum[:16]},
+		"missing wheel":          {lockOf("small", "gone/"+wheel, sum), syscall.ENOENT.Error()},
+		"no hash":                {lockOf("small", wheel, ""), "SHA-256"},
+		"other operating system": {lockOf("small", "small-1.0-cp313-cp313-win_amd64.whl", sum), "small 1.0"},
+		"source distribution":    {"lock-version = '1.0'\ncreated-by = 'test'\n[[packages]]\nname = 'small'\nversion = '1.0'\n[packages.sdist]\npath = 'small-1.0.tar.gz'\nhashes = {sha256 = '" + sum + "'}\n", "--build"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			own := t.TempDir()
-			lay(t, own, map[string]string{"pylock.toml": c.lock})
+			writeFiles(t, own, map[string]string{"pylock.toml": c.lock})
 			if data, err := os.ReadFile(filepath.Join(dir, wheel)); err == nil {
-				lay(t, own, map[string]string{wheel: string(data)})
+				writeFiles(t, own, map[string]string{wheel: string(data)})
 			}
 			_, err := find(t, own, "python3 x.py", nil).Prepare(t.Context(), Here(), nil, func(string) {})
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("got %v, want %q in it", err, c.want)
+				t.Errorf("Prepare() = %v, want an error that contains %q", err, c.want)
 			}
 		})
 	}
 }
 
-// A project that is a package itself has, with its commands, the copy of each worker.
+// If the project is itself a package, its modules and commands use the worker's own copy of the source.
 func TestProject(t *testing.T) {
 	t.Parallel()
 	needUV(t)
 	dir := t.TempDir()
-	lay(t, dir, map[string]string{
+	writeFiles(t, dir, map[string]string{
 		"pyproject.toml":      "[project]\nname = 'own'\nversion = '0.3'\nrequires-python = '>=3.8'\n[project.scripts]\nown = 'own:main'\n[build-system]\nrequires = ['uv_build']\nbuild-backend = 'uv_build'\n",
 		"src/own/__init__.py": "import os\ndef main(): print(os.path.relpath(__file__, os.environ['ZORILLA_SCRATCH']))\n",
 	})
@@ -262,12 +264,12 @@ func TestProject(t *testing.T) {
 	}
 	for _, argv := range [][]string{{"uv", "run", "own"}, {"own"}, {"python3", "-c", "import own; own.main()"}} {
 		if got := h.run(place, dir, argv...); got != "src/own/__init__.py" {
-			t.Errorf("%v says %q", argv, got)
+			t.Errorf("%v printed %q", argv, got)
 		}
 	}
 }
 
-// What people have, from the registries: a list, an environment, a source, a script's own list.
+// Packages are installed from the public registries for each common way of listing them.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	needRegistry(t)
@@ -278,11 +280,11 @@ func TestRegistry(t *testing.T) {
 		change  func(*Options)
 		want    string
 	}{
-		"a list":         {map[string]string{"requirements.txt": "idna==3.10\n", "x.py": "import idna; print(idna.__version__)"}, "python3 x.py", nil, "3.10"},
-		"a source":       {map[string]string{"requirements.txt": "docopt==0.6.2\n", "x.py": "import docopt; print(docopt.__version__)"}, "python3 x.py", build, "0.6.2"},
-		"without build":  {map[string]string{"requirements.txt": "docopt==0.6.2\n"}, "python3 x.py", nil, "--build"},
-		"no such one":    {map[string]string{"requirements.txt": "idna==99\n"}, "python3 x.py", nil, "idna==99"},
-		"a script's own": {map[string]string{"x.py": "# /// script\n# dependencies = ['idna==3.10']\n# ///\nimport idna; print(idna.__version__)"}, "uv run x.py", nil, "3.10"},
+		"requirements file":                   {map[string]string{"requirements.txt": "idna==3.10\n", "x.py": "import idna; print(idna.__version__)"}, "python3 x.py", nil, "3.10"},
+		"source distribution":                 {map[string]string{"requirements.txt": "docopt==0.6.2\n", "x.py": "import docopt; print(docopt.__version__)"}, "python3 x.py", build, "0.6.2"},
+		"source distribution without --build": {map[string]string{"requirements.txt": "docopt==0.6.2\n"}, "python3 x.py", nil, "--build"},
+		"unknown version":                     {map[string]string{"requirements.txt": "idna==99\n"}, "python3 x.py", nil, "idna==99"},
+		"inline script metadata":              {map[string]string{"x.py": "# /// script\n# dependencies = ['idna==3.10']\n# ///\nimport idna; print(idna.__version__)"}, "uv run x.py", nil, "3.10"},
 		"node": {map[string]string{"package.json": `{"dependencies": {"is-number": "7.0.0"}}`, "x.mjs": "import is from 'is-number'; console.log(is(7))",
 			"package-lock.json": `{"lockfileVersion": 3, "packages": {"": {"dependencies": {"is-number": "7.0.0"}}, "node_modules/is-number": {"version": "7.0.0",
 				"integrity": "sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng=="}}}`}, "node x.mjs", nil, "true"},
@@ -290,7 +292,7 @@ func TestRegistry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			lay(t, dir, c.files)
+			writeFiles(t, dir, c.files)
 			h := newHost(t)
 			place, err := h.install(find(t, dir, c.command, c.change))
 			got := ""
@@ -306,7 +308,7 @@ func TestRegistry(t *testing.T) {
 	}
 }
 
-// An active conda environment works where it is unpacked, with what its packages set.
+// An active conda environment works after it is unpacked elsewhere, and its activation scripts run.
 func TestConda(t *testing.T) {
 	t.Parallel()
 	needRegistry(t)
@@ -332,21 +334,21 @@ func TestConda(t *testing.T) {
 	if got, want := newHost(t).run(place, t.TempDir(), "mytool"), place.Tree()+" "+place.Tree()+"/share"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if _, err := p.Prepare(t.Context(), "manylinux_2_28_aarch64", nil, func(string) {}); err == nil || !strings.Contains(err.Error(), "a lock file has packages for both") {
-		t.Errorf("for another processor: %v", err)
+	if _, err := p.Prepare(t.Context(), "manylinux_2_28_aarch64", nil, func(string) {}); err == nil || !strings.Contains(err.Error(), "aarch64") {
+		t.Errorf("Prepare for another processor = %v, want an error that names the processor", err)
 	}
 }
 
-// A host without the wanted Python gets one, where uv has one for it.
+// A host that lacks the required Python version gets a standalone Python from uv.
 func TestStandalonePython(t *testing.T) {
 	t.Parallel()
 	needRegistry(t)
 	if os.Getenv("UV_PYTHON_DOWNLOADS_JSON_URL") == "" {
-		t.Skip("the standalone Pythons that uv fetches may be out of reach: UV_PYTHON_DOWNLOADS_JSON_URL says where there are some")
+		t.Skip("set UV_PYTHON_DOWNLOADS_JSON_URL to a reachable list of standalone Pythons to run this test")
 	}
 	dir := t.TempDir()
-	wheel, sum := small(t, dir, "small", "a word")
-	lay(t, dir, map[string]string{".python-version": "3.12\n", "pylock.toml": lockOf("small", wheel, sum), "x.py": "import small, sys; small.main(); print(sys.version_info[:2])\n"})
+	wheel, sum := writeWheel(t, dir, "small", "a word")
+	writeFiles(t, dir, map[string]string{".python-version": "3.12\n", "pylock.toml": lockOf("small", wheel, sum), "x.py": "import small, sys; small.main(); print(sys.version_info[:2])\n"})
 	h := newHost(t)
 	h.env = []string{"PATH=/usr/bin:/bin", "HOME=" + t.TempDir()}
 	place, err := h.install(find(t, dir, "python3 x.py", nil))
@@ -354,6 +356,6 @@ func TestStandalonePython(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := h.run(place, dir, "python3", "x.py"); got != "a word\n(3, 12)" {
-		t.Errorf("it says %q", got)
+		t.Errorf("x.py printed %q", got)
 	}
 }

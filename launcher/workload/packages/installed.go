@@ -14,10 +14,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// ownDistribution is the name of Zorilla's own Python package. Only its installed modules are sent,
+// zorillaDistribution is the name of Zorilla's own Python package. Only its installed modules are sent,
 // because its wheel contains programs for this machine, and a registry may have a different package of
 // that name.
-const ownDistribution = "zorilla_grid"
+const zorillaDistribution = "zorilla_grid"
 
 var (
 	// withoutWheel matches uv's error about a package without a usable wheel, and captures the package's
@@ -34,9 +34,9 @@ func (w *preparation) lockEnvironment(prefix, version string) ([]lockedPackage, 
 	if err != nil {
 		return nil, err
 	}
-	list := foreign(frozen)
+	list := externalRequirements(frozen)
 	for i, line := range list {
-		if nameOf(line) == ownDistribution || strings.Contains(line, " @ ") && !strings.Contains(line, ".whl") {
+		if nameOf(line) == zorillaDistribution || strings.Contains(line, " @ ") && !strings.Contains(line, ".whl") {
 			if list[i], err = w.repack(prefix, line); err != nil {
 				return nil, err
 			}
@@ -80,12 +80,12 @@ func (w *preparation) repack(prefix, requirement string) (string, error) {
 		if nameOf(installed) != name {
 			continue
 		}
-		if tags, _ := readSmall(filepath.Join(info, "WHEEL")); name != ownDistribution && !bytes.Contains(tags, []byte("-none-any")) {
+		if tags, _ := readSmall(filepath.Join(info, "WHEEL")); name != zorillaDistribution && !bytes.Contains(tags, []byte("-none-any")) {
 			break
 		}
-		files, err := installedFiles(prefix, info, name != ownDistribution)
+		files, err := installedFiles(prefix, info, name != zorillaDistribution)
 		if err != nil {
-			return "", fmt.Errorf("the installed files of %s: %w", installed, err)
+			return "", fmt.Errorf("read the installed files of %s: %w", installed, err)
 		}
 		file, data, err := packWheel(installed+"-"+version, files)
 		if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The files of a repacked package stay byte for byte, even if they start like UTF-16 or with a byte order mark.
+// The files of a repacked package are copied byte for byte, even if they start with a byte order mark.
 func TestInstalledFilesAreExact(t *testing.T) {
 	prefix := t.TempDir()
 	info := filepath.Join(prefix, "p-1.dist-info")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
@@ -24,19 +25,20 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 	case standardLock:
 		data, err = readSmall(s.path)
 	case scriptList:
-		w.tell("locks the packages of " + s.label())
+		w.report("resolving versions")
 		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--script", s.path, "--format", "pylock.toml"}, s.o.uv.Index, w.noBuild())...)
 	case requirements:
-		switch name := editableByCode(s.path); {
+		switch name := editableNeedingBuild(s.path); {
 		case name != "" && !w.opts.Build:
-			return nil, fmt.Errorf("only a build of %s tells its version and what it needs; --build allows that, or write both into its pyproject.toml", name)
-		case name != "" && w.planned:
+			return nil, hint.Errorf(fmt.Errorf("the version and dependencies of %s are unknown until it is built", name),
+				"add --build, or declare both in the package's pyproject.toml")
+		case name != "" && w.planOnly:
 			return nil, nil
 		}
-		w.tell("locks " + s.label())
+		w.report("resolving versions")
 		return w.compile(version, dir, append(s.selection(), s.path)...)
 	case environment:
-		w.tell("locks what is installed in " + s.label())
+		w.report("looking up the installed versions in the package index")
 		return w.lockEnvironment(s.path, version)
 	case commandLine:
 		return nil, nil
@@ -48,7 +50,7 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 	if err != nil {
 		return nil, err
 	}
-	return w.applying(lock.locate(dir), version)
+	return w.filterByMarkers(lock.locate(dir), version)
 }
 
 var devGroup = lazyregexp.New(`(?ms)^\[dependency-groups\].*^dev *=`)
@@ -76,10 +78,10 @@ func (s *pythonSource) selection() []string {
 	return nil
 }
 
-// applying returns the packages of a lock whose environment markers match the platform. It lets uv
+// filterByMarkers returns the packages of a lock whose environment markers match the platform. It lets uv
 // evaluate the markers on a copy of the lock in which each package is a dummy wheel, so that nothing is
 // downloaded or built.
-func (w *preparation) applying(lock *pylock, version string) (list []lockedPackage, err error) {
+func (w *preparation) filterByMarkers(lock *pylock, version string) (list []lockedPackage, err error) {
 	probe := *lock
 	probe.Packages = nil
 	for i, p := range lock.Packages {
@@ -98,7 +100,7 @@ func (w *preparation) applying(lock *pylock, version string) (list []lockedPacka
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return nil, err
 	}
-	_, plan, err := w.uv.both(w.ctx, w.dir, "pip", "install", "--dry-run", "--offline", "--preview-features", "pylock", "--target", filepath.Join(w.dir, "nothing"),
+	_, plan, err := w.uv.runWithStderr(w.ctx, w.dir, "pip", "install", "--dry-run", "--offline", "--preview-features", "pylock", "--target", filepath.Join(w.dir, "nothing"),
 		"--python-version", version, "--python-platform", w.platform.uv(), "-r", file)
 	for i, p := range lock.Packages {
 		if strings.Contains(string(plan), fmt.Sprintf("+ p%d==0", i)) {
@@ -115,7 +117,7 @@ func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPac
 	if len(u.With)+len(u.WithFiles) == 0 {
 		return base, nil
 	}
-	w.tell("locks " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
+	w.report("resolving versions of " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
 	var pins strings.Builder
 	for _, p := range base {
 		if p.Version != "" {
@@ -134,7 +136,8 @@ func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPac
 	}
 	for _, p := range with {
 		if p.VCS != nil || p.Directory != nil || p.Archive != nil {
-			return nil, fmt.Errorf("uv would fetch or build %s again at each site; add it to the project with \"uv add\", and leave it out of the command", p.Name)
+			return nil, hint.Errorf(fmt.Errorf("uv would download or build %s again at each site", p.Name),
+				"add the package to the project with uv add, and remove it from the command")
 		}
 		base = slices.DeleteFunc(base, func(b lockedPackage) bool { return b.Name == p.Name })
 	}
@@ -157,14 +160,14 @@ func (w *preparation) compile(version, dir string, args ...string) ([]lockedPack
 		w.opts.uv.Index, w.noBuild(), args)...)
 	if err != nil {
 		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
-			if w.opts.Build && w.planned {
+			if w.opts.Build && w.planOnly {
 				return nil, nil // a plan cannot know more without building
 			}
-			err = fmt.Errorf("%w; --build builds here what has no wheel", err)
+			err = hint.Errorf(err, buildHint)
 		}
 		return nil, err
 	}
-	lock, err := readLock("what uv has locked", data)
+	lock, err := readLock("output of uv pip compile", data)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +176,7 @@ func (w *preparation) compile(version, dir string, args ...string) ([]lockedPack
 
 // noBuild returns the flags that prevent uv from running a package's code, unless builds are allowed.
 func (w *preparation) noBuild() []string {
-	if w.opts.Build && !w.planned {
+	if w.opts.Build && !w.planOnly {
 		return nil
 	}
 	return []string{"--no-build"}
@@ -181,10 +184,10 @@ func (w *preparation) noBuild() []string {
 
 var editables = lazyregexp.New(`(?m)^\s*(?:-e|--editable)[ =]*(?:file:(?://)?)?([^\s\[#]+)`)
 
-// editableByCode returns an editable package in the requirements file list whose code uv would have to run
+// editableNeedingBuild returns an editable package in the requirements file list whose code uv would have to run
 // in order to lock the file, or "" if there is none. The check is needed because --no-build does not apply
 // to editable packages.
-func editableByCode(list string) string {
+func editableNeedingBuild(list string) string {
 	for _, file := range withReferences(list) {
 		text, _ := readSmall(file) // uv reports the error later
 		for _, m := range editables.FindAllStringSubmatch(string(text), -1) {
@@ -197,9 +200,9 @@ func editableByCode(list string) string {
 	return ""
 }
 
-// foreign splits the output of "uv pip freeze" into lines, and omits the packages whose source is in a
+// externalRequirements splits the output of "uv pip freeze" into lines, and omits the packages whose source is in a
 // local directory.
-func foreign(list []byte) []string {
+func externalRequirements(list []byte) []string {
 	return slices.DeleteFunc(strings.Split(string(list), "\n"), func(line string) bool {
 		return strings.HasPrefix(line, "-e ") || strings.Contains(line, " @ file:") && !strings.Contains(line, ".whl")
 	})

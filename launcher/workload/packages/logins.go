@@ -37,14 +37,14 @@ type login struct {
 // logins for u's host it chooses the one whose path has the longest common prefix with u's path, because
 // files are seldom below the path of their index. If there is none, it tries .netrc and then uv.
 func (l *logins) header(ctx context.Context, u *url.URL) string {
-	best, most := "", -1
+	best, longest := "", -1
 	for _, one := range l.list {
 		n := 0
 		for n < min(len(one.path), len(u.Path)) && one.path[n] == u.Path[n] {
 			n++
 		}
-		if strings.EqualFold(one.host, u.Host) && (u.Scheme == "https" || !one.secure) && n > most {
-			best, most = one.header, n
+		if strings.EqualFold(one.host, u.Host) && (u.Scheme == "https" || !one.secure) && n > longest {
+			best, longest = one.header, n
 		}
 	}
 	if best != "" {
@@ -59,7 +59,7 @@ func (l *logins) header(ctx context.Context, u *url.URL) string {
 	if l.uv == nil {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, stall)
+	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, l.uv.path, "auth", "helper", "--protocol=bazel", "get")
 	cmd.Env, cmd.Stdin = l.uv.env, strings.NewReader(fmt.Sprintf(`{"uri": %q}`, u))

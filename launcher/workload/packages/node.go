@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -43,7 +44,7 @@ func (s *nodeSource) read() (*nodeLock, error) {
 	}
 	l.packages, _ = l.all["packages"].(map[string]any)
 	if l.packages == nil {
-		return nil, fmt.Errorf("%s is of an old npm: \"npm install --package-lock-only\" renews it", s.path)
+		return nil, hint.Errorf(fmt.Errorf("%s was written by a version of npm that is too old", s.path), "run npm install --package-lock-only")
 	}
 	return l, nil
 }
@@ -110,7 +111,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 		return err
 	}
 	if slices.Contains(w.lacks, lacksNode) {
-		return errors.New("a host has no Node.js: a module or conda in the site's setup may have it")
+		return hint.Errorf(errors.New("a host has no Node.js"), setupHint)
 	}
 	system, machine := w.platform.node()
 	libc := "glibc"
@@ -133,7 +134,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 		}
 		version, _ := p["version"].(string)
 		if p["hasInstallScript"] == true && !s.o.Build && p["optional"] != true {
-			w.tell(fmt.Sprintf("%s %s has an install script, which does not run: --build lets it", name, version))
+			w.report(fmt.Sprintf("skipping the install script of %s %s, because --build is not set", name, version))
 		}
 		resolved, _ := p["resolved"].(string)
 		if resolved == "" { // npm may omit the URL
@@ -145,7 +146,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 			resolved = fmt.Sprintf("%s/%s/-/%s-%s.tgz", registry, name, path.Base(name), version)
 		}
 		if !strings.HasPrefix(resolved, "https://") && !strings.HasPrefix(resolved, "http://") && !strings.HasPrefix(resolved, "file:") {
-			return fmt.Errorf("%s comes from %s, and must be built: leave it out, or use a published version", name, resolved)
+			return hint.Errorf(fmt.Errorf("%s would have to be built from %s", name, resolved), "use a published version of the package, or remove it")
 		}
 		integrity, _ := p["integrity"].(string)
 		a := artefact{URL: resolved, Hashes: integrityOf(integrity)}
@@ -153,7 +154,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 			a.URL, a.Path = "", filepath.Join(filepath.Dir(s.path), filepath.FromSlash(file))
 		}
 		list = append(list, a)
-		if !w.planned {
+		if !w.planOnly {
 			// In the lock file for the host, point to the files that are sent with it.
 			dst := fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.cache.fileOf(a)))
 			if !slices.ContainsFunc(w.set.Files, func(f File) bool { return f.Dst == dst }) {
@@ -162,7 +163,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 			p["resolved"] = "file:" + dst
 		}
 	}
-	if w.planned {
+	if w.planOnly {
 		return nil // the lock file has no sizes
 	}
 	w.logins.readNPM(filepath.Dir(s.path))
@@ -232,7 +233,8 @@ func registryOf(w *preparation, dir string) (string, error) {
 	cmd.Dir = dir
 	out, err := cmd.Output()
 	if errors.Is(err, exec.ErrNotFound) {
-		return "", errors.New("package-lock.json does not say where its packages are, and there is no npm here that knows; install npm, or make the file again without omit-lockfile-registry-resolved")
+		return "", hint.Errorf(errors.New("package-lock.json has no download URLs, and npm is not installed to provide the registry"),
+			"install npm, or regenerate the file without omit-lockfile-registry-resolved")
 	}
 	if err != nil {
 		return "", fmt.Errorf("npm config get registry: %w", err)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -19,7 +20,7 @@ func (s *nodeSource) addMembers(w *preparation, lock *nodeLock) (members []strin
 			continue
 		}
 		if !filepath.IsLocal(at) {
-			return nil, fmt.Errorf("the package in %s is outside of the project: \"npm pack\" makes a file of it, which can be installed in its place", at)
+			return nil, hint.Errorf(fmt.Errorf("the package in %s is outside the project", at), "run npm pack in that directory, and install the resulting file instead")
 		}
 		manifest, err := readSmall(filepath.Join(filepath.Dir(s.path), at, "package.json"))
 		if err == nil {

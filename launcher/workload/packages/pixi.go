@@ -10,6 +10,7 @@ import (
 	"path"
 	"strconv"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -36,7 +37,7 @@ func (s *pixiSource) platform() (string, error) {
 	for r := tar.NewReader(f); ; {
 		h, err := r.Next()
 		if err != nil {
-			return "", fmt.Errorf("it is no archive of pixi-pack, for it has no pixi-pack.json: %w", err)
+			return "", fmt.Errorf("not a pixi-pack archive: cannot find pixi-pack.json: %w", err)
 		}
 		if path.Clean(h.Name) != "pixi-pack.json" {
 			continue
@@ -46,7 +47,7 @@ func (s *pixiSource) platform() (string, error) {
 			return "", fmt.Errorf("pixi-pack.json: %w", err)
 		}
 		if about.Version != "1" {
-			return "", fmt.Errorf("its format has version %q, want 1", about.Version)
+			return "", fmt.Errorf("the archive has format version %q, but only version 1 is supported", about.Version)
 		}
 		return about.Platform, nil
 	}
@@ -68,25 +69,25 @@ func (s *pixiSource) prepare(w *preparation) error {
 		return err
 	}
 	if want := w.platform.conda(); made != want {
-		return fmt.Errorf("it was made for %q; \"pixi-pack --platform %s\" makes one for this site", made, want)
+		return hint.Errorf(fmt.Errorf("the archive was made for %q, but the site needs %q", made, want), "run pixi-pack --platform %s", want)
 	}
-	if w.planned {
+	if w.planOnly {
 		w.set.Bytes, err = sizeOf(s.archive)
 		return err
 	}
-	if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
+	if w.uv, err = w.cache.uv(w.ctx, w.report); err != nil {
 		return err
 	}
 	w.useRegistries(nil)
-	installer, err := w.compileList(usualPython, []string{rattler})
+	installer, err := w.compileList(defaultPython, []string{rattler})
 	if err != nil {
 		return err
 	}
-	if err := w.addPython(installer, nil, usualPython); err != nil {
+	if err := w.addPython(installer, nil, defaultPython); err != nil {
 		return err
 	}
 	const venv, prefix = install.Files + "/installer", install.Tree + "/env"
-	if err := w.installSteps(venv, rattlerPython, usualPython); err != nil {
+	if err := w.installSteps(venv, rattlerPython, defaultPython); err != nil {
 		return err
 	}
 	w.add(s.archive, "pack/environment.tar")

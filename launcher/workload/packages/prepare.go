@@ -33,9 +33,9 @@ type preparation struct {
 	logins   logins
 	platform platform
 	lacks    []string
-	tell     func(string)
+	report   func(string)
 	dir      string // temporary directory for the files that are generated
-	planned  bool   // compute only the size, for a plan
+	planOnly bool   // compute only the size, for a plan
 	set      Set
 	recipe   install.Recipe
 }
@@ -43,19 +43,19 @@ type preparation struct {
 // Here returns the platform of this machine.
 func Here() string { return install.Platform() }
 
-// setNote is the name of the file that describes a set in its directory.
-const setNote = "set.json"
+// setFileName is the name of the file that describes a set in its directory.
+const setFileName = "set.json"
 
 // Prepare returns the set for the platform on (see [install.Platform]), and builds it unless it is already
-// in the cache. The lacks argument lists the programs that such a host was found to lack. The tell
+// in the cache. The lacks argument lists the programs that such a host was found to lack. The report
 // function is called with a description of each slow step.
-func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell func(string)) (*Set, error) {
-	made, err := parsePlatform(on)
+func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, report func(string)) (*Set, error) {
+	target, err := parsePlatform(on)
 	if err != nil {
 		return nil, err
 	}
 	lacks = slices.Sorted(slices.Values(lacks))
-	dir := p.setDir(made, lacks)
+	dir := p.setDir(target, lacks)
 	if s := p.cache.useSet(dir); s != nil {
 		return s, nil
 	}
@@ -72,12 +72,12 @@ func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell 
 	if s := p.cache.useSet(dir); s != nil {
 		return s, nil
 	}
-	temp, err := os.MkdirTemp(p.cache.at(setsName), "new-")
+	temp, err := os.MkdirTemp(p.cache.join(setsName), "new-")
 	if err != nil {
 		return nil, err
 	}
 	defer removeDir(temp)
-	work := &preparation{Packages: p, ctx: ctx, platform: made, lacks: lacks, tell: tell, dir: temp}
+	work := &preparation{Packages: p, ctx: ctx, platform: target, lacks: lacks, report: report, dir: temp}
 	if err := p.source.prepare(work); err != nil {
 		return nil, fmt.Errorf("%s: %w", p.source.label(), err)
 	}
@@ -91,31 +91,31 @@ func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, tell 
 func (p *Packages) setDir(on platform, lacks []string) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%x %s %q", p.name, on.uv(), lacks)
-	return p.cache.at(setsName, hex.EncodeToString(h.Sum(nil))[:32])
+	return p.cache.join(setsName, hex.EncodeToString(h.Sum(nil))[:32])
 }
 
 // Ready returns the set for a platform if it is already in the cache, and nil otherwise.
 func (p *Packages) Ready(on string) *Set {
-	made, err := parsePlatform(on)
+	target, err := parsePlatform(on)
 	if err != nil {
 		return nil
 	}
-	return readSet(p.setDir(made, nil))
+	return readSet(p.setDir(target, nil))
 }
 
 // Plan returns the size in bytes of the packages for a platform, as far as that is known without
 // downloading them. It returns an error if some package is not available for the platform.
 func (p *Packages) Plan(ctx context.Context, on string) (int64, error) {
-	made, err := parsePlatform(on)
+	target, err := parsePlatform(on)
 	if err != nil {
 		return 0, err
 	}
-	dir, err := os.MkdirTemp(p.cache.at(setsName), "new-")
+	dir, err := os.MkdirTemp(p.cache.join(setsName), "new-")
 	if err != nil {
 		return 0, err
 	}
 	defer removeDir(dir)
-	work := &preparation{Packages: p, ctx: ctx, platform: made, tell: func(string) {}, dir: dir, planned: true}
+	work := &preparation{Packages: p, ctx: ctx, platform: target, report: func(string) {}, dir: dir, planOnly: true}
 	if err := p.source.prepare(work); err != nil {
 		return 0, fmt.Errorf("%s: %w", p.source.label(), err)
 	}
@@ -155,7 +155,7 @@ func (w *preparation) finish(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(w.dir, setNote), note, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(w.dir, setFileName), note, 0o600); err != nil {
 		return err
 	}
 	removeDir(dir) // an earlier set there is incomplete
@@ -164,7 +164,7 @@ func (w *preparation) finish(dir string) error {
 
 // readSet returns the cached set in dir, or nil if the set or one of its files is missing.
 func readSet(dir string) *Set {
-	data, err := os.ReadFile(filepath.Join(dir, setNote))
+	data, err := os.ReadFile(filepath.Join(dir, setFileName))
 	s := new(Set)
 	if err != nil || json.Unmarshal(data, s) != nil {
 		return nil

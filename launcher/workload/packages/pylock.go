@@ -70,11 +70,11 @@ func readLock(name string, data []byte) (*pylock, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	if !strings.HasPrefix(l.Version, "1.") {
-		return nil, fmt.Errorf("%s: lock-version is %q, want 1.0", name, l.Version)
+		return nil, fmt.Errorf("%s: lock-version %q is not supported, expected 1.0", name, l.Version)
 	}
 	for _, p := range l.Packages {
 		if p.Name == "" {
-			return nil, fmt.Errorf("%s: a package without a name", name)
+			return nil, fmt.Errorf("%s: a package has no name", name)
 		}
 	}
 	return l, nil

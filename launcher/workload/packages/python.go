@@ -14,6 +14,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
@@ -41,6 +42,9 @@ func (s *pythonSource) label() string {
 	if s.kind == commandLine {
 		return "the command"
 	}
+	if s.kind == environment {
+		return "the virtual environment " + filepath.Base(s.path)
+	}
 	return filepath.Base(s.path)
 }
 
@@ -55,7 +59,7 @@ func (s *pythonSource) text() ([]byte, error) {
 	}
 	text, err := readSmall(s.path)
 	if s.kind == scriptList {
-		text = []byte(listOf(text))
+		text = []byte(inlineMetadata(text))
 	}
 	return text, err
 }
@@ -66,7 +70,7 @@ func (s *pythonSource) identify(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	own, err := s.own()
+	own, err := s.localPackages()
 	if err != nil {
 		return err
 	}
@@ -97,10 +101,10 @@ func (s *pythonSource) lists() (files []string) {
 	return withReferences(files...)
 }
 
-// usualPython is the default Python version.
-const usualPython = "3.12"
+// defaultPython is the default Python version.
+const defaultPython = "3.12"
 
-var leastPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
+var minPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
 
 // version returns the Python version for the workers. It is the version that the command uses on this
 // machine, unless the source requires a newer one.
@@ -111,10 +115,10 @@ func (s *pythonSource) version() string {
 		version = environmentVersion(string(cfg))
 	}
 	if version == "" {
-		version = cmp.Or(s.o.pythonVersion(), usualPython)
+		version = cmp.Or(s.o.pythonVersion(), defaultPython)
 	}
 	text, _ := s.text()
-	if m := leastPython.FindSubmatch(text); m != nil && minorOf(string(m[1])) > minorOf(version) {
+	if m := minPython.FindSubmatch(text); m != nil && minorOf(string(m[1])) > minorOf(version) {
 		return string(m[1])
 	}
 	return version
@@ -171,7 +175,7 @@ func environmentVersion(cfg string) string {
 
 // prepare implements [source].
 func (s *pythonSource) prepare(w *preparation) (err error) {
-	if w.uv, err = w.cache.uv(w.ctx, w.tell); err != nil {
+	if w.uv, err = w.cache.uv(w.ctx, w.report); err != nil {
 		return err
 	}
 	w.useRegistries(s.lists())
@@ -183,11 +187,11 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 	if err != nil {
 		return err
 	}
-	own, err := s.own()
+	own, err := s.localPackages()
 	if err != nil {
 		return err
 	}
-	if err := w.addPython(list, own, version); err != nil || w.planned {
+	if err := w.addPython(list, own, version); err != nil || w.planOnly {
 		return err
 	}
 	const venv = install.Tree + "/venv"
@@ -208,21 +212,21 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 }
 
 // addPython adds the wheels of the packages to the set, together with a lock file that lists them.
-func (w *preparation) addPython(list []lockedPackage, own []ownPackage, version string) error {
+func (w *preparation) addPython(list []lockedPackage, own []localPackage, version string) error {
 	for _, p := range list {
 		if p.Directory != nil {
-			one, err := ownPackageOf(w.opts.Root, p.Directory.Path, p.Name)
+			one, err := localPackageOf(w.opts.Root, p.Directory.Path, p.Name)
 			if err != nil {
 				return err
 			}
-			own = append(slices.DeleteFunc(own, func(o ownPackage) bool { return o.Name == one.Name }), *one)
+			own = append(slices.DeleteFunc(own, func(o localPackage) bool { return o.Name == one.Name }), *one)
 		}
 	}
 	wheels, err := w.choose(list, minorOf(version))
 	if err != nil {
 		return err
 	}
-	if w.planned {
+	if w.planOnly {
 		for _, a := range wheels {
 			w.set.Bytes += a.Size
 		}
@@ -240,7 +244,7 @@ func (w *preparation) addPython(list []lockedPackage, own []ownPackage, version 
 			Wheels: []artefact{{Path: "wheels/" + name, Hashes: a.Hashes}}})
 	}
 	for _, one := range own {
-		p, err := w.addOwn(&one)
+		p, err := w.addLocal(&one)
 		if err != nil {
 			return err
 		}
@@ -266,7 +270,7 @@ func (w *preparation) choose(list []lockedPackage, minor int) (wheels []artefact
 			wheels = append(wheels, wheel)
 		case !w.opts.Build:
 			errs = append(errs, noWheel(p, w.platform, minor))
-		case !w.planned:
+		case !w.planOnly:
 			wheel, err := w.build(p, minor)
 			wheels, errs = append(wheels, wheel), append(errs, err)
 		}
@@ -274,13 +278,19 @@ func (w *preparation) choose(list []lockedPackage, minor int) (wheels []artefact
 	return wheels, errors.Join(errs...)
 }
 
+// Hints that several errors share.
+const (
+	buildHint = "add --build to build packages without a wheel on this machine"
+	setupHint = "load it at the site, for example with --set 'setup=module load NAME'"
+)
+
 // noWheel returns the error for a package that has no wheel for a platform.
 func noWheel(p lockedPackage, on platform, minor int) error {
 	name := strings.TrimSpace(p.Name + " " + p.Version)
 	if len(p.Wheels) == 0 {
-		return fmt.Errorf("%s has no wheel and must be built: --build does that here", name)
+		return hint.Errorf(fmt.Errorf("%s has no wheel, so it must be built from source", name), buildHint)
 	}
-	return fmt.Errorf("%s has no wheel for Python 3.%d and %v; another version of it may have one", name, minor, on)
+	return hint.Errorf(fmt.Errorf("%s has no wheel for Python 3.%d on %v", name, minor, on), "try another version of %s", p.Name)
 }
 
 // offline holds the environment variables with which uv installs packages on a host.
@@ -300,7 +310,7 @@ func (w *preparation) installSteps(venv, interpreter, version string) error {
 	if slices.Contains(w.lacks, lacks) {
 		home, err := w.standalone(version)
 		if err != nil {
-			return fmt.Errorf("a host has no Python %s, and none can be sent there: %w; a module or conda in the site's setup may have one", version, err)
+			return hint.Errorf(fmt.Errorf("a host has no Python %s, and downloading one for it failed: %w", version, err), setupHint)
 		}
 		w.add(home, "python")
 		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "python", install.Tree + "/python"}})
@@ -312,8 +322,8 @@ func (w *preparation) installSteps(venv, interpreter, version string) error {
 	return nil
 }
 
-// own returns the project itself if it is a package, because the source may not list it.
-func (s *pythonSource) own() ([]ownPackage, error) {
+// localPackages returns the project itself if it is a package, because the source may not list it.
+func (s *pythonSource) localPackages() ([]localPackage, error) {
 	dir := filepath.Dir(s.path)
 	switch s.kind {
 	case uvLock, scriptList, commandLine:
@@ -321,10 +331,10 @@ func (s *pythonSource) own() ([]ownPackage, error) {
 	case environment:
 		dir = s.o.Root
 	}
-	p, err := ownPackageOf(s.o.Root, dir, "")
+	p, err := localPackageOf(s.o.Root, dir, "")
 	switch {
 	case p != nil:
-		return []ownPackage{*p}, nil
+		return []localPackage{*p}, nil
 	case s.o.Choice != "": // the user chose the packages explicitly, so ignore the error
 		return nil, nil
 	}
@@ -335,22 +345,22 @@ func (s *pythonSource) own() ([]ownPackage, error) {
 // directory.
 func (w *preparation) standalone(version string) (string, error) {
 	if !w.platform.linux() {
-		return "", fmt.Errorf("there is no Python %s for %v", version, w.platform)
+		return "", fmt.Errorf("no standalone Python %s exists for %v", version, w.platform)
 	}
 	libc := "gnu"
 	if w.platform.family == "musllinux" {
 		libc = "musl"
 	}
-	dir := w.cache.at(toolsName, "python")
+	dir := w.cache.join(toolsName, "python")
 	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, w.platform.machine, libc)
-	w.tell("fetches Python " + version)
+	w.report("downloading Python " + version)
 	fetcher := &tool{path: w.uv.path, env: append(slices.Clone(w.uv.env), "UV_PYTHON_DOWNLOADS=manual")}
 	if _, err := fetcher.run(w.ctx, w.dir, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
 		return "", err
 	}
 	found, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("cpython-%s.*-linux-%s-%s", version, w.platform.machine, libc)))
 	if len(found) == 0 {
-		return "", errors.New("uv has fetched none")
+		return "", errors.New("uv python install succeeded, but installed no Python")
 	}
 	return found[len(found)-1], nil
 }

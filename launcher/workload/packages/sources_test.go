@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// sh runs lines in a directory, as the user would before a run.
+// sh runs shell commands in dir, to set up a project as a user would.
 func sh(t *testing.T, dir, lines string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", lines)
@@ -26,8 +26,8 @@ func sh(t *testing.T, dir, lines string) {
 	}
 }
 
-// says installs packages at a new host, and checks what their command prints there.
-func says(t *testing.T, p *Packages, want string) {
+// checkOutput installs the packages on a new host, and checks the output of their command there.
+func checkOutput(t *testing.T, p *Packages, want string) {
 	t.Helper()
 	h := newHost(t)
 	h.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "TMPDIR=" + t.TempDir()}
@@ -36,14 +36,14 @@ func says(t *testing.T, p *Packages, want string) {
 		t.Fatal(err)
 	}
 	if got := strings.ReplaceAll(h.run(place, p.opts.Root, p.opts.Command...), place.Tree(), "TREE"); got != want {
-		t.Errorf("%s says %q, want %q", p.opts.Command, got, want)
+		t.Errorf("%s printed %q, want %q", p.opts.Command, got, want)
 	}
 }
 
-func refused(t *testing.T, p *Packages, on, want string) {
+func checkPrepareError(t *testing.T, p *Packages, on, want string) {
 	t.Helper()
 	if _, err := p.Prepare(t.Context(), on, nil, func(string) {}); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got %v, want %q in it", err, want)
+		t.Errorf("Prepare() = %v, want an error that contains %q", err, want)
 	}
 }
 
@@ -68,17 +68,18 @@ func TestUVInAScript(t *testing.T) {
 	}
 }
 
-func TestIncludedListsCount(t *testing.T) {
+func TestIncludedRequirementsChangeName(t *testing.T) {
 	dir := t.TempDir()
-	lay(t, dir, map[string]string{".python-version": "3.12", "requirements.txt": "-r more/a.txt\n", "more/a.txt": "-r ../requirements.txt\n-c b.txt\n", "more/b.txt": "x==1"})
+	writeFiles(t, dir, map[string]string{".python-version": "3.12", "requirements.txt": "-r more/a.txt\n", "more/a.txt": "-r ../requirements.txt\n-c b.txt\n", "more/b.txt": "x==1"})
 	before := find(t, dir, "python3", nil).Name()
-	lay(t, dir, map[string]string{"more/b.txt": "x==2"})
+	writeFiles(t, dir, map[string]string{"more/b.txt": "x==2"})
 	if find(t, dir, "python3", nil).Name() == before {
-		t.Error("the packages of before the change are taken")
+		t.Error("Name did not change after an included requirements file changed")
 	}
 }
 
-// Members of a workspace are each worker's own; a package from git is built at its locked commit.
+// Workspace members are imported from the worker's own copy. A package from git is built at its locked
+// commit.
 func TestWorkspaceAndGit(t *testing.T) {
 	t.Parallel()
 	needUV(t)
@@ -89,33 +90,34 @@ func TestWorkspaceAndGit(t *testing.T) {
 		uv init --vcs none all; uv init --vcs none --lib all/near
 		uv add --directory all --no-sync near "far @ git+file://$PWD/repo#subdirectory=far"; commit later`)
 	dir := filepath.Join(top, "all")
-	lay(t, dir, map[string]string{"x.py": "import far, near, os; print(far.word, os.path.relpath(near.__file__))"})
-	refused(t, find(t, dir, "uv run x.py", nil), Here(), "--build")
-	says(t, find(t, dir, "uv run x.py", func(o *Options) { o.Build = true }), "locked near/src/near/__init__.py")
-	// The member alone needs no build.
-	says(t, find(t, filepath.Join(dir, "near"), "python3 -c print(__import__('near').hello())", func(o *Options) { o.Root = dir }), "Hello from near!")
+	writeFiles(t, dir, map[string]string{"x.py": "import far, near, os; print(far.word, os.path.relpath(near.__file__))"})
+	checkPrepareError(t, find(t, dir, "uv run x.py", nil), Here(), "--build")
+	checkOutput(t, find(t, dir, "uv run x.py", func(o *Options) { o.Build = true }), "locked near/src/near/__init__.py")
+	// Selecting only the workspace member needs no build.
+	checkOutput(t, find(t, filepath.Join(dir, "near"), "python3 -c print(__import__('near').hello())", func(o *Options) { o.Root = dir }), "Hello from near!")
 }
 
-// No code of an editable package runs without --build.
+// The code of an editable package never runs without --build.
 func TestEditable(t *testing.T) {
 	t.Parallel()
 	needUV(t)
 	dir := t.TempDir()
-	lay(t, dir, map[string]string{"requirements.txt": "-r more.txt", "more.txt": "-e ./lib", "lib/near.py": "word = 'mine'", "lib/setup.py": "open('ran', 'w')"})
+	writeFiles(t, dir, map[string]string{"requirements.txt": "-r more.txt", "more.txt": "-e ./lib", "lib/near.py": "word = 'mine'", "lib/setup.py": "open('ran', 'w')"})
 	const command = "python3 -c print(__import__('near').word)"
-	refused(t, find(t, dir, command, nil), Here(), "only a build of ./lib")
-	lay(t, dir, map[string]string{"lib/pyproject.toml": "[project]\nname = 'near'\nversion = '1'\n"})
-	says(t, find(t, dir, command, nil), "mine")
+	checkPrepareError(t, find(t, dir, command, nil), Here(), "./lib")
+	writeFiles(t, dir, map[string]string{"lib/pyproject.toml": "[project]\nname = 'near'\nversion = '1'\n"})
+	checkOutput(t, find(t, dir, command, nil), "mine")
 	if isFile(filepath.Join(dir, "lib", "ran")) {
-		t.Error("setup.py ran")
+		t.Error("setup.py was run without --build")
 	}
 }
 
-// private serves a directory to the user me with the password s3cret. It has the package small.
-func private(t *testing.T) (dir, host string) {
+// startPrivateRegistry starts a package registry that requires the user me with the password s3cret. It serves the
+// returned directory, which contains the package small.
+func startPrivateRegistry(t *testing.T) (dir, host string) {
 	dir = t.TempDir()
-	wheel, _ := small(t, dir, "small", "a word")
-	lay(t, dir, map[string]string{"simple/small/index.html": fmt.Sprintf(`<a href="/%s">%[1]s</a>`, wheel)})
+	wheel, _ := writeWheel(t, dir, "small", "a word")
+	writeFiles(t, dir, map[string]string{"simple/small/index.html": fmt.Sprintf(`<a href="/%s">%[1]s</a>`, wheel)})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if got := r.Header.Get("Authorization"); got != basic("me", "s3cret") && got != "Bearer s3cret" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -129,7 +131,7 @@ func private(t *testing.T) (dir, host string) {
 
 func TestPrivateRegistry(t *testing.T) {
 	needUV(t)
-	_, host := private(t)
+	_, host := startPrivateRegistry(t)
 	const project = "[project]\nname = 'p'\nversion = '1'\n"
 	index, login := "http://"+host+"/simple", "http://me:s3cret@"+host+"/simple"
 	for name, c := range map[string]struct {
@@ -138,13 +140,13 @@ func TestPrivateRegistry(t *testing.T) {
 		before  string
 		command string
 	}{
-		"a named index": {map[string]string{"pyproject.toml": project + "dependencies = ['small']\n[[tool.uv.index]]\nname = 'our-lab'\nurl = '" + index + "'\n"},
+		"named index": {map[string]string{"pyproject.toml": project + "dependencies = ['small']\n[[tool.uv.index]]\nname = 'our-lab'\nurl = '" + index + "'\n"},
 			"UV_INDEX_OUR_LAB_USERNAME=me UV_INDEX_OUR_LAB_PASSWORD=s3cret", "uv lock", "python3"},
-		"in the list":        {map[string]string{"requirements.txt": "-i http://me:${TOKEN}@" + host + "/simple\nsmall"}, "TOKEN=s3cret", "", "python3"},
-		"settings of pip":    {map[string]string{"requirements.txt": "small", "../.config/pip/pip.conf": "[global]\nindex-url = " + login}, "", "", "python3"},
-		"netrc, with":        {map[string]string{"../.netrc": "machine 127.0.0.1 login me password s3cret\n"}, "UV_DEFAULT_INDEX=" + index, "", "uv run --with small small"},
-		"with, in a project": {map[string]string{"pyproject.toml": project}, "UV_DEFAULT_INDEX=" + login, "uv lock", "uv run --with small small"},
-		"a tool by uv auth":  {nil, "UV_DEFAULT_INDEX=" + index, "uv auth login http://" + host + " -u me --password s3cret", "uvx small"},
+		"login in requirements file": {map[string]string{"requirements.txt": "-i http://me:${TOKEN}@" + host + "/simple\nsmall"}, "TOKEN=s3cret", "", "python3"},
+		"pip.conf":                   {map[string]string{"requirements.txt": "small", "../.config/pip/pip.conf": "[global]\nindex-url = " + login}, "", "", "python3"},
+		"netrc and --with":           {map[string]string{"../.netrc": "machine 127.0.0.1 login me password s3cret\n"}, "UV_DEFAULT_INDEX=" + index, "", "uv run --with small small"},
+		"--with in a project":        {map[string]string{"pyproject.toml": project}, "UV_DEFAULT_INDEX=" + login, "uv lock", "uv run --with small small"},
+		"uvx and uv auth":            {nil, "UV_DEFAULT_INDEX=" + index, "uv auth login http://" + host + " -u me --password s3cret", "uvx small"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			home := t.TempDir()
@@ -153,11 +155,11 @@ func TestPrivateRegistry(t *testing.T) {
 				t.Setenv(name, value)
 			}
 			dir := filepath.Join(home, "p")
-			lay(t, dir, c.files)
+			writeFiles(t, dir, c.files)
 			sh(t, home, "mkdir -p p; cd p; "+c.before)
 			p := find(t, dir, c.command, nil)
 			if strings.HasSuffix(c.command, " small") {
-				says(t, p, "a word")
+				checkOutput(t, p, "a word")
 			} else if _, err := p.Prepare(t.Context(), Here(), nil, func(string) {}); err != nil {
 				t.Fatal(err)
 			}
@@ -169,46 +171,47 @@ func TestPrivateRegistry(t *testing.T) {
 func TestPrivateNPMRegistry(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("npm"); err != nil {
-		t.Skip("no npm here")
+		t.Skip("npm is not installed")
 	}
-	served, host := private(t)
-	lay(t, served, map[string]string{"package/package.json": `{"name": "small", "version": "1.0.0"}`, "package/index.js": "module.exports = 'a word'"})
+	served, host := startPrivateRegistry(t)
+	writeFiles(t, served, map[string]string{"package/package.json": `{"name": "small", "version": "1.0.0"}`, "package/index.js": "module.exports = 'a word'"})
 	sh(t, served, "tar czf small.tgz package")
 	data, _ := os.ReadFile(filepath.Join(served, "small.tgz"))
 	sum := sha512.Sum512(data)
 	dir := t.TempDir()
 	const manifest = `{"devDependencies": {"small": "1.0.0"}}`
-	lay(t, dir, map[string]string{"package.json": manifest, "package-lock.json": fmt.Sprintf(`{"lockfileVersion": 3, "packages": {"": %s,
+	writeFiles(t, dir, map[string]string{"package.json": manifest, "package-lock.json": fmt.Sprintf(`{"lockfileVersion": 3, "packages": {"": %s,
 		"node_modules/small": {"version": "1.0.0", "dev": true, "resolved": "http://%s/small.tgz", "integrity": "sha512-%s"}}}`, manifest, host, base64.StdEncoding.EncodeToString(sum[:]))})
 	p := find(t, dir, "node -p require('small')", nil)
-	refused(t, p, Here(), "401 Unauthorized; a login")
-	lay(t, dir, map[string]string{".npmrc": "//" + host + "/:_authToken=s3cret\n"})
-	says(t, p, "a word")
+	checkPrepareError(t, p, Here(), "401 Unauthorized")
+	writeFiles(t, dir, map[string]string{".npmrc": "//" + host + "/:_authToken=s3cret\n"})
+	checkOutput(t, p, "a word")
 }
 
 func TestNPMWorkspace(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("npm"); err != nil {
-		t.Skip("no npm here")
+		t.Skip("npm is not installed")
 	}
 	dir := t.TempDir()
-	lay(t, dir, map[string]string{"package.json": `{"workspaces": ["libs/*"]}`, "libs/a/package.json": `{"name": "@our/a"}`, "libs/a/index.js": "module.exports = require('path').relative('.', __dirname)",
+	writeFiles(t, dir, map[string]string{"package.json": `{"workspaces": ["libs/*"]}`, "libs/a/package.json": `{"name": "@our/a"}`, "libs/a/index.js": "module.exports = require('path').relative('.', __dirname)",
 		"package-lock.json": `{"lockfileVersion": 3, "packages": {"": {"workspaces": ["libs/*"]}, "libs/a": {"name": "@our/a"}, "node_modules/@our/a": {"resolved": "libs/a", "link": true}}}`})
-	says(t, find(t, dir, "node -p require('@our/a')", nil), "libs/a")
+	checkOutput(t, find(t, dir, "node -p require('@our/a')", nil), "libs/a")
 }
 
-func TestLoginsStayWithTheirHost(t *testing.T) {
+func TestLoginIsSentOnlyToItsHost(t *testing.T) {
 	var l logins
 	l.add("https://lab.test/a/simple", "a")
 	l.add("https://lab.test/b/simple", "b")
 	for address, want := range map[string]string{"https://lab.test/b/files/x": "b", "http://lab.test/a": "", "https://lab.test:8/a": "", "https://lab.test.evil.test/a": ""} {
 		if u, _ := url.Parse(address); l.header(t.Context(), u) != want {
-			t.Errorf("%s does not get %q", address, want)
+			t.Errorf("the Authorization header for %s is not %q", address, want)
 		}
 	}
 }
 
-// The archive is made as pixi-pack documents it: a channel, and a note of the platform.
+// The test builds the archive as pixi-pack documents it: a channel directory, and pixi-pack.json with the
+// platform.
 func TestPixiPack(t *testing.T) {
 	t.Parallel()
 	needRegistry(t)
@@ -217,23 +220,23 @@ func TestPixiPack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lay(t, dir, map[string]string{"conda.py": string(script), "pixi-pack.json": `{"version": "1", "platform": "linux-64"}`})
+	writeFiles(t, dir, map[string]string{"conda.py": string(script), "pixi-pack.json": `{"version": "1", "platform": "linux-64"}`})
 	sh(t, dir, "uv run --no-project --with "+rattler+" conda.py; tar cf environment.tar channel pixi-pack.json; tar cf other.tar channel; rm -r channel env cache")
 	p := find(t, dir, "mytool", func(o *Options) { o.Choice = "environment.tar" })
-	says(t, p, "TREE/env TREE/env/share")
-	refused(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")
-	refused(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), Here(), "no archive of pixi-pack")
+	checkOutput(t, p, "TREE/env TREE/env/share")
+	checkPrepareError(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")
+	checkPrepareError(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), Here(), "pixi-pack.json")
 }
 
-// What an environment has without a wheel, and our own package, go along as they are installed.
+// Installed packages without a wheel, and Zorilla's own package, are repacked from their installed files.
 func TestInstalledWithoutWheel(t *testing.T) {
 	needUV(t)
-	served, host := private(t)
-	lay(t, served, map[string]string{"simple/old-one/index.html": `<a href="/old_one-1.0.tar.gz">old_one-1.0.tar.gz</a>`})
+	served, host := startPrivateRegistry(t)
+	writeFiles(t, served, map[string]string{"simple/old-one/index.html": `<a href="/old_one-1.0.tar.gz">old_one-1.0.tar.gz</a>`})
 	t.Setenv("UV_DEFAULT_INDEX", "http://me:s3cret@"+host+"/simple")
 	dir := t.TempDir()
-	small(t, dir, ownDistribution, "ours")
-	name, data, err := (&ownPackage{Name: "old-one", Version: "1.0", Scripts: map[string]string{"entry": "old:main"}}).wheelOf(map[string]string{
+	writeWheel(t, dir, zorillaDistribution, "ours")
+	name, data, err := (&localPackage{Name: "old-one", Version: "1.0", Scripts: map[string]string{"entry": "old:main"}}).wheelOf(map[string]string{
 		"old.py":                           "import sys\ndef main(): print(open(sys.prefix + '/share/word').read())",
 		"old_one-1.0.data/data/share/word": "a word",
 		"old_one-1.0.data/scripts/script":  "#!python\nimport os, sys; print(sys.prefix, flush=True); os.system('entry; zorilla_grid')",
@@ -241,11 +244,11 @@ func TestInstalledWithoutWheel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lay(t, dir, map[string]string{name: string(data)})
+	writeFiles(t, dir, map[string]string{name: string(data)})
 	sh(t, dir, "uv venv -q; uv pip install -q --python .venv --no-cache --no-index -f . old-one zorilla_grid-*.whl; rm *.whl")
 	prefix := func(o *Options) { o.Prefix = filepath.Join(dir, ".venv") }
-	says(t, find(t, dir, "script", prefix), "TREE/venv\na word\nours")
+	checkOutput(t, find(t, dir, "script", prefix), "TREE/venv\na word\nours")
 
 	sh(t, dir, "cd .venv/lib/*/site-packages/old_one-*; echo 'Tag: cp311-abi3-linux_x86_64' >WHEEL")
-	refused(t, find(t, dir, "script", prefix), Here(), "--build")
+	checkPrepareError(t, find(t, dir, "script", prefix), Here(), "--build")
 }

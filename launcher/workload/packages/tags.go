@@ -17,7 +17,7 @@ type platform struct {
 
 // parsePlatform reads a name such as "manylinux_2_36_x86_64".
 func parsePlatform(s string) (p platform, err error) {
-	bad := fmt.Errorf("platform %q is not known", s)
+	bad := fmt.Errorf("unknown platform %q", s)
 	family, rest, ok := strings.Cut(s, "_")
 	if !ok {
 		return p, bad
@@ -88,9 +88,9 @@ func (p platform) String() string {
 	return "Windows on " + p.machine
 }
 
-// takes returns a score for how well code built for the platform made fits p. Higher is better, and 0
+// compatibility returns a score for how well code built for the platform made fits p. Higher is better, and 0
 // means that it does not run.
-func (p platform) takes(made platform) int {
+func (p platform) compatibility(made platform) int {
 	machine := made.machine == p.machine
 	switch {
 	case made.family == "linux" && p.linux():
@@ -132,7 +132,7 @@ func fit(wheel string, p platform, minor int) int {
 		if tag == "any" {
 			system = max(system, 1)
 		} else if made, err := parsePlatform(tag); err == nil {
-			if n := p.takes(made); n > 0 {
+			if n := p.compatibility(made); n > 0 {
 				system = max(system, 1+n)
 			}
 		}

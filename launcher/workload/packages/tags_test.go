@@ -8,7 +8,7 @@ func TestFit(t *testing.T) {
 	for _, c := range []struct {
 		on    string
 		minor int
-		want  string // of the list below
+		want  string // the best of the wheels below; empty if none fits
 	}{
 		{host, 12, "n-1-cp312-cp312-manylinux_2_27_x86_64.manylinux_2_28_x86_64.whl"},
 		{old, 12, "n-1-cp312-cp312-manylinux_2_17_x86_64.manylinux2014_x86_64.whl"},
@@ -43,7 +43,7 @@ func TestFit(t *testing.T) {
 	for _, pure := range []string{"n-1-py3-none-any.whl", "n-1-py2.py3-none-any.whl", "n-1-1-py310-none-any.whl"} {
 		p, _ := parsePlatform(host)
 		if fit(pure, p, 12) == 0 {
-			t.Errorf("%s does not fit", pure)
+			t.Errorf("fit(%s) = 0, want a positive score", pure)
 		}
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // installUV is the command that installs uv on a machine without pip.
@@ -26,33 +28,34 @@ type tool struct {
 
 // uv returns the user's own uv if it is recent enough. Otherwise it returns the one in the cache, which it
 // downloads with pip if necessary.
-func (c *Cache) uv(ctx context.Context, tell func(string)) (*tool, error) {
-	t := &tool{env: append(toolEnvironment(), "TMPDIR="+c.at(toolsName))} // uv leaves lock files in its TMPDIR
+func (c *Cache) uv(ctx context.Context, report func(string)) (*tool, error) {
+	t := &tool{env: append(toolEnvironment(), "TMPDIR="+c.join(toolsName))} // uv leaves lock files in its TMPDIR
 	home, _ := os.UserHomeDir()
 	name := "uv"
 	if runtime.GOOS == "windows" {
 		name = "uv.exe"
 	}
-	places := []string{filepath.Join(home, ".local", "bin", name), filepath.Join(home, ".cargo", "bin", name), c.at(toolsName, name)}
+	candidates := []string{filepath.Join(home, ".local", "bin", name), filepath.Join(home, ".cargo", "bin", name), c.join(toolsName, name)}
 	if found, err := exec.LookPath("uv"); err == nil {
-		places = append([]string{found}, places...)
+		candidates = append([]string{found}, candidates...)
 	}
 	var old error
-	for _, path := range places {
+	for _, path := range candidates {
 		if !isFile(path) {
 			continue
 		}
 		t.path = path
-		if t.knowsLocks(ctx) {
+		if t.supportsPylock(ctx) {
 			return t, nil
 		}
-		old = fmt.Errorf("%s is too old: type \"uv self update\"", path)
+		old = hint.Errorf(fmt.Errorf("%s is too old", path), "run uv self update")
 	}
-	t.path = c.at(toolsName, name)
-	tell("brings uv into the cache, by pip")
+	t.path = c.join(toolsName, name)
+	report("downloading uv with pip")
 	err := c.uvByPip(ctx, t.path)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("packages need uv, which is not here; to install it type: %s", installUV), old, err)
+		err = errors.Join(errors.New("uv is needed to prepare packages, but no usable version is installed and pip cannot download one"), err, old)
+		return nil, hint.Errorf(err, "install uv: %s", installUV)
 	}
 	return t, nil
 }
@@ -72,39 +75,39 @@ func toolEnvironment() []string {
 	return append(env, "NO_COLOR=1", "UV_PYTHON_DOWNLOADS=never", "UV_NO_PROGRESS=1")
 }
 
-// knowsLocks reports whether uv is recent enough to support standard lock files.
-func (t *tool) knowsLocks(ctx context.Context) bool {
+// supportsPylock reports whether uv is recent enough to support standard lock files.
+func (t *tool) supportsPylock(ctx context.Context) bool {
 	out, err := t.run(ctx, "", "export", "--help")
 	return err == nil && bytes.Contains(out, []byte("pylock.toml"))
 }
 
 // run runs uv in dir and returns its standard output. The error includes uv's own error message.
 func (t *tool) run(ctx context.Context, dir string, args ...string) ([]byte, error) {
-	out, _, err := t.both(ctx, dir, args...)
+	out, _, err := t.runWithStderr(ctx, dir, args...)
 	return out, err
 }
 
-func (t *tool) both(ctx context.Context, dir string, args ...string) (stdout, stderr []byte, err error) {
+func (t *tool) runWithStderr(ctx context.Context, dir string, args ...string) (stdout, stderr []byte, err error) {
 	cmd := exec.CommandContext(ctx, t.path, args...)
 	cmd.Dir, cmd.Env = dir, t.env
 	if args[len(args)-1] == "-" {
 		cmd.Stdin = strings.NewReader("uv\n")
 	}
-	var out, complaints bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaints
+	var out, errOutput bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &errOutput
 	err = cmd.Run()
 	if ctx.Err() != nil {
 		return nil, nil, context.Cause(ctx)
 	}
 	if err != nil {
-		err = fmt.Errorf("uv %s: %s", args[0], complaint(complaints.String(), err))
+		err = fmt.Errorf("uv %s: %s", args[0], errorMessage(errOutput.String(), err))
 	}
-	return out.Bytes(), complaints.Bytes(), err
+	return out.Bytes(), errOutput.Bytes(), err
 }
 
-// complaint returns a tool's error message from its output text, as one line and without the preceding
+// errorMessage returns a tool's error message from its output text, as one line and without the preceding
 // warnings. It returns the text of err if the output is empty.
-func complaint(text string, err error) string {
+func errorMessage(text string, err error) string {
 	if _, after, ok := strings.Cut(text, "error: "); ok {
 		text = after
 	}
@@ -112,16 +115,16 @@ func complaint(text string, err error) string {
 	if text == "" {
 		return err.Error()
 	}
-	const most = 600
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + "..."
+	const maxLength = 600
+	if len(text) > maxLength {
+		text = strings.ToValidUTF8(text[:maxLength], "") + "..."
 	}
 	return text
 }
 
 // uvByPip downloads uv's wheel with pip, and extracts the program to the path to.
 func (c *Cache) uvByPip(ctx context.Context, to string) error {
-	dir, err := os.MkdirTemp(c.at(toolsName), "new-")
+	dir, err := os.MkdirTemp(c.join(toolsName), "new-")
 	if err != nil {
 		return err
 	}
@@ -135,7 +138,7 @@ func (c *Cache) uvByPip(ctx context.Context, to string) error {
 		}
 		cmd := exec.CommandContext(ctx, found, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:", "--dest", dir, "uv")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			errs = append(errs, fmt.Errorf("pip: %s", complaint(string(out), err)))
+			errs = append(errs, fmt.Errorf("pip: %s", errorMessage(string(out), err)))
 			continue
 		}
 		wheels, _ := filepath.Glob(filepath.Join(dir, "uv-*.whl"))
@@ -173,7 +176,7 @@ func unpackUV(wheel, to string) error {
 		}
 		return os.Rename(temp, to)
 	}
-	return fmt.Errorf("%s has no program uv", filepath.Base(wheel))
+	return fmt.Errorf("%s does not contain the uv program", filepath.Base(wheel))
 }
 
 // uvFor returns the path of a uv that runs on the platform.
@@ -185,7 +188,7 @@ func (w *preparation) uvFor() (string, error) {
 	if on.linux() {
 		on = platform{"musllinux", 1, 2, on.machine} // this build is statically linked, and runs on any Linux
 	}
-	path := w.cache.at(toolsName, "uv-"+on.uv())
+	path := w.cache.join(toolsName, "uv-"+on.uv())
 	if isFile(path) {
 		return path, nil
 	}
@@ -212,7 +215,7 @@ func (w *preparation) uvFor() (string, error) {
 		}
 		return path, unpackUV(w.cache.fileOf(wheel), path)
 	}
-	return "", fmt.Errorf("there is no uv for %v", w.platform)
+	return "", fmt.Errorf("no build of uv exists for %v", w.platform)
 }
 
 // isProgram reports whether a file is a native executable rather than a wrapper script.

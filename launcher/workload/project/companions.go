@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// indexEndings are the endings of files that programs open next to a file that they were given.
-// The ending follows the name of that file (x.bam.bai), or replaces its ending (x.bai).
-var indexEndings = []string{
+// indexExtensions are the extensions of index files, which programs open next to a file that they were given.
+// The extension is appended to the name of that file (x.bam.bai), or replaces its extension (x.bai).
+var indexExtensions = []string{
 	".fai", ".gzi", ".dict", ".bai", ".crai", ".csi", ".tbi", ".idx", ".index", // sequences and tables
 	".amb", ".ann", ".bwt", ".pac", ".sa", ".alt", ".0123", ".64", ".bt2", ".bt2l", ".ht2", // aligners
 	".nhr", ".nin", ".nsq", ".phr", ".pin", ".psq", ".h3f", ".h3i", ".h3m", ".h3p", ".bim", ".fam", // BLAST, HMMER, PLINK
@@ -46,7 +46,7 @@ func (p *Project) companions(file string) (list []string) {
 		}
 		suffix, extends := strings.CutPrefix(name, base)
 		ext := filepath.Ext(name)
-		isIndex := slices.Contains(indexEndings, ext)
+		isIndex := slices.Contains(indexExtensions, ext)
 		limited := false
 		switch {
 		case name == base:
@@ -65,7 +65,7 @@ func (p *Project) companions(file string) (list []string) {
 		if err != nil || !info.Mode().IsRegular() || limited && info.Size() > maxCompanion {
 			continue
 		}
-		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && !p.hidesClosed(other) && canRead(other) {
+		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && !p.linksToRestricted(other) && canRead(other) {
 			list = append(list, other)
 		}
 	}

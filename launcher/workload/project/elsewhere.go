@@ -14,7 +14,7 @@ import (
 const maxElsewhere = 16
 
 // Elsewhere returns the command's arguments that may be paths that exist only at the sites.
-func (p *Project) Elsewhere() []string { return p.far }
+func (p *Project) Elsewhere() []string { return p.sitePaths }
 
 // elsewhere reports whether an argument that names no local file may be a path at a site, and if so
 // records it. That is the case for an absolute path that cannot be a local output file.
@@ -30,8 +30,8 @@ func (p *Project) elsewhere(word string) bool {
 	if strings.ContainsAny(file, "*?[") {
 		file, _ = doublestar.SplitPattern(file)
 	}
-	if len(p.far) < maxElsewhere && !slices.Contains(p.far, file) {
-		p.far = append(p.far, file)
+	if len(p.sitePaths) < maxElsewhere && !slices.Contains(p.sitePaths, file) {
+		p.sitePaths = append(p.sitePaths, file)
 	}
 	return true
 }

@@ -8,8 +8,8 @@ import (
 
 // fields returns pointers to the fields that are set before [Project.Scan].
 func (p *Project) fields() []any {
-	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.typedIn, &p.command, &p.script, &p.own, &p.few, &p.note,
-		&p.named, &p.wants, &p.holds, &p.given, &p.places, &p.placeOf, &p.far, &p.apart, &p.common, &p.via, &p.all, &p.thin}
+	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.workDir, &p.command, &p.script, &p.ownDirs, &p.namedOnly, &p.note,
+		&p.named, &p.forced, &p.requiredDirs, &p.inputs, &p.places, &p.placeOf, &p.sitePaths, &p.perTask, &p.common, &p.via, &p.all, &p.thin}
 }
 
 // GobEncode encodes the project for another process on this machine, which scans it again.

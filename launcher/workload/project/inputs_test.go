@@ -9,14 +9,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// sent returns the files that a worker finds, in one line and without files of rules.
+// sent returns the files that a worker gets, separated by spaces. It omits directories and ignore files.
 func sent(t *testing.T, top string, p *project.Project) string {
 	t.Helper()
-	list := slices.DeleteFunc(goes(t, p), func(name string) bool {
+	list := slices.DeleteFunc(workerFiles(t, p), func(name string) bool {
 		return strings.HasSuffix(name, "/") || strings.HasSuffix(name, "ignore")
 	})
 	return short(top, strings.Join(list, " "))
@@ -38,12 +39,12 @@ func symlinks(t *testing.T, pairs ...string) {
 func TestRepositories(t *testing.T) {
 	for _, tt := range []struct{ name, at, files, want string }{
 		{"nested", "p", "p/.git/HEAD p/.gitignore=*.csv p/a.csv p/m/.git/HEAD p/m/.gitignore=*.o p/m/b.csv p/m/b.o p/z.o", "m/b.csv z.o"},
-		{"own rules reach into it", "p", "p/.git/HEAD p/.zorillaignore=*.csv p/m/.git/HEAD p/m/b.csv p/m/c", "m/c"},
+		{"zorillaignore applies in a nested repository", "p", "p/.git/HEAD p/.zorillaignore=*.csv p/m/.git/HEAD p/m/b.csv p/m/c", "m/c"},
 		{"exclude file of a submodule", "p", "p/.git/modules/m/info/exclude=/x p/m/.git=gitdir:../.git/modules/m p/m/x p/m/y p/x", "m/y x"},
 		{"exclude file of a work tree", "w", "p/.git/info/exclude=x p/.git/worktrees/w/commondir=../.. w/.git=gitdir:../p/.git/worktrees/w w/x w/y", "y"},
-		{"below dot files", "home/p", "home/.git/HEAD home/.gitignore=* home/p/.gitignore=x home/p/x home/p/d/y", "d/y"},
-		{"below dot files, directories allowed", "home/p", "home/.git/HEAD home/.gitignore=*\n!*/ home/p/d/y", "d/y"},
-		{"project below dot files", "home/p/d", "home/.git/HEAD home/.gitignore=* home/p/package.json home/p/d/y", "d/y package.json"},
+		{"inside a dotfiles repository", "home/p", "home/.git/HEAD home/.gitignore=* home/p/.gitignore=x home/p/x home/p/d/y", "d/y"},
+		{"inside a dotfiles repository that allows directories", "home/p", "home/.git/HEAD home/.gitignore=*\n!*/ home/p/d/y", "d/y"},
+		{"project inside a dotfiles repository", "home/p/d", "home/.git/HEAD home/.gitignore=* home/p/package.json home/p/d/y", "d/y package.json"},
 		{"in an ignored directory", "p/build/a", "p/.git/HEAD p/.gitignore=build p/in p/build/a/params p/build/b/x", "build/a/params in"},
 		{"byte order mark", "p", "p/.gitignore=\uFEFFx p/.zorillaignore=\xff\xfey\x00 p/x p/y p/z", "z"},
 	} {
@@ -57,10 +58,11 @@ func TestRepositories(t *testing.T) {
 	}
 }
 
-// A submodule in an ignored directory is tracked, and has tracked files that its own rules match.
+// The tracked files of a submodule are sent, even if the submodule is in an ignored directory and its own
+// ignore rules match them.
 func TestTrackedInSubmodule(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("there is no git")
+		t.Skip("git is not installed")
 	}
 	top := tree(t, "p", "p/.gitignore=lib/", "p/lib/other", "p/lib/m/.gitignore=*.csv", "p/lib/m/kept.csv", "p/lib/m/new.csv", "p/lib/m/a")
 	out, err := exec.Command("sh", "-ec", `git init -q; cd lib/m; git init -q; git add -f kept.csv
@@ -74,7 +76,7 @@ git -c user.name=u -c user.email=u@example.org commit -qm one; cd ../..; git add
 	}
 }
 
-// Each link either leads to its file at the worker, or is reported.
+// Each symbolic link either resolves to its file on the worker, or is reported to the user.
 func TestLinks(t *testing.T) {
 	top := tree(t, "p", "p/.gitignore=raw\nhop\n", "p/raw/a=a", "p/raw/b", "p/raw/d/c=c", "p/.env=secret", "far/f=f", "far/g=g", "far/unused",
 		"dir/x=x", "dir/.env", "home/.aws/credentials", "huge/file")
@@ -84,7 +86,7 @@ func TestLinks(t *testing.T) {
 	symlinks(t, "ignored -> raw/a", "hop -> raw/d", "chain -> hop/c", "relative -> ../far/f", "absolute -> "+top+"/far/f", "dir -> ../dir",
 		"../dir/next -> ../far/g", "../dir/back -> ../p/raw/a", "loop -> loop", "dangling -> none",
 		"secret -> .env", "keys -> ../home/.aws", "huge -> ../huge", "system -> /dev/null", "up -> ..")
-	p, _ := begin(t, project.Options{Script: true}, "", "sec*") // a wildcard does not name a secret
+	p, _ := begin(t, project.Options{Script: true}, "", "sec*") // a wildcard match is not enough to send a secret
 	if err := p.Scan(); err != nil {
 		t.Fatal(err)
 	}
@@ -151,30 +153,38 @@ func TestNamedFiles(t *testing.T) {
 				t.Errorf("got the files %q, want %q", got, tt.want)
 			}
 			if got := short(top, strings.Join(args, " ")); got != tt.args {
-				t.Errorf("got the words %q, want %q", got, tt.args)
+				t.Errorf("got the arguments %q, want %q", got, tt.args)
 			}
 		})
 	}
 }
 
-func TestLeft(t *testing.T) {
-	for _, tt := range []struct{ name, at, files, want string }{
-		{"dotenv", "p", "p/.env", "warning: left out: .env; --input .env takes it"},
-		{"settings first", "p", "p/.gitignore=a\nlocal.conf p/a=1 p/local.conf", "warning: left out: local.conf, a; --input local.conf --input a takes them"},
-		{"mentioned by a module", "p", "p/.gitignore=n p/n p/lib/x.py=open('n')", "warning: left out: n; --input n takes it"},
-		{"not mentioned", "p", "p/.gitignore=n p/n", "left out: n; --input n takes it"},
-		{"many in a directory", "p", "p/.gitignore=d/* p/d/1 p/d/2 p/d/3 p/d/4", "left out: d; --input d takes it"},
-		{"byproducts", "p", "p/.gitignore=*.o\nempty p/a.o p/empty/ p/__pycache__/x p/.netrc", ""},
-		{"above the project", "p", "params p/main.py=open('../params')", "warning: main.py mentions ../params, which is outside the project and which workers do not find there; pass the path as an argument"},
-		{"on purpose", "p", "p/.zorillaignore=.env p/.env", ""},
-		{"home directory", "home", "home/a.conf home/params home/main.py=open('params')", "warning: left out: params; --input params takes it"},
+func TestLeftReportsOmittedFiles(t *testing.T) {
+	for _, tt := range []struct {
+		name, at, files string
+		want            string // part of the message; empty if there must be no message
+		likely          bool
+	}{
+		{"dotenv", "p", "p/.env", "--input .env", true},
+		{"settings first", "p", "p/.gitignore=a\nlocal.conf p/a=1 p/local.conf", "--input local.conf --input a", true},
+		{"mentioned by a module", "p", "p/.gitignore=n p/n p/lib/x.py=open('n')", "--input n", true},
+		{"not mentioned", "p", "p/.gitignore=n p/n", "--input n", false},
+		{"many in a directory", "p", "p/.gitignore=d/* p/d/1 p/d/2 p/d/3 p/d/4", "--input d", false},
+		{"byproducts", "p", "p/.gitignore=*.o\nempty p/a.o p/empty/ p/__pycache__/x p/.netrc", "", false},
+		{"above the project", "p", "params p/main.py=open('../params')", "../params", true},
+		{"excluded by zorillaignore", "p", "p/.zorillaignore=.env p/.env", "", false},
+		{"home directory", "home", "home/a.conf home/params home/main.py=open('params')", "--input params", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tree(t, tt.at, append([]string{tt.at + "/main.py"}, strings.Split(tt.files, " ")...)...)
 			p, _ := begin(t, project.Options{}, "main.py")
-			goes(t, p)
-			if got := left(p); got != tt.want {
-				t.Errorf("got %q, want %q", got, tt.want)
+			workerFiles(t, p)
+			got, likely := p.Left()
+			if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || likely != tt.likely {
+				t.Errorf("Left() = %q, %v; want %q in the message, %v", got, likely, tt.want, tt.likely)
+			}
+			if got != "" {
+				golden.Check(t, "", got)
 			}
 		})
 	}
@@ -183,7 +193,7 @@ func TestLeft(t *testing.T) {
 func TestVariables(t *testing.T) {
 	tree(t, "p", "p/sim=\x7fELF\x00STEPS\x00", "p/a.py=os.environ.get('LR')\nEDITOR = 1", "p/notes.txt=$PAGER")
 	p, _ := begin(t, project.Options{Command: []string{"${N:-1}"}}, "sim")
-	goes(t, p)
+	workerFiles(t, p)
 	got := p.Variables([]string{"EDITOR", "LR", "N", "PAGER", "PYTHONHASHSEED", "STEP", "STEPS"})
 	if want := []string{"LR", "N", "PYTHONHASHSEED", "STEPS"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

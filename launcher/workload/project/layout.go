@@ -19,7 +19,7 @@ type Place struct{ At, Path string }
 // Layout returns the project's layout. Call it after all arguments have been registered.
 func (p *Project) Layout() Layout {
 	l := Layout{Root: p.Root, Places: make(map[string]string)}
-	for _, file := range p.apart {
+	for _, file := range p.perTask {
 		if !in(p.Root, file) {
 			l.Outside = p.outside()
 		}

@@ -49,7 +49,7 @@ func (p *Project) route(typed string) (file string, direct bool) {
 		p.name(at)
 		switch {
 		case in(p.Root, target):
-			p.hold(slashed(p.Root, target))
+			p.requireDir(slashed(p.Root, target))
 		case !isSystem(target) && target != filepath.Dir(target):
 			p.place(target, passed)
 		}
@@ -84,15 +84,15 @@ func (p *Project) followLinks(tried map[string]bool) (again bool) {
 	for _, l := range p.links {
 		target, err := filepath.EvalSymlinks(l.path)
 		if err != nil {
-			again = p.holdDangling(l) || again
+			again = p.requireDanglingDir(l) || again
 			continue
 		}
 		at := p.at(target)
 		// If the target is a directory that contains named files, only those files may have been sent so
 		// far.
 		isSent := p.sent(target) && !p.sparse[at]
-		if isSent || p.apart[at] != "" && !l.partial {
-			if len(p.apart) > 0 && !p.common[at] && !l.partial {
+		if isSent || p.perTask[at] != "" && !l.partial {
+			if len(p.perTask) > 0 && !p.common[at] && !l.partial {
 				p.common[at], again = true, true // the target may contain per-task files
 			}
 			continue
@@ -103,15 +103,15 @@ func (p *Project) followLinks(tried map[string]bool) (again bool) {
 		}
 		// Package staging reports links that are dangling on a worker. This link is not dangling, but its
 		// target directory lacks most of its files.
-		if l.at != "" && (p.holds[at] || p.placeOf[target] != 0 || p.holdsCreated(target)) {
-			p.left = append(p.left, leftOut{at: l.at, likely: !l.partial})
+		if l.at != "" && (p.requiredDirs[at] || p.placeOf[target] != 0 || p.containsCreated(target)) {
+			p.omitted = append(p.omitted, omittedEntry{at: l.at, likely: !l.partial})
 		}
 	}
 	return again
 }
 
-// holdsCreated reports whether the command names a new file in a directory outside Root.
-func (p *Project) holdsCreated(dir string) bool {
+// containsCreated reports whether the command names a new file in a directory outside Root.
+func (p *Project) containsCreated(dir string) bool {
 	return slices.ContainsFunc(p.places, func(o place) bool { return o.kind == created && filepath.Dir(o.src) == dir })
 }
 
@@ -133,39 +133,39 @@ func (p *Project) follow(l link, target string, tried map[string]bool) bool {
 	}
 	tried[target] = true
 	total := p.followed
-	if p.isClosed(target) || !measure(target, &total) {
+	if p.isRestricted(target) || !measure(target, &total) {
 		return false
 	}
 	p.followed = total
 	p.common[p.at(target)] = true
 	if inside {
-		p.want(slashed(p.Root, target))
+		p.force(slashed(p.Root, target))
 	} else {
 		p.place(target, linked)
 	}
 	return true
 }
 
-// holdDangling sends the directory of a link's missing target, which a program creates by writing
+// requireDanglingDir sends the directory of a link's missing target, which a program creates by writing
 // to the link. It reports whether that directory is new.
-func (p *Project) holdDangling(l link) bool {
+func (p *Project) requireDanglingDir(l link) bool {
 	target, err := os.Readlink(l.path)
 	if err != nil {
 		return false
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(relativeTo(filepath.Dir(l.path), target)))
-	if err != nil || !in(p.Root, dir) || p.sent(dir) || p.holds[slashed(p.Root, dir)] || p.isClosed(dir) {
+	if err != nil || !in(p.Root, dir) || p.sent(dir) || p.requiredDirs[slashed(p.Root, dir)] || p.isRestricted(dir) {
 		return false
 	}
-	p.hold(slashed(p.Root, dir))
+	p.requireDir(slashed(p.Root, dir))
 	return true
 }
 
-// isClosed reports whether a file is sent only when the command names it. That applies to private files,
+// isRestricted reports whether a file is sent only when the command names it. That applies to private files,
 // virtual environments, zorilla's own state, hidden entries of the home directory, and everything inside
 // them.
-func (p *Project) isClosed(file string) bool {
-	if slices.ContainsFunc(p.own, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
+func (p *Project) isRestricted(file string) bool {
+	if slices.ContainsFunc(p.ownDirs, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
 		return true
 	}
 	homeDir := Real(home())
@@ -177,11 +177,11 @@ func (p *Project) isClosed(file string) bool {
 	return false
 }
 
-// hidesClosed reports whether a file is a link to a file for which [Project.isClosed] is true. Matching a
+// linksToRestricted reports whether a file is a link to a file for which [Project.isRestricted] is true. Matching a
 // wildcard is not enough to send such a link.
-func (p *Project) hidesClosed(file string) bool {
+func (p *Project) linksToRestricted(file string) bool {
 	_, err := os.Readlink(file)
-	return err == nil && p.isClosed(Real(file))
+	return err == nil && p.isRestricted(Real(file))
 }
 
 // isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
@@ -220,11 +220,11 @@ func measure(file string, total *amount) bool {
 			total.add(info.Size())
 		}
 		if total.files > maxFiles || total.bytes > maxBytes {
-			return errMany
+			return errTooManyFiles
 		}
 		return nil
 	})
-	return !errors.Is(err, errMany)
+	return !errors.Is(err, errTooManyFiles)
 }
 
 // ThroughLinks extends a pattern of output files that begins with a link, so that it also matches the

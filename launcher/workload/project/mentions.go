@@ -23,9 +23,9 @@ const (
 // sourceName matches the names of source files.
 var sourceName = lazyregexp.New(`(?i)\.(py|ipynb|r|rmd|qmd|jl|m?js|ts|sh|bash|zsh|pl|pm|rb|lua|php|tcl|m|c|cc|cpp|cu|f|f90|java|scala|go|rs|smk|nf|slurm|sbatch|pbs)$|^(Makefile|Snakefile)$`)
 
-// noteSource records a file that is sent, if it may be a part of the program. The program itself
+// recordSource records a file that is sent, if it may be a part of the program. The program itself
 // and the files that the command names come first.
-func (p *Project) noteSource(file, at string) {
+func (p *Project) recordSource(file, at string) {
 	switch {
 	case at != p.App && (len(p.sources) >= maxSources && !p.named[at] || !sourceName.MatchString(path.Base(at))):
 	case at == p.App || p.named[at] && len(p.sources) < 2*maxSources:
@@ -89,7 +89,7 @@ func (p *Project) mentionedNames() func(name string, loosely bool) bool {
 		return []string{name, strings.TrimSuffix(name, ext), ext}
 	}
 	found := make(map[string]bool)
-	for _, e := range p.left {
+	for _, e := range p.omitted {
 		for _, form := range forms(path.Base(e.at)) {
 			found[form] = false
 		}
@@ -157,8 +157,8 @@ func (p *Project) mentionedOutside() string {
 		for _, m := range upwardPath.FindAllStringSubmatch(string(text), 100) {
 			file := filepath.Join(p.start, m[1])
 			if !in(p.Root, file) && exists(file) {
-				return fmt.Sprintf("%s mentions %s, which is outside the project and which workers do not find there; pass the path as an argument",
-					Shown(p.typedIn, source), m[1])
+				return fmt.Sprintf("%s mentions %s, which is outside the project, so the workers will not find it",
+					Shown(p.workDir, source), m[1])
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func (p *Project) pattern(word, file string, portable bool) (to string, ok bool)
 	dir = filepath.Dir(child)
 	for _, name := range found {
 		match, _ := p.route(filepath.Join(dir, filepath.FromSlash(name)))
-		if p.hidesClosed(match) {
+		if p.linksToRestricted(match) {
 			continue
 		}
 		p.send(match)

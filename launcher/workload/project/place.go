@@ -141,7 +141,7 @@ func (p *Project) scanPlace(o place) error {
 			return nil // the file was removed meanwhile
 		}
 		if file == src {
-			p.noteSource(file, o.at)
+			p.recordSource(file, o.at)
 			return p.tally.file(name, info, o.kind == named)
 		}
 		if d.Type()&fs.ModeSymlink != 0 {

@@ -13,15 +13,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// histories lists the metadata directories of version control systems.
-var histories = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
+// vcsDirs lists the metadata directories of version control systems.
+var vcsDirs = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
 
 // isPrivate reports whether an entry of a project is sent only when it is named explicitly. That applies
 // to version control metadata, passwords, keys, and the list of the user's sites.
 func isPrivate(dir string, d fs.DirEntry) bool {
 	name := d.Name()
 	switch {
-	case slices.Contains(histories, name), name == ".ssh", name == ".netrc", name == "_netrc", name == "sites.toml", name == ".env":
+	case slices.Contains(vcsDirs, name), name == ".ssh", name == ".netrc", name == "_netrc", name == "sites.toml", name == ".env":
 		return true
 	case strings.HasPrefix(name, ".env."): // .env.example has no secrets, but .env.local does
 		return !slices.Contains([]string{"example", "sample", "template", "dist"}, name[len(".env."):])
@@ -34,17 +34,17 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 	return isKey(dir, name)
 }
 
-// leaveOwn excludes zorilla's own directories, which describe all of the user's runs and sites. It also
+// excludeOwnDirs excludes zorilla's own directories, which describe all of the user's runs and sites. It also
 // excludes parent directories that contain nothing else. A directory in which the command names a file is
 // not excluded.
-func (p *Project) leaveOwn() {
-	for _, dir := range p.own {
+func (p *Project) excludeOwnDirs() {
+	for _, dir := range p.ownDirs {
 		for dir = Real(dir); dir != p.Root && in(p.Root, dir); dir = filepath.Dir(dir) {
 			at := slashed(p.Root, dir)
-			if p.wants[at] || p.holds[at] {
+			if p.forced[at] || p.requiredDirs[at] {
 				break
 			}
-			p.stays[at] = staging.None
+			p.excluded[at] = staging.None
 			list, err := os.ReadDir(filepath.Dir(dir))
 			if err == nil && (len(list) != 1 || list[0].Name() != filepath.Base(dir)) {
 				break

@@ -36,25 +36,25 @@ type Project struct {
 	Dir  string // where workers start, relative to Root and with slashes; empty means Root
 	App  string // the program's path in a worker's directory; empty if the sites provide it
 
-	start   string // local directory that the command runs in
-	typedIn string // the user's current directory
-	command []string
-	script  bool
-	own     []string
-	few     bool            // send only named files, because Root holds more than one project
-	note    string          // explanation for the user if Root is not the expected directory
-	named   map[string]bool // paths below Root that the command names
-	wants   map[string]bool // named paths, and other paths that are sent even if ignored
-	holds   map[string]bool // directories that must exist on a worker, such as the parents of wants
-	given   map[string]bool // paths below Root that --input sends
-	places  []place         // files and directories outside Root
-	placeOf map[string]int  // a bit for each kind of place that a local path has
-	far     []string        // paths that may exist only at a site
+	start        string // local directory that the command runs in
+	workDir      string // the user's current directory
+	command      []string
+	script       bool
+	ownDirs      []string
+	namedOnly    bool            // send only named files, because Root holds more than one project
+	note         string          // explanation for the user if Root is not the expected directory
+	named        map[string]bool // paths below Root that the command names
+	forced       map[string]bool // named paths, and other paths that are sent even if ignored
+	requiredDirs map[string]bool // directories that must exist on a worker, such as the parents of forced paths
+	inputs       map[string]bool // paths below Root that --input sends
+	places       []place         // files and directories outside Root
+	placeOf      map[string]int  // a bit for each kind of place that a local path has
+	sitePaths    []string        // paths that may exist only at a site
 
 	// The keys of these maps are paths in a worker's directory, so they cover places too.
-	apart  map[string]string // local paths of the per-task files
-	common map[string]bool   // files and directories that every task needs
-	via    map[string]bool   // links that a path in the command passes through
+	perTask map[string]string // local paths of the per-task files
+	common  map[string]bool   // files and directories that every task needs
+	via     map[string]bool   // links that a path in the command passes through
 
 	followed amount // total size of the link targets that are sent only because of a link
 
@@ -70,20 +70,20 @@ type Project struct {
 func New(o Options) (*Project, error) {
 	workDir, err := filepath.Abs(o.WorkDir)
 	if err != nil {
-		return nil, fmt.Errorf("directory of the command: %w", err)
+		return nil, fmt.Errorf("find the working directory: %w", err)
 	}
 	start, err := filepath.EvalSymlinks(filepath.Clean(cmp.Or(format.PathIn(workDir, o.Dir), workDir)))
 	if err != nil {
-		return nil, fmt.Errorf("directory of the command: %w", err)
+		return nil, fmt.Errorf("find the working directory: %w", err)
 	}
 	if info, err := os.Stat(start); err != nil || !info.IsDir() {
-		return nil, fmt.Errorf("%s is no directory", o.Dir)
+		return nil, fmt.Errorf("%s is not a directory", o.Dir)
 	}
 	o.Script = o.Script || o.Dir != "" // an explicitly named directory is always sent
 	p := newProject(workDir, start, o.Script)
-	p.own, p.command = o.Own, o.Command
-	p.few = isShared(start)
-	if p.few {
+	p.ownDirs, p.command = o.Own, o.Command
+	p.namedOnly = isShared(start)
+	if p.namedOnly {
 		return p, nil
 	}
 	root := rootOf(start)
@@ -91,54 +91,54 @@ func New(o Options) (*Project, error) {
 		return p, nil
 	}
 	if isShared(root) {
-		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, holds more", Shown(start, root))
+		p.note = fmt.Sprintf("its repository or project %s is not sent, because that directory also holds other projects", Shown(start, root))
 		return p, nil
 	}
-	whole := newProject(workDir, start, true)
-	whole.own, whole.command = o.Own, o.Command
-	whole.Root, whole.Dir = root, slashed(root, start)
-	if err := whole.scanOnce(); err != nil {
-		p.note = fmt.Sprintf("the directory alone, for %s, which it is a part of, is too large: %s", Shown(start, root), whole.tally.amount)
+	enclosing := newProject(workDir, start, true)
+	enclosing.ownDirs, enclosing.command = o.Own, o.Command
+	enclosing.Root, enclosing.Dir = root, slashed(root, start)
+	if err := enclosing.scanOnce(); err != nil {
+		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.tally.amount)
 		return p, nil
 	}
-	whole.script = o.Script
-	return whole, nil
+	enclosing.script = o.Script
+	return enclosing, nil
 }
 
 func newProject(workDir, dir string, script bool) *Project {
 	return &Project{
-		Root:      dir,
-		typedIn:   Real(workDir),
-		start:     dir,
-		script:    script,
-		named:     make(map[string]bool),
-		wants:     make(map[string]bool),
-		holds:     make(map[string]bool),
-		given:     make(map[string]bool),
-		placeOf:   make(map[string]int),
-		apart:     make(map[string]string),
-		common:    make(map[string]bool),
-		via:       make(map[string]bool),
-		listings:  make(map[string][]string),
-		gitOutput: make(map[[2]string]string),
+		Root:         dir,
+		workDir:      Real(workDir),
+		start:        dir,
+		script:       script,
+		named:        make(map[string]bool),
+		forced:       make(map[string]bool),
+		requiredDirs: make(map[string]bool),
+		inputs:       make(map[string]bool),
+		placeOf:      make(map[string]int),
+		perTask:      make(map[string]string),
+		common:       make(map[string]bool),
+		via:          make(map[string]bool),
+		listings:     make(map[string][]string),
+		gitOutput:    make(map[[2]string]string),
 	}
 }
 
-// goes reports whether the project directory is sent.
-func (p *Project) goes() bool { return p.script && !p.few || len(p.named) > 0 }
+// sendsRoot reports whether the project directory is sent.
+func (p *Project) sendsRoot() bool { return p.script && !p.namedOnly || len(p.named) > 0 }
 
 // Program sets the program of the command: a local file, or empty for a program that the sites
 // have. A local program may read any file of the directory, so the directory is sent with it.
 // Call Program after the last call of [Project.Word] for the arguments.
 func (p *Project) Program(file string) error {
 	if file == "" {
-		if !p.script && !p.goes() {
+		if !p.script && !p.sendsRoot() {
 			p.Root, p.Dir, p.note = p.start, "", ""
 		}
 		return nil
 	}
 	p.script = true
-	abs, err := located(format.PathIn(p.typedIn, file))
+	abs, err := located(format.PathIn(p.workDir, file))
 	if err != nil {
 		return err
 	}
@@ -160,13 +160,13 @@ func (p *Project) Input(src, dst string) string {
 		}
 		return at
 	}
-	abs, err := located(format.PathIn(p.typedIn, src))
+	abs, err := located(format.PathIn(p.workDir, src))
 	if err != nil {
 		return dst
 	}
 	if in(p.Root, abs) {
 		at := slashed(p.Root, abs)
-		p.given[at] = at != ""
+		p.inputs[at] = at != ""
 		return path.Join(".", at)
 	}
 	return path.Join(p.Dir, filepath.Base(abs))
@@ -184,7 +184,7 @@ func located(file string) (string, error) {
 // Inputs returns the files that are sent with the command.
 func (p *Project) Inputs() []staging.Input {
 	var list []staging.Input
-	if p.goes() {
+	if p.sendsRoot() {
 		list = append(list, staging.Input{Src: p.Root, Dst: ".", Part: p.part})
 	}
 	return append(list, p.placeInputs()...)

@@ -11,19 +11,20 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// tree makes files below a new directory, with a home directory beside it, and goes to one of
-// its directories.
+// tree creates files, given as PATH or PATH=CONTENT, below a new directory that also contains the home
+// directory. It changes to the subdirectory at, and returns the top directory.
 func tree(t *testing.T, at string, files ...string) string {
 	t.Helper()
 	top, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	// No directory above is one for temporary files.
+	// Move TMPDIR, so that no parent of the tree counts as a shared temporary directory.
 	t.Setenv("TMPDIR", filepath.Join(top, "tmp"))
 	t.Setenv("HOME", filepath.Join(top, "home"))
 	t.Setenv("XDG_CONFIG_HOME", filepath.Join(top, "home", ".config"))
@@ -50,8 +51,8 @@ func make(t *testing.T, dir string) {
 	}
 }
 
-// goes returns what a worker finds in its directory; of what is empty there with a slash.
-func goes(t *testing.T, p *project.Project) []string {
+// workerFiles scans the project and returns the files that a worker gets. Empty directories end in a slash.
+func workerFiles(t *testing.T, p *project.Project) []string {
 	t.Helper()
 	if err := p.Scan(); err != nil {
 		t.Fatal(err)
@@ -74,7 +75,7 @@ func goes(t *testing.T, p *project.Project) []string {
 	return list
 }
 
-// short writes OUT for the place that the top of a test's tree has outside a project.
+// short replaces the worker's path for files outside the project, but below top, with OUT.
 func short(top, text string) string {
 	return strings.ReplaceAll(text, "outside"+filepath.ToSlash(top), "OUT")
 }
@@ -102,7 +103,7 @@ func begin(t *testing.T, o project.Options, program string, words ...string) (*p
 	return p, words
 }
 
-// Which directory goes along, and when.
+// The command and its location determine which directory is sent, if any.
 func TestWhichDirectory(t *testing.T) {
 	files := []string{"repo/.git/HEAD", "repo/sub/a.py", "repo/sub/b.txt", "repo/c.txt", "js/package.json", "js/src/x.js", "plain/a.py", "plain/b.txt",
 		"home/a.py", "home/b.txt", "home/dir/c.txt", "home/dots/.git/HEAD", "other/app"}
@@ -122,7 +123,7 @@ func TestWhichDirectory(t *testing.T) {
 		{"program here", "repo/sub", false, "a.py", "x", "repo sub sub/a.py: c.txt sub/a.py sub/b.txt", "x"},
 		{"out of the project and back", "repo", false, "", "../repo/c.txt", "repo  : c.txt sub/a.py sub/b.txt", "@/c.txt"},
 		{"program with an output", "repo", false, "", "sub/new", "repo  : c.txt sub/a.py sub/b.txt", "sub/new"},
-		{"command of the sites", "plain", false, "", "", "plain  :", ""},
+		{"program provided by the sites", "plain", false, "", "", "plain  :", ""},
 		{"pattern", "repo/sub", false, "", "*.txt", "repo sub : c.txt sub/a.py sub/b.txt", "*.txt"},
 		{"home", "home", true, "", "a.py dir/c.txt", "home  : a.py dir/c.txt", "a.py dir/c.txt"},
 		{"home itself", "home", true, "a.py", ". ~/b.txt", "home  a.py: a.py b.txt", ". @/b.txt"},
@@ -130,20 +131,20 @@ func TestWhichDirectory(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			top := tree(t, tt.at, files...)
 			p, args := begin(t, project.Options{Script: tt.script}, tt.program, strings.Fields(tt.words)...)
-			list := goes(t, p)
+			list := workerFiles(t, p)
 			root, _ := filepath.Rel(top, p.Root)
 			got := strings.TrimSpace(root + " " + p.Dir + " " + p.App + ": " + strings.Join(list, " "))
 			if got = short(top, got); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
 			if got := strings.Join(args, " "); got != tt.args {
-				t.Errorf("words are %q, want %q", got, tt.args)
+				t.Errorf("got the arguments %q, want %q", got, tt.args)
 			}
 		})
 	}
 }
 
-// A path means the same at the worker.
+// A path in the command refers to the same file on the worker as on this machine.
 func TestPaths(t *testing.T) {
 	top := tree(t, "p/sub", "p/.git/HEAD", "p/data/in", "p/sub/x", "models/a.pt", "more/a.pt", "set/one", "set/two", "results/")
 	in := []string{"--in=" + top + "/p/data/in", top + "/models/a.pt", "../../more/a.pt", top + "/set", top + "/set/two", "--out", top + "/results/new",
@@ -154,13 +155,13 @@ func TestPaths(t *testing.T) {
 	if d := cmp.Diff(strings.Join(want, "\n"), short(top, strings.Join(got, "\n"))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	if d := cmp.Diff("data/in OUT/home/.hidden OUT/models/a.pt OUT/more/a.pt OUT/results/ OUT/set/one OUT/set/two sub/x", short(top, strings.Join(goes(t, p), " "))); d != "" {
+	if d := cmp.Diff("data/in OUT/home/.hidden OUT/models/a.pt OUT/more/a.pt OUT/results/ OUT/set/one OUT/set/two sub/x", short(top, strings.Join(workerFiles(t, p), " "))); d != "" {
 		t.Errorf("files (-want +got):\n%s", d)
 	}
 }
 
-// What is ignored stays, unless it is named.
-func TestWhatStays(t *testing.T) {
+// Ignored and private files are sent only if the command names them.
+func TestIgnoredFilesAreNotSent(t *testing.T) {
 	key := "=-----BEGIN OPENSSH PRIVATE KEY-----\n"
 	files := []string{"p/.git/HEAD", "p/.gitignore=data/\n*.log\n/results\n", "p/a.py", "p/x.log", "p/data/raw/big", "p/data/raw/.env", "p/data/small", "p/results/old",
 		"p/.env", "p/.env.local", "p/.env.example", "p/.netrc", "p/.ssh/config", "p/id_rsa" + key, "p/id_rsa.pub", "p/host.pem" + key, "p/ca.pem=-----BEGIN CERTIFICATE-----", "p/sites.toml",
@@ -189,7 +190,7 @@ func TestWhatStays(t *testing.T) {
 			want := slices.Concat(always, tt.more)
 			want = slices.DeleteFunc(want, func(w string) bool { return strings.HasPrefix(w, "-") || slices.Contains(tt.more, "-"+w) })
 			slices.Sort(want)
-			got := goes(t, p)
+			got := workerFiles(t, p)
 			slices.Sort(got)
 			if d := cmp.Diff(want, got); d != "" {
 				t.Errorf("(-want +got):\n%s", d)
@@ -198,10 +199,10 @@ func TestWhatStays(t *testing.T) {
 	}
 }
 
-// What cannot travel does not keep the rest here.
-func TestOddFiles(t *testing.T) {
+// Special and unreadable files do not prevent the other files from being sent.
+func TestSpecialFiles(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("it has no such files")
+		t.Skip("Windows has no such special files")
 	}
 	top := tree(t, "p", "p/a.py", "p/secret", "p/locked/x", "p/\xff\xfe")
 	for _, err := range []error{
@@ -214,19 +215,20 @@ func TestOddFiles(t *testing.T) {
 	}
 	t.Cleanup(func() { os.Chmod(filepath.Join(top, "p/locked"), 0o700) })
 	p, _ := begin(t, project.Options{Script: true}, "a.py")
-	got := goes(t, p)
+	got := workerFiles(t, p)
 	want := []string{"a.py", "dangling", "locked/", "loop", "up", "\xff\xfe"}
-	if os.Getuid() == 0 { // who may read everything
+	if os.Getuid() == 0 { // root can read every file
 		want = []string{"a.py", "dangling", "locked/x", "loop", "secret", "up", "\xff\xfe"}
-	} else if !strings.Contains(left(p), "2 files cannot be read, such as locked") {
-		t.Errorf("it is not told: %s", left(p))
+	} else if !strings.Contains(left(p), "2 ") || !strings.Contains(left(p), "locked") {
+		t.Errorf("Left() = %q, want the number of unreadable files and the first name", left(p))
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 }
 
-// Too much is refused, with what is largest and the cure; what is named by itself may be large.
+// A project that is too large is refused, and the error names the largest entries. Files that are named
+// explicitly do not count toward the limit.
 func TestLimits(t *testing.T) {
 	top := tree(t, "p/sub", "p/.git/HEAD", "p/sub/a.py", "p/data/raw/x", "p/image.sif", "p/big/.gitignore=x", "p/big/x")
 	grow := func(name string, size int64) {
@@ -237,29 +239,29 @@ func TestLimits(t *testing.T) {
 	grow("image.sif", 3<<30)
 	grow("big/x", 2<<30)
 	p, _ := begin(t, project.Options{Script: true}, "a.py")
-	if err := p.Scan(); err != nil || p.Dir != "" || !strings.Contains(p.String(), "takes . along: 1 file, 0 KB (the directory alone, for .., which it is a part of, is too large: ") {
-		t.Errorf("it starts in %q: %s, %v", p.Dir, p, err)
+	if err := p.Scan(); err != nil || p.Dir != "" {
+		t.Errorf("Scan() = %v, Dir = %q; want only the current directory to be sent", err, p.Dir)
 	}
+	golden.Check(t, "large repository", p)
 	t.Chdir("..")
 	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
-	if err := p.Scan(); err != nil || !strings.HasPrefix(p.String(), "takes . along: ") || left(p) != "left out: big/x (2.1 GB); --input big/x takes it" {
-		t.Errorf("%s; %s; %v", p, left(p), err)
+	if err := p.Scan(); err != nil {
+		t.Errorf("Scan() with a large named file = %v", err)
 	}
+	golden.Check(t, "large named file", p)
+	golden.Check(t, "large ignored file", left(p))
 	grow("data/raw/x", 2<<30)
 	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
-	err := p.Scan()
-	if err == nil || !strings.Contains(err.Error(), "the largest: data/raw/x (1 file, 2.1 GB)") || !strings.Contains(err.Error(), "such as /data/raw/x;") {
-		t.Errorf("2 GB go along: %v", err)
-	}
+	golden.Check(t, "large project", p.Scan())
 	if at := p.Input("data/raw", ""); at != "data/raw" || p.Scan() != nil {
-		t.Errorf("what is given by itself counts: %s, %v", at, p.Scan())
+		t.Errorf("Input() = %s, Scan() = %v; want data/raw and no error, because inputs have no size limit", at, p.Scan())
 	}
 }
 
-// The rules are git's: what it does not ignore goes, and nothing else.
-func TestAsGit(t *testing.T) {
+// Exactly the files that git does not ignore are sent.
+func TestIgnoreRulesMatchGit(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("there is no git")
+		t.Skip("git is not installed")
 	}
 	for _, rules := range []map[string]string{
 		{"": "*.o\n!keep.o\n/build/\n**/cache/\ndoc/*.txt\n"},
@@ -293,11 +295,11 @@ func TestAsGit(t *testing.T) {
 			return string(out)
 		}
 		git("init", "-q", ".")
-		git("add", "-f", "build/x.o", "doc/a.txt") // what git has it does not ignore
+		git("add", "-f", "build/x.o", "doc/a.txt") // git does not ignore tracked files
 		want := strings.Split(strings.TrimSuffix(git("ls-files", "-z", "--cached", "--others", "--exclude-standard"), "\x00"), "\x00")
 		slices.Sort(want)
 		p, _ := begin(t, project.Options{Script: true}, "")
-		got := slices.DeleteFunc(goes(t, p), func(name string) bool { return strings.HasSuffix(name, "/") })
+		got := slices.DeleteFunc(workerFiles(t, p), func(name string) bool { return strings.HasSuffix(name, "/") })
 		slices.Sort(got)
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("%q (-git +got):\n%s", rules, d)

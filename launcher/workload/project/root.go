@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// marks lists the files that identify the root of a project.
-var marks = []string{"pyproject.toml", "Project.toml", "package.json"}
+// rootMarkers lists the files that identify the root of a project.
+var rootMarkers = []string{"pyproject.toml", "Project.toml", "package.json"}
 
 // rootOf returns the directory that is sent with a command that runs in dir. It is the root of the git
 // repository, or else the root of the nearest project, or else dir itself.
@@ -20,7 +20,7 @@ func rootOf(dir string) string {
 	if top != "" && !isShared(top) {
 		return top
 	}
-	if at := above(dir, marks...); at != "" {
+	if at := above(dir, rootMarkers...); at != "" {
 		return workspaceOf(at)
 	}
 	return cmp.Or(top, dir)
@@ -32,8 +32,8 @@ var workspace = lazyregexp.New(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
 // workspaceOf returns the root of the workspace that contains a project, or the project itself if there is
 // none.
 func workspaceOf(project string) string {
-	if up := above(filepath.Dir(project), marks...); up != "" && !isShared(up) {
-		for _, name := range marks {
+	if up := above(filepath.Dir(project), rootMarkers...); up != "" && !isShared(up) {
+		for _, name := range rootMarkers {
 			if text, _ := os.ReadFile(filepath.Join(up, name)); workspace.Match(text) {
 				return up
 			}

@@ -116,7 +116,7 @@ func (r *rules) excluded(at string, isDir bool) bool {
 // nothing to do with, such as a build directory or a project below a repository of dot files.
 // The rules of that repository would leave out everything.
 func (p *Project) isUnversioned(dir, at string, r *rules) bool {
-	if dir != p.start && (!in(dir, p.start) || dir != above(p.start, marks...)) {
+	if dir != p.start && (!in(dir, p.start) || dir != above(p.start, rootMarkers...)) {
 		return false
 	}
 	top := above(dir, ".git")
@@ -152,16 +152,16 @@ func relativeTo(dir, file string) string {
 	return filepath.Join(dir, file)
 }
 
-// wantTracked sends the committed files below a directory that match git's rules: git does not
+// forceTracked sends the committed files below a directory that match git's rules: git does not
 // ignore them. At is the directory's path below Root.
-func (p *Project) wantTracked(dir, at string) {
+func (p *Project) forceTracked(dir, at string) {
 	if above(dir, ".git") == "" {
 		return
 	}
 	list := p.git(dir, "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
 	for name := range strings.SplitSeq(list, "\x00") {
 		if name != "" {
-			p.want(join(at, name))
+			p.force(join(at, name))
 		}
 	}
 }
@@ -185,9 +185,9 @@ func (p *Project) git(dir string, args ...string) string {
 	return string(out)
 }
 
-// takenBack returns the paths that the .zorillaignore file in dir re-includes with "!" and without
+// reincluded returns the paths that the .zorillaignore file in dir re-includes with "!" and without
 // wildcards. They are sent even if git ignores their parent directory.
-func takenBack(dir, at string) []string {
+func reincluded(dir, at string) []string {
 	data := readRules(filepath.Join(dir, ownRules))
 	var list []string
 	for line := range strings.Lines(string(data)) {

@@ -13,23 +13,23 @@ import (
 type rule int
 
 const (
-	ruled rule = iota // send everything that is not ignored
-	free              // the directory is ignored but named: send everything that is not private
-	few               // send only named entries
+	sendUnignored rule = iota // send everything that is not ignored
+	sendAll                   // the directory is ignored but named: send everything that is not private
+	sendNamed                 // send only named entries
 )
 
 // contents holds the results of scanning the files to send.
 type contents struct {
 	*tally
-	stays   map[string]staging.Part // entries that are not sent, or are sent without content
-	sparse  map[string]bool         // directories of which only named entries are sent
-	left    []leftOut               // unsent entries that the program may need
-	unread  []string                // entries that cannot be read
-	links   []link                  // symbolic links that are sent
-	sources []string                // local paths of the source files that are sent
-	shared  map[string]bool         // see [Project.Shared]
-	beside  map[string][]string     // see [Project.Companions]
-	notes   []string                // other differences from a local run
+	excluded       map[string]staging.Part // entries that are not sent, or are sent without content
+	sparse         map[string]bool         // directories of which only named entries are sent
+	omitted        []omittedEntry          // unsent entries that the program may need
+	unreadable     []string                // entries that cannot be read
+	links          []link                  // symbolic links that are sent
+	sources        []string                // local paths of the source files that are sent
+	shared         map[string]bool         // see [Project.Shared]
+	companionFiles map[string][]string     // see [Project.Companions]
+	notes          []string                // other differences from a local run
 }
 
 // Scan determines which files are sent. Call it after all arguments have been registered.
@@ -49,13 +49,13 @@ func (p *Project) Scan() error {
 // scanOnce walks the files to send once, without following links.
 func (p *Project) scanOnce() error {
 	p.contents = contents{
-		tally:  newTally(),
-		stays:  make(map[string]staging.Part),
-		sparse: make(map[string]bool),
-		shared: make(map[string]bool),
+		tally:    newTally(),
+		excluded: make(map[string]staging.Part),
+		sparse:   make(map[string]bool),
+		shared:   make(map[string]bool),
 	}
 	err := p.scan()
-	if !p.all && (err == nil || errors.Is(err, errMany)) {
+	if !p.all && (err == nil || errors.Is(err, errTooManyFiles)) {
 		err = p.tally.check(p)
 	}
 	return err
@@ -63,15 +63,15 @@ func (p *Project) scanOnce() error {
 
 func (p *Project) scan() error {
 	p.share()
-	if p.goes() {
-		in := ruled
-		if p.few {
-			in = few
+	if p.sendsRoot() {
+		in := sendUnignored
+		if p.namedOnly {
+			in = sendNamed
 		} else if !p.all {
-			p.wantTracked(p.Root, "")
-			p.hold(p.Dir)
+			p.forceTracked(p.Root, "")
+			p.requireDir(p.Dir)
 		}
-		p.leaveOwn()
+		p.excludeOwnDirs()
 		list, err := os.ReadDir(p.Root)
 		if err != nil {
 			return err
@@ -90,31 +90,32 @@ func (p *Project) scan() error {
 
 // walk scans the entries of dir, whose path below Root is at.
 func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) error {
-	// A directory of which only some files are sent may be on the way to one that is sent whole.
-	sendsAll := in != few
+	// Even if only some entries of this directory are sent, one of its subdirectories may be sent
+	// completely.
+	sendsAll := in != sendNamed
 	switch {
 	case p.all:
 	case at != "" && has(list, ".git"):
 		r = r.restart(at, p.excludes(dir))
 		if sendsAll {
-			in = ruled
-			p.wantTracked(dir, at)
+			in = sendUnignored
+			p.forceTracked(dir, at)
 		}
-	case (sendsAll || !p.few) && p.isUnversioned(dir, at, r):
-		r, in = r.restart(at, nil), ruled
+	case (sendsAll || !p.namedOnly) && p.isUnversioned(dir, at, r):
+		r, in = r.restart(at, nil), sendUnignored
 		if at == "" {
 			r.enter(dir, at)
 		}
 	}
-	if at != "" && in != free && (has(list, gitRules) || has(list, ownRules)) {
+	if at != "" && in != sendAll && (has(list, gitRules) || has(list, ownRules)) {
 		r.enter(dir, at)
 	}
 	if has(list, ownRules) {
-		for _, name := range takenBack(dir, at) {
-			p.want(name)
+		for _, name := range reincluded(dir, at) {
+			p.force(name)
 		}
 	}
-	p.sparse[at] = in == few
+	p.sparse[at] = in == sendNamed
 	for _, d := range list {
 		if err := p.entry(dir, join(at, d.Name()), d, in, r); err != nil {
 			return err
@@ -125,11 +126,11 @@ func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) er
 
 // entry decides how much of a directory entry is sent, and scans its content.
 func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
-	if _, own := p.stays[at]; own {
+	if _, own := p.excluded[at]; own {
 		return nil
 	}
-	if p.given[at] || p.apart[at] != "" && !p.shared[at] { // the entry is sent separately
-		p.stays[at] = staging.Empty
+	if p.inputs[at] || p.perTask[at] != "" && !p.shared[at] { // the entry is sent separately
+		p.excluded[at] = staging.Empty
 		return nil
 	}
 	path := filepath.Join(dir, d.Name())
@@ -139,28 +140,28 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error 
 		if list, err = os.ReadDir(path); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		} else if err != nil {
-			p.cannot(at, staging.Empty)
+			p.recordUnreadable(at, staging.Empty)
 			return nil
 		}
 	}
-	stays := p.judge(dir, at, d, list, in, r)
-	if d.Type()&fs.ModeSymlink != 0 && (stays == staging.Whole || p.wants[at]) {
-		p.links = append(p.links, link{path: path, at: at, partial: stays != staging.Whole && p.onlyPassed(at)})
+	defaultPart := p.defaultPart(dir, at, d, list, in, r)
+	if d.Type()&fs.ModeSymlink != 0 && (defaultPart == staging.Whole || p.forced[at]) {
+		p.links = append(p.links, link{path: path, at: at, partial: defaultPart != staging.Whole && p.onlyPassed(at)})
 	}
 	switch {
-	case p.wants[at]:
-		if in == few {
-			in = ruled
+	case p.forced[at]:
+		if in == sendNamed {
+			in = sendUnignored
 		}
-		if stays != staging.Whole && in == ruled && r.ignored(at, d.IsDir()) {
-			in = free
+		if defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir()) {
+			in = sendAll
 		}
-	case stays == staging.Whole:
-	case d.IsDir() && p.holds[at]: // the directory contains an entry that is sent
-		in = few
+	case defaultPart == staging.Whole:
+	case d.IsDir() && p.requiredDirs[at]: // the directory contains an entry that is sent
+		in = sendNamed
 	default:
-		p.stays[at] = stays
-		p.leave(dir, at, d, list, r)
+		p.excluded[at] = defaultPart
+		p.recordOmitted(dir, at, d, list, r)
 		return nil
 	}
 	if d.IsDir() {
@@ -169,23 +170,23 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error 
 	return p.file(path, at, d)
 }
 
-// judge returns how much of an entry is sent if the command does not name it.
-func (p *Project) judge(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule, r *rules) staging.Part {
+// defaultPart returns how much of an entry is sent if the command does not name it.
+func (p *Project) defaultPart(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule, r *rules) staging.Part {
 	switch {
-	case in == few, at == p.thin, p.all && isOurs(at), isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
+	case in == sendNamed, at == p.thin, p.all && isTemporaryResult(at), isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
 		return staging.None
 	case (d.IsDir() || d.Type()&fs.ModeSymlink != 0) && IsResults(filepath.Join(dir, d.Name())):
 		return staging.None
-	case in == ruled && r.ignored(at, d.IsDir()):
+	case in == sendUnignored && r.ignored(at, d.IsDir()):
 		return staging.Empty
 	}
 	return staging.Whole
 }
 
-// cannot records an entry that cannot be read.
-func (p *Project) cannot(at string, part staging.Part) {
-	p.stays[at] = part
-	p.unread = append(p.unread, at)
+// recordUnreadable records an entry that cannot be read.
+func (p *Project) recordUnreadable(at string, part staging.Part) {
+	p.excluded[at] = part
+	p.unreadable = append(p.unreadable, at)
 }
 
 // file counts a file that is to be sent. It excludes special and unreadable files.
@@ -196,18 +197,18 @@ func (p *Project) file(path, at string, d fs.DirEntry) error {
 	}
 	switch {
 	case info.Mode()&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice|fs.ModeIrregular) != 0:
-		p.stays[at] = staging.None // special files have no content to send
+		p.excluded[at] = staging.None // special files have no content to send
 		return nil
 	case info.Mode().IsRegular() && info.Mode().Perm()&0o444 != 0o444:
 		f, err := os.Open(path)
 		if err != nil {
-			p.cannot(at, staging.None)
+			p.recordUnreadable(at, staging.None)
 			return nil
 		}
 		f.Close()
 	}
 	if info.Mode().IsRegular() {
-		p.noteSource(path, at)
+		p.recordSource(path, at)
 	}
 	return p.tally.file(at, info, p.named[at] || p.all)
 }
@@ -215,10 +216,10 @@ func (p *Project) file(path, at string, d fs.DirEntry) error {
 // part returns how much of an entry is sent. An entry created after [Project.Scan] is sent with its
 // directory.
 func (p *Project) part(at string) staging.Part {
-	if part, ok := p.stays[at]; ok {
+	if part, ok := p.excluded[at]; ok {
 		return part
 	}
-	if p.sparse[parent(at)] && !p.wants[at] && !p.holds[at] || p.all && isOurs(at) {
+	if p.sparse[parent(at)] && !p.forced[at] && !p.requiredDirs[at] || p.all && isTemporaryResult(at) {
 		return staging.None
 	}
 	return staging.Whole
@@ -229,9 +230,9 @@ func (p *Project) sent(file string) bool {
 	if !in(p.Root, file) {
 		return p.placed(file) != ""
 	}
-	sent := p.goes()
+	sent := p.sendsRoot()
 	for at := slashed(p.Root, file); at != ""; at = parent(at) {
-		if p.given[at] {
+		if p.inputs[at] {
 			return true
 		}
 		sent = sent && p.part(at) == staging.Whole
@@ -239,8 +240,8 @@ func (p *Project) sent(file string) bool {
 	return sent
 }
 
-// LeavesOut reports whether a directory holds the results of a run of which the command names
-// nothing. It may be called on a nil Project.
+// LeavesOut reports whether dir holds the results of a run and the command names no file in it. It may be
+// called on a nil Project.
 func (p *Project) LeavesOut(dir string) bool {
 	if !IsResults(dir) {
 		return false
@@ -249,19 +250,19 @@ func (p *Project) LeavesOut(dir string) bool {
 		return true
 	}
 	at := slashed(p.Root, dir)
-	return !p.wants[at] && !p.holds[at]
+	return !p.forced[at] && !p.requiredDirs[at]
 }
 
-// want records a path below Root that is sent regardless of the ignore rules.
-func (p *Project) want(at string) {
-	p.wants[at] = true
-	p.hold(parent(at))
+// force records a path below Root that is sent regardless of the ignore rules.
+func (p *Project) force(at string) {
+	p.forced[at] = true
+	p.requireDir(parent(at))
 }
 
-// hold records a directory below Root that must exist on a worker, even if it is empty there.
-func (p *Project) hold(dir string) {
-	for ; dir != "" && !p.holds[dir]; dir = parent(dir) {
-		p.holds[dir] = true
+// requireDir records a directory below Root that must exist on a worker, even if it is empty there.
+func (p *Project) requireDir(dir string) {
+	for ; dir != "" && !p.requiredDirs[dir]; dir = parent(dir) {
+		p.requiredDirs[dir] = true
 	}
 }
 

@@ -44,12 +44,12 @@ func (p *Project) Script(reads, writes []string) {
 			root = filepath.Dir(root)
 		}
 	}
-	p.raise(root)
+	p.moveRootUp(root)
 	for _, file := range files {
 		switch {
-		case isShared(file), !exact[file] && p.hidesClosed(file):
+		case isShared(file), !exact[file] && p.linksToRestricted(file):
 		case file == p.Root:
-			p.few = false
+			p.namedOnly = false
 		default:
 			to, _ := p.route(file)
 			switch {
@@ -62,7 +62,7 @@ func (p *Project) Script(reads, writes []string) {
 		}
 	}
 	for _, dir := range dirs {
-		p.hold(slashed(p.Root, dir))
+		p.requireDir(slashed(p.Root, dir))
 	}
 }
 
@@ -85,8 +85,8 @@ func (p *Project) matches(pattern string) (files []string) {
 	return files
 }
 
-// hasPrivate reports whether a path below a directory is, or lies in, something hidden or private, or
-// the results of a run.
+// hasPrivate reports whether any element of the path at, below dir, is hidden, is private, or holds the
+// results of a run.
 func hasPrivate(dir, at string) bool {
 	for name := range strings.SplitSeq(at, "/") {
 		file := filepath.Join(dir, name)
@@ -99,18 +99,18 @@ func hasPrivate(dir, at string) bool {
 	return false
 }
 
-// raise makes root, an ancestor of Root, the new Root.
-func (p *Project) raise(root string) {
+// moveRootUp makes root, an ancestor of Root, the new Root.
+func (p *Project) moveRootUp(root string) {
 	if root == p.Root {
 		return
 	}
-	wider := newProject(p.typedIn, p.start, p.script)
-	wider.Root, wider.Dir, wider.few = root, slashed(root, p.start), true
-	wider.own, wider.command = p.own, p.command
-	wider.hold(wider.Dir)
-	if old := slashed(root, p.Root); !p.few {
+	wider := newProject(p.workDir, p.start, p.script)
+	wider.Root, wider.Dir, wider.namedOnly = root, slashed(root, p.start), true
+	wider.ownDirs, wider.command = p.ownDirs, p.command
+	wider.requireDir(wider.Dir)
+	if old := slashed(root, p.Root); !p.namedOnly {
 		wider.name(old)
-		wider.wantTracked(p.Root, old)
+		wider.forceTracked(p.Root, old)
 	}
 	*p = *wider
 }

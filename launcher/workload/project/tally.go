@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -42,8 +43,8 @@ func (a amount) String() string {
 
 func newTally() *tally { return &tally{entries: make(map[string]*amount)} }
 
-// errMany stops a walk that has exceeded a limit.
-var errMany = errors.New("too many files")
+// errTooManyFiles stops a walk that has exceeded a limit.
+var errTooManyFiles = errors.New("too many files")
 
 // file adds a file to the total and, unless it is named, to the totals of its parent directories.
 func (t *tally) file(at string, info fs.FileInfo, named bool) error {
@@ -66,7 +67,7 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 		t.entries[at].add(bytes)
 	}
 	if t.files > maxSeen {
-		return errMany
+		return errTooManyFiles
 	}
 	return nil
 }
@@ -86,12 +87,13 @@ func (t *tally) check(p *Project) error {
 	for _, at := range largest {
 		list = append(list, fmt.Sprintf("%s (%s)", format.Shown(at), t.entries[at]))
 	}
-	cure := "name another directory with --dir, or none"
+	advice := "choose another directory with --dir DIR, or send none with --dir none"
 	if len(largest) > 0 {
-		cure = fmt.Sprintf("write what the program does not need into .zorillaignore, such as /%s; what --input names has no limit", largest[0])
+		advice = fmt.Sprintf("list unneeded files in .zorillaignore, such as /%s, or send large files with --input, which has no limit", largest[0])
 	}
-	return fmt.Errorf("%s is too large to go along: %s%s, where 1 GiB and %d files may; the largest: %s; %s",
-		Shown(p.start, p.Root), more, counted, maxFiles, strings.Join(list, ", "), cure)
+	err := fmt.Errorf("%s is too large to send: %s%s (the limit is %d files and 1 GiB); largest entries: %s",
+		describeDir(p.start, p.Root), more, counted, maxFiles, strings.Join(list, ", "))
+	return hint.Errorf(err, "%s", advice)
 }
 
 // weight returns the fraction of the size or file limit that an entry uses, whichever is larger.

@@ -7,13 +7,16 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // RootFor returns the root of the project that contains dir, for [Whole]. Dir must be absolute and contain
 // no links.
 func RootFor(dir string) (string, error) {
 	if isShared(dir) {
-		return "", fmt.Errorf("%s holds more than one project, and all of it would go along with each job; work in a directory of its own, or name one with --dir", dir)
+		return "", hint.Errorf(fmt.Errorf("%s holds more than one project, and all of its files would be sent with each job", dir),
+			"change to the directory of one project, or add --dir DIR")
 	}
 	if root := rootOf(dir); !isShared(root) {
 		return root, nil
@@ -27,14 +30,14 @@ func RootFor(dir string) (string, error) {
 func Whole(root, dir string, own []string) *Project {
 	workDir, _ := os.Getwd() // only for the paths in messages
 	p := newProject(workDir, dir, true)
-	p.Root, p.Dir, p.own, p.all = root, slashed(root, dir), own, true
-	p.hold(p.Dir)
+	p.Root, p.Dir, p.ownDirs, p.all = root, slashed(root, dir), own, true
+	p.requireDir(p.Dir)
 	return p
 }
 
-// isOurs reports whether a path is one of zorilla's temporary entries for results that are being put in
+// isTemporaryResult reports whether a path is one of zorilla's temporary entries for results that are being put in
 // place.
-func isOurs(at string) bool { return strings.HasPrefix(path.Base(at), ".zorilla-") }
+func isTemporaryResult(at string) bool { return strings.HasPrefix(path.Base(at), ".zorilla-") }
 
 // Thin excludes a directory of the project, except for the given paths in it and the targets of their
 // links.
@@ -45,11 +48,11 @@ func (p *Project) Thin(dir string, paths []string) {
 	p.thin = slashed(p.Root, dir)
 	for ; len(paths) > 0; paths = paths[1:] {
 		at := slashed(p.Root, paths[0])
-		if !in(dir, paths[0]) || at == p.thin || p.wants[at] {
+		if !in(dir, paths[0]) || at == p.thin || p.forced[at] {
 			continue
 		}
-		p.want(at)
-		filepath.WalkDir(paths[0], func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // Scan tells
+		p.force(at)
+		filepath.WalkDir(paths[0], func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // Scan reports unreadable files
 			if err == nil && d.Type()&fs.ModeSymlink != 0 {
 				target, _ := os.Readlink(file)
 				if !filepath.IsAbs(target) {

@@ -40,7 +40,7 @@ func (p *Project) word(word string, path func(string) (string, bool)) string {
 		key, value = key+m[1], value[len(m[1]):]
 	}
 	list := strings.Split(value, ",")
-	if slices.ContainsFunc(list, func(name string) bool { return !p.isHere(name) }) {
+	if slices.ContainsFunc(list, func(name string) bool { return !p.existsLocally(name) }) {
 		return word
 	}
 	for i, name := range list {
@@ -53,14 +53,14 @@ func (p *Project) word(word string, path func(string) (string, bool)) string {
 
 // existing is like [Project.path], but accepts only existing files.
 func (p *Project) existing(word string) (to string, ok bool) {
-	if !p.isHere(word) {
+	if !p.existsLocally(word) {
 		return "", false
 	}
 	return p.path(word)
 }
 
-// isHere reports whether an argument is the path of an existing file.
-func (p *Project) isHere(word string) bool {
+// existsLocally reports whether an argument is the path of an existing file.
+func (p *Project) existsLocally(word string) bool {
 	if !strings.Contains(filepath.ToSlash(word), "/") {
 		return p.hasEntry(p.start, word)
 	}
@@ -104,7 +104,7 @@ func (p *Project) path(word string) (to string, ok bool) {
 	file, direct := p.route(typed)
 	real, _ := located(file) // cannot fail: file is absolute
 	inside := in(p.Root, file)
-	if inside && p.few && file == p.Root { // a home directory is never sent, even if it is named
+	if inside && p.namedOnly && file == p.Root { // a home directory is never sent, even if it is named
 		return word, true
 	}
 	if !inside && (isSystem(real) || isShared(real) || !isHere && filepath.Dir(file) == "/") {
@@ -145,7 +145,7 @@ func (p *Project) send(file string) string {
 // name records a path below Root that the command names.
 func (p *Project) name(at string) {
 	p.named[at] = true
-	p.want(at)
+	p.force(at)
 }
 
 // mark returns a path in the worker's directory in the form used in arguments, starting with

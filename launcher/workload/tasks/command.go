@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -30,17 +31,17 @@ type Command struct {
 
 // A part is either literal text or a placeholder.
 type part struct {
-	text  string
-	place place
+	text        string
+	placeholder placeholder
 }
 
-// A place identifies a placeholder. It is the index of a parameter, or one of the constants below.
-type place int
+// A placeholder identifies a placeholder. It is the index of a parameter, or one of the constants below.
+type placeholder int
 
 const (
-	noPlace     place = -1 - iota
-	numberPlace       // the task's number
-	arrayPlace        // the task's number with the leading zeros of --array
+	noPlaceholder     placeholder = -1 - iota
+	numberPlaceholder             // the task's number
+	arrayPlaceholder              // the task's number with the leading zeros of --array
 )
 
 // Command finds the placeholders in a command. If there is none for --each, its value becomes the last
@@ -50,19 +51,19 @@ func (s *Sweep) Command(argv []string) *Command {
 	for _, w := range argv {
 		c.words = append(c.words, s.parts(w))
 	}
-	if i := s.Each(); i >= 0 && !c.has(place(i)) {
-		c.words = append(c.words, []part{{place: place(i)}})
+	if i := s.Each(); i >= 0 && !c.has(placeholder(i)) {
+		c.words = append(c.words, []part{{placeholder: placeholder(i)}})
 	}
 	return c
 }
 
 // HasPlace reports whether an argument contains a placeholder.
 func (s *Sweep) HasPlace(word string) bool {
-	return slices.ContainsFunc(s.parts(word), func(p part) bool { return p.place != noPlace })
+	return slices.ContainsFunc(s.parts(word), func(p part) bool { return p.placeholder != noPlaceholder })
 }
 
 // IsPlace reports whether {name} is a placeholder.
-func (s *Sweep) IsPlace(name string) bool { return s.place(name) != noPlace }
+func (s *Sweep) IsPlace(name string) bool { return s.placeholder(name) != noPlaceholder }
 
 // braces matches possible placeholders.
 var braces = lazyregexp.New(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
@@ -71,50 +72,50 @@ var braces = lazyregexp.New(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 func (s *Sweep) parts(word string) (list []part) {
 	from := 0
 	for _, at := range braces.FindAllStringIndex(word, -1) {
-		p := s.place(word[at[0]+1 : at[1]-1])
-		if p == noPlace {
+		p := s.placeholder(word[at[0]+1 : at[1]-1])
+		if p == noPlaceholder {
 			continue
 		}
 		if at[0] > from {
-			list = append(list, part{word[from:at[0]], noPlace})
+			list = append(list, part{word[from:at[0]], noPlaceholder})
 		}
-		list = append(list, part{place: p})
+		list = append(list, part{placeholder: p})
 		from = at[1]
 	}
 	if from < len(word) || len(list) == 0 {
-		list = append(list, part{word[from:], noPlace})
+		list = append(list, part{word[from:], noPlaceholder})
 	}
 	return list
 }
 
-// place returns the placeholder with the given name, or noPlace.
-func (s *Sweep) place(name string) place {
+// placeholder returns the placeholder with the given name, or noPlaceholder.
+func (s *Sweep) placeholder(name string) placeholder {
 	if name == "#" {
-		return numberPlace
+		return numberPlaceholder
 	}
 	if name == "" && len(s.Params) == 0 {
-		return arrayPlace
+		return arrayPlaceholder
 	}
 	if i := slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == name }); i >= 0 {
-		return place(i)
+		return placeholder(i)
 	}
-	return noPlace
+	return noPlaceholder
 }
 
-func (c *Command) has(p place) bool {
+func (c *Command) has(p placeholder) bool {
 	return slices.ContainsFunc(c.words, func(w []part) bool {
-		return slices.ContainsFunc(w, func(one part) bool { return one.place == p })
+		return slices.ContainsFunc(w, func(one part) bool { return one.placeholder == p })
 	})
 }
 
-// ownBraces matches programs whose own language uses braces.
-var ownBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
+// usesBraces matches programs whose own language uses braces.
+var usesBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
 
 // CheckPlaces returns an error if the command contains a {name} that matches no parameter, because every
 // task would receive it unchanged.
 func (s *Sweep) CheckPlaces(typed []string) error {
 	for i, w := range typed {
-		if ownBraces.MatchString(w) {
+		if usesBraces.MatchString(w) {
 			return nil
 		}
 		if i > 0 && (typed[i-1] == "-c" || typed[i-1] == "-e" || typed[i-1] == "--eval") {
@@ -132,11 +133,11 @@ func (s *Sweep) CheckPlaces(typed []string) error {
 			for _, p := range s.Params {
 				known = append(known, p.Name)
 			}
-			hint := fmt.Sprintf("write --grid %s=VALUES, or --grid '%s={%s}' to leave it as it is", name, name, name)
+			advice := fmt.Sprintf("add --grid %s=VALUES, or --grid '%[1]s={%[1]s}' to pass the text unchanged", name)
 			if n := format.Nearest(name, known); n != "" {
-				hint = fmt.Sprintf("did you mean {%s}?", n)
+				advice = fmt.Sprintf("did you mean {%s}?", n)
 			}
-			return fmt.Errorf("{%s} in the command is no parameter of --grid; %s", name, hint)
+			return hint.Errorf(fmt.Errorf("the command contains {%s}, but no --grid parameter has that name", name), "%s", advice)
 		}
 	}
 	return nil
@@ -144,7 +145,7 @@ func (s *Sweep) CheckPlaces(typed []string) error {
 
 // Varies reports whether any argument differs from task to task.
 func (c *Command) Varies() bool {
-	return slices.ContainsFunc(c.words, func(w []part) bool { return len(w) > 1 || w[0].place != noPlace })
+	return slices.ContainsFunc(c.words, func(w []part) bool { return len(w) > 1 || w[0].placeholder != noPlaceholder })
 }
 
 var pathLike = lazyregexp.New(`/|\.[A-Za-z]`)
@@ -154,7 +155,7 @@ func mayBePath(text string) bool { return pathLike.MatchString(text) }
 // Unused returns the parameters of --grid that the command does not use.
 func (c *Command) Unused() (names []string) {
 	for i, p := range c.sweep.Params {
-		if !c.has(place(i)) {
+		if !c.has(placeholder(i)) {
 			names = append(names, p.Name)
 		}
 	}
@@ -174,15 +175,15 @@ func (c *Command) Words(index int) []string {
 func (c *Command) word(i, index int, values []string) string {
 	var b strings.Builder
 	for _, p := range c.words[i] {
-		switch p.place {
-		case noPlace:
+		switch p.placeholder {
+		case noPlaceholder:
 			b.WriteString(p.text)
-		case numberPlace:
+		case numberPlaceholder:
 			b.WriteString(strconv.Itoa(c.sweep.Number(index)))
-		case arrayPlace:
-			b.WriteString(c.sweep.written(index))
+		case arrayPlaceholder:
+			b.WriteString(c.sweep.paddedNumber(index))
 		default:
-			b.WriteString(values[p.place])
+			b.WriteString(values[p.placeholder])
 		}
 	}
 	return b.String()
@@ -206,15 +207,15 @@ func (c *Command) Task(index int) *sweep.Task {
 		}
 	}
 	for i, w := range c.words {
-		if len(w) == 1 && w[0].place == noPlace {
+		if len(w) == 1 && w[0].placeholder == noPlaceholder {
 			continue
 		}
 		text := c.word(i, index, values)
 		switch {
 		case c.Path == nil:
-		case hasFile && slices.ContainsFunc(w, func(p part) bool { return p.place == place(each) }):
+		case hasFile && slices.ContainsFunc(w, func(p part) bool { return p.placeholder == placeholder(each) }):
 			// An argument such as {}.idx or labels/{} names a different file from the task's own.
-			if namesOwn(w, place(each)) {
+			if namesTaskFile(w, placeholder(each)) {
 				break
 			}
 			other := c.word(i, index, typed)
@@ -231,17 +232,17 @@ func (c *Command) Task(index int) *sweep.Task {
 	return t
 }
 
-// ownPrefix matches the text before a path in an argument: an option, or a list separator.
-var ownPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
+// pathPrefix matches the text before a path in an argument: an option, or a list separator.
+var pathPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
 
-// namesOwn reports whether an argument has the value of --each as a whole path, or as the directory of
+// namesTaskFile reports whether an argument has the value of --each as a whole path, or as the directory of
 // one.
-func namesOwn(w []part, each place) bool {
+func namesTaskFile(w []part, each placeholder) bool {
 	for i, p := range w {
-		if p.place != each {
+		if p.placeholder != each {
 			continue
 		}
-		begins := i == 0 || w[i-1].place == noPlace && ownPrefix.MatchString(w[i-1].text)
+		begins := i == 0 || w[i-1].placeholder == noPlaceholder && pathPrefix.MatchString(w[i-1].text)
 		ends := i == len(w)-1 || strings.IndexAny(w[i+1].text, "/,") == 0
 		if begins && ends {
 			return true

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
@@ -33,7 +34,7 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 	s := &Sweep{Most: w.Most}
 	if len(w.Array) > 0 {
 		if len(w.Each)+len(w.Grid) > 0 {
-			return nil, errors.New("--array counts tasks by itself; beside --each or --grid write --grid n=1-10 and {n}")
+			return nil, hint.Errorf(errors.New("--array cannot be combined with --each or --grid"), "replace it with --grid n=1-10, and use {n} in the command")
 		}
 		for _, text := range w.Array {
 			if err := s.array(text); err != nil {
@@ -61,10 +62,10 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 			return nil, fmt.Errorf("--grid %w", err)
 		}
 		if name == eachColumn && len(w.Each) > 0 {
-			return nil, fmt.Errorf("--grid %s: tasks.csv has a column of that name for --each; take another name", name)
+			return nil, hint.Errorf(fmt.Errorf("--grid %s: the name is reserved for the --each column of tasks.csv", name), "choose another parameter name")
 		}
 		if slices.Contains(names, name) {
-			return nil, fmt.Errorf("--grid %s is there twice; write all its values after one: %s=1,2,3", name, name)
+			return nil, hint.Errorf(fmt.Errorf("--grid %s is given twice", name), "list all values in one flag: --grid %s=1,2,3", name)
 		}
 		names, lists = append(names, name), append(lists, l)
 	}
@@ -72,7 +73,7 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 	for _, l := range lists {
 		n.Mul(n, l.count())
 	}
-	if err := bounded(n); err != nil {
+	if err := checkTaskCount(n); err != nil {
 		return nil, err
 	}
 	for i, l := range lists {
@@ -84,21 +85,21 @@ func Parse(w Wanted, files Files) (*Sweep, error) {
 	return s, nil
 }
 
-// bounded returns an error if n exceeds maxTasks.
-func bounded(n *big.Int) error {
+// checkTaskCount returns an error if n exceeds maxTasks.
+func checkTaskCount(n *big.Int) error {
 	if n.Cmp(big.NewInt(maxTasks)) > 0 {
-		return fmt.Errorf("that makes %v tasks; a sweep has at most %d", n, maxTasks)
+		return fmt.Errorf("the sweep would have %v tasks, but the limit is %d", n, maxTasks)
 	}
 	return nil
 }
 
 // array parses ranges of numbers, optionally followed by % and the number of tasks that may run at once.
 func (s *Sweep) array(text string) error {
-	ranges, most, ok := strings.Cut(text, "%")
+	ranges, limit, ok := strings.Cut(text, "%")
 	if ok {
-		n, err := strconv.Atoi(most)
+		n, err := strconv.Atoi(limit)
 		if err != nil || n < 1 {
-			return fmt.Errorf("%s: after the %% comes how many tasks run at once, 1 or more", text)
+			return fmt.Errorf("%s: the number of concurrent tasks after %% must be at least 1", text)
 		}
 		if s.Most == 0 || n < s.Most {
 			s.Most = n
@@ -108,11 +109,11 @@ func (s *Sweep) array(text string) error {
 	n := big.NewInt(int64(len(s.Numbers)))
 	for part := range strings.SplitSeq(ranges, ",") {
 		part = strings.TrimSpace(part)
-		one, is, err := parseSpan(part)
-		if !is {
+		one, isRange, err := parseSpan(part)
+		if !isRange {
 			number, bad := strconv.ParseInt(part, 10, 64)
 			if bad != nil {
-				return fmt.Errorf("%q: want numbers and ranges, such as 1-1000, 0-99:3,200 or 1-100%%10%s", text, emptyHint(text))
+				return fmt.Errorf("%q: expected numbers and ranges, such as 1-1000, 0-99:3,200 or 1-100%%10%s", text, emptyHint(text))
 			}
 			one = span{first: number, last: number, step: 1, width: paddedWidth(part)}
 		}
@@ -120,12 +121,12 @@ func (s *Sweep) array(text string) error {
 		case err != nil:
 			return err
 		case one.decimals > 0 || one.first < 0 || one.last > maxNumber:
-			return fmt.Errorf("%s: want whole numbers from 0 to %d", part, maxNumber)
+			return fmt.Errorf("%s: task numbers must be integers from 0 to %d", part, maxNumber)
 		}
 		spans = append(spans, one)
 		n.Add(n, new(big.Int).SetUint64(one.count()))
 	}
-	if err := bounded(n); err != nil {
+	if err := checkTaskCount(n); err != nil {
 		return fmt.Errorf("%s: %w", text, err)
 	}
 	seen := make(map[int]bool, n.Int64())
@@ -168,7 +169,7 @@ func each(text string, files Files) (list, error) {
 		return nil, fmt.Errorf("%s: %w", text, err)
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("'%s' matches nothing here; values that are no files come from a list: --each @FILE, or --grid NAME=VALUES", text)
+		return nil, hint.Errorf(fmt.Errorf("'%s' matches no files", text), "for values that are not files, use --each @FILE or --grid NAME=VALUES")
 	}
 	var l list
 	for _, f := range found {
@@ -179,14 +180,14 @@ func each(text string, files Files) (list, error) {
 
 func read(name string, files Files) (list, error) {
 	if name == "" {
-		return nil, errors.New("@: the name of the file is missing")
+		return nil, errors.New("@: the file name is missing")
 	}
 	data, err := files.Read(name)
 	if err != nil {
 		return nil, err
 	}
 	if name == "-" {
-		name = "what is piped in"
+		name = "standard input"
 	}
 	return lines(name, data)
 }
@@ -199,11 +200,11 @@ func grid(text string, files Files) (string, list, error) {
 	name, values, ok := strings.Cut(text, "=")
 	switch {
 	case text == "" || !ok || name == "":
-		return "", nil, fmt.Errorf("%q: want NAME=VALUES, such as lr=1e-3,1e-4 or seed=1-10%s", text, emptyHint(text))
+		return "", nil, fmt.Errorf("%q: expected NAME=VALUES, such as lr=1e-3,1e-4 or seed=1-10%s", text, emptyHint(text))
 	case !gridName.MatchString(name):
-		return "", nil, fmt.Errorf("%q: a name has letters, digits and _, and does not begin with a digit", name)
+		return "", nil, fmt.Errorf("%q: a parameter name consists of letters, digits and _, and does not start with a digit", name)
 	case slices.Contains(columns, name):
-		return "", nil, fmt.Errorf("%s: tasks.csv has a column of that name; take another name", name)
+		return "", nil, hint.Errorf(fmt.Errorf("%s: the name is reserved for a column of tasks.csv", name), "choose another parameter name")
 	case values == "":
 		return "", nil, fmt.Errorf("%s= has no values%s", name, emptyHint(""))
 	}
@@ -220,10 +221,11 @@ func grid(text string, files Files) (string, list, error) {
 	return name, l, nil
 }
 
-// emptyHint returns a hint about the usual cause of an empty value, or "" if text is not empty.
+// emptyHint returns a suffix for an error message, with a hint about the usual cause of an empty value. It
+// returns "" if text is not empty.
 func emptyHint(text string) string {
 	if text == "" {
-		return "; is a variable of your shell empty?"
+		return hint.Add("", "check whether a shell variable in your command is empty")
 	}
 	return ""
 }

@@ -26,7 +26,7 @@ type Sweep struct {
 	Params []Param `json:"params,omitempty"`
 
 	Most     int `json:"most,omitempty"`      // maximum tasks running at once; 0 means one for each slot
-	MaxFails int `json:"max_fails,omitempty"` // the sweep ends when more tasks than this have failed; 0 means no limit
+	MaxFails int `json:"max_fails,omitempty"` // the sweep ends when this many tasks have failed; 0 means no limit
 }
 
 // A Width is the minimum number of digits in task numbers, from index From up to the From of the next
@@ -62,8 +62,8 @@ func (s *Sweep) Number(index int) int {
 	return index + 1
 }
 
-// written returns the number of the task with the given index, with the leading zeros that the user wrote.
-func (s *Sweep) written(index int) string {
+// paddedNumber returns the number of the task with the given index, with the leading zeros that the user wrote.
+func (s *Sweep) paddedNumber(index int) string {
 	next := sort.Search(len(s.Widths), func(i int) bool { return s.Widths[i].From > index })
 	if next == 0 {
 		return strconv.Itoa(s.Number(index))
@@ -97,18 +97,18 @@ func (s *Sweep) Each() int {
 	return slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == "" })
 }
 
-// Name returns the name of a task's directory, and of a column.
+// Name returns the name of the directory for the task with the given number, such as "task-7".
 func Name(number int) string { return "task-" + strconv.Itoa(number) }
 
 // Check validates a sweep that was read from a file.
 func (s *Sweep) Check() error {
 	for _, p := range s.Params {
 		if len(p.Values) == 0 || len(p.Values) > maxTasks {
-			return fmt.Errorf("parameter %q has %d values", p.Name, len(p.Values))
+			return fmt.Errorf("parameter %q has an invalid number of values: %d", p.Name, len(p.Values))
 		}
 	}
 	if n := s.Count(); n < 1 || n > maxTasks || s.Numbers != nil && len(s.Params) > 0 {
-		return fmt.Errorf("a sweep of %d tasks", n)
+		return fmt.Errorf("invalid sweep with %d tasks", n)
 	}
 	return nil
 }

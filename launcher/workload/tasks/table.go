@@ -99,12 +99,12 @@ func (t *Table) appendHead(b []byte) []byte { return appendLine(b, t.head()) }
 // AppendRow appends the CSV line of the task with the given index to b.
 func (t *Table) AppendRow(b []byte, index int) []byte {
 	r := t.Row(index)
-	exit, took := "", ""
+	exit, seconds := "", ""
 	if r.State != Waiting {
-		exit, took = strconv.Itoa(r.Exit), strconv.FormatFloat(r.Seconds, 'f', 3, 64)
+		exit, seconds = strconv.Itoa(r.Exit), strconv.FormatFloat(r.Seconds, 'f', 3, 64)
 	}
 	fields := append([]string{strconv.Itoa(t.sweep.Number(index))}, t.sweep.Values(index)...)
-	return appendLine(b, append(fields, string(r.State), exit, took, r.Site, r.Host, r.Result))
+	return appendLine(b, append(fields, string(r.State), exit, seconds, r.Site, r.Host, r.Result))
 }
 
 // appendLine appends one line of CSV, quoted according to RFC 4180.
@@ -164,7 +164,7 @@ func (t *Table) Read(data []byte) error {
 		}
 		if f[0] == columns[0] {
 			if !slices.Equal(f, t.head()) {
-				return fmt.Errorf("%s has other columns than this sweep: %s", TableName, strings.Join(f, ","))
+				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
 			continue
 		}
@@ -178,7 +178,7 @@ func (t *Table) Read(data []byte) error {
 			}
 		}
 		if err != nil || index < 0 || index >= len(t.rows) {
-			return fmt.Errorf("%s: there is no task %q", TableName, f[0])
+			return fmt.Errorf("%s: the sweep has no task %q", TableName, f[0])
 		}
 		row := Row{State: State(f[state]), Site: f[state+3], Host: f[state+4], Result: f[state+5]}
 		switch row.State {
@@ -186,11 +186,11 @@ func (t *Table) Read(data []byte) error {
 			row = Row{}
 		case Done, Failed:
 			exit, err1 := strconv.Atoi(f[state+1])
-			took, err2 := strconv.ParseFloat(f[state+2], 64)
+			seconds, err2 := strconv.ParseFloat(f[state+2], 64)
 			if err := errors.Join(err1, err2); err != nil {
 				return fmt.Errorf("%s: task %d: %w", TableName, number, err)
 			}
-			row.Exit, row.Seconds = exit, took
+			row.Exit, row.Seconds = exit, seconds
 		default:
 			return fmt.Errorf("%s: task %d: unknown state %q", TableName, number, row.State)
 		}

@@ -2,17 +2,18 @@ package tasks_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// files are lists by name, and what a glob finds.
+// files is a fake file system. It maps a file name to its content, and a glob to its matches.
 type files map[string]string
 
 func (f files) files() tasks.Files {
@@ -84,47 +85,45 @@ func TestParse(t *testing.T) {
 		}
 	}
 
-	for _, c := range []struct {
-		want tasks.Wanted
-		err  string // a part of it
-	}{
-		{array("10-1"), "--array 10-1 runs backwards; write 1-10"},
-		{array(""), "variable of your shell empty?"},
-		{array("a-b"), "want numbers and ranges"},
-		{array("1-3%0"), "how many tasks run at once"},
-		{array("1-10:0"), "step has to be more than 0"},
-		{array("-5"), "whole numbers from 0"},
-		{array("1-10000000"), "that makes 10000000 tasks; a sweep has at most 1048576"},
-		{array("1-99999999999999999999"), "too large"},
-		{array("0.5-1:0.5"), "whole numbers"},
-		{tasks.Wanted{Array: []string{"1-2"}, Grid: []string{"a=1"}}, "--grid n=1-10"},
-		{each("*.gz"), "'*.gz' matches nothing here"},
-		{each(""), "variable of your shell empty?"},
-		{each("["), "syntax error"},
-		{each("@none"), "no such file|does not exist"},
-		{each("@empty"), "empty has no lines"},
-		{each("@binary"), "NUL byte"},
-		{grid(""), "variable of your shell empty?"},
-		{grid("./sim"), "want NAME=VALUES"},
-		{grid("a="), "a= has no values"},
-		{grid("a=1,,2"), "a value is missing beside a comma"},
-		{grid("a=[1,2"), "unmatched [; put each value in quotes, or take the values from a file: @FILE"},
-		{grid("a=[0,1),[1,2)"), "unmatched )"},
-		{grid(`a="x,y`), `unmatched "`},
-		{grid("season=2019-2020,2020-2021"), "both have the value 2020"},
-		{tasks.Wanted{Each: []string{"*.fq"}, Grid: []string{"value=1"}}, "a column of that name for --each"},
-		{grid("a=9-1"), "runs backwards; write 1-9"},
-		{grid("a=0.1-0.9"), "the step is missing"},
-		{grid("state=1,2"), "tasks.csv has a column of that name"},
-		{grid("1a=2"), "a name has letters"},
-		{grid("a=1", "a=2"), "--grid a is there twice"},
-		{grid("a=1-1000", "b=1-1000", "c=1-10"), "that makes 10000000 tasks"},
-		{grid("a=1-1000000000", "b=1-1000000000", "c=1-1000000000"), "that makes 1000000000000000000000000000 tasks"},
+	for _, flags := range []tasks.Wanted{
+		array("10-1"),
+		array(""),
+		array("a-b"),
+		array("1-3%0"),
+		array("1-10:0"),
+		array("-5"),
+		array("1-10000000"),
+		array("1-99999999999999999999"),
+		array("0.5-1:0.5"),
+		{Array: []string{"1-2"}, Grid: []string{"a=1"}},
+		each("*.gz"),
+		each(""),
+		each("["),
+		each("@none"),
+		each("@empty"),
+		each("@binary"),
+		grid(""),
+		grid("./sim"),
+		grid("a="),
+		grid("a=1,,2"),
+		grid("a=[1,2"),
+		grid("a=[0,1),[1,2)"),
+		grid(`a="x,y`),
+		grid("season=2019-2020,2020-2021"),
+		{Each: []string{"*.fq"}, Grid: []string{"value=1"}},
+		grid("a=9-1"),
+		grid("a=0.1-0.9"),
+		grid("state=1,2"),
+		grid("1a=2"),
+		grid("a=1", "a=2"),
+		grid("a=1-1000", "b=1-1000", "c=1-10"),
+		grid("a=1-1000000000", "b=1-1000000000", "c=1-1000000000"),
 	} {
-		_, err := tasks.Parse(c.want, here.files())
-		if err == nil || !slices.ContainsFunc(strings.Split(c.err, "|"), func(s string) bool { return strings.Contains(err.Error(), s) }) {
-			t.Errorf("%v: got %v, want an error with %q", c.want, err, c.err)
+		_, err := tasks.Parse(flags, here.files())
+		if err == nil {
+			t.Errorf("Parse(%v) succeeded, want an error", flags)
 		}
+		golden.Check(t, fmt.Sprintf("array=%q each=%q grid=%q", flags.Array, flags.Each, flags.Grid), err)
 	}
 }
 
@@ -150,7 +149,7 @@ func TestTable(t *testing.T) {
 		t.Error(diff)
 	}
 
-	// What was written last counts, and a line that was cut off does not.
+	// The last row of a task wins, and a truncated line is ignored.
 	again := tasks.NewTable(s)
 	if err := again.Read([]byte(want)); err != nil {
 		t.Fatal(err)
@@ -166,7 +165,7 @@ func TestTable(t *testing.T) {
 	}
 	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c\n", "1,0.1,plain,lost,0,1,a,b,c\n", "1,done\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c\n"} {
 		if err := again.Read([]byte(bad)); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("Read(%q) succeeded, want an error", bad)
 		}
 	}
 }

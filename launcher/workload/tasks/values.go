@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
@@ -25,7 +26,7 @@ type span struct {
 var spanText = lazyregexp.New(`^(-?[0-9]+(?:\.[0-9]+)?)-(-?[0-9]+(?:\.[0-9]+)?)(?::(-?[0-9]+(?:\.[0-9]+)?))?$`)
 
 // parseSpan reads FIRST-LAST or FIRST-LAST:STEP. It reports whether the text is a range at all.
-func parseSpan(text string) (s span, is bool, err error) {
+func parseSpan(text string) (s span, isRange bool, err error) {
 	m := spanText.FindStringSubmatch(text)
 	if m == nil {
 		return s, false, nil
@@ -34,7 +35,7 @@ func parseSpan(text string) (s span, is bool, err error) {
 	if numbers[2] == "" {
 		numbers[2] = "1"
 		if strings.Contains(numbers[0]+numbers[1], ".") {
-			return s, true, fmt.Errorf("%s: the step is missing; write such as %s:0.1", text, text)
+			return s, true, hint.Errorf(fmt.Errorf("%s: a range of decimal numbers needs a step", text), "add a step, as in %s:0.1", text)
 		}
 	}
 	for _, n := range numbers {
@@ -55,9 +56,9 @@ func parseSpan(text string) (s span, is bool, err error) {
 	}
 	switch {
 	case s.step <= 0:
-		return s, true, fmt.Errorf("%s: the step has to be more than 0", text)
+		return s, true, fmt.Errorf("%s: the step must be greater than 0", text)
 	case s.first > s.last:
-		return s, true, fmt.Errorf("%s runs backwards; write %s-%s", text, m[2], m[1])
+		return s, true, hint.Errorf(fmt.Errorf("%s: the range starts after its end", text), "use %s-%s", m[2], m[1])
 	}
 	return s, true, nil
 }
@@ -99,15 +100,15 @@ func (s span) widthOf(n int64) int {
 type list []item
 
 type item struct {
-	text string // the item as the user wrote it
-	span span
-	is   bool // the item is a range
+	text    string // the item as the user wrote it
+	span    span
+	isRange bool // the item is a range
 }
 
 func (l list) count() *big.Int {
 	n := new(big.Int)
 	for _, i := range l {
-		if i.is {
+		if i.isRange {
 			n.Add(n, new(big.Int).SetUint64(i.span.count()))
 		} else {
 			n.Add(n, big.NewInt(1))
@@ -119,7 +120,7 @@ func (l list) count() *big.Int {
 func (l list) values() []string {
 	values := make([]string, 0, len(l))
 	for _, i := range l {
-		if !i.is {
+		if !i.isRange {
 			values = append(values, i.text)
 			continue
 		}
@@ -130,8 +131,8 @@ func (l list) values() []string {
 	return values
 }
 
-// fromFile is the hint for a value that cannot be written in a list.
-const fromFile = "or take the values from a file: @FILE, a value a line"
+// quoteHint is the hint for a value that cannot be written directly in a list.
+const quoteHint = `to pass text literally, quote each value, as in 'NAME="a","b"', or use NAME=@FILE with one value per line`
 
 // parseList reads values and ranges between commas. Quotes around a whole value are removed, and such
 // a value is never a range.
@@ -144,17 +145,17 @@ func parseList(text string) (list, error) {
 	for _, part := range parts {
 		part = strings.TrimSpace(part)
 		if part == "" {
-			return nil, errors.New("a value is missing beside a comma")
+			return nil, errors.New("the list has an empty value next to a comma")
 		}
 		if quote := part[:1]; (quote == `"` || quote == "'") && closingQuote(part, 0) == len(part)-1 {
 			l = append(l, item{text: strings.ReplaceAll(part[1:len(part)-1], `\`+quote, quote)})
 			continue
 		}
-		s, is, err := parseSpan(part)
+		s, isRange, err := parseSpan(part)
 		if err != nil {
-			return nil, fmt.Errorf("%w; put a text that only looks like a range in quotes, %s", err, fromFile)
+			return nil, hint.Errorf(err, quoteHint)
 		}
-		l = append(l, item{text: part, span: s, is: is})
+		l = append(l, item{text: part, span: s, isRange: isRange})
 	}
 	return l, nil
 }
@@ -168,7 +169,7 @@ func splitList(text string) ([]string, error) {
 	}
 	const openers, closers = "([{", ")]}"
 	unmatched := func(c byte) error {
-		return fmt.Errorf("%s has an unmatched %c; put each value in quotes, %s", text, c, fromFile)
+		return hint.Errorf(fmt.Errorf("%s has an unmatched %c", text, c), quoteHint)
 	}
 	var parts []string
 	var part strings.Builder
@@ -227,12 +228,12 @@ func (l list) checkOverlap() error {
 	}
 	seen := make(map[string]string)
 	for _, one := range l {
-		if !one.is {
+		if !one.isRange {
 			continue
 		}
 		for _, value := range (list{one}).values() {
 			if other, ok := seen[value]; ok {
-				return fmt.Errorf("the ranges %s and %s both have the value %s; put a text that only looks like a range in quotes, %s", other, one.text, value, fromFile)
+				return hint.Errorf(fmt.Errorf("the ranges %s and %s both contain %s", other, one.text, value), quoteHint)
 			}
 			seen[value] = one.text
 		}
@@ -245,7 +246,7 @@ func (l list) checkOverlap() error {
 func lines(name string, data []byte) (list, error) {
 	data = format.UTF8(data)
 	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, fmt.Errorf("%s is no list: it has a NUL byte at %d", name, i)
+		return nil, fmt.Errorf("%s is not a text file: it has a NUL byte at offset %d", name, i)
 	}
 	var l list
 	for line := range bytes.Lines(data) {
@@ -255,7 +256,7 @@ func lines(name string, data []byte) (list, error) {
 		}
 	}
 	if len(l) == 0 {
-		return nil, fmt.Errorf("%s has no lines", name)
+		return nil, fmt.Errorf("%s contains no values", name)
 	}
 	return l, nil
 }

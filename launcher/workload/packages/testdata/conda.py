@@ -1,12 +1,12 @@
 """Makes a conda environment in ./env without conda and without a channel on the network.
 
-Two small packages are written to a channel that is a directory. One has its prefix in a text and a
-script for activation, as real ones have.
+The script writes two small packages to a local channel directory. Like real packages, one of them has
+its installation prefix in a text file, and has an activation script.
 """
 import asyncio, hashlib, io, json, os, tarfile
 import rattler
 
-PREFIX = "/opt/placeholder_" + "p" * 60  # what packages carry in place of the final path
+PREFIX = "/opt/placeholder_" + "p" * 60  # placeholder that the installer replaces with the final path
 here = os.getcwd()
 
 
@@ -47,4 +47,4 @@ for subdir, content in (("linux-64", packages), ("noarch", {})):
     with open(f"channel/{subdir}/repodata.json", "w") as out:
         json.dump({"info": {"subdir": subdir}, "packages": content, "packages.conda": {}}, out)
 asyncio.run(install())
-os._exit(0)  # its threads may crash an interpreter that ends in order
+os._exit(0)  # rattler's threads can crash Python during a normal shutdown

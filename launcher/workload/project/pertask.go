@@ -31,7 +31,7 @@ func (p *Project) Apart(value string) (word, at string) {
 		return value, "" // the project directory is sent to all tasks
 	}
 	at = p.at(file)
-	p.apart[at] = file
+	p.perTask[at] = file
 	if direct && portable {
 		return value, at
 	}
@@ -42,7 +42,7 @@ func (p *Project) Apart(value string) (word, at string) {
 // [Project.Apart]. These are index files that not every task gets anyway, and the links that lead out
 // of a task's own directory, which are sent as copies. Their paths have slashes and are relative to
 // the parent of the task's own file. It may be called concurrently after [Project.Scan].
-func (p *Project) Companions(at string) []string { return p.beside[at] }
+func (p *Project) Companions(at string) []string { return p.companionFiles[at] }
 
 // Shared reports whether a file that was given to [Project.Apart] is sent to every task nevertheless,
 // because the command also names it or a link leads to it. It is valid after [Project.Scan].
@@ -50,7 +50,7 @@ func (p *Project) Shared(at string) bool { return p.shared[at] }
 
 // share decides which of the per-task files must be sent to every task.
 func (p *Project) share() {
-	if len(p.apart) == 0 {
+	if len(p.perTask) == 0 {
 		return
 	}
 	holdsCommon := make(map[string]bool)
@@ -60,12 +60,12 @@ func (p *Project) share() {
 		}
 	}
 	byDir := make(map[string][]string)
-	for _, at := range slices.Sorted(maps.Keys(p.apart)) {
+	for _, at := range slices.Sorted(maps.Keys(p.perTask)) {
 		dir := p.commonAbove(at)
 		switch {
-		case holdsCommon[at], dir != "" && !in(p.Root, p.apart[at]):
+		case holdsCommon[at], dir != "" && !in(p.Root, p.perTask[at]):
 			p.shared[at] = true
-			p.send(p.apart[at])
+			p.send(p.perTask[at])
 		case dir != "":
 			byDir[dir] = append(byDir[dir], at)
 		}
@@ -73,8 +73,8 @@ func (p *Project) share() {
 	// A command may name the directory of its inputs only to write there, and they may be huge.
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
 		var total amount
-		if slices.ContainsFunc(byDir[dir], func(at string) bool { return !measure(p.apart[at], &total) }) {
-			p.notes = append(p.notes, fmt.Sprintf("of the files of --each in %s a task finds only its own, because they are too large to send to every task", p.shown(dir)))
+		if slices.ContainsFunc(byDir[dir], func(at string) bool { return !measure(p.perTask[at], &total) }) {
+			p.notes = append(p.notes, fmt.Sprintf("each task gets only its own --each file from %s, because the files are too large to send to every task", p.shown(dir)))
 			continue
 		}
 		for _, at := range byDir[dir] {
@@ -95,28 +95,28 @@ func (p *Project) commonAbove(at string) string {
 
 // findCompanions computes the results of [Project.Companions] after the walk.
 func (p *Project) findCompanions() {
-	p.beside = make(map[string][]string)
+	p.companionFiles = make(map[string][]string)
 	var broken []string
-	for at, file := range p.apart {
+	for at, file := range p.perTask {
 		if p.shared[at] {
 			continue
 		}
 		copied, others := p.linksOutOf(file)
 		for _, name := range copied {
-			p.beside[at] = append(p.beside[at], path.Join(path.Base(at), name))
+			p.companionFiles[at] = append(p.companionFiles[at], path.Join(path.Base(at), name))
 		}
 		for _, name := range others {
-			broken = append(broken, Shown(p.typedIn, filepath.Join(file, name)))
+			broken = append(broken, Shown(p.workDir, filepath.Join(file, name)))
 		}
 		for _, other := range p.companions(file) {
 			to := p.at(other)
-			if !p.sent(other) && p.apart[to] == "" {
-				p.beside[at] = append(p.beside[at], path.Base(to))
+			if !p.sent(other) && p.perTask[to] == "" {
+				p.companionFiles[at] = append(p.companionFiles[at], path.Base(to))
 			}
 		}
 	}
 	if n := len(broken); n > 0 {
-		p.notes = append(p.notes, fmt.Sprintf("%d %s in the directories of --each, such as %s, will work only at sites that have the target at the same path",
+		p.notes = append(p.notes, fmt.Sprintf("%d symbolic %s in the --each directories, such as %s, will work only at sites that have the target at the same path",
 			n, format.Plural(n, "link"), slices.Min(broken)))
 	}
 }
@@ -137,7 +137,7 @@ func (p *Project) linksOutOf(dir string) (files, others []string) {
 		info, err := os.Stat(target)
 		switch {
 		case err != nil || in(dir, target):
-		case info.Mode().IsRegular() && !isSystem(target) && !p.isClosed(target):
+		case info.Mode().IsRegular() && !isSystem(target) && !p.isRestricted(target):
 			files = append(files, slashed(dir, file))
 		default:
 			others = append(others, slashed(dir, file))

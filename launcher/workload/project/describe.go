@@ -15,19 +15,19 @@ import (
 func (p *Project) String() string {
 	var what []string
 	switch {
-	case !p.goes():
-	case p.few:
+	case !p.sendsRoot():
+	case p.namedOnly:
 		for _, n := range slices.Sorted(maps.Keys(p.named)) {
 			if n != p.App {
 				what = append(what, format.Shown(n))
 			}
 		}
 	default:
-		what = append(what, Shown(p.typedIn, p.Root))
+		what = append(what, describeDir(p.workDir, p.Root))
 	}
 	for _, o := range p.distinctPlaces() {
 		if (o.kind == named || o.kind == linked) && o.at != p.App {
-			what = append(what, Shown(p.typedIn, o.src))
+			what = append(what, Shown(p.workDir, o.src))
 		}
 	}
 	if len(what) == 0 {
@@ -36,7 +36,7 @@ func (p *Project) String() string {
 	if n := len(what) - 3; n > 0 {
 		what = append(what[:3], fmt.Sprintf("%d more", n))
 	}
-	text := fmt.Sprintf("takes %s along: %s", strings.Join(what, ", "), p.tally.amount)
+	text := fmt.Sprintf("sending %s: %s", strings.Join(what, ", "), p.tally.amount)
 	if p.note != "" {
 		text += " (" + p.note + ")"
 	}
@@ -52,7 +52,7 @@ func (p *Project) Stayed(name string) bool {
 	}
 	at := slashed(p.Root, file)
 	for up := at; up != ""; up = parent(up) {
-		if p.apart[up] != "" {
+		if p.perTask[up] != "" {
 			return false
 		}
 	}
@@ -61,7 +61,16 @@ func (p *Project) Stayed(name string) bool {
 
 // shown returns a path below Root as the user would type it.
 func (p *Project) shown(at string) string {
-	return Shown(p.typedIn, filepath.Join(p.Root, filepath.FromSlash(at)))
+	return Shown(p.workDir, filepath.Join(p.Root, filepath.FromSlash(at)))
+}
+
+// describeDir names dir in a message for a user whose current directory is cwd.
+func describeDir(cwd, dir string) string {
+	name := Shown(cwd, dir)
+	if name == "." {
+		return "the current directory"
+	}
+	return "the directory " + name
 }
 
 // Shown formats the path of file for a user whose current directory is dir.

@@ -16,12 +16,12 @@ var moduleName = lazyregexp.New(`^\w[\w./+@-]*$`)
 // module that provides the program according to the site, or empty if there is none.
 func MissingProgramHint(program, module, site string) string {
 	if moduleName.MatchString(module) {
-		return fmt.Sprintf(`a module has it: write setup = ["module load %s"] under [site.%s]`, module, site)
+		return fmt.Sprintf("load the module that provides it: add --set '%[2]s.setup=module load %[1]s'", module, site)
 	}
-	text := fmt.Sprintf(`setup = ["module load NAME"] under [site.%s], or another line for its shell, can bring it there`, site)
+	text := fmt.Sprintf("load it at the site, for example with --set '%s.setup=module load NAME'", site)
 	path, err := exec.LookPath(program)
 	if err != nil || isInterpreter(program) || readsDirectory(program) || isSystem(path) || strings.HasPrefix(path, "/usr/") {
 		return text
 	}
-	return fmt.Sprintf("to take the one of this machine along write %s; or %s", shellquote.Readable(path), text)
+	return fmt.Sprintf("to send the program from this machine, give its path: %s; or %s", shellquote.Readable(path), text)
 }

@@ -11,9 +11,9 @@ import (
 // maxScript is the size in bytes of the largest script that is inspected and fixed.
 const maxScript = 16 << 20
 
-// look sets c.Mend if the script has a byte order mark or Windows line endings. Unix treats the carriage
+// checkEncoding sets c.Mend if the script has a byte order mark or Windows line endings. Unix treats the carriage
 // return as part of the line, and so as part of the interpreter's name or of an argument.
-func (c *Command) look() {
+func (c *Command) checkEncoding() {
 	info, err := os.Stat(c.path(c.Script))
 	if err != nil || info.Size() > maxScript {
 		return
@@ -26,20 +26,20 @@ func (c *Command) look() {
 	marked, crlf := !bytes.Equal(text, data), bytes.Contains(text, []byte("\r\n"))
 	switch {
 	case marked && !bytes.HasSuffix(data, text):
-		c.note("%s is UTF-16 with a byte order mark: workers get a copy in UTF-8", c.Script)
+		c.warn("%s is UTF-16 with a byte order mark; the workers get a UTF-8 copy", c.Script)
 	case marked && crlf:
-		c.note("%s begins with a byte order mark and its lines end as on Windows: workers get a copy without", c.Script)
+		c.warn("%s has a byte order mark and Windows line endings; the workers get a corrected copy", c.Script)
 	case marked:
-		c.note("%s begins with a byte order mark: workers get a copy without", c.Script)
+		c.warn("%s starts with a byte order mark; the workers get a copy without it", c.Script)
 	case crlf:
-		c.note("the lines of %s end as on Windows: workers get a copy whose lines do not", c.Script)
+		c.warn("%s has Windows line endings; the workers get a copy with Unix line endings", c.Script)
 	default:
 		return
 	}
 	c.Mend = true
 }
 
-func (c *Command) note(format string, args ...any) {
+func (c *Command) warn(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 

@@ -10,13 +10,14 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// leftOut is a file or directory below Root that is not sent.
-type leftOut struct {
+// omittedEntry is a file or directory below Root that is not sent.
+type omittedEntry struct {
 	at       string
 	likely   bool // the program probably reads the entry
 	unlikely bool // list the entry only if the program mentions it
@@ -25,10 +26,10 @@ type leftOut struct {
 }
 
 const (
-	largeLeft  = 1_000_000 // size in bytes from which an entry's size is shown
-	maxLooked  = 20_000    // maximum number of files examined to compute sizes
-	maxListed  = 8         // maximum number of entries listed
-	maxSibling = 3         // with more entries in one directory, the directory is listed instead
+	largeOmitted = 1_000_000 // size in bytes from which an entry's size is shown
+	maxExamined  = 20_000    // maximum number of files examined to compute sizes
+	maxListed    = 8         // maximum number of entries listed
+	maxSibling   = 3         // with more entries in one directory, the directory is listed instead
 )
 
 var (
@@ -39,36 +40,36 @@ var (
 		`build|dist|target|Thumbs\.db|slurm-.*\.out)$|\.(o|pyc|class|swp|bak|egg-info)$|~$`)
 )
 
-// leave records an entry that is not sent, for [Project.Left]. List is its content if it is a directory.
-func (p *Project) leave(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) {
+// recordOmitted records an entry that is not sent, for [Project.Left]. List is its content if it is a directory.
+func (p *Project) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) {
 	name := d.Name()
 	switch {
-	case slices.Contains(histories, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isOurs(at):
+	case slices.Contains(vcsDirs, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isTemporaryResult(at):
 	case d.IsDir() && len(list) == 0, isEnvironment(list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
 	default:
-		e := leftOut{at: at, excluded: r.excluded(at, d.IsDir())}
+		e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
 		isDotenv := strings.HasPrefix(name, ".env")
 		// In a directory with many projects, such as the home directory, nearly everything is left out.
-		e.unlikely = !isDotenv && (p.few && p.sparse[parent(at)] || byproducts.MatchString(name) || isPrivate(dir, d))
+		e.unlikely = !isDotenv && (p.namedOnly && p.sparse[parent(at)] || byproducts.MatchString(name) || isPrivate(dir, d))
 		e.likely = !e.unlikely && settings.MatchString(name)
-		p.left = append(p.left, e)
+		p.omitted = append(p.omitted, e)
 	}
 }
 
-// Left returns one line that names the files which are not sent though the program may read them,
-// with the flags that send them. It is empty if there are none. Likely reports whether the program
-// probably does read one: it holds settings, or the command or a source file mentions its name.
-// Call Left after [Project.Scan].
+// Left returns a message that names the files which are not sent although the program may read them. Its
+// hint has the flags that send them. The message is empty if there are no such files. Likely reports
+// whether the program probably does read one: the file holds settings, or the command or a source file
+// mentions its name. Call Left after [Project.Scan].
 func (p *Project) Left() (line string, likely bool) {
-	list := p.listLeft()
-	var parts []string
+	list := p.listOmitted()
+	var parts, hints []string
 	if len(list) > 0 {
 		likely = list[0].likely
 		var names, flags []string
 		for _, e := range list[:min(maxListed, len(list))] {
 			name := p.shown(e.at)
 			flags = append(flags, "--input "+shellArgument(name))
-			if e.bytes >= largeLeft {
+			if e.bytes >= largeOmitted {
 				name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
 			}
 			names = append(names, name)
@@ -80,16 +81,22 @@ func (p *Project) Left() (line string, likely bool) {
 		if len(flags) > 1 {
 			pronoun = "them"
 		}
-		parts = append(parts, fmt.Sprintf("left out: %s; %s takes %s", strings.Join(names, ", "), strings.Join(flags, " "), pronoun))
+		parts = append(parts, "left out of the upload: "+strings.Join(names, ", "))
+		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}
-	if n := len(p.unread); n > 0 {
-		parts = append(parts, fmt.Sprintf("%d %s cannot be read, such as %s", n, format.Plural(n, "file"), p.shown(p.unread[0])))
+	if n := len(p.unreadable); n > 0 {
+		parts = append(parts, fmt.Sprintf("%d %s cannot be read, such as %s", n, format.Plural(n, "file"), p.shown(p.unreadable[0])))
 	}
 	warnings := slices.Clip(p.notes)
 	if text := p.mentionedOutside(); text != "" {
 		warnings = append(warnings, text)
+		hints = append(hints, "pass the path of the outside file as an argument, so that it is sent")
 	}
-	return strings.Join(append(parts, warnings...), "; "), likely || len(warnings) > 0
+	line = strings.Join(append(parts, warnings...), "; ")
+	for _, text := range hints {
+		line = hint.Add(line, text)
+	}
+	return line, likely || len(warnings) > 0
 }
 
 // shellArgument quotes a result of [Shown] for a shell.
@@ -103,21 +110,21 @@ func shellArgument(name string) string {
 	return shellquote.Readable(name)
 }
 
-// listLeft returns the entries that [Project.Left] lists, the most important first.
-func (p *Project) listLeft() []leftOut {
-	if len(p.left) == 0 {
+// listOmitted returns the entries that [Project.Left] lists, the most important first.
+func (p *Project) listOmitted() []omittedEntry {
+	if len(p.omitted) == 0 {
 		return nil
 	}
 	mentioned := p.mentionedNames()
 	companions := make(map[string]bool)
-	for at, names := range p.beside {
+	for at, names := range p.companionFiles {
 		for _, name := range names {
 			companions[join(parent(at), name)] = true
 		}
 	}
-	var list []leftOut
+	var list []omittedEntry
 	siblings := make(map[string]int)
-	for _, e := range p.left {
+	for _, e := range p.omitted {
 		if companions[e.at] {
 			continue
 		}
@@ -127,12 +134,12 @@ func (p *Project) listLeft() []leftOut {
 			siblings[parent(e.at)]++
 		}
 	}
-	var merged []leftOut
+	var merged []omittedEntry
 	index := make(map[string]int)
-	looked := 0
+	examined := 0
 	for _, e := range list {
-		p.weigh(&e, &looked)
-		if e.excluded && e.bytes < largeLeft {
+		p.computeSize(&e, &examined)
+		if e.excluded && e.bytes < largeOmitted {
 			continue
 		}
 		dir := parent(e.at)
@@ -148,7 +155,7 @@ func (p *Project) listLeft() []leftOut {
 	}
 	// Small files come first among the likely ones: a missing configuration file changes a result without
 	// an error.
-	slices.SortStableFunc(merged, func(a, b leftOut) int {
+	slices.SortStableFunc(merged, func(a, b omittedEntry) int {
 		switch {
 		case a.likely && b.likely:
 			return cmp.Compare(a.bytes, b.bytes)
@@ -162,13 +169,13 @@ func (p *Project) listLeft() []leftOut {
 	return merged
 }
 
-// weigh computes the size of an entry. Looked counts the files examined by all calls, which stop at
-// maxLooked.
-func (p *Project) weigh(e *leftOut, looked *int) {
+// computeSize computes the size of an entry. The counter examined is shared by all calls, which stop when it
+// reaches maxExamined.
+func (p *Project) computeSize(e *omittedEntry, examined *int) {
 	file := Real(filepath.Join(p.Root, filepath.FromSlash(e.at)))
-	filepath.WalkDir(file, func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // what cannot be read is not counted
-		*looked++
-		if *looked > maxLooked {
+	filepath.WalkDir(file, func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // unreadable files are not counted
+		*examined++
+		if *examined > maxExamined {
 			return fs.SkipAll
 		}
 		if err == nil && !d.IsDir() {

@@ -17,13 +17,14 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// An ownPackage is a package whose source is in the project's directory: the project itself, or another
+// An localPackage is a package whose source is in the project's directory: the project itself, or another
 // member of its workspace. Each worker has its own copy of that source, so the installed package refers to
 // the copy of the worker that imports it.
-type ownPackage struct {
+type localPackage struct {
 	Name    string
 	Version string
 	Scripts map[string]string            // maps each command to the function that it calls
@@ -70,7 +71,7 @@ var compiled = []string{"maturin", "scikit_build_core", "mesonpy", "setuptools_r
 
 // readProject reads a pyproject.toml. A missing file gives an empty result.
 func readProject(file string) (*pyproject, error) {
-	data, err := readIfThere(file)
+	data, err := readIfExists(file)
 	if err != nil {
 		return nil, err
 	}
@@ -81,10 +82,10 @@ func readProject(file string) (*pyproject, error) {
 	return p, nil
 }
 
-// ownPackageOf describes the package in dir, which must be below the project's root. The locked argument
+// localPackageOf describes the package in dir, which must be below the project's root. The locked argument
 // is the package's name in a lock file. If locked is empty, the result may be nil, because a project need
 // not be a package.
-func ownPackageOf(root, dir, locked string) (*ownPackage, error) {
+func localPackageOf(root, dir, locked string) (*localPackage, error) {
 	p, err := readProject(filepath.Join(dir, "pyproject.toml"))
 	if err != nil {
 		return nil, err
@@ -98,13 +99,15 @@ func ownPackageOf(root, dir, locked string) (*ownPackage, error) {
 		return nil, nil
 	}
 	if p.Build != nil && slices.ContainsFunc(compiled, func(s string) bool { return strings.HasPrefix(p.Build.Backend, s) }) {
-		return nil, fmt.Errorf("the package %s is built by %s, and cannot be had from its source alone: leave it out with --packages requirements.txt", p.Project.Name, p.Build.Backend)
+		return nil, hint.Errorf(fmt.Errorf("the package %s must be compiled by %s, so it cannot run from its source directory", p.Project.Name, p.Build.Backend),
+			"to install only its dependencies, add --packages requirements.txt")
 	}
 	below, err := filepath.Rel(root, dir)
 	if err != nil || !filepath.IsLocal(below) {
-		return nil, fmt.Errorf("the package %s is in %s, outside of the project: --dir takes a directory that holds both", p.Project.Name, dir)
+		return nil, hint.Errorf(fmt.Errorf("the package %s is in %s, outside the project", p.Project.Name, dir),
+			"add --dir DIR, with a directory that contains both the project and the package")
 	}
-	own := &ownPackage{Name: p.Project.Name, Version: p.Project.Version, Scripts: make(map[string]string), Entries: p.Project.EntryPoints}
+	own := &localPackage{Name: p.Project.Name, Version: p.Project.Version, Scripts: make(map[string]string), Entries: p.Project.EntryPoints}
 	if own.Version == "" {
 		own.Version = "0"
 	}
@@ -148,16 +151,16 @@ var notInNames = lazyregexp.New(`[^A-Za-z0-9.]+`)
 
 // wheel builds the wheel that a host installs. The wheel has no modules. Instead it adds the worker's own
 // copy of the source to Python's module search path.
-func (p *ownPackage) wheel() (name string, data []byte, err error) {
+func (p *localPackage) wheel() (name string, data []byte, err error) {
 	var paths strings.Builder
 	for _, source := range p.Sources { // Python executes the lines of a .pth file that begin with import
-		fmt.Fprintf(&paths, "import os, sys; 'ZORILLA_SCRATCH' in os.environ and sys.path.append(os.path.normpath(os.path.join(os.environ['ZORILLA_SCRATCH'], %s)))\n", inPython(source))
+		fmt.Fprintf(&paths, "import os, sys; 'ZORILLA_SCRATCH' in os.environ and sys.path.append(os.path.normpath(os.path.join(os.environ['ZORILLA_SCRATCH'], %s)))\n", pythonLiteral(source))
 	}
 	return p.wheelOf(map[string]string{strings.ToLower(notInNames.ReplaceAllString(p.Name, "_")) + ".pth": paths.String()})
 }
 
 // wheelOf builds a wheel from files, to which it adds the package's metadata.
-func (p *ownPackage) wheelOf(files map[string]string) (name string, data []byte, err error) {
+func (p *localPackage) wheelOf(files map[string]string) (name string, data []byte, err error) {
 	stem := strings.ToLower(notInNames.ReplaceAllString(p.Name, "_")) + "-" + notInNames.ReplaceAllString(p.Version, "_")
 	info := stem + ".dist-info/"
 	files[info+"METADATA"] = fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", p.Name, p.Version)
@@ -200,13 +203,13 @@ func packWheel(stem string, files map[string]string) (name string, data []byte, 
 	return stem + "-py3-none-any.whl", b.Bytes(), err
 }
 
-// inPython returns s as a Python string literal.
-func inPython(s string) string {
+// pythonLiteral returns s as a Python string literal.
+func pythonLiteral(s string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`).Replace(s) + "'"
 }
 
-// addOwn adds the wheel of an [ownPackage] to the set, and returns its entry for the lock file.
-func (w *preparation) addOwn(p *ownPackage) (lockedPackage, error) {
+// addLocal adds the wheel of an [localPackage] to the set, and returns its entry for the lock file.
+func (w *preparation) addLocal(p *localPackage) (lockedPackage, error) {
 	name, data, err := p.wheel()
 	if err != nil {
 		return lockedPackage{}, err
