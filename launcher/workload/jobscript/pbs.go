@@ -150,7 +150,7 @@ func (r *reader) pbsAttribute(name, value, text string) {
 	case strings.Contains(text, "depend="):
 		dependency(r, value)
 	case name == "stagein", name == "stageout":
-		r.refuse(hint.Add("staging directives are not supported: zorilla sends the directory and downloads the results itself",
+		r.refuse("%s", hint.Add("staging directives are not supported: zorilla sends the directory and downloads the results itself",
 			"remove the line, and send other files with --input FILE"))
 	case name == "max_run_subjobs":
 		maxConcurrentTasks(r, value)

@@ -81,7 +81,7 @@ func (p *Project) Left() (line string, likely bool) {
 		if len(flags) > 1 {
 			pronoun = "them"
 		}
-		parts = append(parts, "left out of the upload: "+strings.Join(names, ", "))
+		parts = append(parts, "files left out: "+strings.Join(names, ", "))
 		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}
 	if n := len(p.unreadable); n > 0 {
