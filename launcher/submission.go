@@ -91,8 +91,8 @@ func (s *Submission) RunOnEnd(ctx context.Context, result Result) (output []byte
 		return nil, nil
 	}
 	run := record.RunInfo{Path: result.State, Status: result.Status}
-	run.Begun.Run = result.Run
-	run.Begun.Dir = s.job.Request.Spec.Dir
+	run.Header.Run = result.Run
+	run.Header.Dir = s.job.Request.Spec.Dir
 	return record.RunOnEnd(ctx, run)
 }
 

@@ -66,7 +66,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	if sweeps := record.WaitingSites(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
+	if sweeps := record.WaitingSweeps(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
 		if info, err = state.Run(sweeps[0]); err != nil {
 			return err
 		}
@@ -77,19 +77,19 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			return err
 		}
 	}
-	launcher, err := control.OpenRun(state, info.Begun.Run)
+	launcher, err := control.OpenRun(state, info.Header.Run)
 	if err != nil {
 		return err
 	}
 	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
 	asker := terminal.NewAsker(screen)
-	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s goes on", info.Begun.Run))
+	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s goes on", info.Header.Run))
 	defer stop()
 	st, err := launcher.Status(ctx)
 	// A launcher that has just taken the run over may not answer yet.
 	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
 		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // it polls another process for at most launcherStart
-		if info, err = state.Run(info.Begun.Run); err == nil {
+		if info, err = state.Run(info.Header.Run); err == nil {
 			st, err = launcher.Status(ctx)
 		}
 	}
@@ -123,7 +123,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		if err := launcher.Redial(ctx, asker.Ask); err != nil && ctx.Err() == nil {
 			screen.Printf("%v", err)
-			screen.Printf("the run goes on; \"zorilla attach %s\" tries again", info.Begun.Run)
+			screen.Printf("the run goes on; \"zorilla attach %s\" tries again", info.Header.Run)
 		}
 	}()
 	var end *record.RunEnded
@@ -133,7 +133,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		printer.Event(e)
 	}, func(pieces int64) {
-		screen.Printf("%d pieces of output were not shown: too slow; they are in %s", pieces, terminal.ShortPath(info.Begun.Out))
+		screen.Printf("%d pieces of output were not shown: too slow; they are in %s", pieces, terminal.ShortPath(info.Header.Out))
 	})
 	interrupted := ctx.Err() != nil
 	cancel()
@@ -148,12 +148,12 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		return statusOf(end.Exit)
 	case interrupted:
-		screen.Printf("run %s goes on", info.Begun.Run)
+		screen.Printf("run %s goes on", info.Header.Run)
 		return exitStatus(record.ExitInterrupted)
 	case errors.Is(err, record.ErrNotRunning):
 		// The launcher died, or the run ended just now.
 		if state, serr := openState(); serr == nil {
-			if now, rerr := state.Run(info.Begun.Run); rerr == nil {
+			if now, rerr := state.Run(info.Header.Run); rerr == nil {
 				info = now
 			}
 		}

@@ -31,7 +31,7 @@ func detachedRun(t *testing.T, redial func(context.Context, gat.Asker) error) (s
 	if err != nil {
 		t.Fatal(err)
 	}
-	if run, err = state.Create(record.Begun{Run: "abcdefgh", Out: t.TempDir()}); err != nil {
+	if run, err = state.Create(record.Header{Run: "abcdefgh", Out: t.TempDir()}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { run.Close() })

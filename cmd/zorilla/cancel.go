@@ -44,7 +44,7 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 				return tellEnded(stderr, info, false)
 			}
 			if err == nil {
-				fmt.Fprintf(stderr, "zorilla: run %s is being stopped\n", info.Begun.Run)
+				fmt.Fprintf(stderr, "zorilla: run %s is being stopped\n", info.Header.Run)
 			}
 			return err
 		},
@@ -69,14 +69,14 @@ func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	if info, err = findRun(c, state, c.Args().First()); err != nil {
 		return info, nil, err
 	}
-	launcher, err := control.OpenRun(state, info.Begun.Run)
+	launcher, err := control.OpenRun(state, info.Header.Run)
 	return info, launcher, err
 }
 
 // tellEnded prints that a run no longer has a launcher, and returns the error that sets the command's exit
 // status. If own is set and the run has ended, that is the run's own status.
 func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
-	name := info.Begun.Run
+	name := info.Header.Run
 	status := record.ExitSites
 	switch {
 	case info.Ended:
@@ -107,5 +107,5 @@ func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
 // elsewhere returns a message about a run that was started on another machine.
 func elsewhere(r record.RunInfo) string {
 	return fmt.Sprintf("it was started on %s and may go on there, where \"zorilla ps\", cancel and attach reach it; if not, all that it made elsewhere has ended at %s",
-		r.Begun.Machine, r.Until.Local().Format("15:04"))
+		r.Header.Machine, r.Until.Local().Format("15:04"))
 }

@@ -204,12 +204,12 @@ func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg 
 	if err != nil {
 		return record.Output{}, err
 	}
-	o, err := record.ReadOutput(info.Begun.Out)
+	o, err := record.ReadOutput(info.Header.Out)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return o, usage("", "run %s has no output directory", info.Begun.Run)
+		return o, usage("", "run %s has no output directory", info.Header.Run)
 	case err != nil:
-		return o, usage("", "cannot remove %s: %w", terminal.ShortPath(info.Begun.Out), err)
+		return o, usage("", "cannot remove %s: %w", terminal.ShortPath(info.Header.Out), err)
 	}
 	return o, nil
 }
@@ -227,7 +227,7 @@ func sameDir(a, b string) bool {
 // runsIn returns the runs that use an output directory: the one that created it, and its reruns.
 func runsIn(o record.Output, all []record.RunInfo) (runs []record.RunInfo) {
 	for _, r := range all {
-		if filepath.Base(r.Begun.Out) == filepath.Base(o.Path) {
+		if filepath.Base(r.Header.Out) == filepath.Base(o.Path) {
 			runs = append(runs, r)
 		}
 	}
@@ -237,14 +237,14 @@ func runsIn(o record.Output, all []record.RunInfo) (runs []record.RunInfo) {
 // stillNeeded returns why an output directory with the given runs must not be removed, or "" if it may be.
 func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
 	for _, r := range runs {
-		name := r.Begun.Run
+		name := r.Header.Run
 		switch {
 		case r.Running:
 			return hint.Add("run "+name+" is still running", "stop it with zorilla cancel "+name)
 		case record.Resumable(r):
 			return hint.Add("run "+name+" continues at its sites",
 				fmt.Sprintf("collect its results with zorilla attach %s, or discard them with zorilla gc %s", name, r.Owner()))
-		case slices.ContainsFunc(r.Leftovers, func(m record.Made) bool { return m.Kind == record.KindResults }),
+		case slices.ContainsFunc(r.Leftovers, func(m record.Resource) bool { return m.Kind == record.KindResults }),
 			r.Session != "" && hasRetainedResults(o.Report, now):
 			return hint.Add("results of run "+name+" are still at a site", "download them with zorilla gc --fetch "+r.Owner())
 		}
@@ -257,9 +257,9 @@ func hasRetainedResults(report *record.Report, now time.Time) bool {
 	if report == nil {
 		return false
 	}
-	retained := func(a record.Away) bool { return a.Path != "" && now.Before(a.Until) }
-	return report.Sweep != nil && slices.ContainsFunc(report.Sweep.Away, retained) ||
-		slices.ContainsFunc(report.Workers, func(w record.WorkerReport) bool { return w.Away != nil && retained(*w.Away) })
+	retained := func(a record.Undelivered) bool { return a.Path != "" && now.Before(a.Until) }
+	return report.Sweep != nil && slices.ContainsFunc(report.Sweep.Undelivered, retained) ||
+		slices.ContainsFunc(report.Workers, func(w record.WorkerReport) bool { return w.Undelivered != nil && retained(*w.Undelivered) })
 }
 
 // listOutputs prints a table of output directories, and warnings about their contents. It returns the
@@ -271,7 +271,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		sizes[o.Path] = treeSize(o.Path)
 		state, command := "unknown", "-"
 		if own := runsIn(o, runs); len(own) > 0 {
-			state, command = stateOf(own[len(own)-1]), commandText(own[0].Begun.Command)
+			state, command = stateOf(own[len(own)-1]), commandText(own[0].Header.Command)
 		} else if o.Report != nil {
 			state, command = terminal.OutcomeText(o.Report.Outcome, false), commandText(o.Report.Command)
 		}

@@ -56,7 +56,7 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	defer stop()
 	var told format.Once
 	err = control.Forward(ctx, rank, port, func(here int) {
-		fmt.Fprintf(stderr, "zorilla: until Ctrl-C, port %d of worker %d of run %s is at\n", port, rank, info.Begun.Run)
+		fmt.Fprintf(stderr, "zorilla: until Ctrl-C, port %d of worker %d of run %s is at\n", port, rank, info.Header.Run)
 		fmt.Fprintf(stdout, "http://localhost:%d\n", here)
 	}, func(err error) {
 		if told.First(err.Error()) {
@@ -64,7 +64,7 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	})
 	if err == nil && ctx.Err() == nil {
-		fmt.Fprintf(stderr, "zorilla: run %s has ended\n", info.Begun.Run)
+		fmt.Fprintf(stderr, "zorilla: run %s has ended\n", info.Header.Run)
 	}
 	return notReached(stderr, info, err)
 }

@@ -95,18 +95,18 @@ func gc(c *cli.Context, stderr *os.File) error {
 				return err
 			}
 			if info.Session != "" && record.Resumable(info) {
-				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Begun.Run, info.Session)
+				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Header.Run, info.Session)
 			}
 			if err := confirmDiscardOfSweeps(ctx, c, asker, info); err != nil {
 				return err
 			}
-			opts.Runs = append(opts.Runs, info.Begun.Run)
+			opts.Runs = append(opts.Runs, info.Header.Run)
 		}
 	}
 	if state, err := openState(); err == nil { // otherwise cleanup.Run reports the error
 		all, _ := state.Runs()
 		for _, run := range all {
-			if len(opts.Runs) == 0 && !record.Resumable(run) || slices.Contains(opts.Runs, run.Begun.Run) {
+			if len(opts.Runs) == 0 && !record.Resumable(run) || slices.Contains(opts.Runs, run.Header.Run) {
 				runMissedOnEnd(ctx, run, stderr)
 			}
 		}
@@ -140,14 +140,14 @@ func gc(c *cli.Context, stderr *os.File) error {
 	}
 	for _, r := range report.Alone {
 		for _, text := range sweepsAlone(r) {
-			screen.Printf("run %s is left alone: %s", r.Begun.Run, text)
+			screen.Printf("run %s is left alone: %s", r.Header.Run, text)
 		}
 	}
 	for _, r := range report.Elsewhere {
-		screen.Printf("run %s is left alone: %s", r.Begun.Run, elsewhere(r))
+		screen.Printf("run %s is left alone: %s", r.Header.Run, elsewhere(r))
 	}
 	for _, m := range report.Emptied {
-		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.What.Path, ":"))
+		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.Details.Path, ":"))
 	}
 	for _, k := range report.Kept {
 		goes := "when it was not used for 30 days"
@@ -157,7 +157,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		case record.KindFiles:
 			goes = "with the first run there after a week without use, and you may remove it at any time"
 		}
-		screen.Printf("site %s keeps %s for later runs; it goes %s", k.Site, k.What.Path, goes)
+		screen.Printf("site %s keeps %s for later runs; it goes %s", k.Site, k.Details.Path, goes)
 	}
 	if c.Bool("packages") {
 		if err := packages.Clear(""); err != nil {
@@ -214,11 +214,11 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 // confirmDiscardOfSweeps returns an error if the sites of a run may have results for "zorilla attach",
 // unless the user agrees to discard them.
 func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run record.RunInfo) error {
-	sweeps := record.WaitingSites(run)
+	sweeps := record.WaitingSweeps(run)
 	if len(sweeps) == 0 || c.Bool("yes") {
 		return nil
 	}
-	risk := fmt.Sprintf("the sites of run %s may have the only copy of results; \"zorilla attach %s\" fetches them", run.Begun.Run, sweeps[0])
+	risk := fmt.Sprintf("the sites of run %s may have the only copy of results; \"zorilla attach %s\" fetches them", run.Header.Run, sweeps[0])
 	if !c.Bool("fetch") {
 		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // an error counts as "no"
 		answer = strings.ToLower(strings.TrimSpace(answer))
@@ -226,7 +226,7 @@ func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal
 			return nil
 		}
 	}
-	return usage("", "%s, \"zorilla gc --yes %s\" discards them", risk, run.Begun.Run)
+	return usage("", "%s, \"zorilla gc --yes %s\" discards them", risk, run.Header.Run)
 }
 
 // resultsText describes the action taken on results of which a site had the only copy.

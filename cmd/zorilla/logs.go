@@ -73,7 +73,7 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 						}
 						w = spool.NewLines(out.w, opts)
 					}
-					if err := show(filepath.Join(info.Begun.Out, record.WorkerName(rank), out.name), w); err != nil {
+					if err := show(filepath.Join(info.Header.Out, record.WorkerName(rank), out.name), w); err != nil {
 						return err
 					}
 				}
@@ -99,7 +99,7 @@ func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, numbe
 		info, err = findRun(c, state, name)
 	}
 	if err == nil && info.Status.Discarded() {
-		err = usage("", "%s", hint.Add("run "+info.Begun.Run+" never started, so it has no output", "see why with zorilla attach "+info.Begun.Run))
+		err = usage("", "%s", hint.Add("run "+info.Header.Run+" never started, so it has no output", "see why with zorilla attach "+info.Header.Run))
 	}
 	return info, number, err
 }
@@ -107,9 +107,9 @@ func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, numbe
 // ranksOf returns the sorted ranks that have an output directory, or only the rank in arg if that is not
 // empty.
 func ranksOf(info record.RunInfo, arg string) ([]int, error) {
-	list, err := os.ReadDir(info.Begun.Out)
+	list, err := os.ReadDir(info.Header.Out)
 	if err != nil {
-		return nil, fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)
+		return nil, fmt.Errorf("the output of run %s is not there any more: %w", info.Header.Run, err)
 	}
 	var ranks []int
 	for _, d := range list {
@@ -127,7 +127,7 @@ func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 		return nil, usage("zorilla logs", "%q is not a rank; want a number from 0", arg)
 	}
 	if !slices.Contains(ranks, rank) {
-		return nil, usage("", "run %s has no output of worker %d", info.Begun.Run, rank)
+		return nil, usage("", "run %s has no output of worker %d", info.Header.Run, rank)
 	}
 	return []int{rank}, nil
 }
@@ -153,9 +153,9 @@ func show(path string, w io.Writer) error {
 
 // taskLogs shows what the tasks of a sweep have printed, or only the task in arg if that is not empty.
 func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Screen) error {
-	r, err := results.Read(info.Begun.Out)
+	r, err := results.Read(info.Header.Out)
 	if err != nil {
-		return fmt.Errorf("the output of run %s is not there any more: %w", info.Begun.Run, err)
+		return fmt.Errorf("the output of run %s is not there any more: %w", info.Header.Run, err)
 	}
 	defer r.Close()
 	indices := make([]int, 0, len(r.Numbers))
@@ -163,9 +163,9 @@ func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Scree
 		number, err := strconv.Atoi(arg)
 		index := slices.Index(r.Numbers, number)
 		if err != nil || index < 0 {
-			return usage("", "run %s has no task %s; they are in %s", info.Begun.Run, arg, terminal.ShortPath(filepath.Join(info.Begun.Out, tasks.TableName)))
+			return usage("", "run %s has no task %s; they are in %s", info.Header.Run, arg, terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName)))
 		}
-		if !r.Left(index) {
+		if !r.HasOutput(index) {
 			return usage("", "task %d has not run yet", number)
 		}
 		indices = append(indices, index)

@@ -223,7 +223,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	}
 	var found []record.RunInfo
 	for _, r := range all {
-		if arg != "" && strings.HasPrefix(r.Begun.Run, arg) {
+		if arg != "" && strings.HasPrefix(r.Header.Run, arg) {
 			found = append(found, r)
 		}
 	}

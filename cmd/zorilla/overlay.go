@@ -62,9 +62,9 @@ func liveRun(c *cli.Context, state *record.State) (string, error) {
 			return "", err
 		}
 		if !info.Running {
-			return "", fmt.Errorf("run %s: %w", info.Begun.Run, record.ErrNotRunning)
+			return "", fmt.Errorf("run %s: %w", info.Header.Run, record.ErrNotRunning)
 		}
-		return info.Begun.Run, nil
+		return info.Header.Run, nil
 	}
 	going, err := state.Runs()
 	if err != nil {
@@ -75,7 +75,7 @@ func liveRun(c *cli.Context, state *record.State) (string, error) {
 	case 0:
 		return "", errors.New("no run goes on")
 	case 1:
-		return going[0].Begun.Run, nil
+		return going[0].Header.Run, nil
 	}
 	return "", usage(c.Command.HelpName, "%d runs go on: want one RUN; zorilla ps lists them", len(going))
 }

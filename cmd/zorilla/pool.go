@@ -78,13 +78,13 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		show := false
 		switch d := e.Data.(type) {
 		case record.RunStarted:
-			e.Data, show = record.Noted{Text: "the pool " + d.Takes}, d.Takes != "" && told.First("takes")
+			e.Data, show = record.Noted{Text: "the pool " + d.Inputs}, d.Inputs != "" && told.First("takes")
 		case record.SiteChanged:
 			show = !ownSession
 		case record.Noted:
 			show = d.Site == "" && told.First(d.Text)
 		case record.Warned:
-			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotShunned) && told.First(d.Text)
+			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotExcluded) && told.First(d.Text)
 		case record.PackagesFound:
 			show = told.First(fmt.Sprint(d))
 		}

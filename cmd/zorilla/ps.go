@@ -75,18 +75,18 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 				st := r.Status
 				left := len(r.Leftovers)
 				if r.Name == "" && record.Resumable(r) {
-					notes = append(notes, r.Begun.Run+": "+goesOnAlone(r.Begun.Run, r.Owner()))
+					notes = append(notes, r.Header.Run+": "+goesOnAlone(r.Header.Run, r.Owner()))
 				}
 				if r.Running {
 					left = 0 // the resources are still in use
-					if now, err := statusNow(c.Context, state, r.Begun.Run); err == nil {
+					if now, err := statusNow(c.Context, state, r.Header.Run); err == nil {
 						st = now
 					}
 					for _, c := range st.Checkpoints {
-						notes = append(notes, r.Begun.Run+": "+c.String())
+						notes = append(notes, r.Header.Run+": "+c.String())
 					}
 					if n := st.MoreCheckpoints; n > 0 {
-						notes = append(notes, fmt.Sprintf("%s: %d more have checkpoints", r.Begun.Run, n))
+						notes = append(notes, fmt.Sprintf("%s: %d more have checkpoints", r.Header.Run, n))
 					}
 					for _, site := range st.Sites {
 						text := terminal.Waiting(site.SiteChanged)
@@ -94,12 +94,12 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 							text = fmt.Sprintf("site %s: detached%s", site.Site, format.Because(terminal.FirstLine(site.Error)))
 						}
 						if text != "" && r.Session == "" {
-							notes = append(notes, r.Begun.Run+": "+text)
+							notes = append(notes, r.Header.Run+": "+text)
 						}
 					}
 				}
 				if r.Err != nil {
-					fmt.Fprintf(stderr, "zorilla: run %s: %s\n", r.Begun.Run, terminal.Plain(r.Err.Error()))
+					fmt.Fprintf(stderr, "zorilla: run %s: %s\n", r.Header.Run, terminal.Plain(r.Err.Error()))
 				}
 				done := fmt.Sprintf("%d/%d", st.Done, st.Workers)
 				if st.Sweep != nil {
@@ -114,8 +114,8 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 					notes = append(notes, jobLines(info)...)
 				}
 				anyLeft = anyLeft || left > 0
-				t.Row(r.Begun.Run, stateOf(r), terminal.Since(r.Begun.Time, time.Now()), done,
-					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), directoryOf(r), commandText(r.Begun.Command))
+				t.Row(r.Header.Run, stateOf(r), terminal.Since(r.Header.Time, time.Now()), done,
+					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), directoryOf(r), commandText(r.Header.Command))
 			}
 			if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
 				t.Drop("RUNNING")
@@ -143,7 +143,7 @@ func sessionNow(ctx context.Context, r record.RunInfo) (info launcher.Info, ok b
 	if err == nil {
 		info, err = client.Info(ctx)
 	}
-	return info, err == nil && info.Run == r.Begun.Run
+	return info, err == nil && info.Run == r.Header.Run
 }
 
 // statusNow asks a run's launcher for its current status. It has a short timeout, because the launcher may
@@ -162,7 +162,7 @@ func statusNow(ctx context.Context, s *record.State, run string) (record.Status,
 func stateOf(r record.RunInfo) string {
 	switch {
 	case r.Running && r.Elsewhere():
-		return "on " + r.Begun.Machine
+		return "on " + r.Header.Machine
 	case r.Running && r.Name != "":
 		return "up"
 	case r.Running:
@@ -183,11 +183,11 @@ func runningOf(r record.RunInfo, st record.Status) int {
 
 // directoryOf returns the output directory of a run for a table, or "-" if it has none.
 func directoryOf(r record.RunInfo) string {
-	_, err := os.Stat(r.Begun.Out)
+	_, err := os.Stat(r.Header.Out)
 	if err != nil || r.Status.Discarded() {
 		return "-"
 	}
-	return filepath.Clean(terminal.ShortPath(r.Begun.Out))
+	return filepath.Clean(terminal.ShortPath(r.Header.Out))
 }
 
 // commandText returns a command line for a table.

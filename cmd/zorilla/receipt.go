@@ -56,7 +56,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
-	r, err := receipt.Read(state, cmp.Or(info.Session, info.Begun.Run))
+	r, err := receipt.Read(state, cmp.Or(info.Session, info.Header.Run))
 	if err != nil {
 		return &usageError{err, ""}
 	}

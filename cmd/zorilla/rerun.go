@@ -67,10 +67,10 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		return err
 	}
 	if info.Running {
-		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Begun.Run, info.Begun.Run), ""}
+		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Header.Run, info.Header.Run), ""}
 	}
 	if record.Resumable(info) {
-		return &usageError{fmt.Errorf("run %s: %s", info.Begun.Run, strings.Join(sweepsAlone(info), "\n")), ""}
+		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(sweepsAlone(info), "\n")), ""}
 	}
 	if put, err := putRest(c, info, stderr); put || err != nil {
 		return err
@@ -81,7 +81,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 	if !slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
 		if err := useSitesOfKilledSession(&r.Machines, state, info); err != nil {
-			return usage("", "the session of run %s: %w; --new takes other machines", info.Begun.Run, err)
+			return usage("", "the session of run %s: %w; --new takes other machines", info.Header.Run, err)
 		}
 	}
 	r.Spec.Earlier.Same = c.Bool("same")
@@ -173,7 +173,7 @@ func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error)
 	}
 	runMissedOnEnd(c.Context, info, stderr)
 	if st := info.Status; st.Sweep == nil && st.Done < st.Workers {
-		return true, &usageError{fmt.Errorf("run %s is no sweep, and not all its workers were done: start it again with zorilla run", info.Begun.Run), ""}
+		return true, &usageError{fmt.Errorf("run %s is no sweep, and not all its workers were done: start it again with zorilla run", info.Header.Run), ""}
 	}
 	return true, nil
 }
@@ -196,7 +196,7 @@ func newestRun(s *record.State, is func(record.RunInfo) bool) (record.RunInfo, e
 	if last, err := os.Stat(record.LastOut); err == nil {
 		dir, _ := os.Getwd()
 		for _, r := range slices.Backward(all) {
-			if out, err := os.Stat(r.Begun.Out); is(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
+			if out, err := os.Stat(r.Header.Out); is(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
 				return r, nil
 			}
 		}

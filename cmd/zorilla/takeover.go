@@ -49,11 +49,11 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 			}
 		}
 		if waits == 1 { // at first the other process may be taking over this same sweep
-			fmt.Fprintf(stderr, "zorilla: another sweep of the same session is being brought home; run %s goes on, and follows then\n", info.Begun.Run)
+			fmt.Fprintf(stderr, "zorilla: another sweep of the same session is being brought home; run %s goes on, and follows then\n", info.Header.Run)
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
 		var err error
-		if info, err = state.Run(info.Begun.Run); err != nil {
+		if info, err = state.Run(info.Header.Run); err != nil {
 			return err
 		}
 	}
@@ -67,8 +67,8 @@ func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.Fi
 	if err != nil {
 		return
 	}
-	for _, other := range record.WaitingSites(of) {
-		if other != sweep.Begun.Run {
+	for _, other := range record.WaitingSweeps(of) {
+		if other != sweep.Header.Run {
 			fmt.Fprintf(stderr, "zorilla: run %s of the same session: %s\n", other, goesOnAlone(other, sweep.Session))
 		}
 	}
@@ -84,7 +84,7 @@ func goesOnAlone(run, session string) string {
 
 // sweepsAlone returns the hint of goesOnAlone for each waiting sweep of run, which may be a session.
 func sweepsAlone(run record.RunInfo) (lines []string) {
-	for _, sweep := range record.WaitingSites(run) {
+	for _, sweep := range record.WaitingSweeps(run) {
 		lines = append(lines, goesOnAlone(sweep, run.Owner()))
 	}
 	return lines

@@ -247,7 +247,7 @@ func TestRunSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := state.Create(record.Begun{Run: "abcdefgh"})
+	dir, err := state.Create(record.Header{Run: "abcdefgh"})
 	if err != nil {
 		t.Fatal(err)
 	}

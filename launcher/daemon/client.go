@@ -223,7 +223,7 @@ func (j *submittedJob) preparePackages(ctx context.Context, platform string, lac
 		j.event(record.Event{Time: time.Now(), Data: record.Progressed(u)})
 	})
 	_, err := j.packages.Prepare(ctx, platform, lacks, func(doing string) {
-		j.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: j.packages.From(), Doing: doing}})
+		j.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: j.packages.From(), Step: doing}})
 	})
 	return err
 }

@@ -79,7 +79,7 @@ func TestFind(t *testing.T) {
 // Sessions of earlier versions read a gob message, and close the connection if they cannot decode it.
 func TestSessionWithOldProtocol(t *testing.T) {
 	dir, state := openState(t)
-	run, err := state.Create(record.Begun{Run: "abcdefgh", Name: "old"})
+	run, err := state.Create(record.Header{Run: "abcdefgh", Name: "old"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -149,7 +149,7 @@ func (c *cleaner) recordRemains() (left []string, err error) {
 	ledger := c.site.ledger
 	for _, m := range remains {
 		left = append(left, m.Peer.Name+": "+m.What)
-		err = errors.Join(err, ledger.addExisting(record.KindDir, m.Peer.Name, record.What{Path: m.Dir}))
+		err = errors.Join(err, ledger.addExisting(record.KindDir, m.Peer.Name, record.Details{Path: m.Dir}))
 	}
 	return left, err
 }

@@ -100,7 +100,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 			return left, err
 		}
 	}
-	gone := s.ledger.open(func(m record.Made) bool {
+	gone := s.ledger.open(func(m record.Resource) bool {
 		return m.Host == h.Behind && m.Leftover() && m.Kind != record.KindJob && m.Kind != record.KindResults
 	})
 	return nil, s.ledger.removeAll(gone, "clean at the end")
@@ -109,8 +109,8 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 // processes returns the agents that the ledger lists for the host.
 func (h *siteHost) processes() (ids []gat.JobID) {
 	ledger := h.site.ledger
-	for _, m := range ledger.open(func(m record.Made) bool { return m.Host == h.Behind && m.What.Job != "" }) {
-		ids = append(ids, gat.JobID(m.What.Job))
+	for _, m := range ledger.open(func(m record.Resource) bool { return m.Host == h.Behind && m.Details.Job != "" }) {
+		ids = append(ids, gat.JobID(m.Details.Job))
 	}
 	return ids
 }

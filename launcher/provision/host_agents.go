@@ -42,7 +42,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	h.agents++
 	p := agentProcess{number: h.agents, stderr: path.Join(h.dir(), s.fileName("stderr-%d", h.agents))}
 	s.mu.Unlock()
-	seq, err := s.ledger.Add(kind, h.Behind, record.What{Path: h.dir()})
+	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: h.dir()})
 	if err != nil {
 		return agentProcess{}, err
 	}
@@ -66,14 +66,14 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	if err != nil {
 		return agentProcess{}, err
 	}
-	return p, s.ledger.Confirm(seq, func(w *record.What) { w.Job = string(p.id) })
+	return p, s.ledger.Confirm(seq, func(w *record.Details) { w.Job = string(p.id) })
 }
 
 // recordCaches adds to the ledger the directories that pilots keep on the host for later runs.
 func (h *siteHost) recordCaches(rec boot.Record) error {
 	ledger := h.site.ledger
 	add := func(kind record.Kind, name string) error {
-		_, err := ledger.Add(kind, h.Behind, record.What{Path: path.Join(h.Base, name), Keep: true, Cache: rec.Cache > 0})
+		_, err := ledger.Add(kind, h.Behind, record.Details{Path: path.Join(h.Base, name), Keep: true, Cache: rec.Cache > 0})
 		return err
 	}
 	if rec.CacheFiles {

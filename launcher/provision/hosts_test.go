@@ -80,7 +80,7 @@ func TestLedgerComesFirstOnHosts(t *testing.T) {
 		site, h := w.hostSite("lab")
 		site.Pilots = 2
 		entries := func(kinds ...record.Kind) int {
-			return len(slices.DeleteFunc(w.run.Ledger.All(), func(m record.Made) bool { return !slices.Contains(kinds, m.Kind) }))
+			return len(slices.DeleteFunc(w.run.Ledger.All(), func(m record.Resource) bool { return !slices.Contains(kinds, m.Kind) }))
 		}
 		h.Fault(gat.OpLogIn, -1, func(context.Context) error {
 			if entries(record.KindLogin) == 0 {

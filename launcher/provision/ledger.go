@@ -16,12 +16,12 @@ type siteLedger struct {
 
 // Add records a resource that is about to be created on a host, and returns the entry's number.
 // The host is empty for the login host.
-func (l siteLedger) Add(kind record.Kind, host string, what record.What) (int, error) {
-	return l.Make(record.Made{Site: l.site, Host: host, Kind: kind, Local: l.local, What: what})
+func (l siteLedger) Add(kind record.Kind, host string, what record.Details) (int, error) {
+	return l.Declare(record.Resource{Site: l.site, Host: host, Kind: kind, Local: l.local, Details: what})
 }
 
 // addExisting records a resource that is already known to exist.
-func (l siteLedger) addExisting(kind record.Kind, host string, what record.What) error {
+func (l siteLedger) addExisting(kind record.Kind, host string, what record.Details) error {
 	seq, err := l.Add(kind, host, what)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (l siteLedger) addExisting(kind record.Kind, host string, what record.What)
 
 // addLogin records how a later clean-up can log in to the site.
 func (l siteLedger) addLogin(site *sites.Site) error {
-	what := record.What{Hosts: site.Hosts, Path: site.Scratch}
+	what := record.Details{Hosts: site.Hosts, Path: site.Scratch}
 	for _, u := range site.URLs {
 		what.URLs = append(what.URLs, u.String())
 	}
@@ -40,17 +40,17 @@ func (l siteLedger) addLogin(site *sites.Site) error {
 }
 
 // open returns the site's entries that are not removed yet and that match.
-func (l siteLedger) open(match func(record.Made) bool) []record.Made {
-	return slices.DeleteFunc(l.Open(), func(m record.Made) bool { return m.Site != l.site || !match(m) })
+func (l siteLedger) open(match func(record.Resource) bool) []record.Resource {
+	return slices.DeleteFunc(l.Open(), func(m record.Resource) bool { return m.Site != l.site || !match(m) })
 }
 
 // openJobs returns the entries of jobs that may be in the site's queue.
-func (l siteLedger) openJobs() []record.Made {
-	return l.open(func(m record.Made) bool { return m.Kind == record.KindJob })
+func (l siteLedger) openJobs() []record.Resource {
+	return l.open(func(m record.Resource) bool { return m.Kind == record.KindJob })
 }
 
 // removeAll marks entries as removed.
-func (l siteLedger) removeAll(entries []record.Made, how string) error {
+func (l siteLedger) removeAll(entries []record.Resource, how string) error {
 	for _, m := range entries {
 		if err := l.Remove(m.Seq, how); err != nil {
 			return err

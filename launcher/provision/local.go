@@ -121,7 +121,7 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 			continue
 		}
 		h.Base = filepath.Join(parent, disk.BaseName(os.Getuid()))
-		seq, err := d.ledger.Add(record.KindDir, "", record.What{Path: h.dir()})
+		seq, err := d.ledger.Add(record.KindDir, "", record.Details{Path: h.dir()})
 		if err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 		}
 		if err == nil {
 			d.addHost(h)
-			return d.ledger.Confirm(seq, func(w *record.What) { w.Path = h.dir() })
+			return d.ledger.Confirm(seq, func(w *record.Details) { w.Path = h.dir() })
 		}
 		errs = append(errs, err)
 		if err := d.ledger.Remove(seq, "could not be made"); err != nil {

@@ -82,7 +82,7 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) 
 	if err := d.equip(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
-	seq, err := d.ledger.Add(record.KindJob, "", record.What{Name: spec.Name})
+	seq, err := d.ledger.Add(record.KindJob, "", record.Details{Name: spec.Name})
 	if err != nil {
 		return nil, each, err
 	}
@@ -91,7 +91,7 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) 
 	answered()
 	switch {
 	case len(ids) > 0:
-		err = errors.Join(err, d.ledger.Confirm(seq, func(w *record.What) { w.Jobs = jobTexts(ids) }))
+		err = errors.Join(err, d.ledger.Confirm(seq, func(w *record.Details) { w.Jobs = jobTexts(ids) }))
 	case err != nil && gat.ClassOf(err) != gat.Transient && sctx.Err() == nil:
 		err = errors.Join(err, d.ledger.Remove(seq, "refused by the scheduler"))
 	}
@@ -237,7 +237,7 @@ func (d *queueDriver) recordFound(ids []gat.JobID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	return d.ledger.addExisting(record.KindJob, "", record.What{Name: jobName(d.cfg.Session), Jobs: jobTexts(ids)})
+	return d.ledger.addExisting(record.KindJob, "", record.Details{Name: jobName(d.cfg.Session), Jobs: jobTexts(ids)})
 }
 
 func jobTexts(ids []gat.JobID) (texts []string) {

@@ -101,7 +101,7 @@ func newWorld(t *testing.T) *world {
 	must(t, err)
 	w.polls, err = state.Polls()
 	must(t, err)
-	w.run, err = state.Create(record.Begun{Run: string(w.cfg.Session), Time: time.Now()})
+	w.run, err = state.Create(record.Header{Run: string(w.cfg.Session), Time: time.Now()})
 	must(t, err)
 	w.emitter = record.NewEmitter(w.run.Name, w.run.Journal, func(e record.Event) {
 		w.locked(func() { w.events = append(w.events, e.Data) })

@@ -10,13 +10,13 @@ import (
 
 // Checkpoint reports the checkpoint that a worker or task would resume from, and where it is stored.
 type Checkpoint struct {
-	Of   string    `json:"of"`             // the worker or task, such as "worker-0" or "task-17"
-	Step *int64    `json:"step,omitempty"` // step number that the program reported, if any
-	Time time.Time `json:"saved,omitzero"` // when the checkpoint was saved; omitted if no checkpoint is safely stored
-	Home bool      `json:"home"`           // true if this machine has a copy on disk
-	Site string    `json:"site,omitempty"` // another site that has a copy, if any
-	Path string    `json:"path,omitempty"` // path of the checkpoint in the output directory, if the run ended without a result
-	Done bool      `json:"done,omitempty"` // true if the worker or task has a result, so that its checkpoint was deleted
+	Of         string    `json:"of"`             // the worker or task, such as "worker-0" or "task-17"
+	Step       *int64    `json:"step,omitempty"` // step number that the program reported, if any
+	Time       time.Time `json:"saved,omitzero"` // when the checkpoint was saved; omitted if no checkpoint is safely stored
+	AtLauncher bool      `json:"home"`           // true if this machine has a copy on disk
+	Site       string    `json:"site,omitempty"` // another site that has a copy, if any
+	Path       string    `json:"path,omitempty"` // path of the checkpoint in the output directory, if the run ended without a result
+	Done       bool      `json:"done,omitempty"` // true if the worker or task has a result, so that its checkpoint was deleted
 }
 
 // EventType implements [EventData].
@@ -25,7 +25,7 @@ func (Checkpoint) EventType() string { return "checkpoint" }
 // String describes the checkpoint in one line for the user.
 func (c Checkpoint) String() string {
 	var places []string
-	if c.Home {
+	if c.AtLauncher {
 		places = append(places, "on this machine")
 	}
 	if c.Site != "" {

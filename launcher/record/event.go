@@ -30,7 +30,7 @@ type RunStarted struct {
 	Cores   int      `json:"cores,omitempty"` // cores of each worker; omitted if each worker gets one slot
 	Out     string   `json:"out"`             // path of the output directory
 	Sites   []string `json:"sites"`           // names of the sites that the run may use
-	Takes   string   `json:"takes,omitempty"` // short description of the files that are sent to the workers
+	Inputs  string   `json:"takes,omitempty"` // short description of the files that are sent to the workers
 
 	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }
@@ -86,18 +86,18 @@ func (PilotChanged) EventType() string { return "pilot" }
 
 // WorkerChanged reports the state of one attempt of a worker.
 type WorkerChanged struct {
-	Rank    int         `json:"rank"`              // number of the worker, from 0
-	Attempt int         `json:"attempt"`           // number of the attempt, from 1; it increases each time the worker restarts
-	Site    string      `json:"site,omitempty"`    // name of the site
-	Node    string      `json:"node,omitempty"`    // ID of the pilot that runs the attempt
-	Host    string      `json:"host,omitempty"`    // name of the pilot's host
-	State   WorkerState `json:"state"`             // current state of the attempt
-	Exit    *int        `json:"exit,omitempty"`    // exit status of the program, once it is known
-	Signal  string      `json:"signal,omitempty"`  // the signal that ended the program, such as "SIGKILL"
-	Reason  string      `json:"reason,omitempty"`  // why the attempt ended, as a message for people
-	GoesOn  bool        `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
-	Away    *Away       `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
-	Memory  int64       `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; measured only with --memory
+	Rank        int          `json:"rank"`              // number of the worker, from 0
+	Attempt     int          `json:"attempt"`           // number of the attempt, from 1; it increases each time the worker restarts
+	Site        string       `json:"site,omitempty"`    // name of the site
+	Node        string       `json:"node,omitempty"`    // ID of the pilot that runs the attempt
+	Host        string       `json:"host,omitempty"`    // name of the pilot's host
+	State       WorkerState  `json:"state"`             // current state of the attempt
+	Exit        *int         `json:"exit,omitempty"`    // exit status of the program, once it is known
+	Signal      string       `json:"signal,omitempty"`  // the signal that ended the program, such as "SIGKILL"
+	Reason      string       `json:"reason,omitempty"`  // why the attempt ended, as a message for people
+	Resumes     bool         `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
+	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
+	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; measured only with --memory
 
 	// Code is the reason for scripts, such as "over-time", "over-memory", "walltime", "pilot-silent",
 	// "gang-restart" or "job-ended"
@@ -143,8 +143,8 @@ type Warned struct {
 // A WarningCode identifies a warning that programs treat specially.
 type WarningCode string
 
-// WarnPilotShunned is the code of the warning that a job assigns no more workers to a pilot.
-const WarnPilotShunned WarningCode = "pilot-shunned"
+// WarnPilotExcluded is the code of the warning that a job assigns no more workers to a pilot.
+const WarnPilotExcluded WarningCode = "pilot-shunned"
 
 // WorkerWarning returns a warning about one worker.
 func WorkerWarning(site string, rank int, text string) Warned {
@@ -162,7 +162,7 @@ func (Warned) EventType() string { return "warning" }
 // PackagesFound reports the packages that are sent with a job.
 type PackagesFound struct {
 	From  string `json:"from"`            // the source that lists the packages, such as "uv.lock"
-	Doing string `json:"doing,omitempty"` // description of the slow step in progress, if any
+	Step  string `json:"doing,omitempty"` // description of the slow step in progress, if any
 	Bytes int64  `json:"bytes,omitempty"` // size of the packages for one host in bytes, once they are on this machine
 }
 

@@ -4,10 +4,10 @@ import "time"
 
 // SweepStarted is the part of [RunStarted] that describes a sweep.
 type SweepStarted struct {
-	Tasks int    `json:"tasks"`           // number of tasks in the whole sweep
-	First string `json:"first"`           // command of the first task that runs, for display
-	Done  int    `json:"done,omitempty"`  // number of tasks completed by the earlier run that this run continues
-	Again string `json:"again,omitempty"` // name of the earlier run that this run continues, if any
+	Tasks      int    `json:"tasks"`           // number of tasks in the whole sweep
+	First      string `json:"first"`           // command of the first task that runs, for display
+	Done       int    `json:"done,omitempty"`  // number of tasks completed by the earlier run that this run continues
+	EarlierRun string `json:"again,omitempty"` // name of the earlier run that this run continues, if any
 
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
 }
@@ -15,10 +15,10 @@ type SweepStarted struct {
 // TasksEnded reports tasks of a sweep whose results have been delivered to the launcher. It covers the
 // tasks that arrived together from one host.
 type TasksEnded struct {
-	Site  string      `json:"site"`           // the site at which the tasks ran
-	Host  string      `json:"host"`           // the host on which the tasks ran
-	Tasks []TaskEnded `json:"tasks"`          // one entry for each task
-	Away  int         `json:"away,omitempty"` // number of further tasks whose results were not delivered and remain on a host
+	Site        string      `json:"site"`           // the site at which the tasks ran
+	Host        string      `json:"host"`           // the host on which the tasks ran
+	Tasks       []TaskEnded `json:"tasks"`          // one entry for each task
+	Undelivered int         `json:"away,omitempty"` // number of further tasks whose results were not delivered and remain on a host
 }
 
 // EventType implements [EventData].
@@ -62,10 +62,10 @@ func (FilesChanged) EventType() string { return "changed" }
 
 // TasksStatus is the progress of a sweep.
 type TasksStatus struct {
-	Tasks  int `json:"tasks"`
-	Done   int `json:"done"`
-	Failed int `json:"failed"`
-	Away   int `json:"away,omitempty"` // see [TasksEnded]
+	Tasks       int `json:"tasks"`
+	Done        int `json:"done"`
+	Failed      int `json:"failed"`
+	Undelivered int `json:"away,omitempty"` // see [TasksEnded]
 
 	// Left is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
 	Left float64 `json:"left_s,omitempty"`
@@ -74,11 +74,11 @@ type TasksStatus struct {
 // tasksTally counts the tasks of a sweep.
 type tasksTally struct {
 	SweepStarted
-	done, failed, away int
-	ended              int       // tasks that ended in this run
-	first              time.Time // when the first worker started running
-	last               time.Time // when tasks last ended
-	busy               float64   // total run time of the tasks in seconds
+	done, failed, undelivered int
+	ended                     int       // tasks that ended in this run
+	first                     time.Time // when the first worker started running
+	last                      time.Time // when tasks last ended
+	busy                      float64   // total run time of the tasks in seconds
 }
 
 func (t *tasksTally) add(at time.Time, d TasksEnded) {
@@ -90,7 +90,7 @@ func (t *tasksTally) add(at time.Time, d TasksEnded) {
 		}
 		t.busy += task.Seconds
 	}
-	t.ended, t.away = t.ended+len(d.Tasks), t.away+d.Away
+	t.ended, t.undelivered = t.ended+len(d.Tasks), t.undelivered+d.Undelivered
 	t.last = at
 }
 
@@ -100,7 +100,7 @@ func (t *tasksTally) again(d TasksAgain) {
 
 // status returns the progress of the sweep.
 func (t *tasksTally) status() *TasksStatus {
-	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed, Away: t.away}
+	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed, Undelivered: t.undelivered}
 	if left := s.Tasks - s.Done - s.Failed; left > 0 && t.ended > 0 && !t.first.IsZero() {
 		s.Left = t.last.Sub(t.first).Seconds() / float64(t.ended) * float64(left)
 	}

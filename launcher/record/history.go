@@ -12,8 +12,8 @@ import (
 type History struct {
 	Run        string
 	Running    bool // its launcher is alive
-	Begun      Begun
-	Made       []Made
+	Header     Header
+	Resources  []Resource
 	Operations []OperationCount
 	Unread     []string // the parts that could not be read
 }
@@ -56,6 +56,6 @@ func readHistory(name, dir string, running bool, take func(Event)) History {
 	unread(eventsName, got, err)
 	done, got, err := readOperations(filepath.Join(dir, operationsName))
 	unread(operationsName, got, err)
-	h.Begun, h.Made, h.Operations = ledger.Begun(), ledger.All(), done
+	h.Header, h.Resources, h.Operations = ledger.Header(), ledger.All(), done
 	return h
 }

@@ -16,7 +16,7 @@ import (
 // resource.
 type Kind string
 
-// The kinds of resources. The fields of [What] that each kind uses are in parentheses.
+// The kinds of resources. The fields of [Details] that each kind uses are in parentheses.
 const (
 	KindLogin    Kind = "login"    // the site itself: how to log in again (URLs, Hosts)
 	KindDir      Kind = "dir"      // a directory (Path), removed with its contents
@@ -34,9 +34,9 @@ const (
 	KindRented   Kind = "rented"   // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
 )
 
-// What holds everything that is needed to find a resource and remove it. The kind determines which fields
+// Details holds everything that is needed to find a resource and remove it. The kind determines which fields
 // are set. No field ever holds a secret.
-type What struct {
+type Details struct {
 	Path   string   `json:"path,omitempty"`   // absolute path on the host
 	PID    int      `json:"pid,omitempty"`    // process ID on the host
 	Start  string   `json:"start,omitempty"`  // start token that distinguishes the process from a later one with the same PID
@@ -58,15 +58,15 @@ type What struct {
 	Cost    float64 `json:"usd,omitempty"`     // maximum cost in US dollars; an order's cost includes its instances
 }
 
-// Made describes a resource that was created, or that was about to be created when the launcher died.
-type Made struct {
-	Seq   int
-	Time  time.Time
-	Site  string
-	Host  string // host of the site; empty for the login host
-	Kind  Kind
-	Local bool // the resource is on this machine
-	What  What
+// Resource is the ledger entry for something that was created, or that was about to be created when the launcher died.
+type Resource struct {
+	Seq     int
+	Time    time.Time
+	Site    string
+	Host    string // host of the site; empty for the login host
+	Kind    Kind
+	Local   bool // the resource is on this machine
+	Details Details
 
 	// Confirmed reports that the resource was certainly created. Otherwise it may or may not exist.
 	Confirmed bool
@@ -77,12 +77,12 @@ type Made struct {
 	How       string
 }
 
-// RemovedByGC is the value of [Made].How for a resource that zorilla gc has removed. Other values are free
+// RemovedByGC is the value of [Resource].How for a resource that zorilla gc has removed. Other values are free
 // text.
 const RemovedByGC = "gc"
 
-// Begun is the header of a ledger.
-type Begun struct {
+// Header is the header of a ledger.
+type Header struct {
 	Run     string    `json:"run"`
 	Time    time.Time `json:"time"`
 	Command []string  `json:"command,omitempty"`
@@ -104,7 +104,7 @@ type Begun struct {
 }
 
 // Owner returns the run whose ledger lists this run's resources: its session, or the run itself.
-func (b Begun) Owner() string {
+func (b Header) Owner() string {
 	if b.Session != "" {
 		return b.Session
 	}
@@ -123,17 +123,17 @@ const (
 
 // entry is one line of a ledger.
 type entry struct {
-	V     int       `json:"v"`
-	Op    ledgerOp  `json:"op"`
-	Seq   int       `json:"seq,omitempty"`
-	Time  time.Time `json:"time,omitzero"`
-	Site  string    `json:"site,omitempty"`
-	Host  string    `json:"host,omitempty"`
-	Kind  Kind      `json:"kind,omitempty"`
-	Local bool      `json:"local,omitempty"`
-	What  *What     `json:"what,omitempty"`
-	How   string    `json:"how,omitempty"`
-	Begun *Begun    `json:"begun,omitempty"`
+	V       int       `json:"v"`
+	Op      ledgerOp  `json:"op"`
+	Seq     int       `json:"seq,omitempty"`
+	Time    time.Time `json:"time,omitzero"`
+	Site    string    `json:"site,omitempty"`
+	Host    string    `json:"host,omitempty"`
+	Kind    Kind      `json:"kind,omitempty"`
+	Local   bool      `json:"local,omitempty"`
+	Details *Details  `json:"what,omitempty"`
+	How     string    `json:"how,omitempty"`
+	Header  *Header   `json:"begun,omitempty"`
 }
 
 // maxLedgerEntry is the longest line of a ledger, in bytes.
@@ -143,11 +143,11 @@ const maxLedgerEntry = 1 << 20
 // written with a single write before its resource is created, so the list is complete no matter when the
 // launcher dies. A Ledger is safe for concurrent use.
 type Ledger struct {
-	mu     sync.Mutex
-	file   *lineFile
-	begun  Begun
-	made   []Made // indexed by Seq-1
-	unread int    // unreadable lines that may have described a resource
+	mu        sync.Mutex
+	file      *lineFile
+	header    Header
+	resources []Resource // indexed by Seq-1
+	unread    int        // unreadable lines that may have described a resource
 
 	// newDirs are the directories that lead to a new ledger. They are synced with its first synced entry.
 	newDirs []string
@@ -204,9 +204,9 @@ func (l *Ledger) take(line []byte) error {
 		l.unread++
 		return err
 	}
-	if gap := e.Seq - len(l.made) - 1; e.Op == opMade && gap <= l.unread {
+	if gap := e.Seq - len(l.resources) - 1; e.Op == opMade && gap <= l.unread {
 		for range gap {
-			l.made = append(l.made, Made{Seq: len(l.made) + 1})
+			l.resources = append(l.resources, Resource{Seq: len(l.resources) + 1})
 			l.unread--
 		}
 	}
@@ -217,21 +217,21 @@ func (l *Ledger) take(line []byte) error {
 func (l *Ledger) apply(e entry) {
 	switch e.Op {
 	case opBegun:
-		if e.Begun != nil {
-			l.begun = *e.Begun
+		if e.Header != nil {
+			l.header = *e.Header
 		}
 	case opMade:
-		if e.Seq != len(l.made)+1 || e.What == nil {
+		if e.Seq != len(l.resources)+1 || e.Details == nil {
 			return
 		}
-		l.made = append(l.made, Made{Seq: e.Seq, Time: e.Time, Site: e.Site, Host: e.Host, Kind: e.Kind, Local: e.Local, What: *e.What})
+		l.resources = append(l.resources, Resource{Seq: e.Seq, Time: e.Time, Site: e.Site, Host: e.Host, Kind: e.Kind, Local: e.Local, Details: *e.Details})
 	case opConfirmed, opRemoved:
-		if e.Seq < 1 || e.Seq > len(l.made) {
+		if e.Seq < 1 || e.Seq > len(l.resources) {
 			return
 		}
-		m := &l.made[e.Seq-1]
-		if e.What != nil {
-			m.What = *e.What
+		m := &l.resources[e.Seq-1]
+		if e.Details != nil {
+			m.Details = *e.Details
 		}
 		m.Confirmed = m.Confirmed || e.Op == opConfirmed
 		if e.Op == opRemoved && !m.Removed {
@@ -264,25 +264,25 @@ func (l *Ledger) append(e entry, sync bool) error {
 }
 
 // Begin writes the header of the ledger.
-func (l *Ledger) Begin(b Begun) error {
+func (l *Ledger) Begin(b Header) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.append(entry{Op: opBegun, Begun: &b}, false)
+	return l.append(entry{Op: opBegun, Header: &b}, false)
 }
 
-// Make records that a resource is about to be created, and returns the entry's number. It ignores Seq,
-// Confirmed and Removed of m. A zero Time means now. If Make fails, the caller must not create the
+// Declare records that a resource is about to be created, and returns the entry's number. It ignores Seq,
+// Confirmed and Removed of m. A zero Time means now. If Declare fails, the caller must not create the
 // resource.
 //
-// Entries for other machines are synced to disk before Make returns. Entries for this machine are not
+// Entries for other machines are synced to disk before Declare returns. Entries for this machine are not
 // synced, because a crash of the machine also ends our local processes.
-func (l *Ledger) Make(m Made) (int, error) {
+func (l *Ledger) Declare(m Resource) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if m.Time.IsZero() {
 		m.Time = time.Now()
 	}
-	e := entry{Op: opMade, Seq: len(l.made) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, What: &m.What}
+	e := entry{Op: opMade, Seq: len(l.resources) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, Details: &m.Details}
 	if err := l.append(e, !m.Local); err != nil {
 		return 0, err
 	}
@@ -291,18 +291,18 @@ func (l *Ledger) Make(m Made) (int, error) {
 
 // Confirm records that a resource was created. If change is not nil, Confirm calls it to update the
 // entry's fields with new information.
-func (l *Ledger) Confirm(seq int, change func(*What)) error {
+func (l *Ledger) Confirm(seq int, change func(*Details)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if seq < 1 || seq > len(l.made) {
+	if seq < 1 || seq > len(l.resources) {
 		return fmt.Errorf("write ledger: no entry %d", seq)
 	}
 	e := entry{Op: opConfirmed, Seq: seq}
 	if change != nil {
-		w := l.made[seq-1].What
+		w := l.resources[seq-1].Details
 		w.URLs, w.Hosts, w.Jobs = slices.Clone(w.URLs), slices.Clone(w.Hosts), slices.Clone(w.Jobs)
 		change(&w)
-		e.What = &w
+		e.Details = &w
 	}
 	return l.append(e, false)
 }
@@ -312,61 +312,61 @@ func (l *Ledger) Confirm(seq int, change func(*What)) error {
 func (l *Ledger) Remove(seq int, how string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if seq < 1 || seq > len(l.made) {
+	if seq < 1 || seq > len(l.resources) {
 		return fmt.Errorf("write ledger: no entry %d", seq)
 	}
-	if l.made[seq-1].Removed {
+	if l.resources[seq-1].Removed {
 		return nil
 	}
 	return l.append(entry{Op: opRemoved, Seq: seq, Time: time.Now().UTC(), How: how}, false)
 }
 
-// Begun returns the header of the ledger.
-func (l *Ledger) Begun() Begun {
+// Header returns the header of the ledger.
+func (l *Ledger) Header() Header {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.begun
+	return l.header
 }
 
 // All returns all entries, including removed ones, in order.
-func (l *Ledger) All() []Made {
+func (l *Ledger) All() []Resource {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.made)
+	return slices.Clone(l.resources)
 }
 
 // Open returns the resources that may still exist, in order of creation. They should be removed in reverse
-// order. The list includes resources that are retained on purpose: see [Made.Leftover].
-func (l *Ledger) Open() []Made {
-	return slices.DeleteFunc(l.All(), func(m Made) bool { return m.Removed })
+// order. The list includes resources that are retained on purpose: see [Resource.Leftover].
+func (l *Ledger) Open() []Resource {
+	return slices.DeleteFunc(l.All(), func(m Resource) bool { return m.Removed })
 }
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
 // it is gone, is retained on purpose, or is only a login.
-func (m Made) Leftover() bool {
-	return !m.Removed && !m.What.Keep && m.Kind != KindLogin
+func (m Resource) Leftover() bool {
+	return !m.Removed && !m.Details.Keep && m.Kind != KindLogin
 }
 
 // Name describes the resource in one line for the user.
-func (m Made) Name() string {
+func (m Resource) Name() string {
 	var s string
 	switch {
 	case m.Kind == KindOrder:
-		s = "cloud request " + m.What.Name
+		s = "cloud request " + m.Details.Name
 	case m.Kind == KindRented:
-		s = m.What.Name + " " + m.What.ID
-	case m.What.PID != 0:
-		s = fmt.Sprintf("%s process %d", m.Kind, m.What.PID)
-	case m.What.Job != "":
-		s = fmt.Sprintf("job %s", m.What.Job)
-	case len(m.What.Jobs) > 3:
-		s = fmt.Sprintf("jobs %s to %s", m.What.Jobs[0], m.What.Jobs[len(m.What.Jobs)-1])
-	case len(m.What.Jobs) > 0:
-		s = format.Plural(len(m.What.Jobs), "job") + " " + strings.Join(m.What.Jobs, ", ")
+		s = m.Details.Name + " " + m.Details.ID
+	case m.Details.PID != 0:
+		s = fmt.Sprintf("%s process %d", m.Kind, m.Details.PID)
+	case m.Details.Job != "":
+		s = fmt.Sprintf("job %s", m.Details.Job)
+	case len(m.Details.Jobs) > 3:
+		s = fmt.Sprintf("jobs %s to %s", m.Details.Jobs[0], m.Details.Jobs[len(m.Details.Jobs)-1])
+	case len(m.Details.Jobs) > 0:
+		s = format.Plural(len(m.Details.Jobs), "job") + " " + strings.Join(m.Details.Jobs, ", ")
 	case m.Kind == KindJob:
-		s = "jobs named " + m.What.Name
+		s = "jobs named " + m.Details.Name
 	default:
-		s = fmt.Sprintf("%s %s", m.Kind, m.What.Path)
+		s = fmt.Sprintf("%s %s", m.Kind, m.Details.Path)
 	}
 	if m.Host != "" {
 		s += " on " + m.Host

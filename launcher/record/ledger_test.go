@@ -27,27 +27,27 @@ func openLedger(t *testing.T, path string) *record.Ledger {
 func TestLedger(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger.jsonl")
 	l := openLedger(t, path)
-	if err := l.Begin(record.Begun{Run: "abcdefgh", PID: 7}); err != nil {
+	if err := l.Begin(record.Header{Run: "abcdefgh", PID: 7}); err != nil {
 		t.Fatal(err)
 	}
-	resources := []record.Made{
-		{Site: "das", Kind: record.KindLogin, What: record.What{URLs: []string{"ssh://me@fs0"}, Hosts: []string{"n1"}}},
-		{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/z"}},
-		{Site: "das", Kind: record.KindBinary, What: record.What{Path: "/tmp/z/pilot", Keep: true}},
-		{Site: "das", Host: "n1", Kind: record.KindPilot, What: record.What{Path: "/tmp/z/1"}},
-		{Site: "here", Kind: record.KindLocalDir, Local: true, What: record.What{Path: "/tmp/y"}},
+	resources := []record.Resource{
+		{Site: "das", Kind: record.KindLogin, Details: record.Details{URLs: []string{"ssh://me@fs0"}, Hosts: []string{"n1"}}},
+		{Site: "das", Kind: record.KindDir, Details: record.Details{Path: "/tmp/z"}},
+		{Site: "das", Kind: record.KindBinary, Details: record.Details{Path: "/tmp/z/pilot", Keep: true}},
+		{Site: "das", Host: "n1", Kind: record.KindPilot, Details: record.Details{Path: "/tmp/z/1"}},
+		{Site: "here", Kind: record.KindLocalDir, Local: true, Details: record.Details{Path: "/tmp/y"}},
 	}
 	for i, m := range resources {
-		seq, err := l.Make(m)
+		seq, err := l.Declare(m)
 		if err != nil || seq != i+1 {
-			t.Fatalf("Make(%+v) = %d, %v; want %d", m, seq, err, i+1)
+			t.Fatalf("Declare(%+v) = %d, %v; want %d", m, seq, err, i+1)
 		}
 	}
 	// The entries are in the file before the resources are created.
 	if before, err := record.ReadLedger(path); err != nil || len(before.Open()) != len(resources) {
 		t.Fatalf("read back: %v, %v", before, err)
 	}
-	if err := l.Confirm(4, func(w *record.What) { w.PID, w.Start = 42, "t1" }); err != nil {
+	if err := l.Confirm(4, func(w *record.Details) { w.PID, w.Start = 42, "t1" }); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Remove(2, "removed"); err != nil {
@@ -70,7 +70,7 @@ func TestLedger(t *testing.T) {
 	if d := cmp.Diff(l.All(), read.All(), cmpopts.EquateApproxTime(0)); d != "" {
 		t.Errorf("entries differ (-written +read):\n%s", d)
 	}
-	if b := read.Begun(); b.Run != "abcdefgh" || b.PID != 7 {
+	if b := read.Header(); b.Run != "abcdefgh" || b.PID != 7 {
 		t.Errorf("header: %+v", b)
 	}
 	var names []string
@@ -80,8 +80,8 @@ func TestLedger(t *testing.T) {
 		}
 	}
 	golden.Check(t, "leftovers", strings.Join(names, "\n"))
-	if _, err := read.Make(record.Made{}); err == nil {
-		t.Error("Make succeeded on a read-only ledger")
+	if _, err := read.Declare(record.Resource{}); err == nil {
+		t.Error("Declare succeeded on a read-only ledger")
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v; want 0600", info.Mode(), err)
@@ -93,7 +93,7 @@ func TestLedgerTorn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger.jsonl")
 	l := openLedger(t, path)
 	for _, p := range []string{"/a", "/b"} {
-		if _, err := l.Make(record.Made{Kind: record.KindDir, What: record.What{Path: p}}); err != nil {
+		if _, err := l.Declare(record.Resource{Kind: record.KindDir, Details: record.Details{Path: p}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -112,13 +112,13 @@ func TestLedgerTorn(t *testing.T) {
 			t.Fatalf("cut at %d: %v, %v", cut, got.All(), err)
 		}
 		l := openLedger(t, path)
-		seq, err := l.Make(record.Made{Kind: record.KindDir, What: record.What{Path: "/c"}})
+		seq, err := l.Declare(record.Resource{Kind: record.KindDir, Details: record.Details{Path: "/c"}})
 		if err != nil || seq != 2 {
-			t.Fatalf("cut at %d: Make = %d, %v; want 2", cut, seq, err)
+			t.Fatalf("cut at %d: Declare = %d, %v; want 2", cut, seq, err)
 		}
 		l.Close()
 		got, err = record.ReadLedger(path)
-		if err != nil || len(got.All()) != 2 || got.All()[1].What.Path != "/c" {
+		if err != nil || len(got.All()) != 2 || got.All()[1].Details.Path != "/c" {
 			t.Fatalf("cut at %d, then extended: %+v, %v", cut, got.All(), err)
 		}
 	}
@@ -133,12 +133,12 @@ func TestLedgerOfLaterVersion(t *testing.T) {
 	golden.Check(t, "", err, path, "$LEDGER")
 }
 
-// Make fails if it cannot record the resource, so that the caller does not create it.
+// Declare fails if it cannot record the resource, so that the caller does not create it.
 func TestLedgerClosed(t *testing.T) {
 	l := openLedger(t, filepath.Join(t.TempDir(), "ledger.jsonl"))
 	l.Close()
-	if seq, err := l.Make(record.Made{Kind: record.KindDir}); err == nil {
-		t.Errorf("Make after Close = %d", seq)
+	if seq, err := l.Declare(record.Resource{Kind: record.KindDir}); err == nil {
+		t.Errorf("Declare after Close = %d", seq)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestLedgerConcurrent(t *testing.T) {
 	for range 8 {
 		wg.Go(func() {
 			for range 50 {
-				seq, err := l.Make(record.Made{Kind: record.KindDir, Local: true})
+				seq, err := l.Declare(record.Resource{Kind: record.KindDir, Local: true})
 				if err != nil {
 					t.Error(err)
 					return
@@ -167,7 +167,7 @@ func TestLedgerConcurrent(t *testing.T) {
 	}
 }
 
-func BenchmarkLedgerMake(b *testing.B) {
+func BenchmarkLedgerDeclare(b *testing.B) {
 	for _, local := range []bool{true, false} {
 		b.Run(map[bool]string{true: "local", false: "remote"}[local], func(b *testing.B) {
 			l, err := record.OpenLedger(filepath.Join(b.TempDir(), "ledger.jsonl"))
@@ -176,7 +176,7 @@ func BenchmarkLedgerMake(b *testing.B) {
 			}
 			defer l.Close()
 			for b.Loop() {
-				if _, err := l.Make(record.Made{Kind: record.KindDir, Local: local, What: record.What{Path: "/tmp/x"}}); err != nil {
+				if _, err := l.Declare(record.Resource{Kind: record.KindDir, Local: local, Details: record.Details{Path: "/tmp/x"}}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -50,7 +50,7 @@ func InheritOnEnd(dir, earlier string) error {
 func RunOnEnd(ctx context.Context, run RunInfo) (output []byte, err error) {
 	output, err = runOnEnd(ctx, run)
 	if err != nil {
-		err = fmt.Errorf("the --on-end command of run %s failed: %w", run.Begun.Run, err)
+		err = fmt.Errorf("the --on-end command of run %s failed: %w", run.Header.Run, err)
 	}
 	return output, err
 }
@@ -96,7 +96,7 @@ func onEndVariables(run RunInfo) []string {
 	}
 	took := max(0, st.Ended.Sub(st.Started))
 	return []string{
-		"ZORILLA_RUN=" + run.Begun.Run,
+		"ZORILLA_RUN=" + run.Header.Run,
 		"ZORILLA_OUT=" + st.Out,
 		"ZORILLA_OUTCOME=" + string(st.Outcome),
 		"ZORILLA_EXIT=" + strconv.Itoa(st.Exit),

@@ -44,49 +44,49 @@ type Report struct {
 
 // SweepReport summarizes a sweep. The result of each task is in the sweep's table, tasks.csv.
 type SweepReport struct {
-	Tasks  int     `json:"tasks"`
-	Done   int     `json:"done"`
-	Failed int     `json:"failed"`
-	Busy   float64 `json:"busy_s"`          // total run time of this run's tasks in seconds
-	Again  string  `json:"again,omitempty"` // the earlier run whose remaining tasks this one ran
-	Away   []Away  `json:"away,omitempty"`  // results that remain on hosts
+	Tasks       int           `json:"tasks"`
+	Done        int           `json:"done"`
+	Failed      int           `json:"failed"`
+	Busy        float64       `json:"busy_s"`          // total run time of this run's tasks in seconds
+	EarlierRun  string        `json:"again,omitempty"` // the earlier run whose remaining tasks this one ran
+	Undelivered []Undelivered `json:"away,omitempty"`  // results that remain on hosts
 }
 
 // WorkerReport describes the newest attempt of one rank.
 type WorkerReport struct {
-	Rank    int          `json:"rank"`
-	Attempt int          `json:"attempt"`
-	Site    string       `json:"site,omitempty"`
-	Node    string       `json:"node,omitempty"`
-	Host    string       `json:"host,omitempty"`
-	State   WorkerState  `json:"state"`
-	Exit    *int         `json:"exit,omitempty"`
-	Signal  string       `json:"signal,omitempty"`
-	Reason  string       `json:"reason,omitempty"`
-	Started time.Time    `json:"started,omitzero"` // when the program started
-	Ended   time.Time    `json:"ended,omitzero"`
-	Wall    float64      `json:"wall_s"` // running time of the program
-	Files   *FilesReport `json:"files,omitempty"`
-	Away    *Away        `json:"away,omitempty"`   // set if some of its output files were not delivered
-	Memory  int64        `json:"memory,omitempty"` // peak use of all its processes in bytes; measured only with --memory
+	Rank        int          `json:"rank"`
+	Attempt     int          `json:"attempt"`
+	Site        string       `json:"site,omitempty"`
+	Node        string       `json:"node,omitempty"`
+	Host        string       `json:"host,omitempty"`
+	State       WorkerState  `json:"state"`
+	Exit        *int         `json:"exit,omitempty"`
+	Signal      string       `json:"signal,omitempty"`
+	Reason      string       `json:"reason,omitempty"`
+	Started     time.Time    `json:"started,omitzero"` // when the program started
+	Ended       time.Time    `json:"ended,omitzero"`
+	Wall        float64      `json:"wall_s"` // running time of the program
+	Files       *FilesReport `json:"files,omitempty"`
+	Undelivered *Undelivered `json:"away,omitempty"`   // set if some of its output files were not delivered
+	Memory      int64        `json:"memory,omitempty"` // peak use of all its processes in bytes; measured only with --memory
 }
 
 // FilesReport lists the output files of a worker that were stored differently on this machine, or not at
 // all.
 type FilesReport struct {
-	Changed []FileReport `json:"changed,omitempty"`  // files stored with a different name or mode
-	NotMade []FileReport `json:"not_made,omitempty"` // files not created, such as links that lead outside
-	More    int          `json:"more,omitempty"`     // number of further files that are not listed
+	Changed    []FileReport `json:"changed,omitempty"`  // files stored with a different name or mode
+	NotCreated []FileReport `json:"not_made,omitempty"` // files not created, such as links that lead outside
+	More       int          `json:"more,omitempty"`     // number of further files that are not listed
 }
 
 // FileReport describes one file of a [FilesReport].
 type FileReport struct {
-	Name  string `json:"name"`            // its path in the worker's directory
-	Bytes []byte `json:"bytes,omitempty"` // the raw bytes of the path, if it is not UTF-8
-	Home  string `json:"home,omitempty"`  // its path on this machine
-	Mode  string `json:"mode,omitempty"`  // its original mode, in octal
-	Why   string `json:"why,omitempty"`   // why it was not created
-	Link  string `json:"link,omitempty"`  // target of the link
+	Name      string `json:"name"`            // its path in the worker's directory
+	Bytes     []byte `json:"bytes,omitempty"` // the raw bytes of the path, if it is not UTF-8
+	LocalPath string `json:"home,omitempty"`  // its path on this machine
+	Mode      string `json:"mode,omitempty"`  // its original mode, in octal
+	Reason    string `json:"why,omitempty"`   // why it was not created
+	Link      string `json:"link,omitempty"`  // target of the link
 }
 
 // SiteReport summarizes the activity at one site.
@@ -98,7 +98,7 @@ type SiteReport struct {
 	Workers  int       `json:"workers"`         // workers whose final attempt ended there
 	Tasks    int       `json:"tasks,omitempty"` // tasks of a sweep that ended there
 	Sent     int64     `json:"sent"`            // bytes to the site
-	Got      int64     `json:"got"`             // bytes from the site
+	Received int64     `json:"got"`             // bytes from the site
 
 	// CoreHours is the cores multiplied by hours that the pilots used. It is set for sites with a batch
 	// scheduler.
@@ -119,7 +119,7 @@ type Leftover struct {
 // LeftoversOf lists the resources of a ledger that should have been removed and may still exist. If reason
 // is not nil, it returns why a resource could not be removed. Duplicates are merged: a submission that was
 // tried six times is listed as "jobs named X" only once.
-func LeftoversOf(made []Made, reason func(Made) string) []Leftover {
+func LeftoversOf(made []Resource, reason func(Resource) string) []Leftover {
 	out := []Leftover{}
 	seen := make(map[Leftover]bool)
 	for _, m := range made {
@@ -151,21 +151,21 @@ func ReadReport(path string) (Report, error) {
 	return r, nil
 }
 
-// Away describes the output files of a worker, or of some tasks, that were not all delivered to this
+// Undelivered describes the output files of a worker, or of some tasks, that were not all delivered to this
 // machine.
-type Away struct {
-	Tasks string    `json:"tasks,omitempty"` // in a sweep, the numbers of the affected tasks, in the syntax of --array
-	Why   string    `json:"why"`             // why the files were not delivered, as a message for people
-	Host  string    `json:"host,omitempty"`  // the host that has the files
-	Path  string    `json:"path,omitempty"`  // directory on that host with all the files; omitted if the files are lost
-	Fetch string    `json:"fetch,omitempty"` // shell command that copies the files to this machine
-	Until time.Time `json:"until,omitzero"`  // when the host deletes the files
+type Undelivered struct {
+	Tasks  string    `json:"tasks,omitempty"` // in a sweep, the numbers of the affected tasks, in the syntax of --array
+	Reason string    `json:"why"`             // why the files were not delivered, as a message for people
+	Host   string    `json:"host,omitempty"`  // the host that has the files
+	Path   string    `json:"path,omitempty"`  // directory on that host with all the files; omitted if the files are lost
+	Fetch  string    `json:"fetch,omitempty"` // shell command that copies the files to this machine
+	Until  time.Time `json:"until,omitzero"`  // when the host deletes the files
 }
 
 // String describes in one line why the files were not delivered and where they are.
-func (a *Away) String() string {
+func (a *Undelivered) String() string {
 	if a.Path == "" {
-		return a.Why + "; the remaining files are lost"
+		return a.Reason + "; the remaining files are lost"
 	}
-	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", a.Why, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
+	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", a.Reason, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
 }

@@ -65,7 +65,7 @@ func TestTally(t *testing.T) {
 	if w := r.Workers[2]; w.Attempt != 2 || w.Site != "a" || w.Wall != 8 || *w.Exit != 0 {
 		t.Errorf("replaced worker: %+v", w)
 	}
-	if s := r.Sites[1]; s.Workers != 3 || s.Sent != 10 || s.Got != 20 {
+	if s := r.Sites[1]; s.Workers != 3 || s.Sent != 10 || s.Received != 20 {
 		t.Errorf("site a: %+v", s)
 	}
 }
@@ -103,12 +103,12 @@ func TestOut(t *testing.T) {
 
 // Repeated attempts of one submission are listed as one leftover.
 func TestLeftoversOf(t *testing.T) {
-	job := record.Made{Site: "q", Kind: record.KindJob, What: record.What{Name: "zorilla-x"}}
+	job := record.Resource{Site: "q", Kind: record.KindJob, Details: record.Details{Name: "zorilla-x"}}
 	other := job
-	other.What.Job = "17"
+	other.Details.Job = "17"
 	gone := other
-	gone.What.Job, gone.Removed = "18", true
-	got := record.LeftoversOf([]record.Made{job, job, other, gone, job}, func(record.Made) string { return "no answer" })
+	gone.Details.Job, gone.Removed = "18", true
+	got := record.LeftoversOf([]record.Resource{job, job, other, gone, job}, func(record.Resource) string { return "no answer" })
 	want := []record.Leftover{
 		{Site: "q", Kind: record.KindJob, Name: job.Name(), Reason: "no answer"},
 		{Site: "q", Kind: record.KindJob, Name: other.Name(), Reason: "no answer"},
@@ -173,7 +173,7 @@ func TestTallyOfSweep(t *testing.T) {
 	after := func(s float64, d record.EventData) {
 		tally.Add(record.Event{Time: at.Add(time.Duration(s * float64(time.Second))), Run: "abcdefgh", Data: d})
 	}
-	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, Again: "bbbbbbbb"}})
+	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, EarlierRun: "bbbbbbbb"}})
 	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: record.WorkerRunning})
 	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
 	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Left: 6}); got != want {
@@ -182,7 +182,7 @@ func TestTallyOfSweep(t *testing.T) {
 	after(3, record.TasksAgain{Site: "a", Failed: 1, Reason: "bad host"})
 	after(4, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 2, Seconds: 2}}})
 	r := tally.Report()
-	if got, want := *r.Sweep, (record.SweepReport{Tasks: 10, Done: 4, Busy: 4, Again: "bbbbbbbb"}); !cmp.Equal(got, want) || r.Sites[0].Tasks != 3 {
+	if got, want := *r.Sweep, (record.SweepReport{Tasks: 10, Done: 4, Busy: 4, EarlierRun: "bbbbbbbb"}); !cmp.Equal(got, want) || r.Sites[0].Tasks != 3 {
 		t.Errorf("got %+v, %d tasks at the site, want %+v and 3", got, r.Sites[0].Tasks, want)
 	}
 }

@@ -90,11 +90,11 @@ func (k *Keys) Forget(run string) error {
 
 // Resumable reports whether a run has no launcher, although its sites may still be running tasks or
 // holding results.
-func Resumable(run RunInfo) bool { return len(WaitingSites(run)) > 0 }
+func Resumable(run RunInfo) bool { return len(WaitingSweeps(run)) > 0 }
 
-// WaitingSites returns the names of the sweeps that are waiting for a launcher: the run itself, or the
+// WaitingSweeps returns the names of the sweeps that are waiting for a launcher: the run itself, or the
 // sweeps of a session.
-func WaitingSites(run RunInfo) []string {
+func WaitingSweeps(run RunInfo) []string {
 	if run.Running {
 		return nil
 	}
@@ -103,7 +103,7 @@ func WaitingSites(run RunInfo) []string {
 	if err != nil || time.Since(run.lastAlive()) >= lease+job.Retention(lease) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Begun.Run })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Header.Run })
 }
 
 // ReadKeys returns the keys in a session's state directory, for its next launcher.

@@ -23,7 +23,7 @@ func TestSweepsOfASession(t *testing.T) {
 	state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
 	must(err)
 	var dir *record.Dir
-	for _, b := range []record.Begun{{Run: first, Session: session}, {Run: second, Session: session}, {Run: session}} {
+	for _, b := range []record.Header{{Run: first, Session: session}, {Run: second, Session: session}, {Run: session}} {
 		b.Lease = 3600
 		dir, err = state.Create(b)
 		must(err)
@@ -32,7 +32,7 @@ func TestSweepsOfASession(t *testing.T) {
 	waiting := func(run string, want ...string) {
 		t.Helper()
 		info, err := state.Run(run)
-		if got := record.WaitingSites(info); err != nil || !slices.Equal(got, want) {
+		if got := record.WaitingSweeps(info); err != nil || !slices.Equal(got, want) {
 			t.Errorf("waiting sweeps of run %s = %q, want %q: %v", run, got, want, err)
 		}
 	}

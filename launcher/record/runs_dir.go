@@ -155,7 +155,7 @@ func ReadOutput(path string) (Output, error) {
 	switch {
 	case err != nil && hasOurIgnore(path): // the run is still active, or was killed
 		return out, nil
-	case err == nil && (report.Run == run || report.Sweep != nil && report.Sweep.Again != ""):
+	case err == nil && (report.Run == run || report.Sweep != nil && report.Sweep.EarlierRun != ""):
 		out.Report = &report
 		return out, nil
 	}

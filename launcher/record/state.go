@@ -38,8 +38,8 @@ const (
 	lockName      = "lock"
 )
 
-// KeepRuns is how long the state of an ended run without leftovers is retained.
-const KeepRuns = 30 * 24 * time.Hour
+// RunRetention is how long the state of an ended run without leftovers is retained.
+const RunRetention = 30 * 24 * time.Hour
 
 // State is the directory that holds the records of the user's runs. Each run has a subdirectory with its
 // ledger, its events, its operations at the sites, a control socket while it runs, and a lock that its
@@ -139,7 +139,7 @@ func (r *Dir) startHeartbeat() {
 
 // Create creates the state directory of a new run, locks it, and writes the header of its ledger. It also
 // removes old runs; see [State.Prune].
-func (s *State) Create(b Begun) (*Dir, error) {
+func (s *State) Create(b Header) (*Dir, error) {
 	if err := wire.SessionID(b.Run).Validate(); err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (s *State) Create(b Begun) (*Dir, error) {
 	if b.PID == 0 {
 		b.PID = os.Getpid()
 	}
-	_, _ = s.Prune(KeepRuns) // Runs still lists any run that is not pruned
+	_, _ = s.Prune(RunRetention) // Runs still lists any run that is not pruned
 	path := filepath.Join(s.dir, b.Run)
 	// Use a hidden name, so that no other process sees the run before it is locked.
 	hidden := filepath.Join(s.dir, ".new-"+b.Run)
@@ -265,7 +265,7 @@ func (s *State) RunPath(name string) (string, error) {
 
 // RunInfo describes a run as read from its state directory, without taking its lock.
 type RunInfo struct {
-	Begun
+	Header
 	Path    string // its state directory
 	Running bool   // its launcher is alive, or may be
 
@@ -276,9 +276,9 @@ type RunInfo struct {
 	Status Status // as of its last recorded event
 	// Leftovers are the resources that the ledger does not record as removed. While the run is active,
 	// these are the resources in use.
-	Leftovers []Made
-	Kept      []Made // resources retained for later runs
-	Err       error  // why part of the record could not be read
+	Leftovers []Resource
+	Kept      []Resource // resources retained for later runs
+	Err       error      // why part of the record could not be read
 }
 
 // Elsewhere reports whether the run was started on another machine, or before this machine's last boot, so
@@ -290,7 +290,7 @@ type elsewhereError struct{ run RunInfo }
 
 func (e *elsewhereError) Error() string {
 	return fmt.Sprintf("the run was started on %s and may still be active there; if it is not, its remote resources expire by %s",
-		e.run.Begun.Machine, e.run.Until.Local().Format("15:04"))
+		e.run.Header.Machine, e.run.Until.Local().Format("15:04"))
 }
 
 func (e *elsewhereError) Is(target error) bool { return target == ErrRunning }
@@ -301,7 +301,7 @@ const heartbeatSlack = heartbeatInterval + time.Minute
 // presumedAliveUntil returns the time until which a launcher is presumed alive although its lock is free. It returns
 // zero if the free lock proves that the launcher is dead. The modification time of the lock file is the
 // last heartbeat.
-func presumedAliveUntil(b Begun, path string) time.Time {
+func presumedAliveUntil(b Header, path string) time.Time {
 	here := OnThisMachine()
 	if b.On == nil || *b.On == here || b.On.MayBe(here) && !isSharedFileSystem(path) {
 		return time.Time{}
@@ -336,7 +336,7 @@ func (s *State) Runs() ([]RunInfo, error) {
 		runs = append(runs, readRun(d.Name(), filepath.Join(s.dir, d.Name())))
 	}
 	slices.SortStableFunc(runs, func(a, b RunInfo) int {
-		return cmp.Or(a.Begun.Time.Compare(b.Begun.Time), strings.Compare(a.Begun.Run, b.Begun.Run))
+		return cmp.Or(a.Header.Time.Compare(b.Header.Time), strings.Compare(a.Header.Run, b.Header.Run))
 	})
 	return runs, nil
 }
@@ -347,11 +347,11 @@ func readRun(name, path string) RunInfo {
 	info := RunInfo{Path: path, Running: held}
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
 	if ledgerErr == nil {
-		info.Begun = l.Begun()
+		info.Header = l.Header()
 		for _, m := range l.All() {
 			if m.Leftover() {
 				info.Leftovers = append(info.Leftovers, m)
-			} else if m.What.Keep && !m.Removed {
+			} else if m.Details.Keep && !m.Removed {
 				info.Kept = append(info.Kept, m)
 			}
 		}
@@ -360,8 +360,8 @@ func readRun(name, path string) RunInfo {
 	_, eventsErr := readEvents(filepath.Join(path, eventsName), t.Add)
 	info.Status = t.Status()
 	info.Ended = info.Status.Outcome != ""
-	info.Begun.Run = name
-	if until := presumedAliveUntil(info.Begun, path); !held && !info.Ended && time.Now().Before(until) {
+	info.Header.Run = name
+	if until := presumedAliveUntil(info.Header, path); !held && !info.Ended && time.Now().Before(until) {
 		info.Running, info.Until = true, until
 	}
 	info.Err = errors.Join(lockErr, ledgerErr, eventsErr)

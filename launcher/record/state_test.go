@@ -25,7 +25,7 @@ func openState(t *testing.T) *record.State {
 	return s
 }
 
-func createRun(t *testing.T, s *record.State, b record.Begun) *record.Dir {
+func createRun(t *testing.T, s *record.State, b record.Header) *record.Dir {
 	t.Helper()
 	r, err := s.Create(b)
 	if err != nil {
@@ -46,21 +46,21 @@ func write(t *testing.T, r *record.Dir, data ...record.EventData) {
 
 func TestStateOfARun(t *testing.T) {
 	s := openState(t)
-	r := createRun(t, s, record.Begun{Run: "abcdefgh", Command: []string{"zorilla", "run", "x"}, Out: "/out"})
-	if _, err := s.Create(record.Begun{Run: "abcdefgh"}); err == nil {
+	r := createRun(t, s, record.Header{Run: "abcdefgh", Command: []string{"zorilla", "run", "x"}, Out: "/out"})
+	if _, err := s.Create(record.Header{Run: "abcdefgh"}); err == nil {
 		t.Error("Create accepted the name of an existing run")
 	}
-	if _, err := s.Create(record.Begun{Run: "../../etc"}); err == nil {
+	if _, err := s.Create(record.Header{Run: "../../etc"}); err == nil {
 		t.Error("Create accepted a path as the name of a run")
 	}
-	seq, err := r.Ledger.Make(record.Made{Site: "a", Kind: record.KindDir, What: record.What{Path: "/x"}})
+	seq, err := r.Ledger.Declare(record.Resource{Site: "a", Kind: record.KindDir, Details: record.Details{Path: "/x"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	write(t, r, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}})
 
 	info, err := s.Run("abcdefgh")
-	if err != nil || !info.Running || info.Ended || len(info.Leftovers) != 1 || info.Status.Workers != 2 || info.Begun.Out != "/out" || info.Err != nil {
+	if err != nil || !info.Running || info.Ended || len(info.Leftovers) != 1 || info.Status.Workers != 2 || info.Header.Out != "/out" || info.Err != nil {
 		t.Errorf("while it runs: %+v, %v", info, err)
 	}
 	if _, err := s.Adopt("abcdefgh"); !errors.Is(err, record.ErrRunning) {
@@ -108,12 +108,12 @@ func TestRunsAndPrune(t *testing.T) {
 	s := openState(t)
 	now := time.Now()
 	const month = 31 * 24 * time.Hour
-	running := createRun(t, s, record.Begun{Run: "running2", Time: now.Add(-2 * month)})
+	running := createRun(t, s, record.Header{Run: "running2", Time: now.Add(-2 * month)})
 	ages := map[string]time.Duration{running.Path: 2 * month}
 	for name, age := range map[string]time.Duration{"oldclean": 2 * month, "olddirty": 3 * month, "newclean": time.Hour} {
-		r := createRun(t, s, record.Begun{Run: name, Time: now.Add(-age)})
+		r := createRun(t, s, record.Header{Run: name, Time: now.Add(-age)})
 		if name == "olddirty" {
-			if _, err := r.Ledger.Make(record.Made{Kind: record.KindDir}); err != nil {
+			if _, err := r.Ledger.Declare(record.Resource{Kind: record.KindDir}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -129,14 +129,14 @@ func TestRunsAndPrune(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range all {
-			names = append(names, r.Begun.Run)
+			names = append(names, r.Header.Run)
 		}
 		return names
 	}
 	if d := cmp.Diff([]string{"olddirty", "oldclean", "running2", "newclean"}, names()); d != "" {
 		t.Errorf("runs (-want +got):\n%s", d)
 	}
-	if n, err := s.Prune(record.KeepRuns); n != 1 || err != nil {
+	if n, err := s.Prune(record.RunRetention); n != 1 || err != nil {
 		t.Errorf("Prune = %d, %v; want 1", n, err)
 	}
 	if d := cmp.Diff([]string{"olddirty", "running2", "newclean"}, names()); d != "" {
@@ -149,7 +149,7 @@ func TestRunsAndPrune(t *testing.T) {
 		t.Fatal(err)
 	}
 	touch(t, all[2].Path, now.Add(-2*month))
-	createRun(t, s, record.Begun{Run: "evennewe"})
+	createRun(t, s, record.Header{Run: "evennewe"})
 	if d := cmp.Diff([]string{"olddirty", "running2", "evennewe"}, names()); d != "" {
 		t.Errorf("runs after a new one (-want +got):\n%s", d)
 	}
@@ -218,8 +218,8 @@ func TestRunOfAnotherMachine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := openState(t)
 			const run = "abcdefgh"
-			r := createRun(t, s, record.Begun{Run: run, Machine: on.Name, On: &on, Lease: 600})
-			if _, err := r.Ledger.Make(record.Made{Site: "a", Kind: record.KindDir, What: record.What{Path: "/x"}}); err != nil {
+			r := createRun(t, s, record.Header{Run: run, Machine: on.Name, On: &on, Lease: 600})
+			if _, err := r.Ledger.Declare(record.Resource{Site: "a", Kind: record.KindDir, Details: record.Details{Path: "/x"}}); err != nil {
 				t.Fatal(err)
 			}
 			path := r.Path

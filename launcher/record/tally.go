@@ -43,11 +43,11 @@ func (s Status) Discarded() bool { return s.NotStarted && s.Out == "" }
 // SiteStatus summarizes the progress of a run at one site.
 type SiteStatus struct {
 	SiteChanged
-	Running int   `json:"running"`         // workers running at the site
-	Done    int   `json:"done"`            // workers that ended there, whatever their status
-	Tasks   int   `json:"tasks,omitempty"` // tasks of a sweep that ended there
-	Sent    int64 `json:"sent"`            // bytes to the site
-	Got     int64 `json:"got"`             // bytes from the site
+	Running  int   `json:"running"`         // workers running at the site
+	Done     int   `json:"done"`            // workers that ended there, whatever their status
+	Tasks    int   `json:"tasks,omitempty"` // tasks of a sweep that ended there
+	Sent     int64 `json:"sent"`            // bytes to the site
+	Received int64 `json:"got"`             // bytes from the site
 }
 
 // Detached returns the names of the sites whose connection is lost while work continues there.
@@ -104,7 +104,7 @@ func (t *Tally) Add(e Event) {
 		t.files = &d
 	case Transferred:
 		s := t.site(d.Site)
-		s.Sent, s.Got = d.Up, d.Down
+		s.Sent, s.Received = d.Up, d.Down
 	case WorkerChanged:
 		t.worker(e.Time, d)
 		if t.tasks != nil && d.State == WorkerRunning && t.tasks.first.IsZero() {
@@ -152,8 +152,8 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	w.Site, w.Node, w.Host = cmp.Or(d.Site, w.Site), cmp.Or(d.Node, w.Node), cmp.Or(d.Host, w.Host)
 	w.Memory = cmp.Or(d.Memory, w.Memory)
 	w.Signal, w.Reason = cmp.Or(d.Signal, w.Signal), cmp.Or(d.Reason, w.Reason)
-	if d.Away != nil {
-		w.Away = d.Away
+	if d.Undelivered != nil {
+		w.Undelivered = d.Undelivered
 	}
 	if d.Exit != nil {
 		w.Exit = d.Exit
@@ -235,7 +235,7 @@ func (t *Tally) Report() Report {
 		r.Wall, r.Idle = t.end.Wall, t.end.Idle
 	}
 	if s.Sweep != nil {
-		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, Again: t.tasks.Again}
+		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, EarlierRun: t.tasks.EarlierRun}
 	}
 	r.Checkpoints = t.checkpoints.list(true)
 	var first, last time.Time
@@ -269,7 +269,7 @@ func (t *Tally) Report() Report {
 	}
 	for _, site := range s.Sites {
 		r.Sites = append(r.Sites, SiteReport{Site: site.Site, State: site.State, Platform: site.Platform, Pilots: site.Submitted,
-			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Got: site.Got, CoreHours: site.CoreHours, Error: site.Error})
+			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Error: site.Error})
 	}
 	return r
 }

@@ -30,7 +30,7 @@ type diskWaiter struct {
 	mu      sync.Mutex
 	warned  bool
 	waiting int           // number of calls of wait in progress
-	abort   chan struct{} // closed by StayNow
+	abort   chan struct{} // closed by StopWaiting
 }
 
 // DiskReason returns the system's message of an error from writing a file, without the path.
@@ -106,8 +106,8 @@ func (h *diskWaiter) reportRecovery() {
 	}
 }
 
-// StayNow ends all waiting. From now on, results that cannot be written are parked.
-func (h *diskWaiter) StayNow() {
+// StopWaiting ends all waiting. From now on, results that cannot be written are parked.
+func (h *diskWaiter) StopWaiting() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	select {

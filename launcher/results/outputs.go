@@ -93,12 +93,12 @@ type Outputs struct {
 	mu             sync.Mutex
 	granted        map[uint32]grantee // by rank
 	receiving      map[*ResultSet]context.CancelCauseFunc
-	stopped        bool                           // see [Outputs.Stay]
-	streams        map[*transport.Stream]struct{} // incoming stdout and stderr streams
-	bytes          int64                          // total size of the files received or being received
-	arrived        map[uint32]*staging.Arrived    // report on the files of each rank's newest attempt
-	reportedErrors map[string]bool                // write errors that were already reported
-	undelivered    map[wire.Key]*record.Away      // workers whose results were not all delivered
+	stopped        bool                             // see [Outputs.StopReceiving]
+	streams        map[*transport.Stream]struct{}   // incoming stdout and stderr streams
+	bytes          int64                            // total size of the files received or being received
+	arrived        map[uint32]*staging.Arrived      // report on the files of each rank's newest attempt
+	reportedErrors map[string]bool                  // write errors that were already reported
+	undelivered    map[wire.Key]*record.Undelivered // workers whose results were not all delivered
 }
 
 type grantee struct {
@@ -117,7 +117,7 @@ func NewOutputs(cfg Config) *Outputs {
 		streams:        make(map[*transport.Stream]struct{}),
 		arrived:        make(map[uint32]*staging.Arrived),
 		reportedErrors: make(map[string]bool),
-		undelivered:    make(map[wire.Key]*record.Away),
+		undelivered:    make(map[wire.Key]*record.Undelivered),
 	}
 	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, abort: make(chan struct{})}
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
@@ -220,7 +220,7 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 }
 
 // Collect waits for a worker's stdout and stderr, fetches its files, and syncs everything to disk. If some
-// results remain on a host, the error is an [*agent.RetainError]; see [Outputs.Away].
+// results remain on a host, the error is an [*agent.RetainError]; see [Outputs.Undelivered].
 func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	set := &ResultSet{
 		Holder: c.Node,
@@ -233,9 +233,9 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		}
 		return o.fetchFiles(ctx, c, request)
 	})
-	var away record.Away
+	var away record.Undelivered
 	if parked, ok := errors.AsType[*ParkedError](err); ok {
-		away = parked.Away
+		away = parked.Undelivered
 	} else if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, ErrNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
 			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot fetch the output files of worker %d: %v", c.Key.Rank, err)})
@@ -252,11 +252,11 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.undelivered[c.Key] = &away
-	return &agent.RetainError{Reason: away.Why}
+	return &agent.RetainError{Reason: away.Reason}
 }
 
-// Away returns the location of an attempt's undelivered results, or nil if all were delivered.
-func (o *Outputs) Away(key wire.Key) *record.Away {
+// Undelivered returns the location of an attempt's undelivered results, or nil if all were delivered.
+func (o *Outputs) Undelivered(key wire.Key) *record.Undelivered {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.undelivered[key]
@@ -381,9 +381,9 @@ func (o *Outputs) Close() {
 	}
 }
 
-// TellFiles adds to a report the output files of each worker that were skipped, or stored with a different
+// ReportFiles adds to a report the output files of each worker that were skipped, or stored with a different
 // name or mode.
-func (o *Outputs) TellFiles(r *record.Report) {
+func (o *Outputs) ReportFiles(r *record.Report) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i := range r.Workers {
@@ -393,14 +393,14 @@ func (o *Outputs) TellFiles(r *record.Report) {
 		}
 		f := &record.FilesReport{More: a.ChangedCount - len(a.Changed) + a.SkippedCount - len(a.Skipped)}
 		for _, c := range a.Changed {
-			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{Home: c.Local, Mode: fmt.Sprintf("%04o", c.Mode)}))
+			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{LocalPath: c.Local, Mode: fmt.Sprintf("%04o", c.Mode)}))
 		}
 		for _, s := range a.Skipped {
-			one := record.FileReport{Why: s.Reason.String()}
+			one := record.FileReport{Reason: s.Reason.String()}
 			if s.Reason == wire.AbsentLink {
 				one.Link = s.Detail
 			}
-			f.NotMade = append(f.NotMade, fileNamed(s.Name, one))
+			f.NotCreated = append(f.NotCreated, fileNamed(s.Name, one))
 		}
 		r.Workers[i].Files = f
 	}

@@ -62,7 +62,7 @@ func withFixture(t *testing.T, test func(t *testing.T, w *fixture)) {
 		}
 		state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
 		w.must(err)
-		dir, err := state.Create(record.Begun{Run: testSession, Time: time.Now()})
+		dir, err := state.Create(record.Header{Run: testSession, Time: time.Now()})
 		w.must(err)
 		defer dir.Close()
 		w.ledger = dir.Ledger
@@ -319,16 +319,16 @@ func TestFullDiskAtTheEnd(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var d fullDisk
 		waits := []func() error{w.receive(pilotA, 0, &d), w.receive(pilotA, 1, &d)}
-		w.outputs.StayNow()
+		w.outputs.StopWaiting()
 		for _, wait := range waits {
 			err := wait()
 			parked, ok := errors.AsType[*ParkedError](err)
-			if !ok || path.Dir(parked.Away.Path) != parkingPlace || parked.Away.Fetch == "" || !parked.Away.Until.After(time.Now()) {
+			if !ok || path.Dir(parked.Undelivered.Path) != parkingPlace || parked.Undelivered.Fetch == "" || !parked.Undelivered.Until.After(time.Now()) {
 				t.Errorf("Receive: %#v, want a set that is parked in %s under a lease", err, parkingPlace)
 			}
 		}
 		open := w.ledger.Open()
-		if len(open) != 1 || open[0].Kind != record.KindResults || open[0].Host != "node1" || open[0].What.Path != path.Dir(parkingPlace) {
+		if len(open) != 1 || open[0].Kind != record.KindResults || open[0].Host != "node1" || open[0].Details.Path != path.Dir(parkingPlace) {
 			t.Errorf("the ledger has %+v, want one entry for the place on node1", open)
 		}
 	})
@@ -339,10 +339,10 @@ func TestStopReceivingParksTransfers(t *testing.T) {
 		w.stall(pilotA)
 		running := w.finish(pilotA, 0, 1, "slow")
 		wait := w.collect(running)
-		w.outputs.Stay()
+		w.outputs.StopReceiving()
 		later := w.finish(pilotB, 1, 1, "late")
 		for key, err := range map[wire.Key]error{running.Key: wait(), later.Key: w.collect(later)()} {
-			away := w.outputs.Away(key)
+			away := w.outputs.Undelivered(key)
 			if _, ok := errors.AsType[*agent.RetainError](err); !ok || away == nil || away.Path == "" {
 				t.Errorf("worker %d: error %v, away %+v; want a RetainError and a place", key.Rank, err, away)
 			}
@@ -361,13 +361,13 @@ func TestParkingFails(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, func(t *testing.T, w *fixture) {
 				change(w)
-				away := w.outputs.Park(t.Context(), &ResultSet{Holder: pilotA.ID}, ErrOver)
-				if away.Path != "" || away.Why == "" {
+				away := w.outputs.Park(t.Context(), &ResultSet{Holder: pilotA.ID}, ErrRunEnded)
+				if away.Path != "" || away.Reason == "" {
 					t.Errorf("Park = %+v, want a reason and no place", away)
 				}
 				for _, m := range w.ledger.All() {
-					if m.What.Path != "" {
-						t.Errorf("gc would remove %s", m.What.Path)
+					if m.Details.Path != "" {
+						t.Errorf("gc would remove %s", m.Details.Path)
 					}
 				}
 			})

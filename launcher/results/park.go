@@ -32,33 +32,33 @@ type parking struct {
 type place struct{ site, host, path string }
 
 // A ParkedError reports that a result set was not stored on this machine, and is parked on a host.
-type ParkedError struct{ Away record.Away }
+type ParkedError struct{ Undelivered record.Undelivered }
 
-func (e *ParkedError) Error() string { return e.Away.String() }
+func (e *ParkedError) Error() string { return e.Undelivered.String() }
 
 // Parking reports whether a result set was parked since the last call.
 func (o *Outputs) Parking() bool { return o.parking.moved.Swap(false) }
 
 // Park asks the holder of a set to retain it on a host for a lease, and records the location in the
 // ledger. It returns that location. The path is empty if the set could not be parked.
-func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Away {
+func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Undelivered {
 	for {
 		holder := o.holder(set)
 		away, err := o.parkAt(ctx, holder, set)
 		if err == nil {
-			away.Why = format.OneLine(why)
+			away.Reason = format.OneLine(why)
 			o.parking.moved.Store(true)
 			return away
 		}
 		if holder == o.holder(set) { // otherwise the pilot has just handed the set over to a hub
-			return record.Away{Why: format.OneLine(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))}
+			return record.Undelivered{Reason: format.OneLine(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))}
 		}
 	}
 }
 
 // parkAt parks a set at one holder.
-func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet) (record.Away, error) {
-	var none record.Away
+func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet) (record.Undelivered, error) {
+	var none record.Undelivered
 	cfg := &o.cfg
 	where, err := cfg.Holders.Locate(ctx, holder)
 	if err != nil {
@@ -81,7 +81,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	p := &o.parking
 	p.mu.Lock()
 	if _, ok := p.asked[holder]; !ok {
-		seq, err := cfg.Ledger.Make(where.entry(record.What{}))
+		seq, err := cfg.Ledger.Declare(where.entry(record.Details{}))
 		p.asked[holder] = seq
 		o.logLedger(err)
 	}
@@ -101,8 +101,8 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	at := place{where.Site.Name, answer.Host, answer.Dir}
 	if _, ok := p.places[at]; !ok {
 		p.places[at] = until
-		what := record.What{Path: path.Dir(filepath.ToSlash(at.path)), Out: cfg.Out.Path, Until: until}
-		seq, err := cfg.Ledger.Make(where.entry(what))
+		what := record.Details{Path: path.Dir(filepath.ToSlash(at.path)), Out: cfg.Out.Path, Until: until}
+		seq, err := cfg.Ledger.Declare(where.entry(what))
 		if err == nil {
 			err = cfg.Ledger.Confirm(seq, nil)
 		}
@@ -112,7 +112,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		p.asked[holder] = 0
 		o.logLedger(cfg.Ledger.Remove(seq, "replaced by an entry with the path"))
 	}
-	away := record.Away{Host: at.host, Path: at.path, Until: p.places[at]}
+	away := record.Undelivered{Host: at.host, Path: at.path, Until: p.places[at]}
 	if set.Worker != nil {
 		away.Path += "/" + sessiondir.WorkerName(*set.Worker)
 	}
@@ -121,8 +121,8 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 }
 
 // entry returns the ledger entry for results that are parked at the location.
-func (l Location) entry(what record.What) record.Made {
-	return record.Made{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Local, What: what}
+func (l Location) entry(what record.Details) record.Resource {
+	return record.Resource{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Local, Details: what}
 }
 
 // logLedger logs an error from writing the ledger, which may be on the full disk. The error is not fatal,

@@ -74,8 +74,8 @@ func (r *Reader) Close() error {
 	return r.outputs.Close()
 }
 
-// Left reports whether the task with the given index has a directory or packed output.
-func (r *Reader) Left(index int) bool {
+// HasOutput reports whether the task with the given index has a directory or packed output.
+func (r *Reader) HasOutput(index int) bool {
 	if _, err := os.Lstat(filepath.Join(r.path, tasks.Name(r.Numbers[index]))); err == nil {
 		return true
 	}

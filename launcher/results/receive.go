@@ -31,7 +31,7 @@ type ResultSet struct {
 // Reasons to stop receiving a result set.
 var (
 	ErrNodeGone = errors.New("the node that has the results is gone")
-	ErrOver     = errors.New("the run ended before all results had arrived")
+	ErrRunEnded = errors.New("the run ended before all results had arrived")
 )
 
 // Receive downloads a result set to this machine. It calls store with a request for the set's files, to
@@ -44,7 +44,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	o.mu.Lock()
 	o.receiving[set] = cancel
 	if o.stopped {
-		cancel(ErrOver)
+		cancel(ErrRunEnded)
 	}
 	o.mu.Unlock()
 	defer func() {
@@ -89,8 +89,8 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	switch {
 	case err == nil:
 		return nil
-	case context.Cause(receiving) == ErrOver: //nolint:errorlint // only this cause itself counts, not an error that wraps it
-		return &ParkedError{o.Park(ctx, set, ErrOver)}
+	case context.Cause(receiving) == ErrRunEnded: //nolint:errorlint // only this cause itself counts, not an error that wraps it
+		return &ParkedError{o.Park(ctx, set, ErrRunEnded)}
 	case receiving.Err() != nil:
 		return errors.Join(err, context.Cause(receiving))
 	case errors.Is(err, staging.ErrDestination):
@@ -131,13 +131,13 @@ func (o *Outputs) countBytes(size int64) {
 	}
 }
 
-// Stay stops receiving. Result sets that have not arrived completely are parked, and so are later ones.
-func (o *Outputs) Stay() {
+// StopReceiving stops receiving. Result sets that have not arrived completely are parked, and so are later ones.
+func (o *Outputs) StopReceiving() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.stopped = true
 	for _, cancel := range o.receiving {
-		cancel(ErrOver)
+		cancel(ErrRunEnded)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// SaveTime is the timeout for writing saved files to the output directory.
-const SaveTime = 10 * time.Minute
+// SaveTimeout is the timeout for writing saved files to the output directory.
+const SaveTimeout = 10 * time.Minute
 
 // Saves stores the files that workers had changed when they were stopped, and serves them to their next
 // attempts. Files that remain at the end of the job are written to the output directory.
@@ -117,7 +117,7 @@ func (v *Saves) Export(rank uint32, dir string, done func(error)) {
 }
 
 func (v *Saves) export(saved savedSet, dir string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
+	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
 	defer cancel()
 	if err := v.cfg.Out.Umask.MkdirAll(v.cfg.Out.Root, dir, 0o777); err != nil {
 		return err
@@ -180,7 +180,7 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 // sets.
 func (v *Saves) Close() {
 	v.wg.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), SaveTime)
+	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
 	defer cancel()
 	v.mu.Lock()
 	defer v.mu.Unlock()

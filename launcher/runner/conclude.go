@@ -55,7 +55,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
 		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped != "")
 	}
-	var away []record.Away
+	var away []record.Undelivered
 	if j.sweep != nil {
 		away = j.sweep.reportParked()
 	}
@@ -140,7 +140,7 @@ func (r *Result) fail(err error) {
 }
 
 // report returns the report of a job whose last event is in its journal.
-func (j *jobRun) report(away []record.Away, leftovers []record.Leftover) record.Report {
+func (j *jobRun) report(away []record.Undelivered, leftovers []record.Leftover) record.Report {
 	journal := j.record.Journal
 	report := journal.Report()
 	report.Command = j.job.CommandLine
@@ -149,13 +149,13 @@ func (j *jobRun) report(away []record.Away, leftovers []record.Leftover) record.
 		report.Leftovers = leftovers
 	}
 	if report.Sweep != nil {
-		report.Sweep.Away = away
+		report.Sweep.Undelivered = away
 	}
 	if j.opts.Notes != nil {
 		report.Notes = j.opts.Notes()
 	}
 	if j.sink != nil { // nil if the session did not start
-		j.sink.TellFiles(&report)
+		j.sink.ReportFiles(&report)
 	}
 	return report
 }

@@ -212,7 +212,7 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 // endFollowing stops receiving live files and checkpoints. The files already received from programs that
 // have no result remain in the output directory.
 func (j *jobRun) endFollowing() {
-	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTime)
+	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTimeout)
 	defer cancel()
 	j.checkpoints.Close(ctx)
 	if !j.session.Closing() { // hubs and pilots that keep running must delete their copies

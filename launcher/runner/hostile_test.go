@@ -16,7 +16,7 @@ import (
 func TestWrongKinds(t *testing.T) {
 	cfg := Config{State: filepath.Join(t.TempDir(), "state")}
 	keys := new(record.Keys) // the test needs the session's CA
-	rec, err := createRecord(&cfg, record.Begun{Run: string(session.NewID())}, keys, nil)
+	rec, err := createRecord(&cfg, record.Header{Run: string(session.NewID())}, keys, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

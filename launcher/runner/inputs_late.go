@@ -30,7 +30,7 @@ func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wir
 	}
 	answerWithSet(ctx, st, func() (name staging.Name, err error) {
 		if !r.jobs.with(context.Background(), key.Job, func(ctx context.Context, j *jobRun) { name, err = j.late.get(ctx, j, key.Attempt) }) {
-			err = results.ErrOver
+			err = results.ErrRunEnded
 		}
 		return name, err
 	})

@@ -287,7 +287,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Cores:   j.job.Cores,
 		Out:     j.out.Path,
 		Sites:   sites.Names(j.cfg.Sites),
-		Takes:   j.takes(),
+		Inputs:  j.takes(),
 	}
 	if j.sweep != nil {
 		began.Sweep = j.sweep.started()

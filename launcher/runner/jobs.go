@@ -196,7 +196,7 @@ func (t *jobTable) Event(e core.Event) {
 
 // Collect implements [session.Jobs]. It waits for a worker's stdout and stderr, and fetches its files.
 func (t *jobTable) Collect(ctx context.Context, c core.Collect) error {
-	err := results.ErrOver
+	err := results.ErrRunEnded
 	t.with(ctx, c.Key.Job, func(ctx context.Context, j *jobRun) { err = j.sink.Collect(ctx, c) })
 	return err
 }

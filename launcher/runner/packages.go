@@ -78,7 +78,7 @@ func (j *jobRun) takesPackages() string {
 }
 
 func (j *jobRun) tellOfPackages(doing string) {
-	j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Doing: doing})
+	j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Step: doing})
 }
 
 // tellPackages emits an event with the source and size of the packages, at most once for the job.

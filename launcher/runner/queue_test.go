@@ -304,7 +304,7 @@ func queueRefused(t *testing.T, back bool) {
 	}
 	close(x.Graceful)
 	r := x.End(2 * time.Minute)
-	away := r.Report.Workers[0].Away
+	away := r.Report.Workers[0].Undelivered
 	if r.Exit == 0 || away == nil || away.Path == "" || !strings.HasPrefix(away.Fetch, "cp -a "+away.Path) {
 		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, away)
 	}

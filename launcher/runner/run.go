@@ -63,7 +63,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	}
 	var rec *sessionRecord
 	err := j.open(func() (err error) {
-		rec, err = createRecord(&cfg, record.Begun{Run: id, Time: j.began, Out: j.out.Path}, keys, opts.Events)
+		rec, err = createRecord(&cfg, record.Header{Run: id, Time: j.began, Out: j.out.Path}, keys, opts.Events)
 		if err == nil {
 			j.record, j.events = rec.dir, rec.events
 		}

@@ -110,7 +110,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 	if j.job.Unlisted {
 		j.record, err = parent.Inner(j.name)
 	} else {
-		begun := parent.Ledger.Begun()
+		begun := parent.Ledger.Header()
 		begun.Session = begun.Run
 		begun.Run = j.name
 		begun.Name = ""

@@ -39,7 +39,7 @@ func openState(cfg *Config) (*sessionRecord, error) {
 
 // createRecord creates the record of a new session. The caller sets the name of the run and the start time
 // in begun, and createRecord fills in the rest. The keys may be nil.
-func createRecord(cfg *Config, begun record.Begun, keys *record.Keys, events func(record.Event)) (*sessionRecord, error) {
+func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events func(record.Event)) (*sessionRecord, error) {
 	rec, err := openState(cfg)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec
 
 // emitEnd emits and returns the last event of a record that no job shares.
 func (rec *sessionRecord) emitEnd(err error) record.RunEnded {
-	begun := rec.dir.Ledger.Begun()
+	begun := rec.dir.Ledger.Header()
 	end := record.RunEnded{Outcome: record.OutcomeOK, Wall: time.Since(begun.Time).Seconds()}
 	if err != nil {
 		end.Outcome = record.OutcomeSites

@@ -140,7 +140,7 @@ func (s *sweepRun) first(index int) string {
 
 // started returns the summary of the sweep for the run's first event.
 func (s *sweepRun) started() *record.SweepStarted {
-	started := &record.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, Again: s.j.job.Again, Resumed: s.j.job.Resume}
+	started := &record.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, EarlierRun: s.j.job.Again, Resumed: s.j.job.Resume}
 	if len(s.run) > 0 {
 		started.First = s.first(int(s.run[0].First))
 	}
@@ -177,7 +177,7 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 	for _, p := range fx.InputRequests {
 		a.Go(func() {
 			var set staging.Name
-			err := results.ErrOver
+			err := results.ErrRunEnded
 			t.with(ctx, p.Job, func(ctx context.Context, j *jobRun) { set, err = j.sweep.prepare(ctx, p) })
 			text := ""
 			if err != nil {
@@ -190,7 +190,7 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 	}
 	for _, g := range fx.BundleCollects {
 		a.Go(func() {
-			text, err := "", results.ErrOver
+			text, err := "", results.ErrRunEnded
 			t.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })
 			if err != nil {
 				text = err.Error()
@@ -316,7 +316,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 	}
 	if b.away != nil {
 		s.noteParked(e.Peer.Site, *b.away, s.numbers(e.Bundle.Ended))
-		told.Away = len(e.Bundle.Ended)
+		told.Undelivered = len(e.Bundle.Ended)
 		return told
 	}
 	for i := range e.Bundle.Ended {

@@ -39,8 +39,8 @@ type receivedBundle struct {
 	said    map[uint32]said // by the index of the task
 	placed  []string        // the bundle's files and directories in the output directory
 
-	away       *record.Away // where the bundle is parked; nil if it is on this machine
-	incomplete *record.Away // where the tasks that have unsendable files are parked
+	away       *record.Undelivered // where the bundle is parked; nil if it is on this machine
+	incomplete *record.Undelivered // where the tasks that have unsendable files are parked
 }
 
 // said describes the stdout and stderr of a task.
@@ -91,10 +91,10 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	if err != nil {
 		s.removePart(b)
 		parked, ok := errors.AsType[*results.ParkedError](err)
-		if !ok || parked.Away.Path == "" {
+		if !ok || parked.Undelivered.Path == "" {
 			return err
 		}
-		b.away = &parked.Away
+		b.away = &parked.Undelivered
 	}
 	incomplete := slices.DeleteFunc(slices.Clone(g.Bundle.Ended), func(t wire.TaskEnd) bool { return t.Missing == 0 })
 	if err == nil && len(incomplete) > 0 {
@@ -346,16 +346,16 @@ func (s *sweepRun) park(b *receivedBundle, why error) {
 
 // parkedTasks are the tasks whose results are parked in one place for one reason.
 type parkedTasks struct {
-	record.Away
+	record.Undelivered
 	site    string
 	numbers []int
 }
 
-func (s *sweepRun) noteParked(site string, away record.Away, list []wire.TaskNumber) {
-	i := slices.IndexFunc(s.parked, func(p *parkedTasks) bool { return p.site == site && p.Away == away })
+func (s *sweepRun) noteParked(site string, away record.Undelivered, list []wire.TaskNumber) {
+	i := slices.IndexFunc(s.parked, func(p *parkedTasks) bool { return p.site == site && p.Undelivered == away })
 	if i < 0 {
 		i = len(s.parked)
-		s.parked = append(s.parked, &parkedTasks{Away: away, site: site})
+		s.parked = append(s.parked, &parkedTasks{Undelivered: away, site: site})
 	}
 	for _, t := range list {
 		s.parked[i].numbers = append(s.parked[i].numbers, int(t.Number))
@@ -364,12 +364,12 @@ func (s *sweepRun) noteParked(site string, away record.Away, list []wire.TaskNum
 
 // reportParked emits a warning for each location with parked task results, and returns the locations for
 // the report.
-func (s *sweepRun) reportParked() (list []record.Away) {
+func (s *sweepRun) reportParked() (list []record.Undelivered) {
 	for _, p := range s.parked {
 		n := len(p.numbers)
 		p.Tasks = tasks.Ranges(p.numbers)
-		list = append(list, p.Away)
-		s.j.events.Emit(record.Warned{Site: p.site, Text: fmt.Sprintf("the results of %d %s are not all here: %v", n, format.Plural(n, "task"), &p.Away)})
+		list = append(list, p.Undelivered)
+		s.j.events.Emit(record.Warned{Site: p.site, Text: fmt.Sprintf("the results of %d %s are not all here: %v", n, format.Plural(n, "task"), &p.Undelivered)})
 	}
 	return list
 }

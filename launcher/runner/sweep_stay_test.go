@@ -107,10 +107,10 @@ func TestTasksStay(t *testing.T) {
 			close(x.Graceful)
 			r := x.End(2 * time.Minute)
 			report, err := record.ReadReport(filepath.Join(r.Out, "report.json"))
-			if err != nil || r.Exit == 0 || len(report.Sweep.Away) != 1 || !strings.HasPrefix(report.Sweep.Away[0].Tasks, listed) {
+			if err != nil || r.Exit == 0 || len(report.Sweep.Undelivered) != 1 || !strings.HasPrefix(report.Sweep.Undelivered[0].Tasks, listed) {
 				t.Fatalf("exit %d, report %+v, error %v; want one place with tasks %s", r.Exit, report.Sweep, err, listed)
 			}
-			away := report.Sweep.Away[0]
+			away := report.Sweep.Undelivered[0]
 			if out, err := exec.Command("sh", "-c", away.Fetch).CombinedOutput(); err != nil {
 				t.Errorf("%s: %v: %s", away.Fetch, err, out)
 			}

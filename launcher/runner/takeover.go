@@ -47,7 +47,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 		return nil
 	}
 	saved := new(SavedJob)
-	if gob.NewDecoder(bytes.NewReader(keys.Sweeps[run.Begun.Run].Command)).Decode(saved) != nil {
+	if gob.NewDecoder(bytes.NewReader(keys.Sweeps[run.Header.Run].Command)).Decode(saved) != nil {
 		return nil
 	}
 	if saved.inputs, err = readSnapshotIndex(filepath.Join(run.Path, snapshotIndexName)); err != nil {

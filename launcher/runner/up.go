@@ -33,7 +33,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 		return nil, errors.New("no sites")
 	}
 	id := string(session.NewID())
-	begun := record.Begun{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
+	begun := record.Header{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
 	pilots := pilotsForAnyJob(&cfg)
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
 	if err := sites.CapacityOf(cfg.Size.Wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {

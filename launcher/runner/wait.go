@@ -30,7 +30,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		if timeout == nil {
 			timeout = time.After(stopTimeout)
 			j.stop(job.Interrupted, true)
-			j.sink.StayNow()
+			j.sink.StopWaiting()
 		}
 	}
 	for {
@@ -46,7 +46,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		case <-timeout:
 			if !late || j.sink.Parking() {
 				late = true
-				j.sink.Stay()
+				j.sink.StopReceiving()
 				timeout = time.After(parkTimeout)
 				continue
 			}

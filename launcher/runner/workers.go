@@ -41,7 +41,7 @@ func (j *jobRun) shunned(e core.PilotShunned) {
 	j.events.Emit(record.Warned{
 		Site: e.Peer.Site,
 		Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, format.Reason(e.Reason)),
-		Code: record.WarnPilotShunned,
+		Code: record.WarnPilotExcluded,
 	})
 }
 
@@ -109,21 +109,21 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		}
 	}
 	j.demand.Worker(e.Key.Rank, e.Change)
-	var away *record.Away
+	var away *record.Undelivered
 	if e.Change.Final() {
-		away = j.sink.Away(e.Key)
+		away = j.sink.Undelivered(e.Key)
 	}
 	if away != nil {
 		j.events.Emit(record.WorkerWarning(e.Peer.Site, int(e.Key.Rank), "not all that it left is here: "+away.String()))
 	}
 	w := record.WorkerChanged{
-		GoesOn:  !e.From.Root.IsZero(),
-		Away:    away,
-		Rank:    int(e.Key.Rank),
-		Attempt: int(e.Key.Attempt),
-		Site:    e.Peer.Site,
-		Host:    e.Peer.Name,
-		State:   workerStates[e.Change],
+		Resumes:     !e.From.Root.IsZero(),
+		Undelivered: away,
+		Rank:        int(e.Key.Rank),
+		Attempt:     int(e.Key.Attempt),
+		Site:        e.Peer.Site,
+		Host:        e.Peer.Name,
+		State:       workerStates[e.Change],
 	}
 	if e.Peer.Role == wire.RoleHub {
 		w.Host = "" // the worker ran elsewhere, as an earlier event reported

@@ -218,7 +218,7 @@ func (s *Session) stopNode() {
 // Leftovers returns the resources that the ledger does not list as removed, with the reasons.
 func (s *Session) Leftovers() []record.Leftover {
 	ledger := s.cfg.Record.Ledger
-	return record.LeftoversOf(ledger.All(), func(m record.Made) string {
+	return record.LeftoversOf(ledger.All(), func(m record.Resource) string {
 		if site := s.Site(m.Site); site != nil {
 			return site.UncleanReason()
 		}

@@ -48,7 +48,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 		must(t, err)
 		polls, err := state.Polls()
 		must(t, err)
-		dir, err := state.Create(record.Begun{Run: string(NewID()), Time: time.Now()})
+		dir, err := state.Create(record.Header{Run: string(NewID()), Time: time.Now()})
 		must(t, err)
 		defer dir.Close()
 		events := record.NewEmitter(dir.Name, dir.Journal, func(e record.Event) {
@@ -328,7 +328,7 @@ func TestAddSiteWhileAJobWaits(t *testing.T) {
 		}
 
 		dir := w.cfg.Record
-		if !slices.ContainsFunc(dir.Ledger.All(), func(m record.Made) bool { return m.Site == "second" }) {
+		if !slices.ContainsFunc(dir.Ledger.All(), func(m record.Resource) bool { return m.Site == "second" }) {
 			t.Error("the ledger does not know the new site")
 		}
 		if got := dir.Journal.Status().Sites; len(got) != 2 {

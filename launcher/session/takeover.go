@@ -67,5 +67,5 @@ func (s *Session) EarlierSites() []string {
 // AgentsLeft reports whether hubs or pilots may have outlived the clean-up.
 func (s *Session) AgentsLeft() bool {
 	ledger := s.cfg.Record.Ledger
-	return slices.ContainsFunc(ledger.Open(), func(m record.Made) bool { return m.Kind == record.KindHub || m.Kind == record.KindPilot })
+	return slices.ContainsFunc(ledger.Open(), func(m record.Resource) bool { return m.Kind == record.KindHub || m.Kind == record.KindPilot })
 }

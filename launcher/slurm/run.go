@@ -111,7 +111,7 @@ func (r *run) event(e record.Event) {
 	case record.Warned:
 		r.q.warn(r.job.ID(), warningText(d))
 	case record.PackagesFound:
-		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Doing, "sending them to the hosts")))
+		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Step, "sending them to the hosts")))
 	}
 }
 

@@ -120,7 +120,7 @@ func (p *Printer) Event(e record.Event) {
 			p.running[w.Rank] = true
 		case record.WorkerGranted:
 			delete(p.running, w.Rank)
-			if w.Attempt > 1 && !w.GoesOn {
+			if w.Attempt > 1 && !w.Resumes {
 				p.output.again(w.Rank, w.Attempt)
 			}
 		case record.WorkerDone, record.WorkerLost, record.WorkerStopped:
@@ -197,13 +197,13 @@ func (p *Printer) line(e record.Event) string {
 			return ""
 		}
 		switch {
-		case d.Takes != "" && d.Sweep != nil:
-			p.screen.Printf("run %s: %s", e.Run, d.Takes)
+		case d.Inputs != "" && d.Sweep != nil:
+			p.screen.Printf("run %s: %s", e.Run, d.Inputs)
 			return p.sweep.begin(d.Sweep)
 		case d.Sweep != nil:
 			return fmt.Sprintf("run %s: %s", e.Run, p.sweep.begin(d.Sweep))
-		case d.Takes != "":
-			return fmt.Sprintf("run %s: %s", e.Run, d.Takes)
+		case d.Inputs != "":
+			return fmt.Sprintf("run %s: %s", e.Run, d.Inputs)
 		}
 		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, format.Plural(d.Workers, "worker"))
 	case record.Noted:
@@ -244,8 +244,8 @@ func (p *Printer) line(e record.Event) string {
 	case record.PackagesFound:
 		switch {
 		case p.o.Quiet:
-		case d.Doing != "":
-			return fmt.Sprintf("packages of %s: %s", d.From, d.Doing)
+		case d.Step != "":
+			return fmt.Sprintf("packages of %s: %s", d.From, d.Step)
 		default:
 			return fmt.Sprintf("packages of %s: %s", d.From, bytesize.Format(d.Bytes))
 		}

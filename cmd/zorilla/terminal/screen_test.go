@@ -162,7 +162,7 @@ func TestView(t *testing.T) {
 	st := record.Status{Workers: 40, Running: 12, Done: 3, Failed: 1, Lost: 2, Started: time.Unix(0, 0)}
 	for i := range 6 {
 		st.Sites = append(st.Sites, record.SiteStatus{SiteChanged: record.SiteChanged{Site: fmt.Sprintf("site%d", i), State: record.SiteUp, Wanted: 4, Submitted: 3, Up: 2},
-			Running: 5, Done: 1, Sent: 12e6, Got: 3400})
+			Running: 5, Done: 1, Sent: 12e6, Received: 3400})
 	}
 	st.Sites[1].State, st.Sites[1].Error = record.SiteFailed, "connection refused\nand more"
 	st.Sites[2].Site = "a\x1b[31mevil" // never sent to the terminal as it is

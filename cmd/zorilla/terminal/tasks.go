@@ -139,7 +139,7 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
 		return fmt.Sprintf("taking over from a launcher that is gone; %d of %d results are here", d.Done, d.Tasks)
 	}
-	if left := d.Tasks - d.Done; d.Again != "" {
+	if left := d.Tasks - d.Done; d.EarlierRun != "" {
 		return fmt.Sprintf("%d of %d tasks, the first: %s", left, d.Tasks, d.First)
 	}
 	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
@@ -177,10 +177,10 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	if st.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", st.Failed)
 	}
-	if st.Away > 0 {
-		text += fmt.Sprintf(", %d not brought home", st.Away)
+	if st.Undelivered > 0 {
+		text += fmt.Sprintf(", %d not brought home", st.Undelivered)
 	}
-	missing := st.Tasks - st.Done - st.Failed - st.Away
+	missing := st.Tasks - st.Done - st.Failed - st.Undelivered
 	if missing > 0 {
 		text += fmt.Sprintf(", %d not run", missing)
 	}

@@ -77,8 +77,8 @@ func siteLine(s record.SiteStatus, name int) string {
 	case s.Running+s.Done > 0:
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
-	if s.Sent+s.Got > 0 {
-		fmt.Fprintf(&b, ", %s out, %s in", bytesize.Format(s.Sent), bytesize.Format(s.Got))
+	if s.Sent+s.Received > 0 {
+		fmt.Fprintf(&b, ", %s out, %s in", bytesize.Format(s.Sent), bytesize.Format(s.Received))
 	}
 	switch {
 	case s.Error != "":

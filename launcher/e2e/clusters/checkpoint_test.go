@@ -45,7 +45,7 @@ func train(x *e2e.Live, site string) (rank int) {
 	for step, next := range []func(){func() { x.B.OpenGates() }, x.B.CloseGates} {
 		x.Await(fmt.Sprintf("step %d is safe", step+1), 2*time.Minute, func(e record.Event) bool {
 			c, ok := e.Data.(record.Checkpoint)
-			return ok && c.Step != nil && *c.Step == int64(step+1) && c.Home && c.Site == site
+			return ok && c.Step != nil && *c.Step == int64(step+1) && c.AtLauncher && c.Site == site
 		})
 		next()
 	}

@@ -22,18 +22,18 @@ func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	d, err := state.Create(record.Begun{Run: run, PID: 1})
+	d, err := state.Create(record.Header{Run: run, PID: 1})
 	if err != nil {
 		b.T.Fatal(err)
 	}
 	defer d.Close()
-	what := record.What{URLs: []string{url}, Path: scratch}
-	made := []record.Made{{Site: "bad", Kind: record.KindLogin, What: what}, {Site: "bad", Host: host, Kind: record.KindDir, What: record.What{Path: scratch}}}
+	what := record.Details{URLs: []string{url}, Path: scratch}
+	made := []record.Resource{{Site: "bad", Kind: record.KindLogin, Details: what}, {Site: "bad", Host: host, Kind: record.KindDir, Details: record.Details{Path: scratch}}}
 	for _, kind := range also {
-		made = append(made, record.Made{Site: "bad", Host: host, Kind: kind, What: record.What{Path: scratch}})
+		made = append(made, record.Resource{Site: "bad", Host: host, Kind: kind, Details: record.Details{Path: scratch}})
 	}
 	for _, m := range made {
-		if _, err := d.Ledger.Make(m); err != nil {
+		if _, err := d.Ledger.Declare(m); err != nil {
 			b.T.Fatal(err)
 		}
 	}

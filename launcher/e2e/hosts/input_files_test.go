@@ -125,7 +125,7 @@ func TestInputTree(t *testing.T) {
 	if want := "worker 0: --output nothing-* matches no file"; !strings.Contains(text, want) {
 		t.Errorf("warned of %q; want %q", text, want)
 	}
-	if f := r.Report.Workers[0].Files; f == nil || len(f.NotMade) != 1 || f.NotMade[0].Name != "out.link" {
+	if f := r.Report.Workers[0].Files; f == nil || len(f.NotCreated) != 1 || f.NotCreated[0].Name != "out.link" {
 		t.Errorf("the report has %+v of a link that leads outside", f)
 	}
 	if _, err := os.Lstat(filepath.Join(r.Out, "worker-0", "out.link")); err == nil {

@@ -94,11 +94,11 @@ func TestKeepFiles(t *testing.T) {
 		t.Errorf("the second run sent %d bytes and printed %q, want %q", sent, got, sum)
 	}
 	report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state")})
-	i := slices.IndexFunc(report.Kept, func(m record.Made) bool { return m.Kind == record.KindFiles })
+	i := slices.IndexFunc(report.Kept, func(m record.Resource) bool { return m.Kind == record.KindFiles })
 	if err != nil || i < 0 {
 		t.Fatalf("gc lists %+v, error %v", report.Kept, err)
 	}
-	dir := report.Kept[i].What.Path
+	dir := report.Kept[i].Details.Path
 	if got := e2e.OnHost(t, farm.Plain, `stat -c '%a %U' "$1" && touch -d '8 days ago' "$1"/*`, dir); strings.TrimSpace(got) != "700 alice" {
 		t.Errorf("%s is %q", dir, got)
 	}

@@ -36,7 +36,7 @@ func TestPackages(t *testing.T) {
 		}
 		var told int64
 		for _, e := range events {
-			if p, ok := e.Data.(record.PackagesFound); ok && p.Doing == "" {
+			if p, ok := e.Data.(record.PackagesFound); ok && p.Step == "" {
 				told = p.Bytes
 			}
 		}

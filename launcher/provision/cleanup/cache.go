@@ -17,14 +17,14 @@ type caches struct {
 	Options
 	sites   map[string]*gat.Site // by URLs; nil if the login failed
 	removed map[[3]string]bool   // by URLs, host and path; false if the removal failed
-	emptied []record.Made
+	emptied []record.Resource
 }
 
-func isCache(m record.Made) bool { return m.What.Cache && !m.Removed }
+func isCache(m record.Resource) bool { return m.Details.Cache && !m.Removed }
 
 // emptyCaches removes the sites' caches and returns those that it removed. It does nothing while any run
 // is active, because that run may use a cache.
-func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Made, error) {
+func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Resource, error) {
 	all, err := state.Runs()
 	if err != nil || slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Running }) {
 		return nil, err
@@ -34,7 +34,7 @@ func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.
 		if !slices.ContainsFunc(r.Kept, isCache) {
 			continue
 		}
-		run, e := state.Adopt(r.Begun.Run)
+		run, e := state.Adopt(r.Header.Run)
 		if e == nil {
 			defer run.Close() // logins record their operations in the run, so it must remain open
 			e = c.emptyOf(ctx, run)
@@ -50,16 +50,16 @@ func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.
 }
 
 func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
-	logins := make(map[string]record.What)
+	logins := make(map[string]record.Details)
 	for _, m := range run.Ledger.All() {
 		if m.Kind == record.KindLogin {
-			logins[m.Site] = m.What
+			logins[m.Site] = m.Details
 		}
 		if !isCache(m) {
 			continue
 		}
 		urls := fmt.Sprint(logins[m.Site].URLs)
-		key := [3]string{urls, m.Host, m.What.Path}
+		key := [3]string{urls, m.Host, m.Details.Path}
 		var e error
 		if _, tried := c.sites[urls]; !tried {
 			c.sites[urls], e = logIn(ctx, c.Options, run, m.Site, logins[m.Site])
@@ -81,7 +81,7 @@ func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
 	return err
 }
 
-func removeCache(ctx context.Context, site *gat.Site, m record.Made) (err error) {
+func removeCache(ctx context.Context, site *gat.Site, m record.Resource) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if m.Host != "" {
@@ -95,7 +95,7 @@ func removeCache(ctx context.Context, site *gat.Site, m record.Made) (err error)
 	}
 	const script = `gat_remove "$1" >&2; rmdir "${1%/*}" 2>/dev/null; [ ! -e "$1" ]`
 	h := &host.Host{Name: site.Name(), Behind: m.Host, Gat: site}
-	_, err = h.Script(ctx, gat.RemoveScript+script, nil, m.What.Path)
+	_, err = h.Script(ctx, gat.RemoveScript+script, nil, m.Details.Path)
 	return err
 }
 

@@ -50,16 +50,16 @@ type Options struct {
 // Report describes the result of [Run].
 type Report struct {
 	Runs      []RunReport
-	Elsewhere []record.RunInfo // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo // skipped sweeps whose sites may have results for the next launcher
-	Kept      []record.Made    // pilots, files and packages that sites retain for later runs, without duplicates
-	Emptied   []record.Made    // such entries that were in a site's cache and are now removed
+	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
+	Alone     []record.RunInfo  // skipped sweeps whose sites may have results for the next launcher
+	Kept      []record.Resource // pilots, files and packages that sites retain for later runs, without duplicates
+	Emptied   []record.Resource // such entries that were in a site's cache and are now removed
 }
 
 // RunReport describes the cleanup of one run.
 type RunReport struct {
 	Run     string
-	Removed []record.Made     // resources that are confirmed to be gone
+	Removed []record.Resource // resources that are confirmed to be gone
 	Left    []record.Leftover // resources that may still exist, with the reason
 	Results []Results         // results that existed only on a host; kept ones are not listed in Left
 }
@@ -94,7 +94,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			case record.Resumable(r):
 				report.Alone = append(report.Alone, r)
 			case !r.Running:
-				names = append(names, r.Begun.Run)
+				names = append(names, r.Header.Run)
 			case r.Elsewhere():
 				report.Elsewhere = append(report.Elsewhere, r)
 			}
@@ -124,14 +124,16 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			report.Kept = slices.DeleteFunc(report.Kept, samePlace(m))
 		}
 	}
-	if _, err := state.Prune(record.KeepRuns); err != nil {
+	if _, err := state.Prune(record.RunRetention); err != nil {
 		errs = append(errs, err)
 	}
 	return report, errors.Join(errs...)
 }
 
-func samePlace(m record.Made) func(record.Made) bool {
-	return func(k record.Made) bool { return k.Site == m.Site && k.Host == m.Host && k.What.Path == m.What.Path }
+func samePlace(m record.Resource) func(record.Resource) bool {
+	return func(k record.Resource) bool {
+		return k.Site == m.Site && k.Host == m.Host && k.Details.Path == m.Details.Path
+	}
 }
 
 // siteHost identifies the host of a site on which resources were created.
@@ -147,12 +149,12 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 		return report, err
 	}
 	defer run.Close()
-	logins := make(map[string]record.What)
-	made := make(map[siteHost][]record.Made)
+	logins := make(map[string]record.Details)
+	made := make(map[siteHost][]record.Resource)
 	hosts := make(map[string][]siteHost) // by site
 	for _, m := range run.Ledger.All() {
 		if m.Kind == record.KindLogin {
-			logins[m.Site] = m.What
+			logins[m.Site] = m.Details
 		}
 		if !m.Leftover() {
 			continue
@@ -224,9 +226,9 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	os.Remove(filepath.Join(run.Path, record.ControlSocket))
 	os.Remove(filepath.Join(run.Path, record.NodeSocket))
 	os.Remove(filepath.Join(run.Path, record.AccessSocket))
-	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Made) bool { return kept[m.Seq] })
-	report.Left = record.LeftoversOf(left, func(m record.Made) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
-	slices.SortFunc(report.Removed, func(a, b record.Made) int { return a.Seq - b.Seq })
+	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Resource) bool { return kept[m.Seq] })
+	report.Left = record.LeftoversOf(left, func(m record.Resource) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
+	slices.SortFunc(report.Removed, func(a, b record.Resource) int { return a.Seq - b.Seq })
 	return report, nil
 }
 
@@ -240,7 +242,7 @@ func dropSaved(run *record.Dir) error {
 }
 
 // logIn logs in to a site.
-func logIn(ctx context.Context, o Options, run *record.Dir, name string, login record.What) (*gat.Site, error) {
+func logIn(ctx context.Context, o Options, run *record.Dir, name string, login record.Details) (*gat.Site, error) {
 	var urls []*url.URL
 	for _, text := range login.URLs {
 		u, err := url.Parse(text)
@@ -263,7 +265,7 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 }
 
 // cleanHost cleans one host of a site.
-func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login record.What, made []record.Made) error {
+func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login record.Details, made []record.Resource) error {
 	h := &host.Host{Name: p.site, Behind: p.host, Gat: site, Scratch: login.Path}
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, r, site, h, p, made)
@@ -285,9 +287,9 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 }
 
 // cleanFiles ends the run's processes on a host and removes the run's files.
-func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Made) error {
+func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
 	run := r.run
-	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
+	if begun := run.Ledger.Header(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
 		return fmt.Errorf("it is on %s: type \"zorilla gc %s\" there", begun.On.Name, run.Name)
 	}
 	if p.host != "" {
@@ -311,8 +313,8 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	defer cancel()
 	var jobs []gat.JobID
 	for _, m := range made {
-		if m.What.Job != "" {
-			jobs = append(jobs, gat.JobID(m.What.Job))
+		if m.Details.Job != "" {
+			jobs = append(jobs, gat.JobID(m.Details.Job))
 		}
 	}
 	if len(jobs) > 0 {
@@ -320,7 +322,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 			return err
 		}
 	}
-	if !slices.ContainsFunc(made, func(m record.Made) bool { return m.Kind != record.KindResults }) {
+	if !slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind != record.KindResults }) {
 		return nil
 	}
 	if p.local && !slices.ContainsFunc(dirs, func(d dirMade) bool { return d.base != "" }) {
@@ -349,14 +351,14 @@ type dirMade struct {
 
 // dirsOf returns the locations of the session's directories from the ledger's entries. If none is
 // recorded, it returns one empty dirMade, because a directory may exist anyway.
-func dirsOf(made []record.Made, local bool) (dirs []dirMade) {
+func dirsOf(made []record.Resource, local bool) (dirs []dirMade) {
 	for _, m := range made {
 		if m.Kind != record.KindDir {
 			continue
 		}
-		d := dirMade{below: m.What.Path}
+		d := dirMade{below: m.Details.Path}
 		if m.Confirmed {
-			d = dirMade{base: parentOf(m.What.Path, local)}
+			d = dirMade{base: parentOf(m.Details.Path, local)}
 		}
 		if !slices.Contains(dirs, d) {
 			dirs = append(dirs, d)
@@ -381,14 +383,14 @@ func parentOf(dir string, local bool) string {
 }
 
 // removeLocal removes the directories that the run may have created on this machine.
-func removeLocal(made []record.Made) error {
+func removeLocal(made []record.Resource) error {
 	var errs []error
 	for _, m := range made {
-		if m.Kind != record.KindDir || m.What.Path == "" {
+		if m.Kind != record.KindDir || m.Details.Path == "" {
 			continue
 		}
-		errs = append(errs, disk.Remove(m.What.Path))
-		os.Remove(filepath.Dir(m.What.Path)) // succeeds only if the parent is empty
+		errs = append(errs, disk.Remove(m.Details.Path))
+		os.Remove(filepath.Dir(m.Details.Path)) // succeeds only if the parent is empty
 	}
 	return errors.Join(errs...)
 }

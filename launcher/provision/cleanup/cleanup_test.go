@@ -44,7 +44,7 @@ func newRun(t *testing.T) *deadRun {
 	}
 	state, err := record.OpenState(r.opts.State)
 	must(t, err)
-	r.run, err = state.Create(record.Begun{Run: string(session), Time: time.Now(), Out: t.TempDir()})
+	r.run, err = state.Create(record.Header{Run: string(session), Time: time.Now(), Out: t.TempDir()})
 	must(t, err)
 	return r
 }
@@ -73,22 +73,22 @@ func (r *deadRun) site(scheme, name string) *hosttest.Host {
 		h.Queue, h.HoldJobs = new(gat.QueueInfo), true
 	}
 	r.machines[name] = h.Machine
-	r.made(record.Made{Site: name, Kind: record.KindLogin, What: record.What{URLs: []string{scheme + "://" + name}}})
+	r.made(record.Resource{Site: name, Kind: record.KindLogin, Details: record.Details{URLs: []string{scheme + "://" + name}}})
 	return h
 }
 
 // planned records a resource whose creation was never confirmed.
-func (r *deadRun) planned(m record.Made) int {
-	seq, err := r.run.Ledger.Make(m)
+func (r *deadRun) planned(m record.Resource) int {
+	seq, err := r.run.Ledger.Declare(m)
 	must(r.t, err)
 	return seq
 }
 
-func (r *deadRun) made(m record.Made) { must(r.t, r.run.Ledger.Confirm(r.planned(m), nil)) }
+func (r *deadRun) made(m record.Resource) { must(r.t, r.run.Ledger.Confirm(r.planned(m), nil)) }
 
 // dir creates and records the session's directory on a host.
 func (r *deadRun) dir(site, behind string, h *hosttest.Host) {
-	r.made(record.Made{Site: site, Host: behind, Kind: record.KindDir, What: record.What{Path: h.MakeSession(session)}})
+	r.made(record.Resource{Site: site, Host: behind, Kind: record.KindDir, Details: record.Details{Path: h.MakeSession(session)}})
 }
 
 // login logs in to a host until the test ends.
@@ -150,8 +150,8 @@ func TestAgentsAndDirectories(t *testing.T) {
 		head.Behind = map[string]*gatmem.Machine{"node": node.Machine}
 		r.dir("lab", "", head)
 		r.dir("lab", "node", node)
-		r.made(record.Made{Site: "lab", Kind: record.KindHub, What: record.What{Job: string(r.submit(head, ""))}})
-		r.made(record.Made{Site: "lab", Host: "node", Kind: record.KindPilot, What: record.What{Job: string(r.submit(node, ""))}})
+		r.made(record.Resource{Site: "lab", Kind: record.KindHub, Details: record.Details{Job: string(r.submit(head, ""))}})
+		r.made(record.Resource{Site: "lab", Host: "node", Kind: record.KindPilot, Details: record.Details{Job: string(r.submit(node, ""))}})
 		logins := head.Calls(gat.OpLogIn)
 		r.wantGC(4, 0)
 		wantEmpty(t, head, node)
@@ -168,7 +168,7 @@ func TestAgentsAndDirectories(t *testing.T) {
 func TestUnconfirmedDirectory(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("mem", "lab")
-		r.planned(record.Made{Site: "lab", Kind: record.KindDir})
+		r.planned(record.Resource{Site: "lab", Kind: record.KindDir})
 		h.MakeSession(session)
 		r.wantGC(1, 0)
 		wantEmpty(t, h)
@@ -181,8 +181,8 @@ func TestQueuedJobs(t *testing.T) {
 		r.dir("das", "", h)
 		known, unknown, foreign := r.submit(h, "ours"), r.submit(h, "ours"), r.submit(h, "theirs")
 		h.Start(known)
-		r.made(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Jobs: []string{string(known)}}})
-		r.planned(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Name: "ours"}}) // the answer was lost
+		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(known)}}})
+		r.planned(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours"}}) // the answer was lost
 		r.wantGC(3, 0)
 		wantEmpty(t, h)
 		got := []gat.State{r.state(h, known), r.state(h, unknown), r.state(h, foreign)}
@@ -196,7 +196,7 @@ func TestSiteWithoutShell(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("noshell", "gram")
 		id := r.submit(h, "ours")
-		r.made(record.Made{Site: "gram", Kind: record.KindJob, What: record.What{Jobs: []string{string(id)}}})
+		r.made(record.Resource{Site: "gram", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(id)}}})
 		r.wantGC(1, 0)
 		if state, commands := r.state(h, id), h.Calls(gat.OpRun); state != gat.Cancelled || commands > 0 {
 			t.Errorf("the job is %v after %d commands, want it cancelled without any", state, commands)
@@ -208,7 +208,7 @@ func TestSilentSchedulerLeavesTimeForFiles(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("queue", "das")
 		r.dir("das", "", h)
-		r.made(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Jobs: []string{string(r.submit(h, "ours"))}}})
+		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(r.submit(h, "ours"))}}})
 		h.Fault(gat.OpStatus, -1, gatmem.Hang)
 		r.wantGC(0, 2)
 		wantEmpty(t, h)
@@ -258,9 +258,9 @@ func TestRunningSessionIsLeftAlone(t *testing.T) {
 func TestKeptFilesAndCaches(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("mem", "lab")
-		r.made(record.Made{Site: "lab", Kind: record.KindBinary, What: record.What{Path: "/scratch/pilot", Keep: true}})
-		r.made(record.Made{Site: "lab", Kind: record.KindFiles, What: record.What{Path: "/scratch/files", Keep: true, Cache: true}})
-		r.made(record.Made{Site: "lab", Kind: record.KindPackages, What: record.What{Path: "/scratch/packages", Keep: true, Cache: true}})
+		r.made(record.Resource{Site: "lab", Kind: record.KindBinary, Details: record.Details{Path: "/scratch/pilot", Keep: true}})
+		r.made(record.Resource{Site: "lab", Kind: record.KindFiles, Details: record.Details{Path: "/scratch/files", Keep: true, Cache: true}})
+		r.made(record.Resource{Site: "lab", Kind: record.KindPackages, Details: record.Details{Path: "/scratch/packages", Keep: true, Cache: true}})
 		report := r.gc()
 		if len(report.Kept) != 1 || report.Kept[0].Kind != record.KindBinary || len(report.Emptied) != 2 || h.Calls(gat.OpRun) != 2 {
 			t.Errorf("got %+v, want the binary kept and two caches emptied", report)

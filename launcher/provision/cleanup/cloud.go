@@ -18,12 +18,12 @@ import (
 
 // rents reports whether a run has sent orders to a site.
 func rents(run *record.Dir, site string) bool {
-	return slices.ContainsFunc(run.Ledger.All(), func(m record.Made) bool { return m.Site == site && m.Kind == record.KindOrder })
+	return slices.ContainsFunc(run.Ledger.All(), func(m record.Resource) bool { return m.Site == site && m.Kind == record.KindOrder })
 }
 
 // cleanCloud removes a run's resources at a cloud. Files and processes on the instances disappear with the
 // instances.
-func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, login record.What) error {
+func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, login record.Details) error {
 	if len(login.URLs) == 0 {
 		return fmt.Errorf("the ledger has no URL of site %s", site)
 	}

@@ -20,18 +20,18 @@ var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * ti
 // CancelQueued cancels the jobs of the ledger entries in made, and repeats that until the queue has none
 // of them. If going is not nil, it reports which jobs are about to end by themselves. The first round does
 // not cancel those.
-func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Made, going func(gat.JobID) bool) error {
+func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, going func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {
 		if m.Kind != record.KindJob {
 			continue
 		}
-		for _, id := range m.What.Jobs {
+		for _, id := range m.Details.Jobs {
 			ids = append(ids, gat.JobID(id))
 		}
-		if m.What.Name != "" && !slices.Contains(names, m.What.Name) {
-			names = append(names, m.What.Name)
+		if m.Details.Name != "" && !slices.Contains(names, m.Details.Name) {
+			names = append(names, m.Details.Name)
 		}
 	}
 	if len(ids) == 0 && len(names) == 0 {

@@ -74,7 +74,7 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 		r.Action = s.Decide(ctx, r)
 	}
 	if r.Action == Fetch {
-		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Begun().Out, ".")); err != nil {
+		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Header().Out, ".")); err != nil {
 			return fmt.Errorf("fetch the results in %s, which stay there: %w", r.Path, err)
 		}
 	}
@@ -100,12 +100,12 @@ func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirMade)
 }
 
 // removeParked removes the parked results of a host, unless they are to be kept.
-func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.Made) error {
+func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.Resource) error {
 	for _, m := range made {
-		if m.Kind != record.KindResults || m.What.Path == "" {
+		if m.Kind != record.KindResults || m.Details.Path == "" {
 			continue
 		}
-		err := s.save(ctx, h, Results{Path: m.What.Path, Until: m.What.Until}, "", m.What.Out)
+		err := s.save(ctx, h, Results{Path: m.Details.Path, Until: m.Details.Until}, "", m.Details.Out)
 		if errors.Is(err, errKept) {
 			s.kept[m.Seq] = true
 			continue
@@ -115,10 +115,10 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.M
 		}
 		removing, cancel := context.WithTimeout(ctx, timeout)
 		const script = `gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
-		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.What.Path)
+		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.Details.Path)
 		cancel()
 		if err != nil {
-			return gat.SiteErrorf(h.Name, "remove %s: %w", m.What.Path, err)
+			return gat.SiteErrorf(h.Name, "remove %s: %w", m.Details.Path, err)
 		}
 	}
 	return nil

@@ -35,8 +35,8 @@ func TestResults(t *testing.T) {
 				if action != cleanup.Keep { // keeping is the default
 					r.opts.Decide = func(context.Context, cleanup.Results) cleanup.Action { return action }
 				}
-				r.made(record.Made{Site: "here", Kind: record.KindLogin, What: record.What{URLs: []string{"local:"}}})
-				r.made(record.Made{Site: "here", Kind: kind, Local: true, What: record.What{Path: dir}})
+				r.made(record.Resource{Site: "here", Kind: record.KindLogin, Details: record.Details{URLs: []string{"local:"}}})
+				r.made(record.Resource{Site: "here", Kind: kind, Local: true, Details: record.Details{Path: dir}})
 				removed := 1
 				if action == cleanup.Keep {
 					removed = 0

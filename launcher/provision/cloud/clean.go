@@ -138,7 +138,7 @@ func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
 	c.Close() // the next login checks the account
 	for _, m := range run.Ledger.All() {
 		if m.Site == c.target.Site {
-			c.account = cmp.Or(c.account, m.What.Account)
+			c.account = cmp.Or(c.account, m.Details.Account)
 		}
 	}
 	return c.clean(ctx, run, nil)
@@ -148,12 +148,12 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listi
 	w := &removal{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}
 	for _, m := range run.Ledger.Open() {
 		if m.Site == c.target.Site && m.Kind == record.KindRented {
-			w.young[m.What.ID] = youngThing{iaas.Resource{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
+			w.young[m.Details.ID] = youngThing{iaas.Resource{Kind: iaas.Kind(m.Details.Name), ID: m.Details.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
 		}
 	}
 	err := c.removeAll(ctx, w)
 	for _, m := range run.Ledger.Open() { // so that a retry need not wait for these to be listed
-		if t, ok := w.removed[m.What.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
+		if t, ok := w.removed[m.Details.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
 			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
 		}
 	}

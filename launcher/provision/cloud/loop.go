@@ -135,7 +135,7 @@ func (s *Renter) record(things ...iaas.Resource) {
 		if s.entries[t.ID] != 0 {
 			continue
 		}
-		entry, err := s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindRented, What: record.What{Name: string(t.Kind), ID: t.ID}})
+		entry, err := s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindRented, Details: record.Details{Name: string(t.Kind), ID: t.ID}})
 		if !s.failed(err) {
 			s.entries[t.ID] = entry
 			s.failed(s.Run.Ledger.Confirm(entry, nil))
@@ -150,8 +150,8 @@ func (s *Renter) bury(list []*budget.Instance) {
 			x.cancel()
 			delete(s.instances, in.ID)
 		}
-		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.What) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
-		s.failed(s.strike(func(m record.Made) bool { return m.What.ID == in.ID || m.Host == in.ID }))
+		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.Details) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
+		s.failed(s.strike(func(m record.Resource) bool { return m.Details.ID == in.ID || m.Host == in.ID }))
 	}
 }
 
@@ -171,7 +171,7 @@ func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
 }
 
 func (s *Renter) tags(order int, expires time.Time) iaas.Tags {
-	begun := s.Run.Ledger.Begun()
+	begun := s.Run.Ledger.Header()
 	return iaas.Tags{Run: s.Run.Name, Site: s.config.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
 }
 
@@ -179,7 +179,7 @@ func (s *Renter) tags(order int, expires time.Time) iaas.Tags {
 func (s *Renter) admit(ctx context.Context, expires time.Time) error {
 	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.config.Cloud.Allow, Port: s.Request.PublicPort}
 	if s.firewall.Run == "" {
-		entry, err := s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: record.What{Name: want.Name(), Account: s.client.account}})
+		entry, err := s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: record.Details{Name: want.Name(), Account: s.client.account}})
 		if err != nil {
 			return err
 		}
@@ -221,8 +221,8 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if err := errors.Join(kept.sent.Validate(), ctx.Err()); err != nil {
 		return err
 	}
-	what := record.What{Name: kept.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
-	if kept.entry, err = s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: what}); err != nil {
+	what := record.Details{Name: kept.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
+	if kept.entry, err = s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: what}); err != nil {
 		return err
 	}
 	market := "the provider"
@@ -305,7 +305,7 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 			}
 		}
 		kept.made = slices.DeleteFunc(kept.made, func(m iaas.Resource) bool { return m.ID == t.ID })
-		s.failed(s.strike(func(m record.Made) bool { return m.What.ID == t.ID }))
+		s.failed(s.strike(func(m record.Resource) bool { return m.Details.ID == t.ID }))
 	}
 	return nil
 }

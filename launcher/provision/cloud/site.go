@@ -283,18 +283,18 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		return true, err
 	}
 	for o, kept := range s.orders {
-		err = errors.Join(err, s.Run.Ledger.Confirm(kept.entry, func(w *record.What) { w.Cost = o.Cost().Dollars() }))
+		err = errors.Join(err, s.Run.Ledger.Confirm(kept.entry, func(w *record.Details) { w.Cost = o.Cost().Dollars() }))
 	}
 	s.note("no instance is left; the run has cost at most %v there", spent)
-	return true, errors.Join(err, s.strike(func(record.Made) bool { return true }))
+	return true, errors.Join(err, s.strike(func(record.Resource) bool { return true }))
 }
 
 // strike marks the site's ledger entries that match which as removed.
-func (s *Renter) strike(which func(record.Made) bool) (err error) {
+func (s *Renter) strike(which func(record.Resource) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
 		if m.Site == s.config.Name && m.Leftover() && which(m) {
 			if m.Kind == record.KindResults {
-				s.warn(fmt.Sprintf("the results in %s could not come home, and are gone with their instance", m.What.Path))
+				s.warn(fmt.Sprintf("the results in %s could not come home, and are gone with their instance", m.Details.Path))
 			}
 			err = errors.Join(err, s.Run.Ledger.Remove(m.Seq, "gone, as the provider tells"))
 		}

@@ -43,10 +43,10 @@ type InstallConfig struct {
 // A Ledger records the resources of a site.
 type Ledger interface {
 	// Add records a resource that is about to be created, and returns the entry's number.
-	Add(kind record.Kind, host string, what record.What) (int, error)
+	Add(kind record.Kind, host string, what record.Details) (int, error)
 
 	// Confirm records that the resource exists.
-	Confirm(seq int, change func(*record.What)) error
+	Confirm(seq int, change func(*record.Details)) error
 }
 
 // Finder returns the pilot binary for a platform. See [binary.Finder].
@@ -89,7 +89,7 @@ func (in *Installer) Equip(ctx context.Context, h *Host, keep bool) error {
 // Probe inspects a host and creates the session's directory there, below scratch if that is set.
 func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	h.Scratch = scratch
-	seq, err := in.cfg.Ledger.Add(record.KindDir, h.Behind, record.What{Path: h.Scratch})
+	seq, err := in.cfg.Ledger.Add(record.KindDir, h.Behind, record.Details{Path: h.Scratch})
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 		return err
 	}
 	in.cfg.Progress.Answered(h.Platform)
-	if err := in.cfg.Ledger.Confirm(seq, func(w *record.What) { w.Path = h.SessionDir(in.cfg.Session) }); err != nil {
+	if err := in.cfg.Ledger.Confirm(seq, func(w *record.Details) { w.Path = h.SessionDir(in.cfg.Session) }); err != nil {
 		return err
 	}
 	return in.permitted(h)
@@ -131,7 +131,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		}
 	}
 	if keep {
-		what := record.What{Path: path.Join(h.Base, "pilot-"+b.Digest), Digest: b.Digest, Keep: true}
+		what := record.Details{Path: path.Join(h.Base, "pilot-"+b.Digest), Digest: b.Digest, Keep: true}
 		if _, err := in.cfg.Ledger.Add(record.KindBinary, h.Behind, what); err != nil {
 			return err
 		}

@@ -147,7 +147,7 @@ func Write(out *record.Out, run *record.Dir) error {
 func newReceipt(h record.History, use *cores) Receipt {
 	r := Receipt{V: 1, Run: h.Run, Unread: h.Unread, Written: time.Now().UTC(), Sites: []Site{}}
 
-	begun, st := h.Begun, use.tally.Status()
+	begun, st := h.Header, use.tally.Status()
 	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskEnv(begun.Command), begun.Dir, begun.Version
 	r.App, r.Workers, r.Ended, r.Exit, r.Error = st.App, st.Workers, st.Ended.UTC(), st.Exit, st.Error
 	if st.Sweep != nil {
@@ -163,7 +163,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	default:
 		r.State = record.RunDead
 	}
-	r.sites(h.Made, st, h.Operations, use.seconds(r.now()))
+	r.sites(h.Resources, st, h.Operations, use.seconds(r.now()))
 	for i := range r.Sites {
 		r.Total.add(r.Sites[i].Usage)
 	}
@@ -179,7 +179,7 @@ func (r *Receipt) now() time.Time {
 }
 
 // sites groups the run's resources, operations and usage by site, and fills in r.Sites.
-func (r *Receipt) sites(made []record.Made, st record.Status, done []record.OperationCount, used map[string]Usage) {
+func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.OperationCount, used map[string]Usage) {
 	var order []string
 	byName := make(map[string]*Site)
 	at := func(name string) *Site {
@@ -200,15 +200,15 @@ func (r *Receipt) sites(made []record.Made, st record.Status, done []record.Oper
 		case m.Kind == "":
 			unknown++
 		case m.Kind == record.KindLogin:
-			at(m.Site).URLs = m.What.URLs
+			at(m.Site).URLs = m.Details.URLs
 		default:
 			s := at(m.Site)
 			s.Resources = append(s.Resources, resourceOf(m))
 			if m.Kind == record.KindOrder {
-				s.Cost += m.What.Cost
+				s.Cost += m.Details.Cost
 			}
 			if m.Kind == record.KindJob {
-				s.Jobs += len(m.What.Jobs)
+				s.Jobs += len(m.Details.Jobs)
 			}
 		}
 	}
@@ -229,20 +229,20 @@ func (r *Receipt) sites(made []record.Made, st record.Status, done []record.Oper
 	}
 }
 
-func resourceOf(m record.Made) Resource {
-	t := Resource{Host: m.Host, Kind: m.Kind, Path: m.What.Path, Name: m.What.Name, Created: m.Time.UTC(), Confirmed: m.Confirmed, Removed: m.RemovedAt, How: m.How,
-		Kept: m.What.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.What.Jobs, Type: m.What.Type, Cost: m.What.Cost}
-	if m.What.ID != "" {
-		t.IDs = []string{m.What.ID}
+func resourceOf(m record.Resource) Resource {
+	t := Resource{Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Name: m.Details.Name, Created: m.Time.UTC(), Confirmed: m.Confirmed, Removed: m.RemovedAt, How: m.How,
+		Kept: m.Details.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.Details.Jobs, Type: m.Details.Type, Cost: m.Details.Cost}
+	if m.Details.ID != "" {
+		t.IDs = []string{m.Details.ID}
 	}
-	if m.Kind == record.KindJob && m.What.Name == "" {
+	if m.Kind == record.KindJob && m.Details.Name == "" {
 		t.Name = m.Name()
 	}
-	if m.What.Job != "" {
-		t.IDs = append(slices.Clone(t.IDs), m.What.Job)
+	if m.Details.Job != "" {
+		t.IDs = append(slices.Clone(t.IDs), m.Details.Job)
 	}
-	if m.What.PID != 0 {
-		t.IDs = append(slices.Clone(t.IDs), fmt.Sprint(m.What.PID))
+	if m.Details.PID != 0 {
+		t.IDs = append(slices.Clone(t.IDs), fmt.Sprint(m.Details.PID))
 	}
 	return t
 }

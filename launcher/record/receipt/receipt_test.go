@@ -34,7 +34,7 @@ var receiptStart = time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
 func TestReceiptCountsCores(t *testing.T) {
 	t.Parallel()
 	state := openState(t, filepath.Join(t.TempDir(), "state"))
-	run, err := state.Create(record.Begun{Run: "abcdefgh", Time: receiptStart, User: "alice", Machine: "laptop", Command: []string{"zorilla", "run", "app"}})
+	run, err := state.Create(record.Header{Run: "abcdefgh", Time: receiptStart, User: "alice", Machine: "laptop", Command: []string{"zorilla", "run", "app"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestReceiptCountsCores(t *testing.T) {
 	worker(60, 1, 2, "das", "n1", record.WorkerExited)
 	emit(62, record.SiteChanged{Site: "das", State: record.SiteClean})
 	emit(70, record.RunEnded{Outcome: record.OutcomeOK, Wall: 70, Idle: 3})
-	seq, err := run.Ledger.Make(record.Made{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/zorilla-1/s-abcdefgh"}})
+	seq, err := run.Ledger.Declare(record.Resource{Site: "das", Kind: record.KindDir, Details: record.Details{Path: "/tmp/zorilla-1/s-abcdefgh"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,12 +135,12 @@ func TestReceiptTextIsPlain(t *testing.T) {
 func TestReceiptOfDamagedRecord(t *testing.T) {
 	t.Parallel()
 	state := openState(t, filepath.Join(t.TempDir(), "state"))
-	run, err := state.Create(record.Begun{Run: "abcdefgh", Time: receiptStart})
+	run, err := state.Create(record.Header{Run: "abcdefgh", Time: receiptStart})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if _, err := run.Ledger.Make(record.Made{Site: "das", Kind: record.KindDir, What: record.What{Path: "/tmp/x"}}); err != nil {
+		if _, err := run.Ledger.Declare(record.Resource{Site: "das", Kind: record.KindDir, Details: record.Details{Path: "/tmp/x"}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -188,7 +188,7 @@ func FuzzReceipt(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	run, err := state.Create(record.Begun{Run: "abcdefgh"})
+	run, err := state.Create(record.Header{Run: "abcdefgh"})
 	if err != nil {
 		f.Fatal(err)
 	}

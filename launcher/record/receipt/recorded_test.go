@@ -47,7 +47,7 @@ func TestRecordedState(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := run.Ledger.Open()
-	if n := len(left); n != 3 || left[2].Kind != record.KindPilot || left[2].What.Job == "" {
+	if n := len(left); n != 3 || left[2].Kind != record.KindPilot || left[2].Details.Job == "" {
 		t.Errorf("open resources are %+v; want the login, a directory and a pilot", left)
 	}
 	if err := run.Ledger.Remove(3, "test removal"); err != nil {

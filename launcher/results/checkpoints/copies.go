@@ -299,7 +299,7 @@ func (k *Tracker) Release(ctx context.Context) {
 func (k *Tracker) emitChanges() {
 	best := k.best((*point).durable)
 	for rank, u := range k.units {
-		if now := k.status(rank, best(u)); !now.Time.Equal(u.reported.Time) || now.Home != u.reported.Home || now.Site != u.reported.Site {
+		if now := k.status(rank, best(u)); !now.Time.Equal(u.reported.Time) || now.AtLauncher != u.reported.AtLauncher || now.Site != u.reported.Site {
 			u.reported = now
 			k.Emit(now)
 		}
@@ -309,7 +309,7 @@ func (k *Tracker) emitChanges() {
 func (k *Tracker) status(rank uint32, p *point) record.Checkpoint {
 	c := record.Checkpoint{Of: k.Name(rank)}
 	if p != nil {
-		c.Time, c.Home, c.Site = p.announced, p.atLauncher() && !p.volatile, p.copies[peer].Site
+		c.Time, c.AtLauncher, c.Site = p.announced, p.atLauncher() && !p.volatile, p.copies[peer].Site
 		if p.step != wire.NoStep {
 			c.Step = new(p.step)
 		}
