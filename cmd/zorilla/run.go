@@ -212,7 +212,7 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 			before = append(before, "--set", setting)
 		}
 	}
-	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Words: append(before, rewrite.Words...)}}
+	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Args: append(before, rewrite.Args...)}}
 }
 
 // refuse returns the error of a run that does not begin. With asJSON it also prints an end event, where

@@ -31,7 +31,7 @@ func (p *Pool) sendFileList() {
 	if job.Project != nil {
 		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can continue
 		inputs = job.Project.Inputs()
-		if line, likely := job.Project.Left(); likely {
+		if line, likely := job.Project.Omitted(); likely {
 			p.Events(record.Event{Data: record.Warned{Text: line}})
 		}
 	}
@@ -102,7 +102,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 		if in.ReadOnly {
 			kind = "r"
 		}
-		if !in.Away() && !strings.Contains(in.Dst, modulesDir+"/") {
+		if !in.IsRemote() && !strings.Contains(in.Dst, modulesDir+"/") {
 			walk(kind, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
 		}
 	}

@@ -31,7 +31,7 @@ func write(t *testing.T, d *results.Dir, text string) string {
 
 func sweepOf(t *testing.T, array string) *tasks.Sweep {
 	t.Helper()
-	s, err := tasks.Parse(tasks.Wanted{Array: []string{array}}, tasks.Files{})
+	s, err := tasks.Parse(tasks.Flags{Array: []string{array}}, tasks.Files{})
 	if err != nil {
 		t.Fatal(err)
 	}

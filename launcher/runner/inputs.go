@@ -129,7 +129,7 @@ func (j *jobRun) digests() *staging.DigestCache {
 	return staging.OpenDigestCache(filepath.Join(j.runsDir, "..", "digests"), time.Now())
 }
 
-// mended writes a fixed copy of the job's script (see [command.Mend]) and returns a map from the
+// mended writes a fixed copy of the job's script (see [command.FixEncoding]) and returns a map from the
 // original's path to the copy's path. It returns nil if no script needs fixing. The file set is served
 // from the copy, which exists for the duration of the run.
 func (j *jobRun) mended() (map[string]string, error) {
@@ -148,7 +148,7 @@ func (j *jobRun) mended() (map[string]string, error) {
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	return map[string]string{script: j.scriptCopy()}, os.WriteFile(j.scriptCopy(), command.Mend(data), info.Mode().Perm()|0o600)
+	return map[string]string{script: j.scriptCopy()}, os.WriteFile(j.scriptCopy(), command.FixEncoding(data), info.Mode().Perm()|0o600)
 }
 
 // scriptCopy returns the path of the fixed copy of the job's script.
@@ -200,7 +200,7 @@ func (j *jobRun) scanProject() error {
 		j.sweep.dropShared()
 	}
 	j.job.Warnings = slices.Clip(j.job.Warnings)
-	line, likely := p.Left()
+	line, likely := p.Omitted()
 	if likely {
 		j.job.Warnings = append(j.job.Warnings, line)
 	} else {

@@ -189,7 +189,7 @@ func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *
 // platformOf returns the platform assumed for a site until its pilots report theirs.
 func platformOf(site *sites.Site) string {
 	if !provision.IsRemote(site) {
-		return packages.Here()
+		return packages.LocalPlatform()
 	}
 	return usualWheels
 }

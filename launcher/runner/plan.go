@@ -58,7 +58,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		p.Notes = append(p.Notes, fmt.Sprintf("port %d of this machine is at localhost of each worker", port))
 	}
 	for _, in := range job.Inputs {
-		if in.Away() {
+		if in.IsRemote() {
 			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")
 		}
 	}

@@ -29,7 +29,7 @@ func (j *jobRun) inputs() []staging.Input {
 		list = append(list, staging.Input{Src: j.job.App, Dst: filepath.Base(j.job.App)})
 	}
 	for _, in := range j.job.Inputs {
-		if !in.Away() {
+		if !in.IsRemote() {
 			list = append(list, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
 		}
 	}
@@ -79,7 +79,7 @@ func (j *jobRun) remotePaths() []string {
 	if j.job.Project == nil {
 		return nil
 	}
-	return host.SurveyedPaths(j.job.Project.Elsewhere(), j.cfg.Sites)
+	return host.SurveyedPaths(j.job.Project.SitePaths(), j.cfg.Sites)
 }
 
 // readOnlyInputs returns the destination paths of the read-only inputs from this machine. The workers on a

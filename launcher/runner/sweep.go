@@ -72,8 +72,8 @@ func (j *jobRun) checkSweep() (err error) {
 	}
 	if want.Workers == 0 {
 		want.Workers = min(s.tasks.Count(), maxSweepWorkers)
-		if s.tasks.Most > 0 {
-			want.Workers = min(want.Workers, s.tasks.Most)
+		if s.tasks.MaxConcurrent > 0 {
+			want.Workers = min(want.Workers, s.tasks.MaxConcurrent)
 		}
 	}
 	if want.Again != "" {
@@ -98,7 +98,7 @@ func (j *jobRun) checkSweep() (err error) {
 	}
 	// Expand every task's command before the project is scanned, so that the files named in the tasks'
 	// arguments are sent too.
-	s.command.Path, s.command.Existing = want.Project.Word, want.Project.Existing
+	s.command.Path, s.command.Existing = want.Project.AddArg, want.Project.Existing
 	if s.command.Varies() {
 		for i := range s.tasks.Count() {
 			s.command.Task(i)
@@ -131,7 +131,7 @@ func (s *sweepRun) open() (err error) {
 // first returns the command of a task as the user would have typed it.
 func (s *sweepRun) first(index int) string {
 	typed := s.j.job.TypedCommand()
-	words := s.tasks.Command(typed).Words(index)
+	words := s.tasks.Command(typed).Args(index)
 	if len(typed) == 1 { // a single argument may be a shell command line
 		return strings.Join(words, " ")
 	}

@@ -42,7 +42,7 @@ func (s *sweepRun) findFiles() error {
 // its relative path. Any other file is placed next to the program.
 func (s *sweepRun) ownFile(value string) ownFile {
 	if p := s.j.job.Project; p != nil {
-		word, at := p.Apart(value)
+		word, at := p.AddPerTask(value)
 		return ownFile{src: s.j.job.Path(value), word: word, at: at}
 	}
 	f := ownFile{src: s.j.job.Path(value), word: value, at: path.Clean(filepath.ToSlash(value))}

@@ -33,7 +33,7 @@ func refusedTasks(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, me
 	last := filepath.Join(b.Dir, "last")
 	script := wait + "echo $ZORILLA_TASK $ZORILLA_ATTEMPT; seq 100000 >result\n" +
 		"if [ $ZORILLA_TASK = 20 ]; then : >" + last + "; while [ -e " + last + " ]; do sleep 0.05; done; fi\n"
-	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script(script), Sweep: &tasks.Sweep{Numbers: []int{7, 8, 12, 20}, Most: 1}}, site)
+	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script(script), Sweep: &tasks.Sweep{Numbers: []int{7, 8, 12, 20}, MaxConcurrent: 1}}, site)
 	out := x.Await("the run's directory", time.Minute, func(e record.Event) bool { return e.Data.EventType() == "run" }).Data.(record.RunStarted).Out
 	part := filepath.Join(out, ".part")
 	if err := errors.Join(os.Remove(part), os.WriteFile(part, nil, 0o600)); err != nil {

@@ -60,11 +60,11 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 	}
 	indexes := []int{-1}
 	if s.Script.Tasks != "" {
-		sweep, err := tasks.Parse(tasks.Wanted{Array: []string{s.Script.Tasks}}, tasks.Files{})
+		sweep, err := tasks.Parse(tasks.Flags{Array: []string{s.Script.Tasks}}, tasks.Files{})
 		if err != nil {
 			return nil, err
 		}
-		indexes, b.maxActive = slices.Sorted(slices.Values(sweep.Numbers)), sweep.Most
+		indexes, b.maxActive = slices.Sorted(slices.Values(sweep.Numbers)), sweep.MaxConcurrent
 		t.script.Array = jobscript.ArrayOf(indexes)
 	}
 	if err = os.WriteFile(t.file, []byte(s.Text), 0o700); err == nil {

@@ -21,15 +21,15 @@ import (
 type RewriteError struct {
 	// Problem says why the command cannot run as written.
 	Problem string
-	// Words is the command to use instead. It may begin with flags.
-	Words []string
-	// Sbatch is set if Words are arguments for "zorilla slurm" rather than for the zorilla command that
+	// Args is the command to use instead. It may begin with flags.
+	Args []string
+	// Sbatch is set if Args are arguments for "zorilla slurm" rather than for the zorilla command that
 	// the user ran.
 	Sbatch bool
 }
 
 func (e *RewriteError) Error() string {
-	return hint.Add(e.Problem, "use this command instead: "+shellquote.JoinReadable(e.Words))
+	return hint.Add(e.Problem, "use this command instead: "+shellquote.JoinReadable(e.Args))
 }
 
 // readCommand sets the job's program and arguments from the command.
@@ -61,7 +61,7 @@ func (r *resolver) readCommand() (err error) {
 	if c.Site {
 		j.Runtime = "command"
 	}
-	if c.Mend {
+	if c.NeedsFix {
 		j.Mend = c.Script
 	}
 	return nil
@@ -93,7 +93,7 @@ func checkForeignSyntax(words, outputs []string) error {
 // from task to task, or be in the directory that Spec.Project names.
 func (r *resolver) locateProgram(words []string) []string {
 	j := r.job
-	if j.Sweep != nil && j.Sweep.HasPlace(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {
+	if j.Sweep != nil && j.Sweep.HasPlaceholder(words[0]) && !strings.ContainsAny(words[0], " \t\n|;&<>=") {
 		return append([]string{"env"}, words...)
 	}
 	if r.spec.Project == "" || r.spec.Project == NoProject {
@@ -207,7 +207,7 @@ func (r *resolver) sweepOnManyHosts() error {
 	}
 	return &RewriteError{
 		Problem: problem,
-		Words:   append(words, spec.Command...),
+		Args:    append(words, spec.Command...),
 		Sbatch:  true,
 	}
 }
@@ -224,13 +224,13 @@ func (r *resolver) checkMPI() error {
 	default:
 		return &RewriteError{
 			Problem: fmt.Sprintf("each of the %d workers would run %s and start all of its processes", workers, starter),
-			Words:   append([]string{"--once"}, r.spec.Command...),
+			Args:    append([]string{"--once"}, r.spec.Command...),
 		}
 	}
 	if user := c.MPIUser(); user != "" {
 		return &RewriteError{
 			Problem: user + " uses MPI, so its processes must be started by mpirun",
-			Words:   append([]string{"mpirun", c.App}, c.Args...),
+			Args:    append([]string{"mpirun", c.App}, c.Args...),
 		}
 	}
 	return nil

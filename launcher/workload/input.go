@@ -30,8 +30,8 @@ type Input struct {
 	SHA256 string `json:"sha256,omitempty"`
 }
 
-// Away reports whether the input is not on this machine.
-func (in Input) Away() bool { return in.Site != "" || in.SHA256 != "" }
+// IsRemote reports whether the input is not on this machine.
+func (in Input) IsRemote() bool { return in.Site != "" || in.SHA256 != "" }
 
 // String returns the source and the destination in the syntax of --input.
 func (in Input) String() string {
@@ -114,7 +114,7 @@ func (in Input) check(dir string) error {
 			return hint.Errorf(errors.New("the URL contains a login, which would be saved in reports"), "move the login to ~/.netrc")
 		}
 	}
-	if in.Away() {
+	if in.IsRemote() {
 		if !inside || path.Clean(in.Dst) == "." {
 			return hint.Errorf(errors.New("a remote input needs a destination name inside the worker's directory"), "use --input SRC:NAME")
 		}

@@ -169,7 +169,7 @@ func (j *Job) Locate() {
 	j.Mend = j.Path(j.Mend)
 	j.Inputs = slices.Clone(j.Inputs)
 	for i, in := range j.Inputs {
-		if !in.Away() {
+		if !in.IsRemote() {
 			j.Inputs[i].Src = j.Path(in.Src)
 		}
 	}

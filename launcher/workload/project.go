@@ -35,10 +35,10 @@ func (r *resolver) findProject() error {
 		r.nameFilesOfFirstTask(p)
 	}
 	c.Paths(func(word string) string {
-		if j.Sweep != nil && j.Sweep.HasPlace(word) {
+		if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
 			return word // the argument differs from task to task
 		}
-		return p.Word(word)
+		return p.AddArg(word)
 	})
 	j.Args = c.Args
 	program := j.App
@@ -57,14 +57,14 @@ func (r *resolver) findProject() error {
 
 // nameFilesOfFirstTask lets the arguments of the first task decide whether the directory is sent.
 func (r *resolver) nameFilesOfFirstTask(p *project.Project) {
-	words := r.job.Sweep.Command(r.spec.Command).Words(0)
+	words := r.job.Sweep.Command(r.spec.Command).Args(0)
 	first, err := command.Read(r.job.Dir, words)
 	if err != nil {
 		return // the task will fail and report the error
 	}
 	first.Paths(func(word string) string {
 		if filepath.IsLocal(word) {
-			p.Word(word)
+			p.AddArg(word)
 		}
 		return word
 	})
@@ -114,7 +114,7 @@ func (j *Job) missingInput(name string) (Input, bool) {
 	}
 	in := Input{Src: name}
 	if j.Project != nil {
-		return in, j.Project.Stayed(name)
+		return in, j.Project.WasOmitted(name)
 	}
 	if name != filepath.Base(name) {
 		in.Dst = filepath.ToSlash(name)

@@ -231,7 +231,7 @@ func (r *resolver) findPackages() (err error) {
 		return fmt.Errorf("packages: %w", err)
 	}
 	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {
-		j.Project.Apart(j.Packages.Archive()) // the archive is sent with the packages
+		j.Project.AddPerTask(j.Packages.Archive()) // the archive is sent with the packages
 	}
 	return nil
 }

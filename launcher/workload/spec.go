@@ -183,6 +183,6 @@ func count(n int) int {
 }
 
 // sweepFlags returns the fields that describe a sweep.
-func (s *Spec) sweepFlags() tasks.Wanted {
-	return tasks.Wanted{Array: s.Array, Each: s.Each, Grid: s.Grid, Most: count(s.Jobs)}
+func (s *Spec) sweepFlags() tasks.Flags {
+	return tasks.Flags{Array: s.Array, Each: s.Each, Grid: s.Grid, MaxConcurrent: count(s.Jobs)}
 }

@@ -64,7 +64,7 @@ func (j *Job) continueSweep(spec *Spec) {
 	sweep := *earlier.Sweep
 	sweep.MaxFails = max(spec.MaxFails, 0)
 	if spec.Jobs != 0 {
-		sweep.Most = max(spec.Jobs, 0)
+		sweep.MaxConcurrent = max(spec.Jobs, 0)
 	}
 	j.Sweep = &sweep
 	j.Out = earlier.Out
@@ -86,7 +86,7 @@ func (r *resolver) preparePlaceholders() error {
 	if j.Sweep == nil {
 		return nil
 	}
-	if err := j.Sweep.CheckPlaces(words); err != nil {
+	if err := j.Sweep.CheckPlaceholders(words); err != nil {
 		return err
 	}
 	j.Workers = 0
@@ -97,7 +97,7 @@ func (r *resolver) preparePlaceholders() error {
 		c.Notes = append(c.Notes, hint.Add(found+" is a GNU parallel placeholder, which zorilla does not replace",
 			`use a shell command to get part of a value: 'f={}; echo "${f%.*}" "${f##*/}"'`))
 	}
-	if err := c.Separate(j.Sweep.IsPlace, j.Sweep.Each() >= 0); err != nil {
+	if err := c.Separate(j.Sweep.IsPlaceholder, j.Sweep.Each() >= 0); err != nil {
 		return err
 	}
 	j.Args = c.Args

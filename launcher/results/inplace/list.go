@@ -117,7 +117,7 @@ func (p *putter) parentSkipped(f *result) bool {
 // locate returns an empty result for a name in a task's directory, or nil if the name has no destination
 // on this machine.
 func (r *Run) locate(dir, name string) *result {
-	base, named := r.Layout.Here(name, r.Own[dir])
+	base, named := r.Layout.LocalPath(name, r.Own[dir])
 	if named == "" {
 		return nil
 	}

@@ -97,7 +97,7 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 		name, from = filepath.Base(args[0]), f
 	}
 	data, err := io.ReadAll(io.LimitReader(from, maxScript+1))
-	text = string(command.Mend(data))
+	text = string(command.FixEncoding(data))
 	switch {
 	case err != nil:
 	case len(data) > maxScript || strings.Contains(text, "\x00"):

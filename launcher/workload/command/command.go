@@ -34,8 +34,8 @@ type Command struct {
 	// Script is the local path of the script that runs, or empty if there is none. It is App or one of
 	// Args.
 	Script string
-	// Mend is set if Script has Windows line endings or a byte order mark; see [Mend].
-	Mend bool
+	// NeedsFix is set if Script has Windows line endings or a byte order mark; see [FixEncoding].
+	NeedsFix bool
 
 	// Notes are warnings for the user about the ways in which the command is changed before it runs.
 	Notes []string

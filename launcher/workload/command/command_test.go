@@ -92,7 +92,7 @@ func TestRead(t *testing.T) {
 		for _, f := range []struct {
 			is   bool
 			name string
-		}{{c.Reads, "r"}, {c.Mend, "m"}, {len(c.Notes) > 0, "n"}} {
+		}{{c.Reads, "r"}, {c.NeedsFix, "m"}, {len(c.Notes) > 0, "n"}} {
 			if f.is {
 				flags += f.name
 			}

@@ -11,7 +11,7 @@ import (
 // maxScript is the size in bytes of the largest script that is inspected and fixed.
 const maxScript = 16 << 20
 
-// checkEncoding sets c.Mend if the script has a byte order mark or Windows line endings. Unix treats the carriage
+// checkEncoding sets c.NeedsFix if the script has a byte order mark or Windows line endings. Unix treats the carriage
 // return as part of the line, and so as part of the interpreter's name or of an argument.
 func (c *Command) checkEncoding() {
 	info, err := os.Stat(c.path(c.Script))
@@ -36,15 +36,15 @@ func (c *Command) checkEncoding() {
 	default:
 		return
 	}
-	c.Mend = true
+	c.NeedsFix = true
 }
 
 func (c *Command) warn(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// Mend returns the text of a script as UTF-8, without a byte order mark, and with Windows line endings
+// FixEncoding returns the text of a script as UTF-8, without a byte order mark, and with Windows line endings
 // converted to Unix ones.
-func Mend(data []byte) []byte {
+func FixEncoding(data []byte) []byte {
 	return bytes.ReplaceAll(format.UTF8(data), []byte("\r\n"), []byte("\n"))
 }

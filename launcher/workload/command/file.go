@@ -24,7 +24,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 		c.Script, c.Reads = c.App, true
 		c.checkEncoding()
 		line, _, _ := bytes.Cut(first, []byte("\n"))
-		if !c.Mend && !hasLocalInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
+		if !c.NeedsFix && !hasLocalInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
 			return nil
 		}
 		if words := interpreterOf(string(line)); len(words) > 0 {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// ScriptText returns the text of the file at path, fixed as by [Mend]. It returns "" if the file cannot be
+// ScriptText returns the text of the file at path, fixed as by [FixEncoding]. It returns "" if the file cannot be
 // a script.
 func ScriptText(path string) string {
 	info, err := os.Stat(path)
@@ -20,7 +20,7 @@ func ScriptText(path string) string {
 		return ""
 	}
 	data, _ := os.ReadFile(path) // Read reports the error later
-	return string(Mend(data))
+	return string(FixEncoding(data))
 }
 
 // JobScript is like [Read], for a command that begins with a job script whose text is given. As with

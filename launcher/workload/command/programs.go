@@ -17,7 +17,7 @@ func scriptText(path string) string {
 		return ""
 	}
 	text, _ := os.ReadFile(path)
-	return string(Mend(text))
+	return string(FixEncoding(text))
 }
 
 // Programs returns the arguments that may name programs or scripts which the command starts.

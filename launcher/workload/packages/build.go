@@ -37,7 +37,7 @@ func (w *preparation) build(p lockedPackage, minor int) (artefact, error) {
 		return artefact{}, fmt.Errorf("the build of %s %s produced %d wheels instead of one", p.Name, p.Version, len(made))
 	}
 	wheel := artefact{Path: made[0]}
-	if here, err := parsePlatform(Here()); !strings.HasSuffix(made[0], "-any.whl") && (err != nil || w.platform.compatibility(here) == 0) {
+	if here, err := parsePlatform(LocalPlatform()); !strings.HasSuffix(made[0], "-any.whl") && (err != nil || w.platform.compatibility(here) == 0) {
 		return artefact{}, fmt.Errorf("%s %s was compiled for this machine, and does not run on %v", p.Name, p.Version, w.platform)
 	}
 	f, err := os.Open(made[0])

@@ -73,7 +73,7 @@ func (s *condaSource) identify(w io.Writer) error {
 
 // prepare implements [source].
 func (s *condaSource) prepare(w *preparation) error {
-	here, err := parsePlatform(Here())
+	here, err := parsePlatform(LocalPlatform())
 	if err != nil || here.family != w.platform.family || here.machine != w.platform.machine {
 		return hint.Errorf(fmt.Errorf("the environment was built for %v, but the site runs %v", here, w.platform),
 			"use a lock file, which works on both: --packages uv.lock (see zorilla help packages)")

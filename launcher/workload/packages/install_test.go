@@ -77,7 +77,7 @@ func (h *host) install(p *Packages) (*install.Place, error) {
 	h.t.Helper()
 	var lacks []string
 	for {
-		set, err := p.Prepare(h.t.Context(), Here(), lacks, func(string) {})
+		set, err := p.Prepare(h.t.Context(), LocalPlatform(), lacks, func(string) {})
 		if err != nil {
 			return nil, err
 		}
@@ -234,7 +234,7 @@ func TestBadLockFiles(t *testing.T) {
 			if data, err := os.ReadFile(filepath.Join(dir, wheel)); err == nil {
 				writeFiles(t, own, map[string]string{wheel: string(data)})
 			}
-			_, err := find(t, own, "python3 x.py", nil).Prepare(t.Context(), Here(), nil, func(string) {})
+			_, err := find(t, own, "python3 x.py", nil).Prepare(t.Context(), LocalPlatform(), nil, func(string) {})
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("Prepare() = %v, want an error that contains %q", err, c.want)
 			}

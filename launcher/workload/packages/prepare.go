@@ -40,8 +40,8 @@ type preparation struct {
 	recipe   install.Recipe
 }
 
-// Here returns the platform of this machine.
-func Here() string { return install.Platform() }
+// LocalPlatform returns the platform of this machine.
+func LocalPlatform() string { return install.Platform() }
 
 // setFileName is the name of the file that describes a set in its directory.
 const setFileName = "set.json"

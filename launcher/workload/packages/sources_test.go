@@ -91,7 +91,7 @@ func TestWorkspaceAndGit(t *testing.T) {
 		uv add --directory all --no-sync near "far @ git+file://$PWD/repo#subdirectory=far"; commit later`)
 	dir := filepath.Join(top, "all")
 	writeFiles(t, dir, map[string]string{"x.py": "import far, near, os; print(far.word, os.path.relpath(near.__file__))"})
-	checkPrepareError(t, find(t, dir, "uv run x.py", nil), Here(), "--build")
+	checkPrepareError(t, find(t, dir, "uv run x.py", nil), LocalPlatform(), "--build")
 	checkOutput(t, find(t, dir, "uv run x.py", func(o *Options) { o.Build = true }), "locked near/src/near/__init__.py")
 	// Selecting only the workspace member needs no build.
 	checkOutput(t, find(t, filepath.Join(dir, "near"), "python3 -c print(__import__('near').hello())", func(o *Options) { o.Root = dir }), "Hello from near!")
@@ -104,7 +104,7 @@ func TestEditable(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"requirements.txt": "-r more.txt", "more.txt": "-e ./lib", "lib/near.py": "word = 'mine'", "lib/setup.py": "open('ran', 'w')"})
 	const command = "python3 -c print(__import__('near').word)"
-	checkPrepareError(t, find(t, dir, command, nil), Here(), "./lib")
+	checkPrepareError(t, find(t, dir, command, nil), LocalPlatform(), "./lib")
 	writeFiles(t, dir, map[string]string{"lib/pyproject.toml": "[project]\nname = 'near'\nversion = '1'\n"})
 	checkOutput(t, find(t, dir, command, nil), "mine")
 	if isFile(filepath.Join(dir, "lib", "ran")) {
@@ -160,7 +160,7 @@ func TestPrivateRegistry(t *testing.T) {
 			p := find(t, dir, c.command, nil)
 			if strings.HasSuffix(c.command, " small") {
 				checkOutput(t, p, "a word")
-			} else if _, err := p.Prepare(t.Context(), Here(), nil, func(string) {}); err != nil {
+			} else if _, err := p.Prepare(t.Context(), LocalPlatform(), nil, func(string) {}); err != nil {
 				t.Fatal(err)
 			}
 			sh(t, p.opts.Cache, "! grep -r s3cret .")
@@ -183,7 +183,7 @@ func TestPrivateNPMRegistry(t *testing.T) {
 	writeFiles(t, dir, map[string]string{"package.json": manifest, "package-lock.json": fmt.Sprintf(`{"lockfileVersion": 3, "packages": {"": %s,
 		"node_modules/small": {"version": "1.0.0", "dev": true, "resolved": "http://%s/small.tgz", "integrity": "sha512-%s"}}}`, manifest, host, base64.StdEncoding.EncodeToString(sum[:]))})
 	p := find(t, dir, "node -p require('small')", nil)
-	checkPrepareError(t, p, Here(), "401 Unauthorized")
+	checkPrepareError(t, p, LocalPlatform(), "401 Unauthorized")
 	writeFiles(t, dir, map[string]string{".npmrc": "//" + host + "/:_authToken=s3cret\n"})
 	checkOutput(t, p, "a word")
 }
@@ -225,7 +225,7 @@ func TestPixiPack(t *testing.T) {
 	p := find(t, dir, "mytool", func(o *Options) { o.Choice = "environment.tar" })
 	checkOutput(t, p, "TREE/env TREE/env/share")
 	checkPrepareError(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")
-	checkPrepareError(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), Here(), "pixi-pack.json")
+	checkPrepareError(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), LocalPlatform(), "pixi-pack.json")
 }
 
 // Installed packages without a wheel, and Zorilla's own package, are repacked from their installed files.
@@ -250,5 +250,5 @@ func TestInstalledWithoutWheel(t *testing.T) {
 	checkOutput(t, find(t, dir, "script", prefix), "TREE/venv\na word\nours")
 
 	sh(t, dir, "cd .venv/lib/*/site-packages/old_one-*; echo 'Tag: cp311-abi3-linux_x86_64' >WHEEL")
-	checkPrepareError(t, find(t, dir, "script", prefix), Here(), "--build")
+	checkPrepareError(t, find(t, dir, "script", prefix), LocalPlatform(), "--build")
 }

@@ -181,7 +181,7 @@ func unpackUV(wheel, to string) error {
 
 // uvFor returns the path of a uv that runs on the platform.
 func (w *preparation) uvFor() (string, error) {
-	if here, err := parsePlatform(Here()); err == nil && here == w.platform && isProgram(w.uv.path) {
+	if here, err := parsePlatform(LocalPlatform()); err == nil && here == w.platform && isProgram(w.uv.path) {
 		return w.uv.path, nil
 	}
 	on := w.platform

@@ -43,9 +43,9 @@ func (p *Project) String() string {
 	return text
 }
 
-// Stayed reports whether an existing file in the project was not sent. Name is relative to the directory
+// WasOmitted reports whether an existing file in the project was not sent. Name is relative to the directory
 // that the command runs in.
-func (p *Project) Stayed(name string) bool {
+func (p *Project) WasOmitted(name string) bool {
 	file, err := located(filepath.Join(p.start, name))
 	if err != nil || !in(p.Root, file) || !exists(file) {
 		return false

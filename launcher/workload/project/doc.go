@@ -3,15 +3,15 @@
 //
 // A path in the command must refer to the same file on a worker as on the user's machine. Relative paths
 // do, because workers start in their copy of the same directory. Any other path is replaced by the file's
-// path on the worker. See [Project.Word].
+// path on the worker. See [Project.AddArg].
 //
 // A file outside the project is sent to outside/ in the worker's directory, followed by its whole absolute
 // path. This preserves its directory names, and files in one directory remain together.
 //
 // The target of a symbolic link is sent with the link, even if it is ignored or outside the project.
 // Secrets, system files and very large directories are not sent, and package staging reports links to
-// them. [Project.Left] lists the files that are not sent although the program may read them.
+// them. [Project.Omitted] lists the files that are not sent although the program may read them.
 //
-// Call [New] to find the directory, [Project.Word] for each argument of the command, and then
+// Call [New] to find the directory, [Project.AddArg] for each argument of the command, and then
 // [Project.Scan] to list the files. Package staging reads their content.
 package project

@@ -13,8 +13,8 @@ import (
 // different one.
 const maxElsewhere = 16
 
-// Elsewhere returns the command's arguments that may be paths that exist only at the sites.
-func (p *Project) Elsewhere() []string { return p.sitePaths }
+// SitePaths returns the command's arguments that may be paths that exist only at the sites.
+func (p *Project) SitePaths() []string { return p.sitePaths }
 
 // elsewhere reports whether an argument that names no local file may be a path at a site, and if so
 // records it. That is the case for an absolute path that cannot be a local output file.

@@ -179,9 +179,9 @@ func TestLeftReportsOmittedFiles(t *testing.T) {
 			tree(t, tt.at, append([]string{tt.at + "/main.py"}, strings.Split(tt.files, " ")...)...)
 			p, _ := begin(t, project.Options{}, "main.py")
 			workerFiles(t, p)
-			got, likely := p.Left()
+			got, likely := p.Omitted()
 			if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || likely != tt.likely {
-				t.Errorf("Left() = %q, %v; want %q in the message, %v", got, likely, tt.want, tt.likely)
+				t.Errorf("Omitted() = %q, %v; want %q in the message, %v", got, likely, tt.want, tt.likely)
 			}
 			if got != "" {
 				golden.Check(t, "", got)

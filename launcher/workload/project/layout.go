@@ -40,10 +40,10 @@ func (p *Project) Layout() Layout {
 	return l
 }
 
-// Here returns the local path for a name in a worker's directory, and a base directory that this path must
+// LocalPath returns the local path for a name in a worker's directory, and a base directory that this path must
 // not escape. Both are empty if the name has no local equivalent. Own is the place of the task's own file,
 // if that file is outside the project.
-func (l Layout) Here(name string, own Place) (base, file string) {
+func (l Layout) LocalPath(name string, own Place) (base, file string) {
 	for at := name; at != ""; at = parent(at) {
 		to, ok := l.Places[at]
 		if at == own.At {

@@ -40,7 +40,7 @@ var (
 		`build|dist|target|Thumbs\.db|slurm-.*\.out)$|\.(o|pyc|class|swp|bak|egg-info)$|~$`)
 )
 
-// recordOmitted records an entry that is not sent, for [Project.Left]. List is its content if it is a directory.
+// recordOmitted records an entry that is not sent, for [Project.Omitted]. List is its content if it is a directory.
 func (p *Project) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) {
 	name := d.Name()
 	switch {
@@ -56,11 +56,11 @@ func (p *Project) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntr
 	}
 }
 
-// Left returns a message that names the files which are not sent although the program may read them. Its
+// Omitted returns a message that names the files which are not sent although the program may read them. Its
 // hint has the flags that send them. The message is empty if there are no such files. Likely reports
 // whether the program probably does read one: the file holds settings, or the command or a source file
-// mentions its name. Call Left after [Project.Scan].
-func (p *Project) Left() (line string, likely bool) {
+// mentions its name. Call Omitted after [Project.Scan].
+func (p *Project) Omitted() (line string, likely bool) {
 	list := p.listOmitted()
 	var parts, hints []string
 	if len(list) > 0 {
@@ -110,7 +110,7 @@ func shellArgument(name string) string {
 	return shellquote.Readable(name)
 }
 
-// listOmitted returns the entries that [Project.Left] lists, the most important first.
+// listOmitted returns the entries that [Project.Omitted] lists, the most important first.
 func (p *Project) listOmitted() []omittedEntry {
 	if len(p.omitted) == 0 {
 		return nil

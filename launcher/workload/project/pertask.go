@@ -14,11 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Apart registers a sweep value that may name a file. The file is sent only to the tasks that have this
-// value, and not with its directory, unless [Project.Shared] reports true. Apart returns the argument to
+// AddPerTask registers a sweep value that may name a file. The file is sent only to the tasks that have this
+// value, and not with its directory, unless [Project.Shared] reports true. AddPerTask returns the argument to
 // pass to such a task, and the file's path in the worker's directory. The path is empty if the value names
 // no local file.
-func (p *Project) Apart(value string) (word, at string) {
+func (p *Project) AddPerTask(value string) (word, at string) {
 	if value == "" || len(value) > wire.MaxPath || strings.ContainsAny(value, "\x00\n") {
 		return value, ""
 	}
@@ -39,12 +39,12 @@ func (p *Project) Apart(value string) (word, at string) {
 }
 
 // Companions returns the files that a task needs besides its own, whose path is a result of
-// [Project.Apart]. These are index files that not every task gets anyway, and the links that lead out
+// [Project.AddPerTask]. These are index files that not every task gets anyway, and the links that lead out
 // of a task's own directory, which are sent as copies. Their paths have slashes and are relative to
 // the parent of the task's own file. It may be called concurrently after [Project.Scan].
 func (p *Project) Companions(at string) []string { return p.companionFiles[at] }
 
-// Shared reports whether a file that was given to [Project.Apart] is sent to every task nevertheless,
+// Shared reports whether a file that was given to [Project.AddPerTask] is sent to every task nevertheless,
 // because the command also names it or a link leads to it. It is valid after [Project.Scan].
 func (p *Project) Shared(at string) bool { return p.shared[at] }
 

@@ -129,7 +129,7 @@ func (p *Project) sendsRoot() bool { return p.script && !p.namedOnly || len(p.na
 
 // Program sets the program of the command: a local file, or empty for a program that the sites
 // have. A local program may read any file of the directory, so the directory is sent with it.
-// Call Program after the last call of [Project.Word] for the arguments.
+// Call Program after the last call of [Project.AddArg] for the arguments.
 func (p *Project) Program(file string) error {
 	if file == "" {
 		if !p.script && !p.sendsRoot() {

@@ -81,7 +81,7 @@ func short(top, text string) string {
 }
 
 func left(p *project.Project) string {
-	line, likely := p.Left()
+	line, likely := p.Omitted()
 	if likely {
 		return "warning: " + line
 	}
@@ -95,7 +95,7 @@ func begin(t *testing.T, o project.Options, program string, words ...string) (*p
 		t.Fatal(err)
 	}
 	for i := range words {
-		words[i] = strings.ReplaceAll(p.Word(words[i]), "\x00", "@")
+		words[i] = strings.ReplaceAll(p.AddArg(words[i]), "\x00", "@")
 	}
 	if err := p.Program(program); err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestSpecialFiles(t *testing.T) {
 	if os.Getuid() == 0 { // root can read every file
 		want = []string{"a.py", "dangling", "locked/x", "loop", "secret", "up", "\xff\xfe"}
 	} else if !strings.Contains(left(p), "2 ") || !strings.Contains(left(p), "locked") {
-		t.Errorf("Left() = %q, want the number of unreadable files and the first name", left(p))
+		t.Errorf("Omitted() = %q, want the number of unreadable files and the first name", left(p))
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("(-want +got):\n%s", d)

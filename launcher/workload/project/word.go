@@ -11,12 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Word sends the files that an argument of the command names, and returns the argument to pass to the
+// AddArg sends the files that an argument of the command names, and returns the argument to pass to the
 // worker. The path may be the whole argument, or follow "KEY=", "@" or a short option as in
 // "-I../include". It may also be one of several existing paths separated by commas.
-func (p *Project) Word(word string) string { return p.word(word, p.path) }
+func (p *Project) AddArg(word string) string { return p.word(word, p.path) }
 
-// Existing is like [Project.Word], but it only recognizes the paths of existing files. For an argument
+// Existing is like [Project.AddArg], but it only recognizes the paths of existing files. For an argument
 // without a directory it makes no system call, so it can be called for each of many tasks.
 func (p *Project) Existing(word string) string { return p.word(word, p.existing) }
 
@@ -80,7 +80,7 @@ func (p *Project) absolute(word string) (file string, portable bool) {
 	return filepath.Join(p.start, word), filepath.IsLocal(filepath.Join(p.Dir, word))
 }
 
-// path implements [Project.Word] for a string that may be a path. Ok reports whether it is one.
+// path implements [Project.AddArg] for a string that may be a path. Ok reports whether it is one.
 func (p *Project) path(word string) (to string, ok bool) {
 	if word == "" || len(word) > wire.MaxPath || strings.ContainsAny(word, "\x00\n") || strings.Contains(word, "://") {
 		return "", false

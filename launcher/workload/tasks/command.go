@@ -57,13 +57,13 @@ func (s *Sweep) Command(argv []string) *Command {
 	return c
 }
 
-// HasPlace reports whether an argument contains a placeholder.
-func (s *Sweep) HasPlace(word string) bool {
+// HasPlaceholder reports whether an argument contains a placeholder.
+func (s *Sweep) HasPlaceholder(word string) bool {
 	return slices.ContainsFunc(s.parts(word), func(p part) bool { return p.placeholder != noPlaceholder })
 }
 
-// IsPlace reports whether {name} is a placeholder.
-func (s *Sweep) IsPlace(name string) bool { return s.placeholder(name) != noPlaceholder }
+// IsPlaceholder reports whether {name} is a placeholder.
+func (s *Sweep) IsPlaceholder(name string) bool { return s.placeholder(name) != noPlaceholder }
 
 // braces matches possible placeholders.
 var braces = lazyregexp.New(`\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
@@ -111,9 +111,9 @@ func (c *Command) has(p placeholder) bool {
 // usesBraces matches programs whose own language uses braces.
 var usesBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
 
-// CheckPlaces returns an error if the command contains a {name} that matches no parameter, because every
+// CheckPlaceholders returns an error if the command contains a {name} that matches no parameter, because every
 // task would receive it unchanged.
-func (s *Sweep) CheckPlaces(typed []string) error {
+func (s *Sweep) CheckPlaceholders(typed []string) error {
 	for i, w := range typed {
 		if usesBraces.MatchString(w) {
 			return nil
@@ -126,7 +126,7 @@ func (s *Sweep) CheckPlaces(typed []string) error {
 				continue
 			}
 			name := w[at[2]:at[3]]
-			if s.IsPlace(name) {
+			if s.IsPlaceholder(name) {
 				continue
 			}
 			var known []string
@@ -162,8 +162,8 @@ func (c *Command) Unused() (names []string) {
 	return names
 }
 
-// Words returns the command and arguments of the task with the given index.
-func (c *Command) Words(index int) []string {
+// Args returns the command and arguments of the task with the given index.
+func (c *Command) Args(index int) []string {
 	values := c.sweep.Values(index)
 	argv := make([]string, len(c.words))
 	for i := range c.words {

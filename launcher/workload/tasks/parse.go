@@ -12,16 +12,16 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Wanted holds the values of the flags that define a sweep.
-type Wanted struct {
-	Array []string // --array
-	Each  []string // --each
-	Grid  []string // --grid
-	Most  int      // -j
+// Flags holds the values of the flags that define a sweep.
+type Flags struct {
+	Array         []string // --array
+	Each          []string // --each
+	Grid          []string // --grid
+	MaxConcurrent int      // -j
 }
 
 // Any reports whether the flags request a sweep.
-func (w Wanted) Any() bool { return len(w.Array)+len(w.Each)+len(w.Grid) > 0 }
+func (w Flags) Any() bool { return len(w.Array)+len(w.Each)+len(w.Grid) > 0 }
 
 // Files provides the file access that [Parse] needs for lists and globs.
 type Files struct {
@@ -30,8 +30,8 @@ type Files struct {
 }
 
 // Parse builds a sweep from the flags. Any error is a usage error.
-func Parse(w Wanted, files Files) (*Sweep, error) {
-	s := &Sweep{Most: w.Most}
+func Parse(w Flags, files Files) (*Sweep, error) {
+	s := &Sweep{MaxConcurrent: w.MaxConcurrent}
 	if len(w.Array) > 0 {
 		if len(w.Each)+len(w.Grid) > 0 {
 			return nil, hint.Errorf(errors.New("--array cannot be combined with --each or --grid"), "replace it with --grid n=1-10, and use {n} in the command")
@@ -101,8 +101,8 @@ func (s *Sweep) array(text string) error {
 		if err != nil || n < 1 {
 			return fmt.Errorf("%s: the number of concurrent tasks after %% must be at least 1", text)
 		}
-		if s.Most == 0 || n < s.Most {
-			s.Most = n
+		if s.MaxConcurrent == 0 || n < s.MaxConcurrent {
+			s.MaxConcurrent = n
 		}
 	}
 	var spans []span

@@ -25,8 +25,8 @@ type Sweep struct {
 	// empty for --array.
 	Params []Param `json:"params,omitempty"`
 
-	Most     int `json:"most,omitempty"`      // maximum tasks running at once; 0 means one for each slot
-	MaxFails int `json:"max_fails,omitempty"` // the sweep ends when this many tasks have failed; 0 means no limit
+	MaxConcurrent int `json:"most,omitempty"`      // maximum tasks running at once; 0 means one for each slot
+	MaxFails      int `json:"max_fails,omitempty"` // the sweep ends when this many tasks have failed; 0 means no limit
 }
 
 // A Width is the minimum number of digits in task numbers, from index From up to the From of the next

@@ -35,18 +35,18 @@ func (f files) files() tasks.Files {
 
 func TestParse(t *testing.T) {
 	here := files{"*.fq": "a.fq b.fq", "-": "x\n", "list": "\uFEFFone, two\r\n\r\n  \nthree\n", "empty": "\n \n", "binary": "a\x00b", "wide": "\xff\xfe\xe9\x00\r\x00\n\x00b\x00", "alphas": "0.1\n0.2\n"}
-	array := func(text ...string) tasks.Wanted { return tasks.Wanted{Array: text} }
-	each := func(text ...string) tasks.Wanted { return tasks.Wanted{Each: text} }
-	grid := func(text ...string) tasks.Wanted { return tasks.Wanted{Grid: text} }
+	array := func(text ...string) tasks.Flags { return tasks.Flags{Array: text} }
+	each := func(text ...string) tasks.Flags { return tasks.Flags{Each: text} }
+	grid := func(text ...string) tasks.Flags { return tasks.Flags{Grid: text} }
 	for _, c := range []struct {
-		want tasks.Wanted
+		want tasks.Flags
 		got  string // numbers and values of all tasks
 		most int
 	}{
 		{array("1-4"), "1 2 3 4", 0},
 		{array("0-9:3,20"), "0 3 6 9 20", 0},
 		{array("1-3%2"), "1 2 3", 2},
-		{tasks.Wanted{Array: []string{"1-3%5"}, Most: 2}, "1 2 3", 2},
+		{tasks.Flags{Array: []string{"1-3%5"}, MaxConcurrent: 2}, "1 2 3", 2},
 		{array("1-3,2-4", "4-5"), "1 2 3 4 5", 0},
 		{array("7"), "7", 0},
 		{each("*.fq"), "1:a.fq 2:b.fq", 0},
@@ -63,7 +63,7 @@ func TestParse(t *testing.T) {
 		{grid("a=:)"), "1::)", 0},
 		{grid("a=@wide"), "1:é 2:b", 0},
 		{grid("a=@alphas"), "1:0.1 2:0.2", 0},
-		{tasks.Wanted{Each: []string{"*.fq"}, Grid: []string{"k=1,2"}}, "1:a.fq/1 2:a.fq/2 3:b.fq/1 4:b.fq/2", 0},
+		{tasks.Flags{Each: []string{"*.fq"}, Grid: []string{"k=1,2"}}, "1:a.fq/1 2:a.fq/2 3:b.fq/1 4:b.fq/2", 0},
 	} {
 		s, err := tasks.Parse(c.want, here.files())
 		if err != nil {
@@ -77,15 +77,15 @@ func TestParse(t *testing.T) {
 				t.Errorf("%v: task number %d has index %d, want %d", c.want, s.Number(i), at, i)
 			}
 		}
-		if got := strings.Join(list, " "); got != c.got || s.Most != c.most {
-			t.Errorf("%v:\ngot  %s, %d at once\nwant %s, %d at once", c.want, got, s.Most, c.got, c.most)
+		if got := strings.Join(list, " "); got != c.got || s.MaxConcurrent != c.most {
+			t.Errorf("%v:\ngot  %s, %d at once\nwant %s, %d at once", c.want, got, s.MaxConcurrent, c.got, c.most)
 		}
 		if err := s.Check(); err != nil {
 			t.Errorf("%v: %v", c.want, err)
 		}
 	}
 
-	for _, flags := range []tasks.Wanted{
+	for _, flags := range []tasks.Flags{
 		array("10-1"),
 		array(""),
 		array("a-b"),
@@ -128,7 +128,7 @@ func TestParse(t *testing.T) {
 }
 
 func TestTable(t *testing.T) {
-	s, err := tasks.Parse(tasks.Wanted{Grid: []string{"lr=0.1,0.2", "note=@notes"}}, files{"notes": "plain\nwith, \"quotes\"\n"}.files())
+	s, err := tasks.Parse(tasks.Flags{Grid: []string{"lr=0.1,0.2", "note=@notes"}}, files{"notes": "plain\nwith, \"quotes\"\n"}.files())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestLastLine(t *testing.T) {
 var longLine = strings.Repeat("ä", 700)
 
 func FuzzTable(f *testing.F) {
-	s, err := tasks.Parse(tasks.Wanted{Array: []string{"5-8"}}, tasks.Files{})
+	s, err := tasks.Parse(tasks.Flags{Array: []string{"5-8"}}, tasks.Files{})
 	if err != nil {
 		f.Fatal(err)
 	}
