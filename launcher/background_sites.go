@@ -140,8 +140,9 @@ func sitesProblem(names, missing []string, info Info) string {
 	if n := len(missing); n > 0 {
 		return fmt.Sprintf("has no %s %s", format.Plural(n, "site"), strings.Join(missing, ", "))
 	}
-	if len(names) > wire.MaxJobSites && len(names) < len(info.Addresses) {
-		return fmt.Sprintf("cannot restrict a job to more than %d sites", wire.MaxJobSites)
+	restriction := wire.Requirements{Sites: names}
+	if len(names) < len(info.Addresses) && restriction.Validate() != nil {
+		return fmt.Sprintf("cannot restrict a job to as many as %d sites", len(names))
 	}
 	for _, site := range info.Sites {
 		if site.State == record.SiteFailed && slices.Contains(names, site.Site) {

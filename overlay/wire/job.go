@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -54,8 +55,11 @@ type Requirements struct {
 	Gang uint32 `cbor:"10,keyasint,omitempty"`
 }
 
-// MaxJobSites is the maximum length of [Requirements.Sites].
-const MaxJobSites = 16
+// Limits of [Requirements.Sites]. They are small because the adverts of a [Welcome] must fit into one frame.
+const (
+	MaxJobSites     = 16  // names
+	MaxJobSiteBytes = 176 // bytes of all names together
+)
 
 // AllowsSite reports whether workers may run at the named site.
 func (r *Requirements) AllowsSite(name string) bool {
@@ -66,6 +70,9 @@ func (r *Requirements) AllowsSite(name string) bool {
 func (r *Requirements) Validate() error {
 	if r.Cores > MaxCores || r.GPUs > MaxCores || r.Memory < 0 || r.Memory > MaxBytes || r.Disk < 0 || r.Disk > MaxBytes {
 		return invalidf("requirements are out of range: %d cores, %d GPUs, %d bytes of memory, %d bytes of disk", r.Cores, r.GPUs, r.Memory, r.Disk)
+	}
+	if n := len(strings.Join(r.Sites, "")); n > MaxJobSiteBytes {
+		return invalidf("site names of %d bytes", n)
 	}
 	if r.Gang > MaxRanks {
 		return invalidf("gang of %d workers", r.Gang)

@@ -293,7 +293,7 @@ func TestLargest(t *testing.T) {
 		Offer: wire.Offer{Slots: wire.MaxSlots, Cores: wire.MaxCores, Memory: wire.MaxBytes, Disk: wire.MaxBytes, GPUs: wire.MaxCores}}
 	ad := &wire.Advert{Job: jobID, Epoch: 1 << 31, Seq: 1 << 63, Primary: id(255), Order: 1 << 63, Open: wire.MaxRanks, Lease: wire.MaxTime,
 		Needs: wire.Requirements{Cores: wire.MaxCores, Memory: wire.MaxBytes, Disk: wire.MaxBytes, GPUs: wire.MaxCores,
-			Sites: repeat(long, wire.MaxJobSites), Gang: wire.MaxRanks,
+			Sites: repeat(long[:wire.MaxJobSiteBytes/wire.MaxJobSites], wire.MaxJobSites), Gang: wire.MaxRanks,
 			Platforms: repeat(long, wire.MaxPlatform), Runtime: strings.Repeat("r", 64), Walltime: wire.MaxTime}}
 	by := &wire.Author{Role: wire.RoleHub, Site: long, Proof: make([]byte, wire.MaxProof), Signature: make([]byte, wire.SignatureSize)}
 	ad.Author, ad.Mandate = by, &wire.Mandate{Node: id(255), Job: jobID, Size: wire.MaxRanks, Until: 1 << 62, By: id(254), Author: by}
