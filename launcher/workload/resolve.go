@@ -46,7 +46,7 @@ type Target struct {
 }
 
 // ErrNoCommand is the error of [Resolve] for a Spec without a command.
-var ErrNoCommand = hint.Errorf(errors.New("no command to run"), "add the command as you would type it without zorilla, such as python3 train.py")
+var ErrNoCommand = errors.New("no command to run")
 
 // Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
 // [ErrNoCommand], [*ScriptError] and [*RewriteError].
