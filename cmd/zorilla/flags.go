@@ -18,7 +18,7 @@ import (
 // The headings under which --help groups the flags.
 const (
 	groupSites     = "Sites"
-	groupSweep     = "Sweeps (a task's value replaces {} or {NAME} in the command)"
+	groupSweep     = "Sweeps (values replace {} or {NAME})"
 	groupParallel  = "Parallel programs"
 	groupResources = "Resources for each worker or task"
 	groupFiles     = "Files"
