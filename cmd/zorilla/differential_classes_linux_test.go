@@ -78,6 +78,15 @@ var permitted = []class{
 	}},
 }
 
+// classNames returns the names of the permitted classes. A class with several messages is listed once.
+func classNames() []string {
+	var names []string
+	for _, c := range permitted {
+		names = append(names, c.name)
+	}
+	return slices.Compact(names)
+}
+
 // mayLeadOutside reports whether a link could leave the project, through other links or on Windows.
 func mayLeadOutside(name, target string) bool {
 	return path.IsAbs(target) || !filepath.IsLocal(path.Join(path.Dir(name), target)) || strings.Contains(target, `\`) ||
@@ -88,14 +97,11 @@ func mayLeadOutside(name, target string) bool {
 func TestDifferencesAreDocumented(t *testing.T) {
 	page, _ := docs.Page("differences")
 	_, table, _ := strings.Cut(page, "\n|---")
-	var got, want []string
+	var got []string
 	for _, row := range regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(table, -1) {
 		got = append(got, row[1])
 	}
-	for _, c := range permitted {
-		want = append(want, c.name)
-	}
-	want = slices.Compact(want)
+	want := classNames()
 	if !slices.Equal(got, want) {
 		t.Errorf("the guide lists:\n%s\n\nthe test permits:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}

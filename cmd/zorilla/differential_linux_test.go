@@ -202,8 +202,8 @@ func (l *lab) test(t *testing.T) {
 	wg.Wait()
 
 	summary := fmt.Sprintf("seeds %d-%d: %d runs, %d equal to the direct run, %d failed; runs with reported differences:", first, last, l.runs, l.equal, l.failures)
-	for _, class := range permitted {
-		summary += fmt.Sprintf("\n%7d  %s", l.found[class.name], class.name)
+	for _, name := range classNames() {
+		summary += fmt.Sprintf("\n%7d  %s", l.found[name], name)
 	}
 	t.Log(summary)
 }

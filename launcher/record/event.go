@@ -51,6 +51,7 @@ type SiteChanged struct {
 	Leftovers int       `json:"leftovers,omitempty"` // number of resources that the cleanup could not remove
 
 	// The following fields are set for sites with a batch scheduler.
+
 	// Files is the source of the pilot executable for compute nodes: a directory, "fetched from the hub"
 	// or "handed over by the scheduler"
 	Files     string    `json:"files,omitempty"`
@@ -76,7 +77,7 @@ type PilotChanged struct {
 	Cores int        `json:"cores,omitempty"` // total cores of all its slots
 
 	Reason string `json:"reason,omitempty"` // why the node is gone, as a message for people
-	// Code is the reason for scripts, such as "walltime", "no-work", "run-over", "signal", "killed",
+	// Code identifies the reason, with values such as "walltime", "no-work", "run-over", "signal", "killed",
 	// "silent" or "spot-reclaimed"
 	Code wire.ReasonCode `json:"code,omitempty"`
 }
@@ -99,7 +100,7 @@ type WorkerChanged struct {
 	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
 	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; measured only with --memory
 
-	// Code is the reason for scripts, such as "over-time", "over-memory", "walltime", "pilot-silent",
+	// Code identifies the reason, with values such as "over-time", "over-memory", "walltime", "pilot-silent",
 	// "gang-restart" or "job-ended"
 	Code wire.ReasonCode `json:"code,omitempty"`
 }
@@ -134,7 +135,7 @@ func (Transferred) EventType() string { return "transfer" }
 type Warned struct {
 	Site string      `json:"site,omitempty"` // the site that the warning is about, if any
 	Text string      `json:"text"`           // the message for people; lines that start with "hint: " may follow
-	Code WarningCode `json:"code,omitempty"` // identifies a few kinds of warning for scripts; omitted for all others
+	Code WarningCode `json:"code,omitempty"` // set only for the kinds of warning that scripts can recognize
 
 	Worker *int   `json:"worker,omitempty"` // rank of the worker, if the warning is about one worker
 	Detail string `json:"detail,omitempty"` // Text without the worker's rank, if Worker is set
@@ -179,7 +180,7 @@ type Noted struct {
 // EventType implements [EventData].
 func (Noted) EventType() string { return "note" }
 
-// Progressed reports the progress of a slow step, such as reading or uploading the inputs.
+// Progressed reports the progress of a slow step, such as reading the inputs.
 // It is not written to the events file.
 type Progressed struct {
 	Step     string `json:"step"`               // name of the step, such as "reading inputs"
