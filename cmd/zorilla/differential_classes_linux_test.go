@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/docs"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -56,7 +57,7 @@ var permitted = []class{
 	{"settings removed on another machine", inplace.ReasonRemovesSettings, difference.withheld},
 	{"files that other programs obey", inplace.ReasonVersionControl, difference.withheld},
 	{"files that other programs obey", inplace.ReasonSettings, difference.withheld},
-	{"link out of the project, pipe, socket or device", "is left out of the results", func(d difference) bool {
+	{"link out of the project, pipe, socket or device", results.SkippedWarning, func(d difference) bool {
 		if d.want == nil || d.got != nil && !same(d.got, d.before) {
 			return false
 		}

@@ -304,6 +304,9 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 	return nil
 }
 
+// SkippedWarning follows the name of a file in a warning of [Outputs.WarnSkipped].
+const SkippedWarning = "is left out of the results"
+
 // maxSkippedWarnings is how many files of a job [Outputs.WarnSkipped] names.
 const maxSkippedWarnings = 20
 
@@ -320,7 +323,7 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 		}
 		switch n := o.skipped.Add(1); {
 		case n <= maxSkippedWarnings:
-			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("%s is left out of the results: %s", format.Shown(format.Shortened(place(s.Name), 200)), what)})
+			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("%s %s: %s", format.Shown(format.Shortened(place(s.Name), 200)), SkippedWarning, what)})
 		case n == maxSkippedWarnings+1:
 			o.cfg.Events.Emit(record.Warned{Text: "more links and special files are left out of the results"})
 		}
