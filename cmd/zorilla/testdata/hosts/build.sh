@@ -1,4 +1,4 @@
-# Builds the example for each MPI. Intel's has the interface of MPICH.
+# Builds the example for each MPI implementation. Intel MPI has the same binary interface as MPICH.
 set -e
 mpicc -o sum "$SUM"
 cc -o sum-5 "$SUM" -I"$OPENMPI5/include" -L"$OPENMPI5/lib" -Wl,-rpath,"$OPENMPI5/lib" -lmpi

@@ -1,5 +1,5 @@
-# Runs a command, and prints for how much of the time from the start of its first job to the end of its
-# last one four slots ran a job's script. Fetching files and bringing them home count as idle.
+# Runs a command, and prints the utilization of four slots from the start of its first job to the end of its
+# last. Only a job's script counts as busy time; file transfers count as idle.
 set -e
 mkdir ../timed times
 cat >../timed/sbatch <<'END'
