@@ -131,7 +131,7 @@ func (d *cloudDriver) Demand(ctx context.Context) (budget.Demand, error) {
 
 // Report implements [cloud.Hosts].
 func (d *cloudDriver) Report(instances int, err error) {
-	d.status.changeIfNew(func(c *record.SiteChanged) { cloud.Show(c, instances, err) })
+	d.status.changeIfNew(func(c *record.SiteChanged) { cloud.UpdateStatus(c, instances, err) })
 	d.update(func() { d.err = err })
 }
 

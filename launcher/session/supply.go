@@ -175,9 +175,9 @@ func (u *Supply) Unpaid() (b budget.Demand) {
 		if d.over {
 			continue
 		}
-		b.Least = max(b.Least, 1)
+		b.Min = max(b.Min, 1)
 		if !d.began {
-			b.Least = max(b.Least, d.job.Min)
+			b.Min = max(b.Min, d.job.Min)
 		}
 		room := 0
 		for id, p := range u.peers {

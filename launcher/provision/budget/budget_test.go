@@ -16,11 +16,11 @@ import (
 func config() budget.Config {
 	return budget.Config{
 		Types: []budget.Type{{Name: "dear", Workers: 2, Hourly: 20 * iaas.Cent}, {Name: "cheap", Workers: 2, Hourly: 10 * iaas.Cent}, {Name: "unpriced", Workers: 2}},
-		Fees:  iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 100, Lifetime: 4 * time.Hour, Least: 15 * time.Minute, Idle: 3 * time.Minute, Fleets: true,
+		Fees:  iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 100, Lifetime: 4 * time.Hour, MinLifetime: 15 * time.Minute, Idle: 3 * time.Minute, Fleets: true,
 	}
 }
 
-// A bench is a site at a provider that does what it is told, unless a test says otherwise.
+// A bench is a planner with a fake provider. The provider accepts every order unless the test sets refuse.
 type bench struct {
 	*budget.Planner
 	now      time.Time
@@ -34,7 +34,7 @@ type bench struct {
 }
 
 func newBench(spending *budget.Budget, cfg budget.Config, want int) *bench {
-	return &bench{Planner: spending.Add(cfg), now: time.Unix(1e9, 0), demand: budget.Demand{Want: want, Least: 1, Busy: map[string]bool{}},
+	return &bench{Planner: spending.Add(cfg), now: time.Unix(1e9, 0), demand: budget.Demand{Want: want, Min: 1, Busy: map[string]bool{}},
 		refuse: func(*budget.Order) iaas.Cause { return "" }}
 }
 
@@ -85,7 +85,7 @@ func (b *bench) leave(ids ...string) {
 	}
 }
 
-// want compares all orders so far, and the number of instances that live.
+// want checks all orders so far, and the number of instances that are not terminated.
 func (b *bench) want(t *testing.T, orders string, alive int) {
 	t.Helper()
 	var got []string
@@ -106,8 +106,8 @@ func TestWhatACapBuys(t *testing.T) {
 		{500, 1, 4, 4 * time.Hour},
 		{100, 1, 4, 115 * time.Minute},
 		{30, 1, 2, 67 * time.Minute},
-		{30, 8, 4, 31 * time.Minute}, // a gang
-		{8, 1, 1, 33 * time.Minute},  // less than an instance-hour
+		{30, 8, 4, 31 * time.Minute}, // a parallel job that needs all its workers at once
+		{8, 1, 1, 33 * time.Minute},  // less than the price of one instance for one hour
 		{3, 1, 0, 0},
 		{0, 1, 0, 0}, // no cap
 	} {
@@ -131,15 +131,15 @@ func TestBurstAndGiveBack(t *testing.T) {
 
 	b.demand.Others = 4
 	b.pass(30 * time.Minute)
-	b.want(t, "4 cheap", 4) // their tasks go on
+	b.want(t, "4 cheap", 4) // the instances continue to run their tasks
 	if len(b.finished) != 2 || slices.Contains(b.finished, b.Head()) {
-		t.Fatalf("%q are to finish, the head is %q", b.finished, b.Head())
+		t.Fatalf("finishing instances = %q, want two that are not the head %q", b.finished, b.Head())
 	}
 	b.leave(b.finished...)
 	b.pass(20 * time.Second)
 	b.want(t, "4 cheap", 2)
 	if used := b.Committed() - reserved/2; used < 10*iaas.Cent || used > 11*iaas.Cent {
-		t.Errorf("two half hours at 10 cents cost %v", used)
+		t.Errorf("two half hours at 10 cents an hour cost %v, want 10 to 11 cents", used)
 	}
 }
 
@@ -149,17 +149,17 @@ func TestIdleAndHead(t *testing.T) {
 	b.Stop(errors.New("enough"))
 	b.demand.Busy[b.Head()] = false
 	if b.pass(10 * time.Minute); len(b.finished) > 0 {
-		t.Fatalf("%q are to finish while one works behind the head", b.finished)
+		t.Fatalf("finishing instances = %q, want none while a busy instance depends on the head", b.finished)
 	}
-	b.Failed(b.Head(), "cut off")
+	b.Failed(b.Head(), "disconnected")
 	if b.pass(time.Second); b.Head() != "1" {
-		t.Fatalf("the head is %q", b.Head())
+		t.Fatalf("head = %q, want 1", b.Head())
 	}
 	clear(b.demand.Busy)
 	if b.pass(config().Idle + time.Second); len(b.finished) != 1 {
-		t.Fatalf("%q are to finish", b.finished)
+		t.Fatalf("finishing instances = %q, want one", b.finished)
 	}
-	b.pass(config().Idle + time.Minute) // its pilot does not even leave
+	b.pass(config().Idle + time.Minute) // the pilot ignores the request to leave
 	b.want(t, "2 cheap", 0)
 }
 
@@ -176,7 +176,7 @@ func TestEmptyPools(t *testing.T) {
 	b.pass(2 * time.Minute)
 	b.Left(b.now, "2", true)
 	b.pass(2 * time.Minute)
-	b.want(t, first+", 1 cheap spot", 4) // the provider is to end it
+	b.want(t, first+", 1 cheap spot", 4) // the planner lets the provider terminate the reclaimed instance
 	b.pass(2 * time.Minute)
 	b.want(t, first+", 1 cheap spot", 3)
 	if b.orders[4].Expires.After(b.orders[0].Expires) {
@@ -190,7 +190,7 @@ func TestQuotaIsFinalAndThrottlingIsNot(t *testing.T) {
 	b.pass(time.Hour)
 	b.want(t, "1 cheap, 1 cheap", 0)
 	if b.MayGrow() || b.Err().Error() != "quota" || b.Committed() != 0 {
-		t.Errorf("may grow %v, %v, %v committed", b.MayGrow(), b.Err(), b.Committed())
+		t.Errorf("MayGrow = %v, Err = %v, Committed = %v; want false, quota, 0", b.MayGrow(), b.Err(), b.Committed())
 	}
 }
 
@@ -200,7 +200,7 @@ func TestNeverBoots(t *testing.T) {
 	b.pass(time.Hour)
 	b.want(t, "1 cheap, 1 cheap, 1 cheap", 0)
 	if b.MayGrow() || !strings.Contains(b.Err().Error(), "cloud-init") {
-		t.Errorf("may grow %v, %v", b.MayGrow(), b.Err())
+		t.Errorf("MayGrow = %v, Err = %v; want false and an error that names cloud-init", b.MayGrow(), b.Err())
 	}
 }
 
@@ -208,17 +208,17 @@ func TestUnlistedIsNotGone(t *testing.T) {
 	b := newBench(&budget.Budget{Cap: 10 * iaas.Cent}, config(), 2)
 	b.hidden = true
 	b.pass(iaas.Lag)
-	b.want(t, "1 cheap", 1) // its money is not spent twice
+	b.want(t, "1 cheap", 1) // the unlisted instance's money is not spent again
 
 	b = newBench(&budget.Budget{Cap: 10 * iaas.Cent}, config(), 2)
 	b.pass(time.Minute)
 	b.hidden = true
 	b.pass(20 * time.Minute)
-	b.want(t, "1 cheap", 1) // its work goes on
+	b.want(t, "1 cheap", 1) // the instance continues to work
 	b.hidden = false
 	b.pass(time.Hour)
 	if b.want(t, "1 cheap", 0); b.MayGrow() || !errors.Is(b.Err(), budget.ErrCap) {
-		t.Errorf("may grow %v, %v", b.MayGrow(), b.Err())
+		t.Errorf("MayGrow = %v, Err = %v; want false and ErrCap", b.MayGrow(), b.Err())
 	}
 }
 
@@ -226,7 +226,7 @@ func TestNoMoneyForPartOfAGang(t *testing.T) {
 	cfg := config()
 	cfg.Instances = 2
 	b := newBench(five(), cfg, 8)
-	b.demand.Least, b.demand.More = 8, true
+	b.demand.Min, b.demand.More = 8, true
 	b.pass(time.Minute)
 	if b.want(t, "", 0); !b.MayGrow() {
 		t.Fatal(b.Err())
@@ -239,26 +239,26 @@ func TestNoMoneyForPartOfAGang(t *testing.T) {
 func TestCheapestSiteFirst(t *testing.T) {
 	spending, small, other := five(), config(), config()
 	small.Instances, other.Types = 3, other.Types[:1]
-	dear, cheap := newBench(spending, other, 8), newBench(spending, small, 8)
+	expensive, cheap := newBench(spending, other, 8), newBench(spending, small, 8)
 	for range 20 {
-		dear.pass(time.Second)
+		expensive.pass(time.Second)
 		cheap.pass(time.Second)
 	}
 	cheap.want(t, "3 cheap", 3)
-	dear.want(t, "1 dear", 1)
+	expensive.want(t, "1 dear", 1)
 }
 
-// What fails on every instance must not use up the cap.
+// A failure that occurs on every instance must not use up the cap.
 func TestUselessInstances(t *testing.T) {
-	for name, spoil := range map[string]func(*bench){
-		"workers do not start": func(b *bench) { clear(b.demand.Busy) },
-		"it boots and dies":    func(b *bench) { b.things[len(b.things)-1].State = iaas.Gone },
+	for name, injectFault := range map[string]func(*bench){
+		"workers do not start":     func(b *bench) { clear(b.demand.Busy) },
+		"instance dies after boot": func(b *bench) { b.things[len(b.things)-1].State = iaas.Gone },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(five(), config(), 2)
 			for range 200 {
 				b.pass(20 * time.Second)
-				spoil(b)
+				injectFault(b)
 			}
 			b.want(t, "1 cheap, 1 cheap, 1 cheap", 0)
 		})
@@ -269,22 +269,22 @@ func TestPublicHub(t *testing.T) {
 	cfg := config()
 	cfg.PublicHub, cfg.Spot, cfg.After = true, true, 2*time.Minute
 	b := newBench(five(), cfg, 8)
-	b.demand.Least, b.demand.More = 8, true
+	b.demand.Min, b.demand.More = 8, true
 	b.pass(10 * time.Second)
-	b.want(t, "1 cheap", 1) // at once, on demand, and not for the whole gang
+	b.want(t, "1 cheap", 1) // one on-demand instance starts immediately, for the hub only
 
-	b.demand.Least, b.demand.Others = 1, 8
+	b.demand.Min, b.demand.Others = 1, 8
 	b.leave("0")
 	b.pass(time.Hour)
-	b.want(t, "1 cheap", 1) // though it has no work
+	b.want(t, "1 cheap", 1) // the hub's instance continues to run without work
 	b.pass(3*time.Hour + time.Minute)
-	b.want(t, "1 cheap, 1 cheap", 1) // its lifetime is no longer than others
+	b.want(t, "1 cheap, 1 cheap", 1) // it has the ordinary lifetime, and is then replaced
 
-	b.demand.Want = 0 // results are on their way
+	b.demand.Want = 0 // results are still being transferred
 	b.leave("1")
 	b.pass(time.Hour)
 	b.want(t, "1 cheap, 1 cheap", 1)
-	b.demand.Least = 0
+	b.demand.Min = 0
 	b.pass(cfg.Idle + time.Minute)
 	b.want(t, "1 cheap, 1 cheap", 0)
 }

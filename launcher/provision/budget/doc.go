@@ -1,5 +1,5 @@
 // Package budget decides when a session rents instances, which types, for how long, and when it
-// returns them. It is pure: package cloud drives it with a real provider, and package budgetsim
+// releases them. It is pure: package cloud drives it with a real provider, and package budgetsim
 // with one that fails at every step.
 //
 // Money is reserved before it is spent. Each order has an expiry time. Before the order is sent, the
@@ -17,6 +17,8 @@
 //
 //	booting > ready > serving > finishing > relaying > ending > gone
 //
-// An instance that is missing from a listing is not considered gone. That needs the provider's report
-// that it has ended, or the silence of its pilot.
+// The head is the instance that runs the site's hub.
+//
+// An instance that is missing from a listing is not considered gone. The provider must report that it
+// is terminated, or accept a call to terminate it and then omit it from listings for [iaas.Lag].
 package budget

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -24,40 +25,40 @@ const (
 type Instance struct {
 	iaas.Resource // its entry in the latest listing
 	Order         *Order
-	Cost          iaas.Money // upper bound; the reserved amount until the instance is gone
+	Cost          iaas.Money // upper bound on the cost; equals the reserved amount until the instance is gone
 
-	state   state
-	since   time.Time  // start of the state; while serving, when it last had work
-	due     time.Time  // time of the next terminate call
-	alive   time.Time  // time of the last listing that showed it
-	traffic iaas.Money // upper bound on the cost of its traffic
-	called  bool       // a Connect effect was emitted
-	joined  time.Time
-	worked  bool // it was busy for longer than workers take to fail at startup
-	told    bool // the provider has accepted a terminate call
+	state             state
+	since             time.Time  // start of the state; while serving, when it last had work
+	due               time.Time  // time of the next terminate call
+	lastListed        time.Time  // time of the last listing that showed it
+	traffic           iaas.Money // upper bound on the cost of its traffic
+	connectEmitted    bool       // a Connect effect was emitted
+	joined            time.Time
+	worked            bool // the instance was busy for at least a minute, so its workers did not just fail at startup
+	terminateAccepted bool // the provider has accepted a terminate call
 }
 
 // Listed updates the planner with a listing of the site's instances.
 func (s *Planner) Listed(l iaas.Listing) {
 	for _, t := range l.Resources {
 		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(s.orders) {
-			s.see(l.Now, t)
+			s.observe(l.Now, t)
 		}
 	}
 	for _, in := range s.live {
-		if in.state == ending && in.told && l.Now.Sub(in.alive) >= iaas.Lag {
-			s.bury(l.Now, in)
+		if in.state == ending && in.terminateAccepted && l.Now.Sub(in.lastListed) >= iaas.Lag {
+			s.markGone(l.Now, in)
 		}
 	}
 	s.live = slices.DeleteFunc(s.live, func(in *Instance) bool { return in.state == gone })
 	for _, o := range s.orders {
-		o.blind = o.blind || l.Now.Sub(s.listed) > remembered
+		o.listingGap = o.listingGap || l.Now.Sub(s.listed) > listingRetention
 		o.settle(l.Now)
 	}
-	s.listed, s.doubt = l.Now, false
+	s.listed, s.listingWanted = l.Now, false
 }
 
-func (s *Planner) see(now time.Time, t iaas.Resource) {
+func (s *Planner) observe(now time.Time, t iaas.Resource) {
 	in := s.byID[t.ID]
 	if in == nil {
 		o := s.orders[t.Order-1]
@@ -73,41 +74,42 @@ func (s *Planner) see(now time.Time, t iaas.Resource) {
 	in.Resource = t
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
-		case now.Sub(s.listed) >= LoginTimeout: // its timers ended it while the launcher was away
+		case now.Sub(s.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
 		case in.state < serving:
-			s.fail(in.Order, fmt.Sprintf("instance %s ended before its pilot had joined; its image needs nftables, or a way to install that", in.ID))
+			text := fmt.Sprintf("instance %s stopped before its pilot connected", in.ID)
+			s.fail(in.Order, hint.Add(text, "use an image that has nftables or can install it: --set image=ID"))
 		case in.state == serving:
-			s.fail(in.Order, fmt.Sprintf("instance %s has ended: it crashed, somebody ended it, or it has used up its traffic of %d MB", in.ID, in.Order.Traffic/1e6))
+			s.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: it crashed, was terminated by someone else, or used up its traffic quota of %d MB", in.ID, in.Order.Traffic/1e6))
 		}
 		s.end(in)
 	}
 	switch {
 	case t.State == iaas.Gone:
-		s.bury(now, in)
+		s.markGone(now, in)
 		return
-	case in.state == booting && !in.called && t.Public.IsValid() && t.Private.IsValid():
-		in.called = true
+	case in.state == booting && !in.connectEmitted && t.Public.IsValid() && t.Private.IsValid():
+		in.connectEmitted = true
 		s.fx.Connect = append(s.fx.Connect, in)
 	}
-	in.alive = now
+	in.lastListed = now
 }
 
-// bury marks an instance as gone and releases the unused part of its reservation.
-func (s *Planner) bury(now time.Time, in *Instance) {
+// markGone marks an instance as gone and releases the unused part of its reservation.
+func (s *Planner) markGone(now time.Time, in *Instance) {
 	o, hourly := in.Order, in.Order.Hourly()
 	if i := slices.IndexFunc(o.Types, func(t Type) bool { return t.Name == in.Type }); i >= 0 {
 		hourly = o.Types[i].Hourly
 	}
 	in.state, in.Cost = gone, o.rent(hourly, now)+in.traffic
-	if in.alive.After(o.Expires.Add(Slack)) {
+	if in.lastListed.After(o.Expires.Add(Slack)) {
 		in.Cost = hourly.For(now.Sub(o.at)) + in.traffic
-		s.Stop(fmt.Errorf("instance %s has outlived its lifetime, so the cap cannot be kept at this provider", in.ID))
+		s.Stop(fmt.Errorf("instance %s ran past its lifetime, so the spending cap cannot be enforced at this provider", in.ID))
 	}
 	s.fx.Gone = append(s.fx.Gone, in)
 }
 
 func (s *Planner) end(in *Instance) {
-	in.state, s.lacks = max(in.state, ending), nil
+	in.state, s.blocked = max(in.state, ending), nil
 	if s.head == in {
 		s.head = nil
 	}
@@ -135,7 +137,7 @@ func (s *Planner) Joined(now time.Time, id string) {
 // Left records that the pilot of an instance has left cleanly. If takenBack is set, the provider is
 // reclaiming the instance. The planner then lets the provider terminate it, because the provider may not
 // charge for it in that case.
-func (s *Planner) Left(now time.Time, id string, takenBack bool) {
+func (s *Planner) Left(now time.Time, id string, reclaimed bool) {
 	in := s.byID[id]
 	if in == nil || in.state >= relaying {
 		return
@@ -143,17 +145,17 @@ func (s *Planner) Left(now time.Time, id string, takenBack bool) {
 	if in.worked {
 		s.failures = 0
 	}
-	in.state, s.lacks = relaying, nil
-	if takenBack {
-		s.empty[market{in.Type, true}], in.due = now.Add(EmptyPause), now.Add(spotNotice)
+	in.state, s.blocked = relaying, nil
+	if reclaimed {
+		s.noCapacityUntil[market{in.Type, true}], in.due = now.Add(NoCapacityPause), now.Add(spotNotice)
 		s.end(in)
 	}
 }
 
 // Failed records that an instance is unusable, and schedules its termination.
-func (s *Planner) Failed(id, why string) {
+func (s *Planner) Failed(id, reason string) {
 	if in := s.byID[id]; in != nil && in.state < ending {
-		s.fail(in.Order, fmt.Sprintf("instance %s is given up: %s", id, why))
+		s.fail(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
 		s.end(in)
 	}
 }
@@ -171,7 +173,7 @@ func (s *Planner) Sealed(id string, out, inner int64) {
 // them.
 func (s *Planner) Terminated(list []*Instance) {
 	for _, in := range list {
-		in.told = true
+		in.terminateAccepted = true
 	}
 }
 
@@ -216,16 +218,17 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case !now.Before(in.Order.Expires):
 		s.end(in)
 	case in.state == booting && waited >= LoginTimeout:
-		s.Failed(in.ID, fmt.Sprintf("it let nobody in within %.0f minutes; it needs an image with cloud-init and a subnet that leads to the internet", LoginTimeout.Minutes()))
+		text := fmt.Sprintf("no SSH login succeeded within %.0f minutes", LoginTimeout.Minutes())
+		s.Failed(in.ID, hint.Add(text, "use an image with cloud-init (--set image=ID) and a subnet with a route to the internet (--set subnets=ID)"))
 	case in.state == ready && waited >= JoinTimeout:
-		s.Failed(in.ID, fmt.Sprintf("its pilot did not join within %.0f minutes", JoinTimeout.Minutes()))
+		s.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute
-	case in.state == serving && d.Least > 1 && s.coming(): // the job waits for the other instances
+	case in.state == serving && d.Min > 1 && s.expectsPilots(): // the job waits for the other instances
 		in.since = now
 	case in.state == serving && waited >= s.cfg.Idle && !s.needed(in, serving):
 		if !in.worked {
-			s.fail(in.Order, fmt.Sprintf("the job makes no use of instance %s", in.ID))
+			s.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
 		}
 		s.finish(now, in)
 	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute): // its pilot has failed to leave
@@ -233,8 +236,8 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == relaying && !s.needed(in, finishing):
 		s.end(in)
 	}
-	if in.state == ending && !now.Before(in.due) && !(in.told && in.State == iaas.Ending) {
-		in.due = now.Add(retryPause + listSoon)
+	if in.state == ending && !now.Before(in.due) && !(in.terminateAccepted && in.State == iaas.Ending) {
+		in.due = now.Add(retryPause + fastListInterval)
 		s.fx.Terminate = append(s.fx.Terminate, in)
 	}
 }
@@ -247,11 +250,11 @@ func (s *Planner) finish(now time.Time, in *Instance) {
 // shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
 // work, and the head last. It never interrupts a running worker.
 func (s *Planner) shrink(now time.Time, d Demand) {
-	spare, sure := s.room(d)-d.Want, d.Others-d.Want // with and without pilots that are still to come
+	spare, spareNow := s.room(d)-d.Want, d.Others-d.Want // with and without pilots that are still to come
 	for _, site := range s.budget.sites {
 		for _, in := range site.live {
 			if in.state == serving {
-				sure += in.Order.Types[0].Workers
+				spareNow += in.Order.Types[0].Workers
 			}
 		}
 	}
@@ -263,16 +266,16 @@ func (s *Planner) shrink(now time.Time, d Demand) {
 			case in.state < serving:
 				s.end(in)
 				spare -= workers
-			case in.state == serving && workers <= sure && (pass == 2 || pass == 1 && !d.Busy[in.ID]):
+			case in.state == serving && workers <= spareNow && (pass == 2 || pass == 1 && !d.Busy[in.ID]):
 				s.finish(now, in)
-				spare, sure = spare-workers, sure-workers
+				spare, spareNow = spare-workers, spareNow-workers
 			}
 		}
 	}
 }
 
-// Shut records that the run is over and that the caller is removing all resources.
-func (s *Planner) Shut() {
+// Shutdown records that the run has ended and that the caller is removing all resources.
+func (s *Planner) Shutdown() {
 	for _, o := range s.orders {
 		o.waiting, o.closing = false, true
 	}
@@ -284,7 +287,7 @@ func (s *Planner) Shut() {
 // Removed records that all resources of the site were gone at time now. After that, all costs are final.
 func (s *Planner) Removed(now time.Time) {
 	for _, in := range s.live {
-		s.bury(now, in)
+		s.markGone(now, in)
 	}
 	s.live = nil
 	for _, o := range s.orders {

@@ -10,24 +10,26 @@ import (
 )
 
 const (
-	// Slack is the time that is reserved beyond each lifetime, because an instance takes time to shut
-	// down.
+	// Slack is the extra time for which money is reserved after each lifetime, because an instance takes
+	// time to shut down.
 	Slack = 5 * time.Minute
 
-	// InnerTraffic is how many times its traffic quota an instance may send to other subnets.
+	// InnerTraffic is the quota for traffic to other subnets, as a multiple of an instance's quota for
+	// internet traffic.
 	InnerTraffic = 4
 
-	leastBilled  = time.Minute
-	goodLifetime = time.Hour // fewer instances are better than a shorter lifetime
+	minBilled    = time.Minute
+	goodLifetime = time.Hour // the planner orders fewer instances rather than reduce their lifetime below this
 	maxTypes     = 10        // maximum number of instance types in one order
 
 	// Unless the user sets a quota, 1/trafficFraction of the money is reserved for traffic.
 	trafficFraction = 5
-	leastTraffic    = 10e6
-	mostTraffic     = 100e9
+	minTraffic      = 10e6
+	maxTraffic      = 100e9
 )
 
-// A Budget is the money of one run, which its cloud sites share.
+// A Budget is the money of one run, which its cloud sites share. A Budget and its planners are not safe
+// for concurrent use.
 type Budget struct {
 	Cap   iaas.Money // limit for all sites together; 0 means only the sites' own caps apply
 	sites []*Planner
@@ -45,7 +47,7 @@ func (s *Planner) free() iaas.Money {
 	return free
 }
 
-// Committed returns the most that the site will have cost if it orders nothing more.
+// Committed returns an upper bound on the site's total cost, provided that it orders nothing more.
 func (s *Planner) Committed() (sum iaas.Money) {
 	for _, o := range s.orders {
 		sum += o.Cost()
@@ -53,7 +55,7 @@ func (s *Planner) Committed() (sum iaas.Money) {
 	return sum
 }
 
-// Cost returns the most that the order's instances will have cost.
+// Cost returns an upper bound on the total cost of the order's instances.
 func (o *Order) Cost() iaas.Money {
 	sum := iaas.Money(o.unseen()) * o.unseenCost
 	for _, in := range o.instances {
@@ -69,7 +71,7 @@ func (c *Config) trafficCost(quota int64) iaas.Money {
 
 // rent returns the most that one instance of the order can have cost by the time until, excluding traffic.
 func (o *Order) rent(hourly iaas.Money, until time.Time) iaas.Money {
-	return hourly.For(max(leastBilled, min(until.Sub(o.at)+time.Second, o.Lifetime+Slack)))
+	return hourly.For(max(minBilled, min(until.Sub(o.at)+time.Second, o.Lifetime+Slack)))
 }
 
 // A Quote describes the instances that the available money buys for a number of workers.
@@ -103,7 +105,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	if s.cfg.Workers > 0 {
 		want = min(want, s.cfg.Workers-workers)
 	}
-	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.Least))
+	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.MinLifetime))
 	// One large instance is a little cheaper than several small ones. But it cannot be released in part,
 	// and as the head it is never a spot instance. So count half an instance as wasted.
 	waste := 0
@@ -118,7 +120,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 			q = Quote{Types: types[i : i+1 : i+1], Count: n}
 			q.Lifetime, q.Traffic = s.cfg.buys(free/iaas.Money(n), t.Hourly)
 		}
-		if q.Count == 0 || q.Lifetime < s.cfg.Least {
+		if q.Count == 0 || q.Lifetime < s.cfg.MinLifetime {
 			continue
 		}
 		if best.Count == 0 || cmp.Or(
@@ -143,12 +145,12 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	return best
 }
 
-// buys returns the lifetime and the traffic that money buys for one instance.
+// buys returns the lifetime and the traffic quota, in bytes, that money buys for one instance.
 func (c *Config) buys(money, hourly iaas.Money) (time.Duration, int64) {
 	traffic := c.Traffic
 	if traffic == 0 {
 		megabytes := int64(money / trafficFraction * 1000 / max(1, c.trafficCost(1e9)))
-		traffic = min(max(megabytes, leastTraffic/1e6), mostTraffic/1e6) * 1e6
+		traffic = min(max(megabytes, minTraffic/1e6), maxTraffic/1e6) * 1e6
 	}
 	minutes := min(max(0, money-c.trafficCost(traffic))*60/hourly, math.MaxInt32/60)
 	return min(c.Lifetime, time.Duration(minutes)*time.Minute-Slack), traffic

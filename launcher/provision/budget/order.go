@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -18,18 +19,18 @@ type Order struct {
 	Expires time.Time
 
 	at         time.Time // when its money was reserved
-	tried      time.Time // time of the last Launch or Close effect
+	lastCall   time.Time // time of the last Launch or Close effect
 	instances  []*Instance
 	unseenCost iaas.Money // cost of each instance that no listing has shown
 
-	waiting  bool      // its instances are still expected
-	unsure   bool      // a call had no answer, and no later one has succeeded
-	blind    bool      // instances may have started and ended between two listings
-	failed   bool      // the order has been counted as a failure
-	closing  bool      // its fleet is being removed
-	closed   bool      // its fleet is removed and starts no more instances
-	closedAt time.Time // time of the first listing after closed was set
-	settled  bool      // unseenCost is final
+	waiting    bool      // the order's instances are still expected
+	unanswered bool      // a call had no answer, and no later one has succeeded
+	listingGap bool      // instances may have started and ended between two listings
+	failed     bool      // the order has been counted as a failure
+	closing    bool      // its fleet is being removed
+	closed     bool      // its fleet is removed and starts no more instances
+	closedAt   time.Time // time of the first listing after closed was set
+	settled    bool      // unseenCost is final
 }
 
 func (o *Order) unseen() int   { return max(0, o.Count-len(o.instances)) }
@@ -43,10 +44,11 @@ func (q Quote) Names() (names []string) {
 	return names
 }
 
-// grow orders instances while the job is short of workers, or other sites lack their public hub.
+// grow orders instances while the job needs more workers, or while other sites need a public hub and none
+// exists.
 func (s *Planner) grow(now time.Time, d Demand) {
-	s.lacks = nil
-	forHub := s.calledAt.Equal(now) && s.head == nil && s.Count() == 0
+	s.blocked = nil
+	forHub := s.hubNeededAt.Equal(now) && s.head == nil && s.Count() == 0
 	if d.Want <= d.Others && !forHub {
 		s.shortSince = time.Time{}
 		return
@@ -55,10 +57,10 @@ func (s *Planner) grow(now time.Time, d Demand) {
 		s.shortSince = now
 	}
 	if len(s.orders) >= MaxOrders {
-		s.Stop(fmt.Errorf("%d orders are the most for one run", MaxOrders))
+		s.Stop(fmt.Errorf("the run reached the limit of %d requests for instances", MaxOrders))
 	}
 	room := s.room(d)
-	want, least, after := d.Want-room, d.Least-room, s.cfg.After
+	want, least, after := d.Want-room, d.Min-room, s.cfg.After
 	if forHub {
 		want, least, after = 1, 1, 0
 	}
@@ -68,33 +70,33 @@ func (s *Planner) grow(now time.Time, d Demand) {
 	cheaper := false
 	for _, other := range s.budget.sites {
 		if other != s && !forHub {
-			least -= other.could
-			cheaper = cheaper || other.could > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
+			least -= other.orderable
+			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
 		}
 	}
-	// Sites whose waits end at about the same time compete by price.
-	wait := max(after-now.Sub(s.shortSince), s.pausedTo.Sub(now))
-	s.could = 0
-	if wait > listSoon {
+	// If the delays of several sites end at about the same time, the cheapest site orders first.
+	wait := max(after-now.Sub(s.shortSince), s.pausedUntil.Sub(now))
+	s.orderable = 0
+	if wait > fastListInterval {
 		return
 	}
-	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.empty[market{t.Name, false}]) })
-	s.could = s.quote(types, want, 1).workers()
+	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.noCapacityUntil[market{t.Name, false}]) })
+	s.orderable = s.quote(types, want, 1).workers()
 	switch q := s.quote(types, want, least); {
 	case q.Count == 0:
-		s.lacks = s.whyNot(d, want, least)
-	case now.Sub(s.listed) > 2*listSeldom: // the provider's time is needed first
-		if s.doubt && now.Sub(s.shortSince) > after+listSeldom {
-			s.could = 0 // the provider does not answer, so more expensive sites need not wait
+		s.blocked = s.explainNoOrder(d, want, least)
+	case now.Sub(s.listed) > 2*slowListInterval: // an order needs the provider's current time, which comes from a listing
+		if s.listingWanted && now.Sub(s.shortSince) > after+slowListInterval {
+			s.orderable = 0 // the provider does not answer, so more expensive sites need not wait
 		}
-		s.doubt = true
+		s.listingWanted = true
 	case !cheaper && wait <= 0:
 		s.place(now, q)
 	}
 }
 
-// whyNot explains why nothing can be ordered; it returns nil if waiting may help.
-func (s *Planner) whyNot(d Demand, want, least int) error {
+// explainNoOrder explains why nothing can be ordered; it returns nil if waiting may help.
+func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 	for _, site := range s.budget.sites {
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
 			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
@@ -106,17 +108,22 @@ func (s *Planner) whyNot(d Demand, want, least int) error {
 	case s.Quote(want, least).Count > 0, some.Count > 0 && d.More:
 		return nil
 	case some.Count > 0:
-		return fmt.Errorf("the job starts only with %d more workers, and pilots = %d and %v do not allow so many", least, s.cfg.Instances, s.free())
+		err := fmt.Errorf("the job needs %d more workers to start, which exceeds the limit of %d instances or the remaining budget of %v", least, s.cfg.Instances, s.free())
+		return hint.Errorf(err, "raise the limits with --set pilots=N and --max-cost DOLLARS")
 	case instances >= s.cfg.Instances, s.cfg.Workers > 0 && workers >= s.cfg.Workers:
 		return ErrFull
 	}
-	return fmt.Errorf("%w: %v is left, which buys no further instance; a higher --max-cost, or max_cost, does", ErrCap, max(0, s.free()))
+	err := fmt.Errorf("%w: the remaining %v is not enough for another instance", ErrCap, max(0, s.free()))
+	if s.cfg.Cap > 0 {
+		return hint.Errorf(err, "raise the caps with --max-cost DOLLARS and --set max_cost=DOLLARS")
+	}
+	return hint.Errorf(err, "raise the cap with --max-cost DOLLARS")
 }
 
 // These errors explain why a site orders no more instances.
 var (
-	ErrCap  = errors.New("the cap is reached")
-	ErrFull = errors.New("it has as many instances as it may")
+	ErrCap  = errors.New("the spending cap is reached")
+	ErrFull = errors.New("the site has its maximum number of instances")
 )
 
 // place reserves the money for a quote and orders it. It ensures that one instance, which can run the hub,
@@ -129,11 +136,11 @@ func (s *Planner) place(now time.Time, q Quote) {
 		}
 	}
 	onDemand := 1
-	if headLeft >= max(s.cfg.Least, q.Lifetime/2) {
+	if headLeft >= max(s.cfg.MinLifetime, q.Lifetime/2) {
 		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
 	}
 	spot := q
-	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.empty[market{t.Name, true}]) })
+	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.noCapacityUntil[market{t.Name, true}]) })
 	if !s.cfg.Spot || len(spot.Types) == 0 {
 		onDemand = q.Count
 	}
@@ -141,12 +148,12 @@ func (s *Planner) place(now time.Time, q Quote) {
 	for i, q := range []Quote{q, spot} {
 		if q.Count > 0 {
 			q.Each = s.cfg.ceiling(q.Hourly(), q)
-			o := &Order{Quote: q, Number: len(s.orders) + 1, Spot: i == 1, Expires: now.Add(q.Lifetime), at: now, tried: now, unseenCost: q.Each, waiting: true}
+			o := &Order{Quote: q, Number: len(s.orders) + 1, Spot: i == 1, Expires: now.Add(q.Lifetime), at: now, lastCall: now, unseenCost: q.Each, waiting: true}
 			s.orders = append(s.orders, o)
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
 	}
-	s.asked = time.Time{}
+	s.listRequested = time.Time{}
 }
 
 func (o *Order) inUse() bool {
@@ -157,33 +164,33 @@ func (o *Order) inUse() bool {
 func (s *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "":
-		o.unsure = false
-	case !o.unsure: // otherwise an earlier call may have succeeded
+		o.unanswered = false
+	case !o.unanswered: // otherwise an earlier call may have succeeded
 		o.waiting, o.settled, o.unseenCost = false, true, 0
 		s.Explained(now, o, r)
 	}
 }
 
 // Unanswered records that the provider may or may not have accepted an order.
-func (s *Planner) Unanswered(o *Order) { o.unsure = true }
+func (s *Planner) Unanswered(o *Order) { o.unanswered = true }
 
 // Explained handles the provider's reason why the instances of an order do not start.
 func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == iaas.Busy:
-		s.pausedTo = now.Add(retryPause)
+		s.pausedUntil = now.Add(retryPause)
 	case r.Cause == iaas.Capacity:
 		for _, t := range o.Types {
-			s.empty[market{t.Name, o.Spot}] = now.Add(EmptyPause)
+			s.noCapacityUntil[market{t.Name, o.Spot}] = now.Add(NoCapacityPause)
 		}
-		market := "on demand"
+		market := "on-demand"
 		if o.Spot {
-			market = "on the spot market"
+			market = "spot"
 		}
-		s.warn("too few of %s %s; they are not asked for during %.0f minutes: %s", strings.Join(o.Names(), ", "), market, EmptyPause.Minutes(), r.Text)
+		s.warn("the provider has too few %s instances of %s, so they are not requested again for %.0f minutes: %s", market, strings.Join(o.Names(), ", "), NoCapacityPause.Minutes(), r.Text)
 	case o.Spot:
 		s.cfg.Spot = false
-		s.warn("instances on demand take the place of spot instances: %s", r.Text)
+		s.warn("spot instances are unavailable, so on-demand instances are used instead: %s", r.Text)
 	default:
 		s.Stop(errors.New(r.Text))
 	}
@@ -193,27 +200,27 @@ func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 func (s *Planner) Closed(o *Order) { o.closed = true }
 
 func (s *Planner) tickOrder(now time.Time, o *Order) {
-	due := now.Sub(o.tried) >= retryPause
+	due := now.Sub(o.lastCall) >= retryPause
 	switch {
 	case o.closed:
 	case o.awaited() && s.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
 		// The remaining instances may still start, so their money remains reserved.
-		o.waiting, s.pausedTo = false, now.Add(time.Second)
-		if o.unsure {
-			s.fail(o, "the provider did not answer an order")
+		o.waiting, s.pausedUntil = false, now.Add(time.Second)
+		if o.unanswered {
+			s.fail(o, "the provider did not answer a request for instances")
 		} else {
 			s.fx.Explain = append(s.fx.Explain, o)
 		}
 	case o.awaited():
-		if o.unsure && s.cfg.Fleets && due && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
-			o.tried = now
+		if o.unanswered && s.cfg.Fleets && due && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
+			o.lastCall = now
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
-	case o.unsure && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // its fleet may not be listed yet
+	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // its fleet may not be listed yet
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
 		// Close the order only when all its instances are gone. Removing a fleet would either terminate
 		// its instances or cancel their expiry.
-		o.tried, o.closing = now, true
+		o.lastCall, o.closing = now, true
 		s.fx.Close = append(s.fx.Close, o)
 	}
 }
@@ -226,21 +233,21 @@ func (o *Order) settle(listed time.Time) {
 		o.closedAt = listed
 	case listed.Sub(o.closedAt) >= iaas.Lag:
 		o.settled = true
-		if !o.blind {
+		if !o.listingGap {
 			o.unseenCost = 0
 		}
 	}
 }
 
 // fail counts an order as failed. Failures cost money, so maxFailures in a row stop the site.
-func (s *Planner) fail(o *Order, why string) {
-	s.warn("%s", why)
+func (s *Planner) fail(o *Order, reason string) {
+	s.warn("%s", reason)
 	if o.failed {
 		return
 	}
 	o.failed = true
 	s.failures++
 	if s.failures >= maxFailures {
-		s.Stop(fmt.Errorf("instances of %d orders in a row have failed; the last: %s", maxFailures, why))
+		s.Stop(fmt.Errorf("%d requests for instances failed in a row; the last failure: %s", maxFailures, reason))
 	}
 }

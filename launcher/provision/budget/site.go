@@ -11,17 +11,17 @@ import (
 
 // Timeouts, intervals and limits.
 const (
-	LoginTimeout = 5 * time.Minute  // from an instance's first listing to the login
-	JoinTimeout  = 10 * time.Minute // from the login until the pilot joins
-	EmptyPause   = 10 * time.Minute // pause before ordering a type that had no capacity again
+	LoginTimeout    = 5 * time.Minute  // from an instance's first listing to the login
+	JoinTimeout     = 10 * time.Minute // from the login until the pilot joins
+	NoCapacityPause = 10 * time.Minute // pause before a type that had no capacity is ordered again
 
-	fillTimeout = 90 * time.Second // time for the instances of an order to appear in a listing
-	retryPause  = 10 * time.Second // delay between retries of a call
-	spotNotice  = 3 * time.Minute  // time for the provider to reclaim a spot instance
-	remembered  = 30 * time.Minute // minimum time that a terminated instance remains listed
+	fillTimeout      = 90 * time.Second // time for the instances of an order to appear in a listing
+	retryPause       = 10 * time.Second // delay between retries of a call
+	spotNotice       = 3 * time.Minute  // time for the provider to reclaim a spot instance
+	listingRetention = 30 * time.Minute // minimum time that a terminated instance remains listed
 
-	listSoon   = 3 * time.Second // listing interval while instances are starting
-	listSeldom = time.Minute
+	fastListInterval = 3 * time.Second // listing interval while instances are starting
+	slowListInterval = time.Minute
 
 	maxFailures = 3    // consecutive orders with failed instances that stop the site
 	MaxOrders   = 1000 // maximum number of orders of a site in one run
@@ -36,27 +36,27 @@ type Type struct {
 
 // Config describes the instances that a site may rent.
 type Config struct {
-	Types     []Type
-	Fees      iaas.Fees
-	Cap       iaas.Money    // spending limit of this site; 0 means the budget's cap
-	Instances int           // maximum number of instances at a time
-	Workers   int           // maximum number of workers at a time; 0 means no limit
-	Lifetime  time.Duration // lifetime of an instance, if the money suffices
-	Least     time.Duration // shortest useful lifetime
-	Traffic   int64         // quota of an instance in bytes; 0 means derive it from the money
-	After     time.Duration // how long other sites must lack room before this one orders
-	Idle      time.Duration // how long an instance may have no worker
-	Spot      bool
-	Fleets    bool // see [iaas.Catalogue]
-	PublicHub bool // other sites need the head: start it at once and retain it while they have a job
+	Types       []Type
+	Fees        iaas.Fees
+	Cap         iaas.Money    // spending limit of this site; 0 means the budget's cap
+	Instances   int           // maximum number of instances at a time
+	Workers     int           // maximum number of workers at a time; 0 means no limit
+	Lifetime    time.Duration // lifetime of an instance, if the money suffices
+	MinLifetime time.Duration // shortest useful lifetime
+	Traffic     int64         // quota of an instance in bytes; 0 means derive it from the money
+	After       time.Duration // how long other sites must lack room before this one orders
+	Idle        time.Duration // how long an instance may have no worker
+	Spot        bool
+	Fleets      bool // the provider supports fleets; see [iaas.Catalogue]
+	PublicHub   bool // other sites need the head: start it at once and retain it while they have a job
 }
 
 // Demand describes the jobs' need for workers at one moment.
 type Demand struct {
 	Want   int  // workers wanted, including running ones
-	Least  int  // minimum workers needed to start; 0 only if no job is active
+	Min    int  // minimum workers needed to start; 0 only if no job is active
 	Others int  // workers that fit on pilots that cost nothing
-	More   bool // more free pilots may still start
+	More   bool // more pilots that cost nothing may still start
 
 	Busy map[string]bool // instances with workers or with undelivered results
 }
@@ -76,7 +76,8 @@ type Effects struct {
 }
 
 // A Planner holds the orders and instances of a run at one cloud. All its times are on the provider's
-// clock. The caller's estimate of that clock may lag behind, but must not run ahead.
+// clock. The caller's estimate of that clock may lag behind, but must not run ahead. A Planner is not safe
+// for concurrent use.
 type Planner struct {
 	cfg    Config
 	budget *Budget
@@ -87,17 +88,17 @@ type Planner struct {
 	byID   map[string]*Instance
 	head   *Instance
 
-	listed, asked time.Time // times of the last listing and of the last request for one
-	doubt         bool      // a listing is wanted soon
-	shortSince    time.Time
-	calledAt      time.Time // when other sites last needed the public hub
-	public        bool      // the public hub is needed, so there must be a head
-	pausedTo      time.Time
-	empty         map[market]time.Time // end of the pause for each market without capacity
-	failures      int
-	err           error // why nothing more is ordered
-	lacks         error // why nothing can be ordered now
-	could         int   // workers that the site could order now
+	listed, listRequested time.Time // times of the last listing and of the last request for one
+	listingWanted         bool      // a listing is wanted soon
+	shortSince            time.Time
+	hubNeededAt           time.Time // when other sites last needed the public hub
+	public                bool      // the public hub is needed, so there must be a head
+	pausedUntil           time.Time
+	noCapacityUntil       map[market]time.Time // end of the pause for each market without capacity
+	failures              int
+	err                   error // why nothing more is ordered
+	blocked               error // why nothing can be ordered now
+	orderable             int   // workers that the site could order now
 }
 
 type market struct {
@@ -110,19 +111,19 @@ type market struct {
 func (b *Budget) Add(cfg Config) *Planner {
 	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 })
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
-	cfg.Least = max(cfg.Least, time.Second)
-	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), empty: make(map[market]time.Time)}
-	s.could = s.Quote(1, 1).workers() // more expensive sites wait for its first Tick
+	cfg.MinLifetime = max(cfg.MinLifetime, time.Second)
+	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), noCapacityUntil: make(map[market]time.Time)}
+	s.orderable = s.Quote(1, 1).workers() // more expensive sites wait for its first Tick
 	b.sites = append(b.sites, s)
 	return s
 }
 
 // Tick returns the actions to perform now. Call it about once a second, and after each answer.
 func (s *Planner) Tick(now time.Time, d Demand) Effects {
-	if s.cfg.PublicHub && d.Least > 0 && (d.More || d.Others > 0) {
-		s.calledAt = now
+	if s.cfg.PublicHub && d.Min > 0 && (d.More || d.Others > 0) {
+		s.hubNeededAt = now
 	}
-	s.public = now.Sub(s.calledAt) < s.cfg.Idle
+	s.public = now.Sub(s.hubNeededAt) < s.cfg.Idle
 	s.chooseHead()
 	s.shrink(now, d)
 	for _, in := range s.live {
@@ -132,8 +133,8 @@ func (s *Planner) Tick(now time.Time, d Demand) Effects {
 		s.tickOrder(now, o)
 	}
 	s.grow(now, d)
-	if every := s.listEvery(); every > 0 && now.Sub(s.asked) >= every {
-		s.asked, s.fx.List = now, true
+	if every := s.listEvery(); every > 0 && now.Sub(s.listRequested) >= every {
+		s.listRequested, s.fx.List = now, true
 	}
 	return s.Flush()
 }
@@ -148,23 +149,23 @@ func (s *Planner) Flush() Effects {
 // listEvery returns how often a listing is needed; 0 means never.
 func (s *Planner) listEvery() time.Duration {
 	switch {
-	case s.doubt, slices.ContainsFunc(s.orders, (*Order).awaited), s.has(func(in *Instance) bool { return in.state == booting && !in.called }):
-		return listSoon
+	case s.listingWanted, slices.ContainsFunc(s.orders, (*Order).awaited), s.has(func(in *Instance) bool { return in.state == booting && !in.connectEmitted }):
+		return fastListInterval
 	case s.has(func(in *Instance) bool { return in.state == ending }):
 		return retryPause
 	case slices.ContainsFunc(s.orders, func(o *Order) bool { return !o.settled }), len(s.live) > 0:
-		return listSeldom
+		return slowListInterval
 	}
 	return 0
 }
 
-// Doubt requests a listing soon. Call it when an instance does not respond.
-func (s *Planner) Doubt() { s.doubt = true }
+// RequestListing requests a new listing soon. Call it when an instance does not respond.
+func (s *Planner) RequestListing() { s.listingWanted = true }
 
-// Stop ends ordering, with err as the reason. Existing instances continue to run.
+// Stop prevents further orders, with err as the reason. Existing instances continue to run.
 func (s *Planner) Stop(err error) {
 	if s.err == nil {
-		s.err, s.could = err, 0
+		s.err, s.orderable = err, 0
 	}
 }
 
@@ -179,10 +180,10 @@ func (s *Planner) Abandon(err error) {
 }
 
 // Err returns the reason why the site provides no more instances, or nil.
-func (s *Planner) Err() error { return cmp.Or(s.err, s.lacks) }
+func (s *Planner) Err() error { return cmp.Or(s.err, s.blocked) }
 
 // MayGrow reports whether more pilots may still come up.
-func (s *Planner) MayGrow() bool { return s.coming() || s.Err() == nil }
+func (s *Planner) MayGrow() bool { return s.expectsPilots() || s.Err() == nil }
 
 // Count returns how many instances are ordered or in use.
 func (s *Planner) Count() int {
@@ -192,7 +193,7 @@ func (s *Planner) Count() int {
 
 func (s *Planner) has(is func(*Instance) bool) bool { return slices.ContainsFunc(s.live, is) }
 
-func (s *Planner) coming() bool {
+func (s *Planner) expectsPilots() bool {
 	return slices.ContainsFunc(s.orders, (*Order).awaited) || s.has(func(in *Instance) bool { return in.state < serving })
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -28,8 +29,8 @@ import (
 
 // Limits of the cleanup.
 const (
-	timeout = time.Minute // for one host or one queue, excluding the login
-	atOnce  = 8           // number of runs cleaned concurrently
+	timeout           = time.Minute // for one host or one queue, excluding the login
+	maxConcurrentRuns = 8           // number of runs cleaned concurrently
 )
 
 // Options configure [Run] and [Clouds].
@@ -50,10 +51,10 @@ type Options struct {
 // Report describes the result of [Run].
 type Report struct {
 	Runs      []RunReport
-	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo  // skipped sweeps whose sites may have results for the next launcher
-	Kept      []record.Resource // pilots, files and packages that sites retain for later runs, without duplicates
-	Emptied   []record.Resource // such entries that were in a site's cache and are now removed
+	Elsewhere []record.RunInfo // skipped runs that may still be active on another machine
+	Alone     []record.RunInfo // skipped sweeps that can be resumed, and whose sites may hold results
+	Kept      []record.Made    // pilots, files and packages that sites retain for later runs, without duplicates
+	Emptied   []record.Made    // entries like those of Kept that were in a site's cache and are now removed
 }
 
 // RunReport describes the cleanup of one run.
@@ -103,7 +104,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	// Clean the runs concurrently, so that an unresponsive host delays only its own run.
 	reports, errs := make([]RunReport, len(names)), make([]error, len(names))
 	var wg sync.WaitGroup
-	semaphore := make(chan struct{}, atOnce)
+	semaphore := make(chan struct{}, maxConcurrentRuns)
 	for i, name := range names {
 		wg.Go(func() {
 			semaphore <- struct{}{}
@@ -220,7 +221,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 		})
 	}
 	wg.Wait()
-	if err := dropSaved(run); err != nil {
+	if err := removeCheckpoints(run); err != nil {
 		return report, err
 	}
 	os.Remove(filepath.Join(run.Path, record.ControlSocket))
@@ -232,8 +233,8 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	return report, nil
 }
 
-// dropSaved removes the checkpoints that workers saved for their next start.
-func dropSaved(run *record.Dir) error {
+// removeCheckpoints removes the checkpoints that workers saved for their next start.
+func removeCheckpoints(run *record.Dir) error {
 	dirs, err := filepath.Glob(filepath.Join(run.Path, record.SavedPrefix+"*"))
 	for _, dir := range dirs {
 		err = errors.Join(err, disk.Remove(dir))
@@ -247,7 +248,7 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 	for _, text := range login.URLs {
 		u, err := url.Parse(text)
 		if err != nil {
-			return nil, fmt.Errorf("the ledger's URL of site %s: %w", name, err)
+			return nil, fmt.Errorf("invalid URL of site %s in the run's ledger: %w", name, err)
 		}
 		urls = append(urls, u)
 	}
@@ -289,8 +290,9 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 // cleanFiles ends the run's processes on a host and removes the run's files.
 func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
 	run := r.run
-	if begun := run.Ledger.Header(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
-		return fmt.Errorf("it is on %s: type \"zorilla gc %s\" there", begun.On.Name, run.Name)
+	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
+		err := fmt.Errorf("the run's files are on another machine, %s", begun.On.Name)
+		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.On.Name)
 	}
 	if p.host != "" {
 		login, cancel := context.WithTimeout(ctx, timeout)
@@ -325,47 +327,47 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	if !slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind != record.KindResults }) {
 		return nil
 	}
-	if p.local && !slices.ContainsFunc(dirs, func(d dirMade) bool { return d.base != "" }) {
+	if p.local && !slices.ContainsFunc(dirs, func(d dirLocation) bool { return d.base != "" }) {
 		return removeLocal(made)
 	}
 	var errs []error
 	for _, d := range dirs {
 		h.Base = d.base
-		if d.below != "" {
-			h.Scratch = d.below
+		if d.scratch != "" {
+			h.Scratch = d.scratch
 		}
 		left, err := h.Clean(ctx, wire.SessionID(run.Name), "", 0)
 		if err == nil && len(left) > 0 {
-			err = fmt.Errorf("left behind: %v", left)
+			err = fmt.Errorf("could not remove %v", left)
 		}
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
-// dirMade describes where a session's directory is, or where to search for it.
-type dirMade struct {
-	base  string // parent directory; empty if unknown
-	below string // scratch directory to search if base is empty; empty means the usual ones
+// dirLocation describes where a session's directory is, or where to search for it.
+type dirLocation struct {
+	base    string // parent directory; empty if unknown
+	scratch string // scratch directory to search if base is empty; empty means the usual ones
 }
 
 // dirsOf returns the locations of the session's directories from the ledger's entries. If none is
-// recorded, it returns one empty dirMade, because a directory may exist anyway.
-func dirsOf(made []record.Resource, local bool) (dirs []dirMade) {
+// recorded, it returns one empty dirLocation, because a directory may exist anyway.
+func dirsOf(made []record.Made, local bool) (dirs []dirLocation) {
 	for _, m := range made {
 		if m.Kind != record.KindDir {
 			continue
 		}
-		d := dirMade{below: m.Details.Path}
+		d := dirLocation{scratch: m.What.Path}
 		if m.Confirmed {
-			d = dirMade{base: parentOf(m.Details.Path, local)}
+			d = dirLocation{base: parentOf(m.What.Path, local)}
 		}
 		if !slices.Contains(dirs, d) {
 			dirs = append(dirs, d)
 		}
 	}
 	if len(dirs) == 0 {
-		dirs = append(dirs, dirMade{})
+		dirs = append(dirs, dirLocation{})
 	}
 	return dirs
 }

@@ -19,7 +19,7 @@ import (
 
 var session = wire.SessionIDOf([5]byte{1})
 
-// A deadRun is the record of a run whose launcher dies, and the hosts that it has used.
+// A deadRun holds the record of a run whose launcher dies, and the run's fake hosts.
 type deadRun struct {
 	t        *testing.T
 	opts     cleanup.Options
@@ -112,7 +112,7 @@ func (r *deadRun) state(h *hosttest.Host, id gat.JobID) gat.State {
 	return list[0].State
 }
 
-// gc lets the launcher die, if it has not yet, and cleans up after all runs.
+// gc simulates the death of the launcher, if it is still alive, and cleans up after all runs.
 func (r *deadRun) gc() cleanup.Report {
 	r.t.Helper()
 	if r.run != nil {
@@ -124,7 +124,8 @@ func (r *deadRun) gc() cleanup.Report {
 	return report
 }
 
-// wantGC is gc for a run that needs cleaning. It checks how many entries were removed and are left.
+// wantGC calls gc and checks that it cleaned one run, with the given numbers of removed and remaining
+// ledger entries.
 func (r *deadRun) wantGC(removed, left int) cleanup.RunReport {
 	r.t.Helper()
 	report := r.gc()
@@ -156,7 +157,7 @@ func TestAgentsAndDirectories(t *testing.T) {
 		r.wantGC(4, 0)
 		wantEmpty(t, head, node)
 		if again := r.gc(); len(again.Runs) > 0 {
-			t.Errorf("a second clean-up found %+v", again.Runs)
+			t.Errorf("the second cleanup found %+v, want nothing", again.Runs)
 		}
 		if n := head.Calls(gat.OpLogIn) - logins; n != 1 {
 			t.Errorf("%d logins, want 1", n)
@@ -181,8 +182,8 @@ func TestQueuedJobs(t *testing.T) {
 		r.dir("das", "", h)
 		known, unknown, foreign := r.submit(h, "ours"), r.submit(h, "ours"), r.submit(h, "theirs")
 		h.Start(known)
-		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(known)}}})
-		r.planned(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours"}}) // the answer was lost
+		r.made(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Jobs: []string{string(known)}}})
+		r.planned(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Name: "ours"}}) // the reply to the submission was lost
 		r.wantGC(3, 0)
 		wantEmpty(t, h)
 		got := []gat.State{r.state(h, known), r.state(h, unknown), r.state(h, foreign)}
@@ -199,7 +200,7 @@ func TestSiteWithoutShell(t *testing.T) {
 		r.made(record.Resource{Site: "gram", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(id)}}})
 		r.wantGC(1, 0)
 		if state, commands := r.state(h, id), h.Calls(gat.OpRun); state != gat.Cancelled || commands > 0 {
-			t.Errorf("the job is %v after %d commands, want it cancelled without any", state, commands)
+			t.Errorf("the job is %v after %d shell commands, want it cancelled with no commands", state, commands)
 		}
 	})
 }
@@ -249,12 +250,12 @@ func TestRunningSessionIsLeftAlone(t *testing.T) {
 		defer r.run.Close()
 		report, err := cleanup.Run(t.Context(), r.opts)
 		if err != nil || len(report.Runs) > 0 || h.Calls(gat.OpLogIn) > 0 {
-			t.Errorf("got %+v, %v; want no clean-up and no login", report, err)
+			t.Errorf("got %+v, %v; want no cleanup and no login", report, err)
 		}
 	})
 }
 
-// Files that a site keeps on purpose stay. Caches are emptied.
+// The cleanup preserves files that a site retains for later runs, but empties caches.
 func TestKeptFilesAndCaches(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("mem", "lab")
@@ -266,7 +267,7 @@ func TestKeptFilesAndCaches(t *testing.T) {
 			t.Errorf("got %+v, want the binary kept and two caches emptied", report)
 		}
 		if again := r.gc(); len(again.Emptied) > 0 {
-			t.Errorf("a second clean-up emptied %+v", again.Emptied)
+			t.Errorf("the second cleanup emptied %+v, want nothing", again.Emptied)
 		}
 	})
 }

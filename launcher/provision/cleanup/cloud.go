@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// rents reports whether a run has sent orders to a site.
+// rents reports whether a run has ordered cloud instances at a site.
 func rents(run *record.Dir, site string) bool {
 	return slices.ContainsFunc(run.Ledger.All(), func(m record.Resource) bool { return m.Site == site && m.Kind == record.KindOrder })
 }
@@ -25,7 +25,7 @@ func rents(run *record.Dir, site string) bool {
 // instances.
 func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, login record.Details) error {
 	if len(login.URLs) == 0 {
-		return fmt.Errorf("the ledger has no URL of site %s", site)
+		return fmt.Errorf("the run's ledger has no URL for site %s", site)
 	}
 	u, err := url.Parse(login.URLs[0])
 	if err != nil {
@@ -39,16 +39,17 @@ func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, lo
 	return c.Clean(ctx, run)
 }
 
-// Clouds lists the resources of all runs at the given sites, which must be clouds, and removes those
-// that are past their lifetime. It needs no ledger. It returns a sentence for each run that it has found.
+// Clouds lists the resources of all runs at the given sites, which must be clouds, and removes those that
+// are past their lifetime. It needs no ledger. It returns a message for the user about each run that it
+// found.
 func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error) {
 	found, errs := make([][]string, len(list)), make([]error, len(list))
-	asked := make(map[string]bool)
+	seen := make(map[string]bool)
 	var wg sync.WaitGroup
 	for i, site := range list {
 		u := site.URLs[0].String()
-		if !asked[u] {
-			asked[u] = true
+		if !seen[u] {
+			seen[u] = true
 			wg.Go(func() {
 				found[i], errs[i] = reap(ctx, o, site)
 				if errs[i] != nil {
@@ -68,23 +69,23 @@ func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err
 	}
 	defer c.Close()
 	removed, others, err := c.Reap(ctx)
-	for _, things := range byRun(removed) {
-		texts = append(texts, fmt.Sprintf("site %s: run %s of %s was past its lifetime: removed %s", site.Name, things[0].Run, things[0].Owner, cloud.Describe(things)))
+	for _, resources := range byRun(removed) {
+		texts = append(texts, fmt.Sprintf("site %s: run %s of %s has expired: removed %s", site.Name, resources[0].Run, resources[0].Owner, cloud.Describe(resources)))
 	}
-	for _, things := range byRun(others) {
-		last := slices.MaxFunc(things, func(a, b iaas.Resource) int { return a.Expires.Compare(b.Expires) })
-		until := "with no expiry in their tags"
+	for _, resources := range byRun(others) {
+		last := slices.MaxFunc(resources, func(a, b iaas.Resource) int { return a.Expires.Compare(b.Expires) })
+		until := "no expiry time in the tags"
 		if !last.Expires.IsZero() {
-			until = "until " + last.Expires.Local().Format("Jan 2 15:04")
+			until = "expiry on " + last.Expires.Local().Format("Jan 2 15:04")
 		}
-		texts = append(texts, fmt.Sprintf("site %s: run %s of %s is left alone: %s, %s", site.Name, last.Run, last.Owner, cloud.Describe(things), until))
+		texts = append(texts, fmt.Sprintf("site %s: run %s of %s was not cleaned up because it has not expired: %s, %s", site.Name, last.Run, last.Owner, cloud.Describe(resources), until))
 	}
 	return texts, err
 }
 
-func byRun(things []iaas.Resource) (groups [][]iaas.Resource) {
+func byRun(resources []iaas.Resource) (groups [][]iaas.Resource) {
 	of := make(map[string][]iaas.Resource)
-	for _, t := range things {
+	for _, t := range resources {
 		of[t.Run] = append(of[t.Run], t)
 	}
 	for _, run := range slices.Sorted(maps.Keys(of)) {

@@ -17,10 +17,10 @@ import (
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
 var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * time.Second}
 
-// CancelQueued cancels the jobs of the ledger entries in made, and repeats that until the queue has none
-// of them. If going is not nil, it reports which jobs are about to end by themselves. The first round does
-// not cancel those.
-func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, going func(gat.JobID) bool) error {
+// CancelQueued cancels the batch jobs of the ledger entries in made, and repeats that until the queue has
+// none of them or ctx ends. If exiting is not nil, it reports which jobs are about to exit by themselves.
+// The first round does not cancel those.
+func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Made, exiting func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {
@@ -45,11 +45,11 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		}
 		var left []gat.JobID
 		for _, st := range live {
-			if going == nil || !going(st.ID) {
+			if exiting == nil || !exiting(st.ID) {
 				left = append(left, st.ID)
 			}
 		}
-		going = nil
+		exiting = nil
 		if err == nil && len(left) > 0 {
 			err = site.Cancel(ctx, left...)
 		}
@@ -59,7 +59,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		if err != nil {
 			return err
 		}
-		return gat.SiteErrorf(site.Name(), "%s still in the queue", jobNames(live))
+		return gat.SiteErrorf(site.Name(), "the queue still contains %s", jobNames(live))
 	}
 }
 

@@ -26,13 +26,13 @@ import (
 // output files of workers that ended after their launcher had died.
 type Results struct {
 	Run   string
-	Host  string    // SITE, or SITE/HOST for a host behind the site's own
+	Host  string    // SITE, or SITE/HOST for a host behind the site's login host
 	Path  string    // directory on the host
 	Until time.Time // when the host removes the results; zero if unknown
 
 	Action  Action // the action that [Run] took
 	Fetched string // the directory on this machine, after [Fetch]
-	Skipped int    // number of special files and links that lead outside, which are not fetched
+	Skipped int    // number of entries that were not fetched: special files, and links that point outside the results
 }
 
 // An Action is what [Run] does with [Results].
@@ -40,13 +40,13 @@ type Action int
 
 // The actions.
 const (
-	Keep    Action = iota // leave them at the host
-	Fetch                 // copy them to the run's output directory, then remove them at the host
-	Discard               // remove them at the host
+	Keep    Action = iota // leave the results on the host
+	Fetch                 // copy the results to the run's output directory, then remove them from the host
+	Discard               // remove the results from the host
 )
 
 // errKept reports that a host is not cleaned, because its results are to be kept.
-var errKept = errors.New("it has results that were not fetched")
+var errKept = errors.New("the host has results that were not fetched")
 
 // A rescue decides about the results on one host, and records each action.
 type rescue struct {
@@ -74,8 +74,8 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 		r.Action = s.Decide(ctx, r)
 	}
 	if r.Action == Fetch {
-		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Header().Out, ".")); err != nil {
-			return fmt.Errorf("fetch the results in %s, which stay there: %w", r.Path, err)
+		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Begun().Out, ".")); err != nil {
+			return fmt.Errorf("cannot fetch the results in %s, so they remain on the host: %w", r.Path, err)
 		}
 	}
 	s.done = append(s.done, r)
@@ -86,7 +86,7 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 }
 
 // saveFinished handles the output files of workers that have ended in a session's directory.
-func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirMade) error {
+func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirLocation) error {
 	for _, d := range dirs {
 		if d.base == "" {
 			continue // no pilot was started there
@@ -145,7 +145,7 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host has sent nothing for %v", timeout)) })
+	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
 	defer stalled.Stop()
 	p, err := h.Gat.Run(ctx, gat.Command{Argv: argv})
 	if err != nil {
@@ -159,19 +159,19 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 	if r.Skipped, err = extract(archive, dir); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	io.CopyN(io.Discard, archive, 1<<20) //nolint:errcheck // the padding; the status tells whether it is complete
+	io.CopyN(io.Discard, archive, 1<<20) //nolint:errcheck // this is only padding; the exit status shows whether the archive is complete
 	status, err := p.Wait()
 	if err != nil {
 		return err
 	}
 	if status != 0 {
-		return fmt.Errorf("tar ended with exit status %d at the host: some files may not be readable", status)
+		return fmt.Errorf("tar exited with status %d on the host, possibly because some files are not readable", status)
 	}
 	r.Fetched = dir
 	return disk.SyncTrees(dir)
 }
 
-// A watchedReader resets a timer whenever it has read something.
+// A watchedReader resets a timer after each read.
 type watchedReader struct {
 	io.Reader
 	timer *time.Timer
@@ -186,16 +186,16 @@ func (r watchedReader) Read(p []byte) (int, error) {
 // entryCost is the number of bytes that each entry of an archive is assumed to take besides its content.
 const entryCost = 4096
 
-// extract unpacks a tar archive from a host that is not trusted. It writes only below dir, and no
-// more than the disk has room for. It returns how many links that lead outside and special files it
-// has skipped.
+// extract unpacks a tar archive from an untrusted host. It writes only below dir, and returns
+// [disk.ErrFull] if the archive exceeds the free disk space. It skips special files and links that point
+// outside dir, and returns their number.
 func extract(archive io.Reader, dir string) (skipped int, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return 0, err
 	}
 	defer root.Close()
-	room, err := disk.Free(dir)
+	free, err := disk.Free(dir)
 	if err != nil {
 		return 0, err
 	}
@@ -209,13 +209,13 @@ func extract(archive io.Reader, dir string) (skipped int, err error) {
 			return skipped, err
 		}
 		name := path.Clean(h.Name)
-		if h.Size > room-entryCost {
+		if h.Size > free-entryCost {
 			return skipped, disk.ErrFull
 		}
-		room -= entryCost + max(h.Size, 0)
+		free -= entryCost + max(h.Size, 0)
 		for parent := name; parent != "." && parent != "/"; parent = path.Dir(parent) {
 			if links[parent] { // IsInnerLink relies on the parents being directories
-				return skipped, fmt.Errorf("%q is behind a symbolic link", name)
+				return skipped, fmt.Errorf("the path of archive entry %q contains a symbolic link", name)
 			}
 		}
 		mode := h.FileInfo().Mode().Perm()

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A host cannot make an archive write or link outside the directory that it is extracted to.
+// A malicious archive cannot write or link outside the directory that it is extracted to.
 func TestExtractHostile(t *testing.T) {
 	dir := func(name string) tar.Header { return tar.Header{Typeflag: tar.TypeDir, Name: name} }
 	file := func(name string) tar.Header { return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o6777} }
@@ -49,7 +49,7 @@ func TestExtractHostile(t *testing.T) {
 				t.Errorf("skipped %d, error %v; want %d skipped, refused: %t", skipped, err, c.skipped, c.refused)
 			}
 			if list, _ := os.ReadDir(outer); len(list) != 1 {
-				t.Errorf("beside the directory: %v", list)
+				t.Errorf("extract wrote outside its directory: %v", list)
 			}
 		})
 	}

@@ -46,7 +46,7 @@ func TestResults(t *testing.T) {
 					t.Fatalf("got %+v, want action %d for %s", results, action, dir)
 				}
 				if _, err := os.Stat(result); (err == nil) != (action == cleanup.Keep) {
-					t.Errorf("the result at the host: %v", err)
+					t.Errorf("stat of the result on the host: %v; want the file to exist only after Keep", err)
 				}
 				if action == cleanup.Fetch {
 					if data, err := os.ReadFile(filepath.Join(results[0].Fetched, worker, "result")); string(data) != "42" {

@@ -18,7 +18,7 @@ import (
 func Configure(rec *boot.Record, site *sites.Site) {
 	rec.Lease = min(rec.Lease, boot.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
 	if rec.Idle > 0 {
-		rec.Idle = boot.Duration(core.Forever) // its instance has an idle timer
+		rec.Idle = boot.Duration(core.Forever) // the instance has its own idle timer
 	}
 	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
@@ -26,8 +26,8 @@ func Configure(rec *boot.Record, site *sites.Site) {
 	}
 }
 
-// Show updates the site status c from the instance count and the error that a [Renter] reported.
-func Show(c *record.SiteChanged, instances int, err error) {
+// UpdateStatus updates the site status c from the instance count and the error that a [Renter] reported.
+func UpdateStatus(c *record.SiteChanged, instances int, err error) {
 	c.Wanted = max(instances, c.Up)
 	switch {
 	case c.Up > 0:

@@ -29,13 +29,13 @@ type removal struct {
 	filter iaas.Filter
 	choose func(iaas.Listing) []iaas.Resource // selects the resources to remove; nil means all
 
-	// young holds the resources that are known to exist but may be too new to be listed. Until an entry's
+	// recent holds the resources that are known to exist but may be too new to be listed. Until an entry's
 	// deadline, its absence from a listing does not prove that it is gone.
-	young   map[string]youngThing
+	recent  map[string]recentResource
 	removed map[string]iaas.Resource
 }
 
-type youngThing struct {
+type recentResource struct {
 	iaas.Resource
 	until time.Time // deadline on this machine's clock
 }
@@ -53,19 +53,19 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 		} else {
 			l = iaas.Listing{} // still remove the known resources
 		}
-		left := w.left(l)
+		left := w.remaining(l)
 		if len(left) == 0 && listErr == nil {
 			return nil
 		}
 		err := cmp.Or(listErr, c.removeRound(ctx, w, left))
 		if gat.ClassOf(err) == gat.Denied || failures >= removalFailures || !backoff.Sleep(ctx, wait) {
-			return cmp.Or(err, fmt.Errorf("the provider has not confirmed the end of %s", Describe(left)))
+			return cmp.Or(err, fmt.Errorf("the provider has not confirmed the removal of %s", Describe(left)))
 		}
 	}
 }
 
-// left returns the resources that still have to be removed.
-func (w *removal) left(l iaas.Listing) (left []iaas.Resource) {
+// remaining returns the resources that still have to be removed.
+func (w *removal) remaining(l iaas.Listing) (left []iaas.Resource) {
 	if w.choose != nil && !l.Now.IsZero() {
 		l.Resources = w.choose(l)
 	}
@@ -73,13 +73,13 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Resource) {
 	for _, t := range l.Resources {
 		listed[t.ID] = true
 		if t.State == iaas.Gone || t.Kind != iaas.KindInstance {
-			delete(w.young, t.ID) // an instance counts as gone only once it is listed as terminated
+			delete(w.recent, t.ID) // an instance counts as gone only once it is listed as terminated
 		}
 		if t.State != iaas.Gone {
 			left = append(left, t)
 		}
 	}
-	for id, t := range w.young {
+	for id, t := range w.recent {
 		if !listed[id] && (l.Now.IsZero() || time.Now().Before(t.until)) {
 			left = append(left, t.Resource)
 		}
@@ -93,15 +93,15 @@ func (w *removal) left(l iaas.Listing) (left []iaas.Resource) {
 func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Resource) (failed error) {
 	running := slices.ContainsFunc(left, func(t iaas.Resource) bool { return t.Kind == iaas.KindInstance })
 	for _, kind := range []iaas.Kind{iaas.KindFleet, iaas.KindInstance, iaas.KindTemplate, iaas.KindDisk, iaas.KindFirewall} {
-		things := slices.DeleteFunc(slices.Clone(left), func(t iaas.Resource) bool { return t.Kind != kind || t.State == iaas.Ending })
-		if len(things) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
+		resources := slices.DeleteFunc(slices.Clone(left), func(t iaas.Resource) bool { return t.Kind != kind || t.State == iaas.Ending })
+		if len(resources) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
 			continue
 		}
-		atOnce := 1 // so that an error refers to this one resource
+		batchSize := 1 // so that an error refers to this one resource
 		if kind == iaas.KindInstance {
-			atOnce = 500
+			batchSize = 500
 		}
-		for part := range slices.Chunk(things, atOnce) {
+		for part := range slices.Chunk(resources, batchSize) {
 			if err := c.remove(ctx, part); err != nil {
 				failed = cmp.Or(failed, err)
 				continue
@@ -109,7 +109,7 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Resour
 			for _, t := range part {
 				w.removed[t.ID] = t
 				if kind != iaas.KindInstance {
-					delete(w.young, t.ID)
+					delete(w.recent, t.ID)
 				}
 			}
 		}
@@ -117,10 +117,10 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Resour
 	return failed
 }
 
-// Describe returns a text with the number of resources of each kind.
-func Describe(things []iaas.Resource) string {
+// Describe counts the resources of each kind for a message, such as "1 firewall, 2 instances".
+func Describe(resources []iaas.Resource) string {
 	counts := make(map[iaas.Kind]int)
-	for _, t := range things {
+	for _, t := range resources {
 		counts[t.Kind]++
 	}
 	var texts []string
@@ -135,7 +135,7 @@ func keysDir(run *record.Dir, site string) string { return filepath.Join(run.Pat
 
 // Clean removes all resources of a run at the client's site, and verifies that they are gone.
 func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
-	c.Close() // the next login checks the account
+	c.Close() // force a new login, which checks the account
 	for _, m := range run.Ledger.All() {
 		if m.Site == c.target.Site {
 			c.account = cmp.Or(c.account, m.Details.Account)
@@ -144,16 +144,16 @@ func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
 	return c.clean(ctx, run, nil)
 }
 
-func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listing) []iaas.Resource) error {
-	w := &removal{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: see, young: make(map[string]youngThing)}
+func (c *Client) clean(ctx context.Context, run *record.Dir, onListing func(iaas.Listing) []iaas.Resource) error {
+	w := &removal{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: onListing, recent: make(map[string]recentResource)}
 	for _, m := range run.Ledger.Open() {
 		if m.Site == c.target.Site && m.Kind == record.KindRented {
-			w.young[m.Details.ID] = youngThing{iaas.Resource{Kind: iaas.Kind(m.Details.Name), ID: m.Details.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
+			w.recent[m.What.ID] = recentResource{iaas.Resource{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
 		}
 	}
 	err := c.removeAll(ctx, w)
-	for _, m := range run.Ledger.Open() { // so that a retry need not wait for these to be listed
-		if t, ok := w.removed[m.Details.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
+	for _, m := range run.Ledger.Open() { // record partial progress, so that a retry need not wait for these resources to be listed
+		if t, ok := w.removed[m.What.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
 			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
 		}
 	}
@@ -164,11 +164,11 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, see func(iaas.Listi
 // removed resources and the remaining ones, which may belong to a colleague who shares the account.
 func (c *Client) Reap(ctx context.Context) (removed, others []iaas.Resource, err error) {
 	w := &removal{choose: func(l iaas.Listing) (expired []iaas.Resource) {
-		things := slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.State == iaas.Gone })
+		resources := slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.State == iaas.Gone })
 		over := func(t iaas.Resource) bool { return !t.Expires.IsZero() && l.Now.After(t.Expires) }
 		others = nil
-		for _, t := range things {
-			inUse := t.Kind == iaas.KindFirewall && slices.ContainsFunc(things, func(o iaas.Resource) bool { return o.Run == t.Run && o.Site == t.Site && !over(o) })
+		for _, t := range resources {
+			inUse := t.Kind == iaas.KindFirewall && slices.ContainsFunc(resources, func(o iaas.Resource) bool { return o.Run == t.Run && o.Site == t.Site && !over(o) })
 			if over(t) && !inUse {
 				expired = append(expired, t)
 			} else {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
@@ -22,7 +23,7 @@ type Client struct {
 	backend gat.Backend
 	target  gat.Target
 	login   gat.Login
-	account string // account that every login must belong to; empty means any
+	account string // the account that the credentials must belong to; empty means any
 }
 
 // buildable is a backend whose program can be built from our sources.
@@ -31,15 +32,16 @@ type buildable interface {
 	At(path string) gat.Backend
 }
 
-// Open returns a client for a site. If the backend has to be built first, Open reports that through say,
-// which may be nil.
-func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, say func(string)) (*Client, error) {
+// Open returns a client for a site. If the backend has to be built first, Open reports that through
+// notify, which may be nil.
+func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, notify func(string)) (*Client, error) {
 	c := &Client{backend: gat.Serving(cfg.Backends, u.Scheme), target: gat.Target{Site: site, URL: u, Ask: cfg.Ask}}
 	if c.backend == nil {
-		return nil, fmt.Errorf("no backend serves %s; name the run's sites file with --sites", u.Redacted())
+		err := fmt.Errorf("no backend supports the URL %s", u.Redacted())
+		return nil, hint.Errorf(err, "add --sites FILE with the sites file that the run used")
 	}
 	if b, ok := c.backend.(buildable); ok && !b.Installed() {
-		finder := binary.New(binary.Options{Log: say})
+		finder := binary.New(binary.Options{Log: notify})
 		defer finder.Close()
 		path, err := finder.Backend(ctx, u.Scheme)
 		if err != nil {
@@ -69,21 +71,21 @@ func (c *Client) logIn(ctx context.Context) error {
 	c.login = login
 	provider, ok := login.(iaas.Cloud)
 	if !ok {
-		return errors.New("its backend starts no instances")
+		return errors.New("the site's backend cannot start cloud instances")
 	}
 	if c.account == "" {
 		return nil
 	}
 	l, err := provider.List(ctx, iaas.Filter{})
 	if err == nil && l.Account != c.account {
-		err = &gat.Error{Class: gat.Denied, Op: "login", Site: c.target.Site, Hint: "choose the run's credentials, for example with AWS_PROFILE=NAME",
-			Err: fmt.Errorf("the run has used account %s, and these credentials are of account %s", c.account, cmp.Or(l.Account, "unknown"))}
+		err = &gat.Error{Class: gat.Denied, Op: "login", Site: c.target.Site, Hint: "select the credentials that the run used, for example with AWS_PROFILE=NAME",
+			Err: fmt.Errorf("the run used account %s, but the current credentials belong to account %s", c.account, cmp.Or(l.Account, "unknown"))}
 	}
 	return err
 }
 
-// call calls a method of the provider.
-func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (r Result, err error) {
+// call calls a method of the provider with a timeout. It logs in first if necessary.
+func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), arg With) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if c.login == nil || c.login.Err() != nil {
@@ -92,16 +94,16 @@ func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Clo
 			return r, err
 		}
 	}
-	if r, err = method(c.login.(iaas.Cloud), ctx, with); gat.ClassOf(err) == gat.Denied {
+	if r, err = method(c.login.(iaas.Cloud), ctx, arg); gat.ClassOf(err) == gat.Denied {
 		c.Close() // the next call reads the credentials again, which the user may have renewed
 	}
 	return r, err
 }
 
-func (c *Client) remove(ctx context.Context, things []iaas.Resource) error {
-	_, err := call(ctx, c, func(p iaas.Cloud, ctx context.Context, things []iaas.Resource) (any, error) {
-		return nil, p.Remove(ctx, things)
-	}, things)
+func (c *Client) remove(ctx context.Context, resources []iaas.Resource) error {
+	_, err := call(ctx, c, func(p iaas.Cloud, ctx context.Context, resources []iaas.Resource) (any, error) {
+		return nil, p.Remove(ctx, resources)
+	}, resources)
 	return err
 }
 

@@ -33,24 +33,24 @@ type instance struct {
 	cancel context.CancelFunc
 	wake   chan struct{}
 
-	entered atomic.Bool
-	finish  atomic.Bool // its pilot must be asked to leave
+	loggedIn atomic.Bool
+	finish   atomic.Bool // the pilot must be asked to leave
 }
 
 // connect starts the goroutine of an instance.
 func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	id := in.ID
-	fail := func(err error) { s.tell(func(time.Time) { s.plan.Failed(id, format.OneLine(err)) }) }
-	kept := s.orders[in.Order]
-	if kept == nil {
-		fail(errors.New("it has the tags of an order that was never sent"))
+	fail := func(err error) { s.update(func(time.Time) { s.plan.Failed(id, format.OneLine(err)) }) }
+	state := s.orders[in.Order]
+	if state == nil {
+		fail(errors.New("its tags refer to a request that this run never sent"))
 		return
 	}
 	cfg := s.Gat
 	cfg.Name, cfg.Home = s.config.Name+"/"+id, filepath.Join(keysDir(s.Run, s.config.Name), id)
 	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
 	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
-	login, err := guest.NewLogin(cfg, in.Public, kept.boot)
+	login, err := guest.NewLogin(cfg, in.Public, state.boot)
 	if err != nil {
 		fail(err)
 		return
@@ -84,7 +84,7 @@ func (s *Renter) release(ids []string) {
 		delete(s.instances, id)
 		wg.Go(func() {
 			defer x.cancel()
-			if !x.entered.Load() || x.broken() {
+			if !x.loggedIn.Load() || x.broken() {
 				return
 			}
 			if out, inner, err := x.login.Seal(ctx); err == nil {
@@ -104,27 +104,27 @@ func (x *instance) broken() bool {
 	}
 }
 
-// enter logs in as soon as the instance has booted, and reports whether the instance is still wanted.
+// logIn logs in as soon as the instance has booted, and reports whether the instance is still wanted.
 // Package budget limits the wait.
-func (x *instance) enter(ctx context.Context) (wanted bool) {
+func (x *instance) logIn(ctx context.Context) (wanted bool) {
 	s := x.s
-	for began, told := time.Now(), false; ; {
+	for began, warned := time.Now(), false; ; {
 		err := x.login.Enter(ctx)
 		if err == nil {
 			break
 		}
-		s.locked(func(time.Time) { s.trouble = true })
-		if !told && time.Since(began) > budget.LoginTimeout/2 {
-			told = true
-			s.warn(fmt.Sprintf("%s lets nobody in so far: %s", x.ID, format.OneLine(err)))
+		s.locked(func(time.Time) { s.loginFailed = true })
+		if !warned && time.Since(began) > budget.LoginTimeout/2 {
+			warned = true
+			s.warn(fmt.Sprintf("still cannot log in to instance %s: %s", x.ID, format.OneLine(err)))
 		}
 		// Do not retry too often: recent versions of sshd block addresses whose logins fail repeatedly.
 		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(began)/5, 6*time.Second)) {
 			return false
 		}
 	}
-	x.entered.Store(true)
-	s.tell(func(now time.Time) { wanted = s.plan.Ready(now, x.ID) })
+	x.loggedIn.Store(true)
+	s.update(func(now time.Time) { wanted = s.plan.Ready(now, x.ID) })
 	return wanted
 }
 
@@ -132,7 +132,7 @@ func (x *instance) enter(ctx context.Context) (wanted bool) {
 // request to leave.
 func (x *instance) serve(ctx context.Context) error {
 	s := x.s
-	if !x.enter(ctx) {
+	if !x.logIn(ctx) {
 		return nil
 	}
 	host, err := s.Hosts.Equip(ctx, x.ID, x.login.Gat)
@@ -140,7 +140,7 @@ func (x *instance) serve(ctx context.Context) error {
 		return err
 	}
 	x.host = host
-	told := "" // hub address last sent to the pilot
+	pilotHub := "" // hub address last sent to the pilot
 	var lost time.Time
 	for ok := true; ok; ok = awaitSignal(ctx, time.Second, x.wake) {
 		var head, hub string
@@ -151,9 +151,9 @@ func (x *instance) serve(ctx context.Context) error {
 			if head == s.hub.instance {
 				hub = s.hub.address
 			}
-			s.trouble = s.trouble || down
+			s.loginFailed = s.loginFailed || down
 			if down && lost.IsZero() {
-				s.plan.Doubt()
+				s.plan.RequestListing()
 			}
 			if !down && head != x.ID {
 				s.reached = time.Now()
@@ -166,31 +166,31 @@ func (x *instance) serve(ctx context.Context) error {
 		}
 		switch {
 		case down && head == x.ID && time.Since(lost) > headTimeout:
-			return errors.New("it has the hub and does not answer, while other instances do")
+			return errors.New("the instance runs the hub and is unreachable, although other instances respond")
 		case down:
 			if x.login.Gat.Login(ctx) != nil {
 				backoff.Sleep(ctx, 3*time.Second)
 			}
 		case head == x.ID && hub == "":
-			if told != "" {
-				s.note("%s takes over the hub", x.ID)
+			if pilotHub != "" {
+				s.note("instance %s takes over the hub", x.ID)
 			}
 			if hub, err = host.StartHub(x.Private.String()); err != nil {
 				return err
 			}
 			x.announce(hub)
-		case hub != "" && told == "":
-			if err := host.StartPilot(hub, max(s.left(x.order), time.Second)); err != nil {
+		case hub != "" && pilotHub == "":
+			if err := host.StartPilot(hub, max(s.remainingLifetime(x.order), time.Second)); err != nil {
 				return err
 			}
-			told = hub
-		case hub != "" && told != hub:
-			if x.login.Tell(ctx, guest.HubsFile, hub) == nil {
-				told = hub
+			pilotHub = hub
+		case hub != "" && pilotHub != hub:
+			if x.login.WriteLine(ctx, guest.HubsFile, hub) == nil {
+				pilotHub = hub
 			}
 		case x.finish.Load():
 			host.Spare()
-			x.finish.Store(x.login.Tell(ctx, guest.FinishFile, string(wire.ReasonNotNeeded)) != nil)
+			x.finish.Store(x.login.WriteLine(ctx, guest.FinishFile, string(wire.ReasonNotNeeded)) != nil)
 		}
 	}
 	return nil
@@ -201,9 +201,9 @@ func (x *instance) announce(address string) {
 	s, h := x.s, hub{instance: x.ID, platform: "linux/" + x.order.Types[0].Arch, address: address}
 	if port := s.Request.PublicPort; port != 0 {
 		h.public = netip.AddrPortFrom(x.Public, port).String()
-		s.note("%s has the public hub, at %s, until %s at most", x.ID, h.public, time.Now().Add(s.left(x.order)).Format("Mon 15:04"))
+		s.note("instance %s runs the public hub at %s, until %s at the latest", x.ID, h.public, time.Now().Add(s.remainingLifetime(x.order)).Format("Mon 15:04"))
 	}
-	s.tell(func(time.Time) {
+	s.update(func(time.Time) {
 		if s.plan.Head() == x.ID {
 			s.hub, s.account.hubMissed = h, time.Time{}
 		}

@@ -16,15 +16,15 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
-// admitEvery is how often the firewall is compared with this machine's address while logins fail.
-const admitEvery = 30 * time.Second
+// firewallCheckInterval is how often the firewall is compared with this machine's address while logins fail.
+const firewallCheckInterval = 30 * time.Second
 
 // An order holds the renter's state for a [budget.Order].
 type order struct {
-	sent  iaas.Order
-	boot  guest.Boot
-	entry int // number of its ledger entry
-	made  []iaas.Resource
+	sent    iaas.Order
+	boot    guest.Boot
+	entry   int // number of its ledger entry
+	created []iaas.Resource
 }
 
 // Loop rents and releases instances until ctx ends. Start must have succeeded.
@@ -33,7 +33,7 @@ func (s *Renter) Loop(ctx context.Context) {
 	defer s.running.Unlock()
 	signal(s.wake)
 	for last := time.Now().Round(0); !s.finished && awaitSignal(ctx, time.Second, s.wake); {
-		if time.Since(last).Abs() > time.Minute && !s.list(ctx) { // this machine has slept: its times are out of date
+		if time.Since(last).Abs() > time.Minute && !s.list(ctx) { // this machine was suspended, so its estimate of the provider's time is stale
 			backoff.Sleep(ctx, 5*time.Second)
 		}
 		last = time.Now().Round(0)
@@ -43,21 +43,21 @@ func (s *Renter) Loop(ctx context.Context) {
 		}
 		var fx budget.Effects
 		var count int
-		var trouble bool
+		var loginFailed bool
 		s.locked(func(now time.Time) {
-			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) { // a cheaper site may still come
+			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) { // a cheaper site may still be starting
 				fx = s.plan.Tick(now, d)
 			}
 			count, err = s.plan.Count(), s.plan.Err()
-			trouble = s.trouble && time.Since(s.admitted) > admitEvery
-			if trouble {
-				s.trouble = false
-				s.plan.Doubt()
+			loginFailed = s.loginFailed && time.Since(s.firewallChecked) > firewallCheckInterval
+			if loginFailed {
+				s.loginFailed = false
+				s.plan.RequestListing()
 			}
 		})
 		s.report(count, err)
-		if trouble {
-			s.failed(s.admit(ctx, s.firewall.Expires))
+		if loginFailed {
+			s.failed(s.updateFirewall(ctx, s.firewall.Expires))
 		}
 		s.do(ctx, fx)
 	}
@@ -72,7 +72,7 @@ func (s *Renter) report(count int, err error) {
 	if err != nil {
 		text := gat.TrimSite(s.config.Name, format.OneLine(err))
 		if count > 0 && text != s.reported {
-			s.warn("no more instances come: " + text)
+			s.warn("cannot start more instances: " + text)
 		}
 		s.reported, err = text, gat.SiteErrorf(s.config.Name, "%s", text)
 	}
@@ -86,7 +86,7 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	for _, in := range fx.Connect {
 		s.connect(ctx, in)
 	}
-	s.bury(fx.Gone)
+	s.recordGone(fx.Gone)
 	for _, in := range fx.Finish {
 		if x := s.instances[in.ID]; x != nil {
 			x.finish.Store(true)
@@ -94,14 +94,14 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	}
 	s.terminate(ctx, fx.Terminate)
 	for _, x := range s.instances {
-		signal(x.wake) // the head may have changed, too
+		signal(x.wake) // the head may also have changed
 	}
 	for _, o := range fx.Explain {
 		s.explain(ctx, o)
 	}
 	for _, o := range fx.Close {
 		if !s.failed(s.close(ctx, o)) {
-			s.tell(func(time.Time) { s.plan.Closed(o) })
+			s.update(func(time.Time) { s.plan.Closed(o) })
 		}
 	}
 	for _, o := range fx.Launch {
@@ -121,7 +121,7 @@ func (s *Renter) list(ctx context.Context) bool {
 }
 
 func (s *Renter) listed(l iaas.Listing) {
-	s.tell(func(time.Time) {
+	s.update(func(time.Time) {
 		s.epoch = l.Now.Add(-clock.Now())
 		s.plan.Listed(l)
 	})
@@ -130,8 +130,8 @@ func (s *Renter) listed(l iaas.Listing) {
 
 // record adds resources to the ledger once their IDs are known. Unrecorded resources can still be found by
 // their tags.
-func (s *Renter) record(things ...iaas.Resource) {
-	for _, t := range things {
+func (s *Renter) record(resources ...iaas.Resource) {
+	for _, t := range resources {
 		if s.entries[t.ID] != 0 {
 			continue
 		}
@@ -143,30 +143,30 @@ func (s *Renter) record(things ...iaas.Resource) {
 	}
 }
 
-// bury records the final cost of terminated instances and marks them as removed in the ledger.
-func (s *Renter) bury(list []*budget.Instance) {
+// recordGone records the final cost of terminated instances and marks them as removed in the ledger.
+func (s *Renter) recordGone(list []*budget.Instance) {
 	for _, in := range list {
 		if x := s.instances[in.ID]; x != nil {
 			x.cancel()
 			delete(s.instances, in.ID)
 		}
-		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.Details) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
-		s.failed(s.strike(func(m record.Resource) bool { return m.Details.ID == in.ID || m.Host == in.ID }))
+		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.What) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
+		s.failed(s.markRemoved(func(m record.Made) bool { return m.What.ID == in.ID || m.Host == in.ID }))
 	}
 }
 
 func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
 	var ids []string
-	var things []iaas.Resource
+	var resources []iaas.Resource
 	for _, in := range list {
-		ids, things = append(ids, in.ID), append(things, in.Resource)
+		ids, resources = append(ids, in.ID), append(resources, in.Resource)
 	}
 	s.release(ids)
 	if len(list) == 0 {
 		return
 	}
-	if err := s.client.remove(ctx, things); gat.ClassOf(err) == gat.NotFound || !s.failed(err) {
-		s.tell(func(time.Time) { s.plan.Terminated(list) })
+	if err := s.client.remove(ctx, resources); gat.ClassOf(err) == gat.NotFound || !s.failed(err) {
+		s.update(func(time.Time) { s.plan.Terminated(list) })
 	}
 }
 
@@ -175,8 +175,8 @@ func (s *Renter) tags(order int, expires time.Time) iaas.Tags {
 	return iaas.Tags{Run: s.Run.Name, Site: s.config.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
 }
 
-// admit ensures that the firewall exists and allows connections from this machine.
-func (s *Renter) admit(ctx context.Context, expires time.Time) error {
+// updateFirewall ensures that the firewall exists and allows connections from this machine.
+func (s *Renter) updateFirewall(ctx context.Context, expires time.Time) error {
 	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.config.Cloud.Allow, Port: s.Request.PublicPort}
 	if s.firewall.Run == "" {
 		entry, err := s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: record.Details{Name: want.Name(), Account: s.client.account}})
@@ -184,15 +184,15 @@ func (s *Renter) admit(ctx context.Context, expires time.Time) error {
 			return err
 		}
 		s.firewall = want
-		defer s.Run.Ledger.Confirm(entry, nil) //nolint:errcheck // the entry is there
+		defer s.Run.Ledger.Confirm(entry, nil) //nolint:errcheck // an unconfirmed entry is enough for the cleanup
 	}
-	s.admitted = time.Now()
-	got, err := insist(context.WithoutCancel(ctx), s.client, iaas.Cloud.Admit, want)
+	s.firewallChecked = time.Now()
+	got, err := callWithRetry(context.WithoutCancel(ctx), s.client, iaas.Cloud.Admit, want)
 	if err != nil {
 		return err
 	}
 	if s.firewall.ID != "" && !slices.Equal(got.Allow, s.firewall.Allow) {
-		s.note("this machine's address has changed: the instances now let in %v", got.Allow)
+		s.note("this machine's address changed, so the firewall now allows %v", got.Allow)
 	}
 	s.firewall = got
 	s.record(iaas.Resource{Kind: iaas.KindFirewall, ID: got.ID})
@@ -205,8 +205,8 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if err := s.Hosts.Build(ctx, "linux/"+arch); err != nil {
 		return err
 	}
-	if s.firewall.ID == "" || time.Since(s.admitted) > admitEvery {
-		if err := s.admit(ctx, o.Expires); err != nil {
+	if s.firewall.ID == "" || time.Since(s.firewallChecked) > firewallCheckInterval {
+		if err := s.updateFirewall(ctx, o.Expires); err != nil {
 			return err
 		}
 	}
@@ -214,15 +214,15 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if err != nil {
 		return err
 	}
-	kept := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot,
+	state := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot,
 		Port: s.Request.PublicPort, Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
-	kept.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
-		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: kept.boot.UserData()}
-	if err := errors.Join(kept.sent.Validate(), ctx.Err()); err != nil {
+	state.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
+		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: state.boot.UserData()}
+	if err := errors.Join(state.sent.Validate(), ctx.Err()); err != nil {
 		return err
 	}
-	what := record.Details{Name: kept.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
-	if kept.entry, err = s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: what}); err != nil {
+	what := record.What{Name: state.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
+	if state.entry, err = s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: what}); err != nil {
 		return err
 	}
 	market := "the provider"
@@ -231,14 +231,14 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	}
 	s.note("asks %s for %s", market, s.offer.text(o.Quote))
 	if len(s.orders) == 0 {
-		s.note("prices are from %s; results that are not home by %s end with their instance", s.offer.Source, time.Now().Add(s.left(o)).Format("Mon 15:04"))
+		s.note("prices are from %s; results that are not downloaded by %s are lost with their instance", s.offer.Source, time.Now().Add(s.remainingLifetime(o)).Format("Mon 15:04"))
 	}
-	s.orders[o] = kept
+	s.orders[o] = state
 	return nil
 }
 
-// left returns the remaining lifetime of an order's instances.
-func (s *Renter) left(o *budget.Order) (d time.Duration) {
+// remainingLifetime returns the remaining lifetime of an order's instances.
+func (s *Renter) remainingLifetime(o *budget.Order) (d time.Duration) {
 	s.locked(func(now time.Time) { d = o.Expires.Sub(now) })
 	return d
 }
@@ -250,28 +250,28 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 			if gat.ClassOf(err) == gat.Transient && s.failed(err) {
 				r.Cause = iaas.Busy
 			}
-			s.tell(func(now time.Time) { s.plan.Launched(now, o, r) })
+			s.update(func(now time.Time) { s.plan.Launched(now, o, r) })
 			return
 		}
 	}
-	kept := s.orders[o]
+	state := s.orders[o]
 	// Wait for the reply even after Ctrl-C, so that the cleanup cannot overtake the order.
-	a, err := call(context.WithoutCancel(ctx), s.client, iaas.Cloud.Launch, kept.sent)
+	a, err := call(context.WithoutCancel(ctx), s.client, iaas.Cloud.Launch, state.sent)
 	if s.failed(err) {
-		s.tell(func(time.Time) { s.plan.Unanswered(o) })
+		s.update(func(time.Time) { s.plan.Unanswered(o) })
 		return
 	}
-	kept.made = append(kept.made, a.Created...)
+	state.created = append(state.created, a.Created...)
 	s.record(a.Created...)
 	if a.Refusal.Cause == iaas.Busy {
 		s.failed(errors.New(a.Refusal.Text))
 	}
-	s.tell(func(now time.Time) { s.plan.Launched(now, o, a.Refusal) })
+	s.update(func(now time.Time) { s.plan.Launched(now, o, a.Refusal) })
 }
 
 func (s *Renter) explain(ctx context.Context, o *budget.Order) {
-	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the provider gives no reason"}
-	for _, t := range s.orders[o].made {
+	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the provider gave no reason"}
+	for _, t := range s.orders[o].created {
 		if t.Kind != iaas.KindFleet {
 			continue
 		}
@@ -279,22 +279,22 @@ func (s *Renter) explain(ctx context.Context, o *budget.Order) {
 			why = r
 		}
 	}
-	s.tell(func(now time.Time) { s.plan.Explained(now, o, why) })
+	s.update(func(now time.Time) { s.plan.Explained(now, o, why) })
 }
 
 // close removes the fleet and the template of an order.
 func (s *Renter) close(ctx context.Context, o *budget.Order) error {
-	kept := s.orders[o]
-	if kept == nil {
-		return nil // it was never sent
+	state := s.orders[o]
+	if state == nil {
+		return nil // the order was never sent
 	}
 	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
 		return err
 	}
-	old := o.Lifetime-s.left(o) > 2*iaas.Lag
+	old := o.Lifetime-s.remainingLifetime(o) > 2*iaas.Lag
 	done := make(map[string]bool)
-	for _, t := range slices.Concat(l.Resources, kept.made) {
+	for _, t := range slices.Concat(l.Resources, state.created) {
 		if t.Order != o.Number || done[t.ID] || t.Kind != iaas.KindFleet && t.Kind != iaas.KindTemplate {
 			continue
 		}
@@ -304,8 +304,8 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 				return err
 			}
 		}
-		kept.made = slices.DeleteFunc(kept.made, func(m iaas.Resource) bool { return m.ID == t.ID })
-		s.failed(s.strike(func(m record.Resource) bool { return m.Details.ID == t.ID }))
+		state.created = slices.DeleteFunc(state.created, func(m iaas.Resource) bool { return m.ID == t.ID })
+		s.failed(s.markRemoved(func(m record.Made) bool { return m.What.ID == t.ID }))
 	}
 	return nil
 }

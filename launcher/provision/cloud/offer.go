@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -25,7 +26,7 @@ const (
 	defaultStopBefore = 2 * time.Minute
 
 	defaultLifetime = 4 * time.Hour
-	spareTime       = 15 * time.Minute // added to a job's wall time; also the shortest useful lifetime
+	lifetimeMargin  = 15 * time.Minute // added to a job's wall time; also the shortest useful lifetime
 	bootTime        = 8 * time.Minute  // minimum addition to the wall time, for booting and draining
 	systemGiB       = 8
 	defaultScratch  = 20 << 30
@@ -37,7 +38,7 @@ type Workload struct {
 	Platforms []string // platforms that the program runs on; empty means all
 }
 
-var errNoCap = errors.New("no instance starts without a cap on money; --max-cost 5 allows five US dollars")
+var errNoCap = hint.Errorf(errors.New("cloud instances need a spending cap"), "add --max-cost 5 to allow five US dollars")
 
 func queryOf(site *sites.Site) iaas.Query {
 	c := site.Cloud
@@ -69,18 +70,20 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		PublicHub: r.PublicPort != 0,
 	}}
 	cfg := &o.config
-	cfg.Least = min(cfg.Lifetime, spareTime)
+	cfg.MinLifetime = min(cfg.Lifetime, lifetimeMargin)
 	if job.Walltime > 0 {
-		cfg.Lifetime, cfg.Least = cmp.Or(c.Lifetime, job.Walltime+spareTime), job.Walltime+bootTime
+		cfg.Lifetime, cfg.MinLifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin), job.Walltime+bootTime
 	}
 	gpus := max(job.GPUs, site.GPUs)
 	switch {
-	case cfg.Least > cfg.Lifetime:
-		return o, fmt.Errorf("a lifetime of %s is too short for the job's wall time; it needs %s", format.FormatDuration(cfg.Lifetime), format.FormatDuration(cfg.Least))
+	case cfg.MinLifetime > cfg.Lifetime:
+		err := fmt.Errorf("the instance lifetime of %s is too short for the job's wall time", format.FormatDuration(cfg.Lifetime))
+		return o, hint.Errorf(err, "add --set %s.lifetime=%s, or more", site.Name, format.FormatDuration(cfg.MinLifetime))
 	case gpus > 0 && c.Image == "":
-		return o, errors.New(`Debian's image has no drivers for GPUs; write image = "ami-..." for one that has`) //nolint:staticcheck // Debian is a name
+		err := errors.New("the default Debian image has no GPU drivers")
+		return o, hint.Errorf(err, "choose an image with GPU drivers: --set %s.image=ami-...", site.Name)
 	case c.Price > 0:
-		o.Source = "the sites file"
+		o.Source = "the site's price setting"
 	}
 	types, err := candidates(site, job, cat)
 	if err != nil {
@@ -92,9 +95,11 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 	scratch := cmp.Or(site.Disk, max(defaultScratch, 2*job.Disk))
 	o.gib += int(scratch>>30) + 1
 	needs := wire.Requirements{Cores: uint32(job.Cores), Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs)}
-	err = errors.New(`no type with a known price suits the job; write type = "..." and price = its US dollars an hour`)
+	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR", site.Name)
+	priceHint := "add --set " + site.Name + ".price=DOLLARS_PER_HOUR"
 	for _, t := range types {
-		// A pilot offers nine tenths of the memory that the kernel leaves.
+		// Estimate a pilot's offer. It offers nine tenths of the memory that the kernel leaves free, which
+		// is about five sixths of the total.
 		cores := cmp.Or(site.Cores, t.Cores)
 		has := wire.Offer{Slots: uint32(cmp.Or(site.Slots, cores)), Cores: uint32(cores), Memory: cmp.Or(site.Memory, t.Memory/6*5), Disk: scratch, GPUs: uint32(cmp.Or(site.GPUs, t.GPUs))}
 		slots, fits := flood.PerWorker(&has, &needs)
@@ -102,18 +107,18 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		t.Price = cmp.Or(c.Price, t.Price)
 		switch {
 		case cat.Images != nil && cat.Images[t.Arch].ID == "":
-			why = fmt.Sprintf("has an %s processor, and the image %s is for another", t.Arch, cmp.Or(c.Image, "of Debian"))
+			why = fmt.Sprintf("has an %s processor, but image %s is for a different architecture", t.Arch, cmp.Or(c.Image, "Debian"))
 		case len(job.Platforms) > 0 && !slices.Contains(job.Platforms, "linux/"+t.Arch):
-			why = fmt.Sprintf("is linux/%s, and the program is for %s", t.Arch, strings.Join(job.Platforms, ", "))
+			why = fmt.Sprintf("is linux/%s, but the program runs on %s", t.Arch, strings.Join(job.Platforms, ", "))
 		case !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus:
-			why = fmt.Sprintf("is too small: it has %d cores, %s and %d GPUs", t.Cores, bytesize.Format(t.Memory), t.GPUs)
+			why = fmt.Sprintf("is too small for the job: it has %d cores, %s of memory and %d GPUs", t.Cores, bytesize.Format(t.Memory), t.GPUs)
 		case t.Price <= 0 || t.Price > iaas.MaxMoney:
 			why = "has no known price; write price = its US dollars an hour"
 		default:
 			cfg.Types = append(cfg.Types, budget.Type{Name: t.Name, Arch: t.Arch, Workers: int(has.Slots) / slots, Hourly: t.Price + cat.Fees.Address + cat.Fees.Disk*iaas.Money(o.gib)})
 		}
 		if why != "" && len(c.Types) > 0 {
-			err = fmt.Errorf("the type %s %s", t.Name, why)
+			err = fmt.Errorf("instance type %s %s", t.Name, why)
 		}
 	}
 	if len(cfg.Types) == 0 {
@@ -142,7 +147,8 @@ func candidates(site *sites.Site, job Workload, cat iaas.Catalogue) (list []iaas
 		case c.Price > 0 && site.Cores > 0 && site.Memory > 0:
 			list = append(list, iaas.Type{Name: name, Arch: arch, Cores: site.Cores, Memory: site.Memory, GPUs: site.GPUs})
 		default:
-			return nil, fmt.Errorf("the type %s is not known; if it exists, write its cores, memory and price", name)
+			err := fmt.Errorf("unknown instance type %s", name)
+			return nil, hint.Errorf(err, "if the type exists, add --set %[1]s.cores=N --set %[1]s.memory=SIZE --set %[1]s.price=DOLLARS_PER_HOUR", site.Name)
 		}
 	}
 	return list, nil
@@ -158,20 +164,21 @@ func (o offer) quote(limit iaas.Money, job Workload) (budget.Quote, error) {
 		}
 	}
 	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
-	return budget.Quote{}, fmt.Errorf("a cap of %v does not buy one instance for %s with its traffic; %s costs %v an hour", limit, format.FormatDuration(o.config.Least), t.Name, t.Hourly)
+	err := fmt.Errorf("the spending cap of %v is too low to rent one instance for %s and pay for its traffic: %s costs %v an hour", limit, format.FormatDuration(o.config.MinLifetime), t.Name, t.Hourly)
+	return budget.Quote{}, hint.Errorf(err, "raise the cap with --max-cost DOLLARS, and with --set max_cost=DOLLARS if the site has its own cap")
 }
 
 // text describes a quote.
 func (o offer) text(q budget.Quote) string {
 	life := format.FormatDuration(q.Lifetime)
 	if q.Lifetime < o.config.Lifetime*9/10 {
-		life += " (not " + format.FormatDuration(o.config.Lifetime) + ": the cap, or the head's lifetime, allows no more)"
+		life += " (reduced from " + format.FormatDuration(o.config.Lifetime) + " by the spending cap or the lifetime of the hub's instance)"
 	}
 	return fmt.Sprintf("%d %s of %s at up to %v an hour each, with a lifetime of %s and %s of outgoing traffic: at most %v",
 		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, bytesize.Format(q.Traffic), q.Each*iaas.Money(q.Count))
 }
 
-const withoutFleets = `the cap rests on the clocks inside the instances: one that hangs, or never runs its user-data, costs money until this run or "zorilla gc" ends it`
+const withoutFleets = `only timers inside the instances enforce the spending cap: an instance that hangs or never runs its user-data costs money until this run or "zorilla gc" terminates it`
 
 // limitOf returns the lower of the caps that are set.
 func limitOf(site *sites.Site, all iaas.Money) iaas.Money {
@@ -200,9 +207,9 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	case limit == 0:
 		step("%v", errNoCap)
 	case all == 0:
-		step("ask you whether it may spend %v; where nobody can answer no instance starts", limit)
+		step("ask for your approval to spend up to %v; without a terminal, start no instances unless you add --max-cost", limit)
 	default:
-		step("spend at most %v, instances that replace others included", limit)
+		step("spend at most %v in total, including replacement instances", limit)
 	}
 	var cat iaas.Catalogue
 	if b, ok := gat.Serving(backends, site.URLs[0].Scheme).(iaas.Priced); ok {
@@ -213,22 +220,22 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
 	}
 	if err != nil {
-		step(`without asking the provider, which "zorilla sites check" does: %v`, err)
+		step(`cannot choose an instance type offline ("zorilla sites check" asks the provider): %v`, err)
 	} else if q, err := o.quote(limit, job); err != nil {
 		step("%v", err)
 	} else {
 		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
 		step("%s", o.text(q))
-		step("prices are from %s, with %d GiB of disk and a public address", o.Source, o.gib)
+		step("prices are from %s, and include a %d GiB disk and a public address", o.Source, o.gib)
 	}
 	if r.PublicPort != 0 {
-		step("one instance starts at once and stays while the job runs: it has the public hub, and what it relays counts as its traffic")
+		step("start one instance immediately for the public hub, and run it until the job ends; relayed data counts towards its traffic quota")
 	}
-	step("an instance ends when it has had no work for %s, and at the end of its lifetime, with results that are not home by then", format.FormatDuration(o.config.Idle))
+	step("terminate each instance after %s without work, or at the end of its lifetime; results that are not downloaded by then are lost", format.FormatDuration(o.config.Idle))
 	if cat.Fleets {
-		step("its fleet expires then too, so that the provider ends an instance that hangs")
+		step("let the instances' fleet expire at the same time, so that the provider also terminates instances that hang")
 	} else {
-		step("if this endpoint has no fleets, %s", withoutFleets)
+		step("if this provider does not support fleets, %s", withoutFleets)
 	}
 	return p
 }
@@ -251,12 +258,13 @@ func (c *Client) Check(ctx context.Context, site *sites.Site) (notes []string, e
 		return nil, err
 	}
 	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
-	notes = append(notes, fmt.Sprintf("%s costs %v an hour with disk and address, by %s; it boots %q", t.Name, t.Hourly, o.Source, cat.Images[t.Arch].Name))
+	notes = append(notes, fmt.Sprintf("%s costs %v an hour including disk and address (price from %s), and boots image %q", t.Name, t.Hourly, o.Source, cat.Images[t.Arch].Name))
 	if !cat.Fleets {
-		notes = append(notes, "it has no fleets, so "+withoutFleets)
+		notes = append(notes, "the provider does not support fleets, so "+withoutFleets)
 	}
 	if n := len(slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.Kind != iaas.KindInstance || t.State == iaas.Gone })); n > 0 {
-		notes = append(notes, fmt.Sprintf(`runs have %d %s there now; "zorilla gc" tells whose`, n, format.Plural(n, "instance")))
+		text := fmt.Sprintf("Zorilla runs currently rent %d %s there", n, format.Plural(n, "instance"))
+		notes = append(notes, hint.Add(text, "run zorilla gc to list their owners"))
 	}
 	return notes, nil
 }

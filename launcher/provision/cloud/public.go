@@ -11,8 +11,8 @@ import (
 
 // Timeouts for other sites that wait for the public hub of a cloud.
 const (
-	spareHubTimeout = 3 * time.Minute // if their pilots also have another hub
-	onlyHubTimeout  = budget.EmptyPause + budget.LoginTimeout + budget.JoinTimeout
+	spareHubTimeout = 3 * time.Minute // applies if the waiting site's pilots also have another hub
+	onlyHubTimeout  = budget.NoCapacityPause + budget.LoginTimeout + budget.JoinTimeout
 )
 
 // A hub describes a site's hub, which runs on the head instance.
@@ -31,9 +31,9 @@ func (s *Renter) publicHub() string {
 	return s.hub.public
 }
 
-// publicHubComes reports whether the site may still start a public hub. The caller must hold the account's
+// publicHubPending reports whether the site may still start a public hub. The caller must hold the account's
 // lock.
-func (s *Renter) publicHubComes() bool {
+func (s *Renter) publicHubPending() bool {
 	return s.Request.PublicPort != 0 && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
 }
 
@@ -50,8 +50,8 @@ func (a *Account) PublicHubs(platform string) (list []string) {
 	return list
 }
 
-// AwaitPublicHub waits while no cloud has a public hub and one is about to start. It waits longer
-// if that would be the caller's only hub.
+// AwaitPublicHub blocks while no cloud has a public hub but one may still start. It waits for at most 3
+// minutes, or 25 minutes if onlyHub is set because the caller's pilots have no other hub.
 func (a *Account) AwaitPublicHub(ctx context.Context, onlyHub bool) {
 	timeout := spareHubTimeout
 	if onlyHub {
@@ -73,5 +73,5 @@ func (a *Account) worthWaiting(timeout time.Duration) bool {
 	if a.hubMissed.IsZero() {
 		a.hubMissed = time.Now()
 	}
-	return time.Since(a.hubMissed) < timeout && slices.ContainsFunc(a.sites, (*Renter).publicHubComes)
+	return time.Since(a.hubMissed) < timeout && slices.ContainsFunc(a.sites, (*Renter).publicHubPending)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -25,7 +26,7 @@ import (
 
 // An Account holds the budget and other state that the cloud sites of a run share.
 type Account struct {
-	Cap iaas.Money // cap of all sites, which implies consent; 0 means ask the user about each site's cap
+	Cap iaas.Money // limit for all sites together, approved by the user; 0 means ask for approval of each site's own cap
 	Job Workload
 
 	// mu guards the budget and the renters' shared fields. It is never held while blocking.
@@ -35,7 +36,7 @@ type Account struct {
 	hubMissed time.Time // when sites began to wait for a public hub
 }
 
-// Renting reports whether the run pays for instances now.
+// Renting reports whether the run currently pays for instances.
 func (a *Account) Renting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -45,7 +46,7 @@ func (a *Account) Renting() bool {
 // Hosts is the part of the session that a [Renter] uses. Its methods may block.
 type Hosts interface {
 	Demand(ctx context.Context) (budget.Demand, error)
-	Report(instances int, err error) // instances ordered or in use, and why no more start
+	Report(instances int, err error) // Report receives the number of instances ordered or in use, and the reason why no more start.
 
 	// Build makes the pilot binary for a platform available, so that no instance has to wait for a build.
 	Build(ctx context.Context, platform string) error
@@ -71,7 +72,7 @@ type Options struct {
 	Hosts   Hosts
 }
 
-// A Renter rents and returns the instances of one cloud site.
+// A Renter rents and releases the instances of one cloud site.
 type Renter struct {
 	Options
 	config  *sites.Site
@@ -81,26 +82,26 @@ type Renter struct {
 	grows   atomic.Bool
 	wg      sync.WaitGroup
 
-	// The holder of running owns these.
-	client     *Client
-	offer      offer
-	user       guest.Key
-	firewall   iaas.Firewall
-	admitted   time.Time // when the firewall was last compared with this machine's address
-	orders     map[*budget.Order]*order
-	entries    map[string]int // ledger entry numbers by resource ID
-	instances  map[string]*instance
-	complained string // the last provider error that was logged
-	reported   string // the last reason why no more instances come
-	finished   bool
+	// These fields are guarded by running.
+	client          *Client
+	offer           offer
+	user            guest.Key
+	firewall        iaas.Firewall
+	firewallChecked time.Time // when the firewall was last compared with this machine's address
+	orders          map[*budget.Order]*order
+	entries         map[string]int // ledger entry numbers by resource ID
+	instances       map[string]*instance
+	lastError       string // the last provider error that was logged
+	reported        string // the last reported reason why no more instances start
+	finished        bool
 
-	// The account's lock guards these.
-	started bool // Start has returned
-	plan    *budget.Planner
-	epoch   time.Time // the provider's time when the core's clock was 0
-	hub     hub
-	trouble bool      // a login to an instance has failed
-	reached time.Time // when an instance other than the head last answered
+	// These fields are guarded by the account's lock.
+	started     bool // Start has returned
+	plan        *budget.Planner
+	epoch       time.Time // the provider's time when the core's clock was 0
+	hub         hub
+	loginFailed bool      // a login to an instance has failed
+	reached     time.Time // when an instance other than the head last answered
 }
 
 // NewRenter adds a site to the account. It may be called while other sites run.
@@ -128,8 +129,8 @@ func (s *Renter) locked(f func(now time.Time)) {
 	s.grows.Store(s.plan != nil && s.plan.MayGrow())
 }
 
-// tell is like locked, and then wakes the loop to act on the change.
-func (s *Renter) tell(f func(now time.Time)) {
+// update is like locked, and then wakes the loop to act on the change.
+func (s *Renter) update(f func(now time.Time)) {
 	s.locked(f)
 	signal(s.wake)
 }
@@ -154,7 +155,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	if s.client, err = Open(ctx, s.Gat, s.config.Name, s.config.URLs[0], s.warn); err != nil {
 		return err
 	}
-	cat, err := insist(ctx, s.client, iaas.Cloud.Describe, queryOf(s.config))
+	cat, err := callWithRetry(ctx, s.client, iaas.Cloud.Describe, queryOf(s.config))
 	if err != nil {
 		return err
 	}
@@ -166,14 +167,14 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 		return err
 	}
 	// Check the permission to list resources now, because the cleanup depends on it.
-	l, err := insist(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
+	l, err := callWithRetry(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
 		return err
 	}
 	s.client.account = l.Account
 	epoch := l.Now.Add(-clock.Now())
 	if !cat.Fleets {
-		s.warn("it has no fleets, so " + withoutFleets)
+		s.warn("the provider does not support fleets, so " + withoutFleets)
 	}
 	if a.Cap == 0 {
 		if err := s.consent(ctx, limit, q); err != nil {
@@ -193,12 +194,12 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	return nil
 }
 
-// insist is like call, but retries up to three times after transient errors.
-func insist[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), with With) (Result, error) {
+// callWithRetry is like call, but retries up to three times after transient errors.
+func callWithRetry[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), arg With) (Result, error) {
 	const retries = 3
 	retry := backoff.Policy{First: time.Second, Max: 4 * time.Second}
 	for n := 0; ; n++ {
-		r, err := call(ctx, c, method, with)
+		r, err := call(ctx, c, method, arg)
 		if gat.ClassOf(err) != gat.Transient || n == retries || !backoff.Sleep(ctx, retry.Delay(n)) {
 			return r, err
 		}
@@ -209,13 +210,14 @@ func insist[With, Result any](ctx context.Context, c *Client, method func(iaas.C
 func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) error {
 	ctx, cancel := context.WithTimeout(ctx, gat.DefaultAskTimeout)
 	defer cancel()
-	answer, err := "", errors.New("nobody can be asked")
+	answer, err := "", errors.New("no terminal")
 	if s.Gat.Ask != nil {
-		answer, err = s.Gat.Ask(ctx, s.config.Name, fmt.Sprintf("it may start %s. Spend up to %v there? (yes/no)", s.offer.text(q), limit), false)
+		answer, err = s.Gat.Ask(ctx, s.config.Name, fmt.Sprintf("the run may rent %s. Spend up to %v at this site? (yes/no)", s.offer.text(q), limit), false)
 	}
 	answer = strings.ToLower(strings.TrimSpace(answer))
 	if err != nil || answer != "yes" && answer != "y" {
-		return fmt.Errorf("no instance starts, since nobody has agreed to its max_cost; --max-cost %v agrees", limit.Dollars())
+		err := fmt.Errorf("no instances were started, because spending up to %v was not approved", limit)
+		return hint.Errorf(err, "add --max-cost %v to approve it", limit.Dollars())
 	}
 	return nil
 }
@@ -224,14 +226,14 @@ func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) 
 func (s *Renter) MayGrow() bool { return s.grows.Load() }
 
 // Stop prevents further orders, with err as the reason.
-func (s *Renter) Stop(err error) { s.tell(func(time.Time) { s.plan.Stop(err) }) }
+func (s *Renter) Stop(err error) { s.update(func(time.Time) { s.plan.Stop(err) }) }
 
 // Abandon is like Stop, but also terminates the instances without a pilot. Use it for an error that would
 // affect every new instance.
-func (s *Renter) Abandon(err error) { s.tell(func(time.Time) { s.plan.Abandon(err) }) }
+func (s *Renter) Abandon(err error) { s.update(func(time.Time) { s.plan.Abandon(err) }) }
 
 // PilotUp records that the pilot of an instance has joined.
-func (s *Renter) PilotUp(id string) { s.tell(func(now time.Time) { s.plan.Joined(now, id) }) }
+func (s *Renter) PilotUp(id string) { s.update(func(now time.Time) { s.plan.Joined(now, id) }) }
 
 // PilotDown records that the pilot of an instance has ended.
 func (s *Renter) PilotDown(id string, reason wire.Reason) {
@@ -240,13 +242,13 @@ func (s *Renter) PilotDown(id string, reason wire.Reason) {
 	case wire.ReasonSpotReclaimed:
 		s.note("%s: %s", id, text)
 	case wire.ReasonTrafficUsed:
-		s.warn(fmt.Sprintf(`%s: %s; traffic = "..." of the site sets another`, id, text))
+		s.warn(hint.Add(id+": "+text, "raise the quota with --set "+s.config.Name+".traffic=SIZE"))
 	case wire.ReasonNotNeeded, wire.ReasonWalltime, wire.ReasonNoWork, wire.ReasonLeaseOver:
 	default:
-		s.tell(func(time.Time) { s.plan.Failed(id, "its pilot is gone: "+text) })
+		s.update(func(time.Time) { s.plan.Failed(id, "its pilot ended: "+text) })
 		return
 	}
-	s.tell(func(now time.Time) { s.plan.Left(now, id, reason.Code == wire.ReasonSpotReclaimed) })
+	s.update(func(now time.Time) { s.plan.Left(now, id, reason.Code == wire.ReasonSpotReclaimed) })
 }
 
 // Finish terminates all instances, removes all other resources, and verifies that they are gone. It
@@ -262,7 +264,7 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		return false, nil
 	}
 	cleaning()
-	s.locked(func(time.Time) { s.plan.Shut() })
+	s.locked(func(time.Time) { s.plan.Shutdown() })
 	s.release(slices.Collect(maps.Keys(s.instances)))
 	s.wg.Wait()
 	err = s.client.clean(context.WithoutCancel(ctx), s.Run, func(l iaas.Listing) []iaas.Resource {
@@ -277,26 +279,27 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		}
 		fx, spent = s.plan.Flush(), s.plan.Committed()
 	})
-	s.bury(fx.Gone)
+	s.recordGone(fx.Gone)
 	if err != nil {
-		s.warn(fmt.Sprintf(`the provider has not confirmed that all is gone; instances end by their own clocks, for at most %v in all; "zorilla gc %s" tries again`, spent, s.Run.Name))
+		text := fmt.Sprintf("the provider has not confirmed that all resources are removed; the instances' timers will terminate them, for a total cost of at most %v", spent)
+		s.warn(hint.Add(text, "run zorilla gc "+s.Run.Name+" to try again"))
 		return true, err
 	}
-	for o, kept := range s.orders {
-		err = errors.Join(err, s.Run.Ledger.Confirm(kept.entry, func(w *record.Details) { w.Cost = o.Cost().Dollars() }))
+	for o, state := range s.orders {
+		err = errors.Join(err, s.Run.Ledger.Confirm(state.entry, func(w *record.What) { w.Cost = o.Cost().Dollars() }))
 	}
-	s.note("no instance is left; the run has cost at most %v there", spent)
-	return true, errors.Join(err, s.strike(func(record.Resource) bool { return true }))
+	s.note("all instances are terminated; the run cost at most %v at this site", spent)
+	return true, errors.Join(err, s.markRemoved(func(record.Made) bool { return true }))
 }
 
-// strike marks the site's ledger entries that match which as removed.
-func (s *Renter) strike(which func(record.Resource) bool) (err error) {
+// markRemoved marks the site's ledger entries that match which as removed.
+func (s *Renter) markRemoved(which func(record.Made) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
 		if m.Site == s.config.Name && m.Leftover() && which(m) {
 			if m.Kind == record.KindResults {
-				s.warn(fmt.Sprintf("the results in %s could not come home, and are gone with their instance", m.Details.Path))
+				s.warn(fmt.Sprintf("the results in %s were not downloaded, and are lost with their instance", m.What.Path))
 			}
-			err = errors.Join(err, s.Run.Ledger.Remove(m.Seq, "gone, as the provider tells"))
+			err = errors.Join(err, s.Run.Ledger.Remove(m.Seq, "the provider confirmed the removal"))
 		}
 	}
 	return err
@@ -305,9 +308,9 @@ func (s *Renter) strike(which func(record.Resource) bool) (err error) {
 // failed reports whether err is not nil. It logs err as a warning, unless err is a cancellation or repeats
 // the previous error.
 func (s *Renter) failed(err error) bool {
-	if err != nil && !errors.Is(err, context.Canceled) && format.OneLine(err) != s.complained {
-		s.complained = format.OneLine(err)
-		s.warn(s.complained)
+	if err != nil && !errors.Is(err, context.Canceled) && format.OneLine(err) != s.lastError {
+		s.lastError = format.OneLine(err)
+		s.warn(s.lastError)
 	}
 	return err != nil
 }

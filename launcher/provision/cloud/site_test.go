@@ -19,8 +19,8 @@ func TestOnlyYesIsConsent(t *testing.T) {
 	}{{"yes", nil, true}, {" Y", nil, true}, {"", nil, false}, {"no", nil, false}, {"yes but", nil, false}, {"y", errors.New("withdrawn"), false}} {
 		s := new(Account).NewRenter(Options{Request: &sites.PilotRequest{Site: &sites.Site{Name: "sky"}}})
 		s.Gat.Ask = func(_ context.Context, _, question string, _ bool) (string, error) {
-			if !strings.Contains(question, "up to $5.00") {
-				t.Errorf("the question lacks the cap: %s", question)
+			if !strings.Contains(question, "$5.00") {
+				t.Errorf("the question does not state the cap: %s", question)
 			}
 			return c.answer, c.err
 		}

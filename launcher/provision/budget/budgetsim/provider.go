@@ -9,15 +9,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 )
 
-// A provider simulates one cloud, together with the launcher's site there.
+// A provider simulates one cloud, together with the launcher's planner for that cloud.
 type provider struct {
 	*world
-	cfg    budget.Config
-	site   *budget.Planner
-	guests []*guest
-	byID   map[string]*guest
-	fleets map[*budget.Order]bool
-	downTo time.Time
+	cfg       budget.Config
+	site      *budget.Planner
+	guests    []*guest
+	byID      map[string]*guest
+	fleets    map[*budget.Order]bool
+	downUntil time.Time
 }
 
 // A guest is the true state of a simulated instance.
@@ -31,10 +31,10 @@ type guest struct {
 	boots      time.Time
 	cut        time.Time // when it loses its network
 	leaves     time.Time // when its pilot leaves
-	clocks     bool      // it runs its user-data, which sets its timers
+	hasTimers  bool      // the guest runs its user-data, which starts its timers
 	sent       int64
 
-	called, ready, joined bool
+	connecting, ready, joined bool
 }
 
 func (g *guest) endBy(t time.Time) {
@@ -46,7 +46,7 @@ func (g *guest) endBy(t time.Time) {
 func newProvider(w *world, ledger *budget.Budget) *provider {
 	cfg := budget.Config{
 		Fees: iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 1 + w.rand.IntN(12),
-		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), Least: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
+		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), MinLifetime: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
 		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0,
 	}
 	if w.rand.IntN(3) == 0 {
@@ -85,7 +85,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 	never, address := at.Add(1000*time.Hour), netip.IPv6Loopback()
 	g := &guest{
 		order: o, kind: o.Types[p.rand.IntN(len(o.Types))], start: at, shown: at, end: never, cut: never,
-		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), clocks: !p.cfg.Fleets || !p.fault(0.5),
+		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), hasTimers: !p.cfg.Fleets || !p.fault(0.5),
 	}
 	g.Resource = iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: g.kind.Name, Public: address, Private: address}
 	if p.fault(1) {
@@ -94,7 +94,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 	if p.cfg.Fleets && !p.NoExpiry {
 		g.endBy(o.Expires.Add(p.upTo(budget.Slack)))
 	}
-	if g.clocks {
+	if g.hasTimers {
 		g.endBy(g.boots.Add(o.Lifetime + p.upTo(time.Minute)))
 		if !p.fault(0.5) { // otherwise its clock is wrong
 			g.endBy(o.Expires.Add(p.upTo(time.Minute)))

@@ -33,13 +33,13 @@ type Result struct {
 
 type world struct {
 	Options
-	rand   *rand.Rand
-	now    time.Time
-	risk   float64 // probability that a step fails
-	faults int
-	dead   bool      // the laptop has died
-	heard  time.Time // when the laptop was last awake
-	clouds []*provider
+	rand      *rand.Rand
+	now       time.Time
+	risk      float64 // base probability that a step fails
+	faults    int
+	dead      bool      // the laptop has died
+	lastAwake time.Time // when the laptop was last awake
+	clouds    []*provider
 }
 
 // fault reports whether a step fails. The probability is the world's risk multiplied by weight.
@@ -53,7 +53,7 @@ func (w *world) fault(weight float64) bool {
 
 func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rand.Int64N(int64(d))) }
 
-// Run simulates one run, until a day after its launcher has gone.
+// Run simulates one run, until a day after its launcher has exited or died.
 func Run(seed uint64, o Options) (r Result) {
 	w := &world{Options: o, rand: rand.New(rand.NewPCG(seed, 16)), now: time.Unix(1_800_000_000, 0)}
 	w.risk = 0.3 * w.rand.Float64()
@@ -61,14 +61,14 @@ func Run(seed uint64, o Options) (r Result) {
 	for range 1 + w.rand.IntN(2) {
 		w.clouds = append(w.clouds, newProvider(w, ledger))
 	}
-	d := budget.Demand{Want: 1 + w.rand.IntN(24), Least: 1, More: true, Busy: make(map[string]bool)}
+	d := budget.Demand{Want: 1 + w.rand.IntN(24), Min: 1, More: true, Busy: make(map[string]bool)}
 	if w.rand.IntN(4) == 0 {
-		d.Least = d.Want
+		d.Min = d.Want
 	}
 	work := time.Duration(d.Want) * w.upTo(3*time.Hour)
 	for end := w.now.Add(8 * time.Hour); !w.dead && work > 0 && w.now.Before(end); {
 		step := time.Second + w.upTo(40*time.Second)
-		w.heard, w.now = w.now, w.now.Add(step)
+		w.lastAwake, w.now = w.now, w.now.Add(step)
 		if w.fault(0.03) { // the laptop sleeps
 			w.now = w.now.Add(w.upTo(3 * time.Hour))
 		}
@@ -79,14 +79,14 @@ func Run(seed uint64, o Options) (r Result) {
 		for _, p := range w.clouds {
 			room += p.step(d)
 		}
-		if room >= d.Least {
-			d.Least, work = 1, work-step*time.Duration(min(room, d.Want))
+		if room >= d.Min {
+			d.Min, work = 1, work-step*time.Duration(min(room, d.Want))
 		}
 		w.dead = w.dead || w.fault(0.01)
 	}
 	r.Done, r.Cap = work <= 0, ledger.Cap
 	for _, p := range w.clouds {
-		p.shut()
+		p.shutdown()
 		bill, leaked := p.bill(w.now.Add(24 * time.Hour))
 		r.Billed, r.Leaked, r.Instances = r.Billed+bill, r.Leaked+leaked, r.Instances+len(p.guests)
 		r.OverCap = r.OverCap || p.cfg.Cap > 0 && bill > p.cfg.Cap
@@ -102,14 +102,14 @@ func (p *provider) step(d budget.Demand) (room int) {
 	now := p.now.Add(-p.upTo(2 * time.Second)) // the launcher's estimate of the provider's clock
 	for _, g := range p.guests {
 		p.stepGuest(now, g)
-		d.Busy[g.ID] = g.joined && d.Least == 1
+		d.Busy[g.ID] = g.joined && d.Min == 1
 		if g.joined {
 			room += g.kind.Workers
 		}
 	}
 	fx := p.site.Tick(now, d)
 	for _, in := range fx.Connect {
-		p.byID[in.ID].called = true
+		p.byID[in.ID].connecting = true
 	}
 	for _, in := range fx.Finish {
 		p.byID[in.ID].leaves = p.now.Add(p.upTo(10 * time.Minute))
@@ -146,9 +146,9 @@ func (p *provider) step(d budget.Demand) (room int) {
 // call simulates a call to the provider, which may be lost. It reports whether the reply arrived.
 func (p *provider) call(do func()) bool {
 	if p.fault(0.02) { // credentials expire, or the network fails
-		p.downTo = p.now.Add(p.upTo(2 * time.Hour))
+		p.downUntil = p.now.Add(p.upTo(2 * time.Hour))
 	}
-	if p.dead || p.now.Before(p.downTo) || p.fault(0.5) {
+	if p.dead || p.now.Before(p.downUntil) || p.fault(0.5) {
 		return false
 	}
 	do()
@@ -158,8 +158,8 @@ func (p *provider) call(do func()) bool {
 
 // stepGuest reports to the planner the changes of a guest that the launcher would observe.
 func (p *provider) stepGuest(now time.Time, g *guest) {
-	if p.now.Sub(p.heard) > p.cfg.Idle && g.clocks && !g.joined {
-		g.endBy(p.heard.Add(budget.JoinTimeout))
+	if p.now.Sub(p.lastAwake) > p.cfg.Idle && g.hasTimers && !g.joined {
+		g.endBy(p.lastAwake.Add(budget.JoinTimeout))
 	}
 	switch up := p.now.Before(g.end) && p.now.Before(g.cut); {
 	case g.joined && !up:
@@ -168,8 +168,8 @@ func (p *provider) stepGuest(now time.Time, g *guest) {
 	case g.joined && !p.now.Before(g.leaves):
 		g.joined = false
 		p.site.Left(now, g.ID, g.order.Spot && g.end.Before(g.order.Expires))
-	case g.called && up && g.clocks && p.now.After(g.boots):
-		g.called = false
+	case g.connecting && up && g.hasTimers && p.now.After(g.boots):
+		g.connecting = false
 		if p.site.Ready(now, g.ID) {
 			g.ready, g.sent = true, min(g.order.Traffic, p.rand.Int64N(2*g.order.Traffic))
 			if p.NoQuota {
@@ -185,9 +185,9 @@ func (p *provider) stepGuest(now time.Time, g *guest) {
 	}
 }
 
-// shut ends the run cleanly, if the launcher is alive and the provider is reachable.
-func (p *provider) shut() {
-	p.site.Shut()
+// shutdown ends the run cleanly, if the launcher is alive and the provider is reachable.
+func (p *provider) shutdown() {
+	p.site.Shutdown()
 	if p.call(func() {
 		for _, g := range p.guests {
 			g.endBy(p.now.Add(p.upTo(time.Minute)))

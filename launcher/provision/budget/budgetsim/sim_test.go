@@ -18,10 +18,10 @@ func TestCapHolds(t *testing.T) {
 		}
 	}
 	if tight < 30 {
-		t.Errorf("only %d runs came near their cap", tight)
+		t.Errorf("only %d runs spent more than three quarters of their cap, want at least 30", tight)
 	}
 	if a, b := budgetsim.Run(7, budgetsim.Options{}), budgetsim.Run(7, budgetsim.Options{}); a != b {
-		t.Errorf("one seed gave %+v and %+v", a, b)
+		t.Errorf("the same seed gave different results: %+v and %+v", a, b)
 	}
 }
 
@@ -33,7 +33,7 @@ func TestSeesMissingSafeguards(t *testing.T) {
 			seen = r.OverCap && (r.Leaked > 0) == o.NoExpiry
 		}
 		if !seen {
-			t.Errorf("%+v goes unnoticed", o)
+			t.Errorf("no seed exceeded the cap with %+v", o)
 		}
 	}
 }

@@ -1,12 +1,12 @@
-# Runs as root, early in every boot. The lines above set its variables.
+# This script runs as root, early in every boot. The lines above set its variables.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
-state=/var/lib/zorilla tell=/run/zorilla ask=/run/zorilla/ask key=/etc/ssh/zorilla_host_key
-[ ! -d $tell ] || exit 0
-mkdir -p $tell $state
+state=/var/lib/zorilla reply=/run/zorilla ask=/run/zorilla/ask key=/etc/ssh/zorilla_host_key
+[ ! -d $reply ] || exit 0
+mkdir -p $reply $state
 exec </dev/null >/dev/null 2>&1 # cloud-init waits for the end of the output
 
-# When a service of cloud-init fails or is stopped, systemd kills all in its control group.
+# When a service of cloud-init fails or is stopped, systemd kills every process in its control group.
 for group in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
 	[ ! -e $group/cgroup.procs ] || echo $$ >$group/cgroup.procs
 done
@@ -14,11 +14,11 @@ done
 # off terminates the instance. It needs no new process and no service manager.
 off() { exec poweroff -f; }
 
-# tick sets up to the seconds since the boot, which no wrong date changes.
+# tick sets $up to the seconds since boot, which do not depend on the system date.
 tick() { IFS=. read -r up _ </proc/uptime; }
 
-# The lifetime comes first, in a process that does nothing else. A later boot keeps the deadline.
-clock() {
+# lifetime_timer starts first, in a process that does nothing else. The deadline survives a reboot.
+lifetime_timer() {
 	trap off EXIT TERM
 	echo -1000 >/proc/self/oom_score_adj
 	now=$(date +%s)
@@ -32,16 +32,16 @@ clock() {
 	off
 }
 trap '' HUP
-clock &
+lifetime_timer &
 
-# After a reboot the pilot is gone, and the traffic quota would begin anew.
+# Power off after a reboot: the pilot is gone, and the traffic counters would restart at zero.
 [ ! -e $state/used ] || off
 
-# Only root reads the metadata, which has this script. Traffic within the subnet is free. Results
-# and a public hub go first: all else gets a quarter of the quota.
+# Only root may read the instance metadata, which contains this script. Traffic within the subnet is
+# free. SSH, the public hub and the launcher may use the whole quota, other traffic only a quarter.
 firewall() {
 	export DEBIAN_FRONTEND=noninteractive
-	for _ in 1 2 3 4 5; do # cloud-init may still be setting up the sources of packages
+	for _ in 1 2 3 4 5; do # cloud-init may still be configuring the package repositories
 		! command -v nft || break
 		{ apt-get update && apt-get install -y -o DPkg::Lock::Timeout=120 nftables; } ||
 			dnf install -y nftables || yum install -y nftables || zypper -n install nftables || sleep 10
@@ -59,13 +59,13 @@ table inet zorilla {
 		ip daddr 169.254.0.0/16 accept
 		${own:+ip daddr $own accept}
 		${subnets:+ip daddr $subnets goto nearby}
-		tcp sport { 22, $hub } goto afar
-		ip daddr $allow goto afar
+		tcp sport { 22, $hub } goto internet
+		ip daddr $allow goto internet
 		quota over $((out / 4)) bytes drop
-		goto afar
+		goto internet
 	}
 	chain nearby { quota name "inner" drop; }
-	chain afar { quota name "out" drop; }
+	chain internet { quota name "out" drop; }
 }
 EOF
 }
@@ -73,36 +73,37 @@ EOF
 # used prints how many bytes of a quota are used.
 used() { nft -j list quota inet zorilla "$1" | sed -n 's/.*"used": *\([0-9]*\).*/\1/p'; }
 
-# account makes the only user who can log in. It has no password and no sudo.
+# account creates the only user who can log in. It has no password and no sudo.
 account() {
 	id zorilla || useradd -m -d /home/zorilla -p '*' -s "$(command -v bash || echo /bin/sh)" zorilla || return
 	rm -f $key.own $key.own.pub
-	ssh-keygen -q -t ed25519 -N '' -C '' -f $key.own && cp $key.own.pub $tell/key &&
+	ssh-keygen -q -t ed25519 -N '' -C '' -f $key.own && cp $key.own.pub $reply/key &&
 		mkdir -p $ask $state/scratch && chown zorilla $ask $state/scratch &&
 		echo "$user_key" >/etc/ssh/zorilla_authorized_keys
 }
 
 reload() { kill -HUP "$(cat /run/sshd.pid)"; }
 
-# notice has the pilot stop its workers and send their state home.
-notice() { [ -e $tell/stop ] || { echo "$1" >$tell/new && mv $tell/new $tell/stop; }; }
+# notice makes the pilot stop its workers and send their checkpoints to the launcher.
+notice() { [ -e $reply/stop ] || { echo "$1" >$reply/new && mv $reply/new $reply/stop; }; }
 
-taken_back() {
+reclaimed() {
 	url=http://169.254.169.254/latest
 	token=$(curl -fs -m 1 -X PUT -H 'X-aws-ec2-metadata-token-ttl-seconds: 60' $url/api/token) &&
 		echo "X-aws-ec2-metadata-token: $token" | curl -fs -m 1 -H @- $url/meta-data/spot/instance-action
 }
 
-look() {
+# monitor polls for a spot interruption and checks the traffic quotas.
+monitor() {
 	while sleep 5; do
-		[ -z "$spot" ] || ! taken_back || notice "$spot"
+		[ -z "$spot" ] || ! reclaimed || notice "$spot"
 		sent=$(used out)
-		[ "$sent" -lt "$out" ] || off # nothing can come home any more
+		[ "$sent" -lt "$out" ] || off # the instance can no longer send results
 		[ "$sent" -lt $((out / 10 * 9)) ] && [ "$(used inner)" -lt $((inner / 10 * 9)) ] || notice "$traffic"
 	done
 }
 
-# watch is the idle clock. It also does the two things that the user may ask of root.
+# watch is the idle timer. It also serves the two requests that need root: rekey and seal.
 watch() {
 	trap off EXIT TERM
 	echo -1000 >/proc/self/oom_score_adj
@@ -113,18 +114,18 @@ watch() {
 			[ -e $ask/rekey ] || { sleep 0.2 || sleep 1; continue; }
 			: >$state/used && sync $state && mv $key.own $key || off
 			reload
-			echo yes >$tell/rekey
+			echo yes >$reply/rekey
 			end=$((up + join))
 		fi
 		if [ -e $ask/seal ]; then
-			nft insert rule inet zorilla sent quota over "$last" bytes drop && echo "$(used out) $(used inner)" >$tell/seal
+			nft insert rule inet zorilla sent quota over "$last" bytes drop && echo "$(used out) $(used inner)" >$reply/seal
 			sleep 10
 			off
 		fi
 		if pgrep -u zorilla -f " agent $run"; then
 			end=$((up + idle))
-			# The provider does not charge for the first hour of an instance that it ends itself.
-			[ ! -e $tell/stop ] || end=$((up + 150))
+			# The provider does not charge for the first hour of an instance that it reclaims.
+			[ ! -e $reply/stop ] || end=$((up + 150))
 		fi
 		sleep 1
 	done
@@ -144,5 +145,5 @@ Subsystem sftp internal-sftp
 EOF
 reload
 
-# Nobody gets in before the quota is set. The boot goes on meanwhile: installing may need that.
-{ firewall && account || off; look >/dev/null 2>&1; } >$state/log 2>&1 &
+# Logins work only after the quota is set. The boot continues, because installing nftables may need that.
+{ firewall && account || off; monitor >/dev/null 2>&1; } >$state/log 2>&1 &

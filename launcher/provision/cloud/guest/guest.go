@@ -21,7 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Script is the boothook without its variables.
+// Script is the boothook without the lines that set its variables.
 //
 //go:embed boot.sh
 var Script string
@@ -29,15 +29,15 @@ var Script string
 // Paths on an instance.
 const (
 	Scratch    = "/var/lib/zorilla/scratch" // on disk, because /tmp may be in memory
-	StopFile   = "/run/zorilla/stop"        // root writes a [wire.ReasonCode] there to stop the workers
-	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes a [wire.ReasonCode] there to make the pilot leave
+	StopFile   = "/run/zorilla/stop"        // root writes a [wire.ReasonCode] to this file to stop the workers
+	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes a [wire.ReasonCode] to this file to make the pilot leave
 	HubsFile   = "/run/zorilla/ask/hubs"
 )
 
 const (
-	// agentless is how long an instance continues to run after its last agent has exited. Agents exit when
+	// noAgentTimeout is how long an instance continues to run after its last agent has exited. Agents exit when
 	// their lease expires.
-	agentless = 20 * time.Second
+	noAgentTimeout = 20 * time.Second
 
 	lastBytes = 100_000 // bytes that a sealed instance may still send
 )
@@ -56,14 +56,14 @@ type Boot struct {
 	User     Key            // login key; the instance gets only the public half
 }
 
-// UserData returns the boothook.
+// UserData returns the boothook with its variables. It contains the private host key.
 func (b Boot) UserData() []byte {
 	spot := ""
 	if b.Spot {
 		spot = string(wire.ReasonSpotReclaimed)
 	}
 	text := fmt.Appendf(nil, "#cloud-boothook\n#!/bin/sh\nexpires=%d lifetime=%d login=%d join=%d idle=%d out=%d inner=%d last=%d hub=%d\n",
-		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginTimeout/time.Second, budget.JoinTimeout/time.Second, agentless/time.Second,
+		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginTimeout/time.Second, budget.JoinTimeout/time.Second, noAgentTimeout/time.Second,
 		b.Traffic, budget.InnerTraffic*b.Traffic, lastBytes, b.Port)
 	for _, v := range [][2]string{
 		{"run", b.Run}, {"spot", spot}, {"traffic", string(wire.ReasonTrafficUsed)}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},

@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A bench is a host that is to run the boothook.
+// A bench is a test host on which the boothook runs.
 type bench struct {
 	*testing.T
 	guest.Boot
@@ -61,7 +61,7 @@ func (b *bench) await(what string, ok func() bool) {
 		select {
 		case <-tick:
 		case <-late:
-			b.Fatalf("%s: not seen\n%s", what, b.root("cat /var/lib/zorilla/log /var/log/sshd.log"))
+			b.Fatalf("timed out waiting for %s\n%s", what, b.root("cat /var/lib/zorilla/log /var/log/sshd.log"))
 		}
 	}
 }
@@ -84,19 +84,19 @@ func (b *bench) enter() (*guest.Login, func(script string) error) {
 
 func TestPowersOff(t *testing.T) {
 	for name, prepare := range map[string]func(*bench){
-		"at the expiry": func(b *bench) { b.Expires = time.Now().Add(2 * time.Second) },
-		"though its date stands": func(b *bench) {
+		"at the expiry time": func(b *bench) { b.Expires = time.Now().Add(2 * time.Second) },
+		"with a frozen date": func(b *bench) {
 			b.Lifetime = 2 * time.Second
 			b.root("cd /usr/local/sbin; echo 'echo 1000' >date; chmod +x date")
 		},
-		"by an earlier boot": func(b *bench) { b.root("mkdir /var/lib/zorilla; date +%s >/var/lib/zorilla/deadline") },
-		"when its clocks are killed": func(b *bench) {
+		"at the deadline of an earlier boot": func(b *bench) { b.root("mkdir /var/lib/zorilla; date +%s >/var/lib/zorilla/deadline") },
+		"when its timers are killed": func(b *bench) {
 			b.boot()
-			b.await("the clock", func() bool { return b.root("cat /var/lib/zorilla/deadline || true") != "" })
+			b.await("the lifetime timer", func() bool { return b.root("cat /var/lib/zorilla/deadline || true") != "" })
 			b.root("pkill -f '^sh /root/boothook'")
 			b.await("poweroff", b.off)
 		},
-		"without a quota": func(b *bench) { b.root("ln -s /bin/false /usr/local/sbin/nft") },
+		"when the quota cannot be set": func(b *bench) { b.root("ln -s /bin/false /usr/local/sbin/nft") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
@@ -113,7 +113,7 @@ func TestFirstLogin(t *testing.T) {
 	b.checkFirstLogin()
 }
 
-// The modules of cloud-init, which make users and host keys too, undo nothing of the boothook.
+// The modules of cloud-init also create users and host keys. They must not undo the work of the boothook.
 func TestUnderCloudInit(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
 		t.Skip("downloads cloud-init: set ZORILLA_LONG=1")
@@ -131,22 +131,22 @@ func (b *bench) checkFirstLogin() {
 	broken := l.Gat.Broken()
 	b.root("pkill -u zorilla")
 	<-broken
-	b.must(l.Gat.Login(t.Context())) // by the new one
+	b.must(l.Gat.Login(t.Context())) // with the new host key
 
 	const ask = "bash -c 'echo >/dev/udp/169.254.169.254/80'"
 	b.root(ask)
 	for _, script := range []string{ask, "cat /etc/ssh/zorilla_host_key", "cat /var/lib/cloud/instance/user-data.txt", "grep -rqs PRIVATE.KEY /run/cloud-init /var/lib/cloud /var/log/cloud-init*",
 		"sudo -n true", "echo 9999999999 >/var/lib/zorilla/deadline", "/usr/sbin/nft flush ruleset"} {
 		if run(script) == nil {
-			t.Errorf("the user can %s", script)
+			t.Errorf("the unprivileged user can run %s", script)
 		}
 	}
 	if b.off() {
-		t.Fatal("it has powered off early")
+		t.Fatal("the instance powered off too early")
 	}
-	b.root("mv /run/zorilla /run/before") // as a reboot leaves it
+	b.root("mv /run/zorilla /run/before") // simulate a reboot, which empties /run
 	if b.boot(); !b.off() {
-		t.Error("a reboot gives it a new quota")
+		t.Error("the instance did not power off after a reboot, so it got a new quota")
 	}
 }
 
@@ -158,19 +158,19 @@ func TestTrafficQuota(t *testing.T) {
 		return run("bash -c 'dd if=/dev/zero bs=1000 count=" + kilobytes + " >/dev/udp/" + address + "/9'")
 	}
 	b.root("ip neigh add 192.168.0.1 lladdr 02:00:00:00:00:01 dev eth0")
-	b.must(flood("192.168.0.1", "20000")) // its own subnet
+	b.must(flood("192.168.0.1", "20000")) // the instance's own subnet
 	b.must(flood("192.168.1.1", "5000"))  // another zone
 	if flood("198.51.100.1", "1100") == nil {
-		t.Error("strangers get more than a quarter of the quota")
+		t.Error("traffic to other addresses exceeded a quarter of the quota")
 	}
-	b.must(flood("203.0.113.7", "2700")) // results still get home
-	b.await("the notice", func() bool {
+	b.must(flood("203.0.113.7", "2700")) // results can still reach the launcher
+	b.await("the stop file", func() bool {
 		text, _ := b.host.ReadFile(guest.StopFile)
 		return strings.Contains(string(text), string(wire.ReasonTrafficUsed))
 	})
 	out, inner, err := l.Seal(t.Context())
 	if err != nil || out < 3.7e6 || out > 4e6 || inner < 5e6 || inner > 6e6 {
-		t.Errorf("sealed at %d and %d bytes, %v", out, inner, err)
+		t.Errorf("Seal = %d, %d, %v; want 3.7 to 4 MB and 5 to 6 MB", out, inner, err)
 	}
 	for _, rule := range []string{"the seal", "the quota"} {
 		if _, err := b.host.Exec(t.Context(), "bash", "-c", "dd if=/dev/zero bs=1000 count=150 >/dev/udp/203.0.113.7/9"); err == nil {

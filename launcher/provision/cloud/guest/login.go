@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
-// A Key is an SSH key that lives for one run.
+// A Key is an SSH key that is generated for one run.
 type Key struct {
 	private []byte
 	public  string
@@ -85,8 +85,8 @@ func (l *Login) run(ctx context.Context, script string, args ...string) ([]byte,
 }
 
 // askRoot sends a request to the boothook, which runs as root, and returns the reply.
-func (l *Login) askRoot(ctx context.Context, what string) ([]byte, error) {
-	return l.run(ctx, `cd /run/zorilla && : >"ask/$1" && until [ -s "$1" ]; do sleep 0.1; done && cat "$1"`, what)
+func (l *Login) askRoot(ctx context.Context, request string) ([]byte, error) {
+	return l.run(ctx, `cd /run/zorilla && : >"ask/$1" && until [ -s "$1" ]; do sleep 0.1; done && cat "$1"`, request)
 }
 
 // Enter logs in and replaces the host key of the user-data. It may be called again after an error.
@@ -100,7 +100,7 @@ func (l *Login) Enter(ctx context.Context) error {
 	}
 	key, _, _, _, err := ssh.ParseAuthorizedKey(text)
 	if err != nil {
-		return fmt.Errorf("its own host key: %w", err)
+		return fmt.Errorf("parse the host key that the instance generated: %w", err)
 	}
 	// If the connection breaks now, the server may present either key next time.
 	if err := l.trust(l.first.public, publicText(key)); err != nil {
@@ -112,8 +112,8 @@ func (l *Login) Enter(ctx context.Context) error {
 	return l.trust(publicText(key))
 }
 
-// Tell atomically replaces one of the files that the pilot reads with the given line.
-func (l *Login) Tell(ctx context.Context, file, line string) error {
+// WriteLine atomically replaces the contents of a file on the instance with line. The pilot polls such files.
+func (l *Login) WriteLine(ctx context.Context, file, line string) error {
 	_, err := l.run(ctx, `umask 077; echo "$2" >"$1.new" && mv "$1.new" "$1"`, file, line)
 	return err
 }
