@@ -12,7 +12,7 @@ import (
 // hubNice is the scheduling priority of hubs, which is the lowest.
 const hubNice = 19
 
-// leaseAt returns how long workers at a site keep running without the launcher.
+// leaseAt returns how long workers at a site continue to run without the launcher.
 func (c *Config) leaseAt(site *sites.Site) time.Duration { return cmp.Or(site.Lease, c.Lease) }
 
 // agentLeaseAt returns how long hubs, idle pilots and their files last at a site without the launcher.
@@ -32,7 +32,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Slots, rec.Cores, rec.GPUs = r.Slots, r.Cores, r.GPUs
 	rec.Memory, rec.Disk = r.Memory, site.Disk
 	if r.AutoSized {
-		rec.Cores = 0 // all that the scheduler grants
+		rec.Cores = 0 // the pilot offers all cores that the scheduler grants
 	}
 	rec.Idle = boot.Duration(c.Idle)
 	rec.Lease = boot.Duration(c.agentLeaseAt(site))

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -15,12 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Timeouts of the clean-up of a site.
+// Timeouts for the cleanup of a site.
 const (
-	cleanTimeout  = 10 * time.Minute // total for a site that makes progress
+	cleanTimeout  = 10 * time.Minute // total time for a site that makes progress
 	cleanSilence  = 10 * time.Second // timeout without an answer
 	scriptSilence = 20 * time.Second // timeout without an answer, once a script has begun
-	minSilence    = 3 * time.Second  // timeout without an answer, if the site was silent before
+	minSilence    = 3 * time.Second  // timeout without an answer, if the site was already unresponsive
 	leaveTimeout  = 3 * time.Second  // time for agents to exit by themselves
 )
 
@@ -33,7 +34,7 @@ type cleaner struct {
 
 	mu      sync.Mutex
 	remains []core.Remains // directories on hosts that the launcher cannot clean
-	err     error          // why something may be left
+	err     error          // why resources may remain
 }
 
 // NoteRemains stores a pilot's report of a directory that it could not remove. It ignores reports
@@ -50,7 +51,8 @@ func (s *Site) NoteRemains(e core.Remains) {
 	}
 }
 
-// UncleanReason returns why something may be left at the site after the clean-up, or "".
+// UncleanReason returns why resources may remain at the site after the cleanup, or "" if the site is
+// clean.
 func (s *Site) UncleanReason() string {
 	c := s.cleaner
 	c.mu.Lock()
@@ -74,8 +76,8 @@ func (s *Site) retire(ctx context.Context) {
 	err := s.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
 		n.Retire(now, s.Name(), wire.Reason{Code: wire.ReasonRunOver})
 	})
-	if err != nil { // the clean-up ends them in any case
-		s.log.Debug("agents not asked to leave", "error", err)
+	if err != nil { // the cleanup kills the agents in any case
+		s.log.Debug("cannot ask the agents to leave", "error", err)
 	}
 }
 
@@ -87,7 +89,7 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 		return
 	}
 	silence := cleanSilence
-	if silent, since := s.login.silence(); silent { // include the time already spent waiting for its first answer
+	if silent, since := s.login.silence(); silent { // subtract the time already spent waiting for the site's first answer
 		silence = max(minSilence, silence-time.Since(since))
 	}
 	if failed || s.Failure() != nil {
@@ -99,7 +101,7 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 		drainErr = drain(ctx)
 	}
 	if drainErr != nil {
-		silence = min(silence, cleanSilence/2) // the head node itself may be silent
+		silence = min(silence, cleanSilence/2) // the head node itself may be unresponsive
 	}
 	left, hostsErr := c.cleanHosts(ctx, silence)
 	s.status.emitTransferred()
@@ -114,7 +116,7 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 	s := c.site
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
 	defer cancel()
-	// The hosts behind the login host go first, since its hub may be the only way to them.
+	// Clean the hosts behind the login host first, because its hub may be the only route to them.
 	for _, behind := range []bool{true, false} {
 		ctx, watchdog := host.WithWatchdog(ctx, silence, scriptSilence)
 		if !behind {
@@ -154,7 +156,7 @@ func (c *cleaner) recordRemains() (left []string, err error) {
 	return left, err
 }
 
-// report sets the site's final state. The argument failure is the reason why the clean-up is incomplete,
+// report sets the site's final state. The argument failure is the reason why the cleanup is incomplete,
 // and left describes the resources that are known to remain.
 func (c *cleaner) report(failure error, left []string) {
 	s := c.site
@@ -169,11 +171,12 @@ func (c *cleaner) report(failure error, left []string) {
 	}
 	c.setUnclean(err, shortText(err), max(1, len(left)))
 	if failure == nil {
-		s.status.warn(fmt.Sprintf("what is named there stays until somebody removes it who may; then \"zorilla gc %s\" looks again", s.cfg.Session))
+		advice := fmt.Sprintf("remove them, or ask the administrator to; then run zorilla gc %s", s.cfg.Session)
+		s.status.warn(hint.Add("some files or processes of the run could not be removed", advice))
 		return
 	}
-	s.status.warn(fmt.Sprintf("what may be left there ends by itself within %s, its lease; \"zorilla gc %s\" removes it sooner",
-		format.FormatDuration(s.login.lease), s.cfg.Session))
+	text := "any remaining processes and files are removed automatically when the lease expires, within " + format.FormatDuration(s.login.lease)
+	s.status.warn(hint.Add(text, fmt.Sprintf("run zorilla gc %s to remove them sooner", s.cfg.Session)))
 }
 
 // setUnclean records why resources may be left, and shows the text to the user.

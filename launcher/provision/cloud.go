@@ -27,7 +27,7 @@ func (cloudKind) traits(*sites.Site) Traits {
 	return Traits{Remote: true, Paid: true, Shell: true, Hub: true, LoginRunsPilots: true}
 }
 
-// Defaults at a cloud, where the sites file gives no value.
+// Defaults for a cloud site.
 const (
 	defaultBurstAfter   = 2 * time.Minute // how long unpaid sites are tried first
 	defaultMaxInstances = 64
@@ -57,7 +57,7 @@ func (cloudKind) describe(p *sitePlanner) error {
 	if port := p.request.PublicPort; port != 0 {
 		p.Hub.Public = fmt.Sprint("INSTANCE:", port)
 	}
-	p.port("SSH on each instance, for this machine's address or those under allow; all ports among the instances")
+	p.port("SSH on each instance, open only to this machine's address or to the site's allow list; all ports between the instances")
 	p.runs(bootScriptName)
 	p.runs(loginScripts...)
 	return nil
@@ -202,6 +202,6 @@ func (h rentedHost) Forget() {
 		s.hosts = slices.DeleteFunc(s.hosts, func(other *siteHost) bool { return other == h.siteHost })
 	})
 	for _, other := range s.owner.Sites() {
-		other.Nudge() // the host may have run the public hub that they use
+		other.Nudge() // the host may have run the public hub that other sites use
 	}
 }

@@ -23,9 +23,9 @@
 //
 // # Lock order
 //
-// Each of these may wait for those to its right, and never for one to its left:
+// Each item below may wait for the items to its right, but never for an item to its left:
 //
-//	work over logins > the node's loop > a queue's loop > the lock of the Demand > a site's lock
+//	remote operations > the node's loop > a queue's loop > the lock of the Demand > a site's lock
 //
 // One goroutine owns the state of each queue. The site's lock guards counters and lists, and is never
 // held during I/O. The locks of a site's status, login and tokens are leaves.

@@ -17,10 +17,10 @@ type lifecycle interface {
 	// deploy starts pilots or requests them. They may join after it has returned.
 	deploy(ctx context.Context) error
 
-	// nudge reports that the demand or the site's hub has changed. It does not block.
+	// nudge notifies the driver that the demand or the site's hub has changed. It does not block.
 	nudge()
 
-	// stop reports that the site has failed, so that no more pilots are started.
+	// stop notifies the driver that the site has failed. The driver then starts no more pilots.
 	stop(err error)
 
 	// mayGrow reports whether more pilots may still join. The caller holds the site's lock.
@@ -31,8 +31,8 @@ type lifecycle interface {
 	finish(ctx context.Context, failed bool)
 }
 
-// A pilotTracker follows the pilots of a site. The result of mayGrow is up to date when one of its
-// methods returns.
+// A pilotTracker tracks the pilots of a site. The result of mayGrow is up to date when one of its methods
+// returns.
 type pilotTracker interface {
 	pilotUp(p wire.Peer)
 

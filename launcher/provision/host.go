@@ -13,25 +13,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A siteHost is a host that the launcher has a login to. It starts agents there, stays connected
-// to them, and cleans up after them.
+// A siteHost is a host that the launcher is logged in to. The launcher starts agents there, maintains
+// connections to them, and cleans up after them.
 type siteHost struct {
 	*host.Host
 	site   *Site
 	upkeep upkeep
 
 	upWithHub bool            // the site counts as up once this host's hub has joined
-	rental    context.Context // ends with a rented host; nil for other hosts
+	rental    context.Context // is cancelled when a cloud instance is released; nil for other hosts
 	publish   []string        // files in which the hub writes its addresses
 	store     *host.Host      // a head node's shared directory, if it is not in the scratch directory
 
-	// These are set before the first pilot starts.
+	// These fields are set before the first pilot starts.
 	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher dials the pilots
-	pilotToken    wire.Token    // the token with which they join there
+	pilotToken    wire.Token    // the token with which pilots join at pilotHubs
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 
-	// The site's lock guards these.
+	// These fields are guarded by the site's lock.
 	hub          wire.NodeID     // zero until the hub has joined
 	hubAddresses []string        // where pilots on other hosts dial the hub, as HOST:PORT
 	agents       int             // the number of agents that were started here
@@ -61,7 +61,7 @@ type upkeep interface {
 	halt(ctx context.Context, h *siteHost) (clean bool, err error)
 }
 
-// life returns a context that ends when the host's agents need no more watching.
+// life returns a context that ends when the host's agents no longer need to be monitored.
 func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.site.owner.life) }
 
 // dir returns the session's directory on the host.
@@ -70,7 +70,7 @@ func (h *siteHost) dir() string { return h.SessionDir(h.site.cfg.Session) }
 func (h *siteHost) hubSocket() string             { return h.site.fileName("hub.sock") }
 func (h *siteHost) pilotSocket(number int) string { return h.site.fileName("pilot-%d.sock", number) }
 
-// prepare registers the host for the clean-up, creates the session's directory and uploads the pilot.
+// prepare registers the host for the cleanup, creates the session's directory and uploads the pilot.
 func (h *siteHost) prepare(ctx context.Context) error {
 	s := h.site
 	s.addHost(h)
@@ -103,7 +103,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	gone := s.ledger.open(func(m record.Resource) bool {
 		return m.Host == h.Behind && m.Leftover() && m.Kind != record.KindJob && m.Kind != record.KindResults
 	})
-	return nil, s.ledger.removeAll(gone, "clean at the end")
+	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
 }
 
 // processes returns the agents that the ledger lists for the host.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -49,7 +50,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	if kind == record.KindHub {
 		h.hubStarted.Store(int32(p.number))
 	}
-	err = s.login.retry(ctx, h.Host, fmt.Sprintf("the start of a %s on %s", kind, h.Hostname), func() error {
+	err = s.login.retry(ctx, h.Host, fmt.Sprintf("starting a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
 			Name:   jobName(s.cfg.Session),
 			Argv:   []string{h.Binary, "agent", string(s.cfg.Session), "-"},
@@ -59,7 +60,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		if err == nil {
 			p.id = ids[0]
 		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, p.stderr) {
-			err = nil // it has started, so it will join or time out
+			err = nil // the agent has started, so it will join or time out
 		}
 		return err
 	})
@@ -69,7 +70,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	return p, s.ledger.Confirm(seq, func(w *record.Details) { w.Job = string(p.id) })
 }
 
-// recordCaches adds to the ledger the directories that pilots keep on the host for later runs.
+// recordCaches adds to the ledger the directories that pilots retain on the host for later runs.
 func (h *siteHost) recordCaches(rec boot.Record) error {
 	ledger := h.site.ledger
 	add := func(kind record.Kind, name string) error {
@@ -87,7 +88,7 @@ func (h *siteHost) recordCaches(rec boot.Record) error {
 	return nil
 }
 
-// awaitExit waits for the end of an agent's process. It returns false if it cannot observe that.
+// awaitExit waits until an agent's process exits. It returns false if it cannot observe the exit.
 func (h *siteHost) awaitExit(ctx context.Context, p agentProcess) (gat.JobStatus, bool) {
 	if p.id != "" {
 		for status, err := range h.Gat.Watch(ctx, p.id) {
@@ -112,7 +113,8 @@ func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOut
 	}
 	// On a full disk the agent could not write its error message either.
 	if free, err := h.FreeNow(ctx); err == nil && free < host.MinFree {
-		return host.AgentOutput{Text: fmt.Sprintf("no space left on device: %s has %d KiB free (%s)", h.Base, free>>10, host.ScratchHint)}
+		text := fmt.Sprintf("no space left on device: %s has %d KiB free", h.Base, free>>10)
+		return host.AgentOutput{Text: hint.Add(text, host.ScratchHint)}
 	}
 	return host.AgentOutput{}
 }

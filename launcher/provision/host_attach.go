@@ -18,16 +18,17 @@ const (
 	attachTimeout     = 30 * time.Second // timeout from the start of a bridge until the link is up
 	agentStartTimeout = 15 * time.Second // timeout for a new agent to answer on its socket
 
-	// admitEvery is how often a hub is offered a new right to admit pilots. The hub accepts the
-	// offer in the second half of the 24 hours for which its right is valid.
+	// admitEvery is how often the launcher offers to renew a hub's permission to admit pilots. The
+	// permission is valid for 24 hours, and the hub accepts the offer in the second half of that time.
 	admitEvery = time.Hour
 )
 
 // errNoAgent reports that no agent listens on a socket.
-var errNoAgent = errors.New("no agent answers")
+var errNoAgent = errors.New("no hub or pilot is listening")
 
-// stayAttached keeps a connection to an agent's socket over the login to its host. If up is not nil,
-// it must have a buffer. It receives nil when the connection is made, or the error that prevents it.
+// stayAttached maintains a connection to an agent's socket over the login to its host, and reconnects when
+// it breaks. If up is not nil, it must have a buffer. It receives nil when the connection is made, or the
+// error that prevents it.
 func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- error) {
 	s := h.site
 	isHub := socket == h.hubSocket()
@@ -56,14 +57,14 @@ func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- er
 			lost = time.Now()
 			s.log.Info("connection lost", "host", h.Hostname, "error", err)
 		} else {
-			s.log.Info("not attached", "host", h.Hostname, "error", err)
+			s.log.Info("cannot connect to the agent", "host", h.Hostname, "error", err)
 		}
 		if s.ending() || ctx.Err() != nil || s.earlier != nil && !s.needed() {
 			return
 		}
 		exited := isHub && h.hubEnded.Load() == h.hubStarted.Load()
 		if errors.Is(err, errNoAgent) && agent.IsZero() && time.Since(began) < agentStartTimeout && !exited {
-			// The socket of the previous agent is still there.
+			// The new agent has not yet replaced the socket of the previous one.
 			backoff.Sleep(ctx, wait)
 			continue
 		}
@@ -118,8 +119,8 @@ func (h *siteHost) attached(ctx context.Context, peer transport.Peer, isHub bool
 	s.driver.nudge()
 }
 
-// awaitClose waits for the end of a connection and returns the reason. Meanwhile it renews a hub's
-// right to admit pilots.
+// awaitClose waits until a connection closes and returns the reason. Meanwhile it renews a hub's
+// permission to admit pilots.
 func (s *Site) awaitClose(ctx context.Context, peer transport.Peer, closed <-chan error) error {
 	offer := time.NewTicker(admitEvery)
 	defer offer.Stop()
@@ -134,7 +135,7 @@ func (s *Site) awaitClose(ctx context.Context, peer transport.Peer, closed <-cha
 				continue
 			}
 			if err := s.deps.Links.OfferAdmission(ctx, peer.ID); err != nil {
-				s.log.Info("hub not admitted again", "error", err)
+				s.log.Info("cannot renew the hub's permission to admit pilots", "error", err)
 			}
 		}
 	}
@@ -162,8 +163,8 @@ func (h *siteHost) bridgeTo(socket string) bridge {
 	}
 }
 
-// connect makes a link to an agent through a bridge. The link lasts until ctx ends, and setup limits
-// the time to make it. Target names the agent in errors.
+// connect makes a link to an agent through a bridge. The link lasts until ctx ends, and setup limits the
+// time to establish it. Errors use target as the agent's name.
 func (s *Site) connect(ctx, setup context.Context, target string, start bridge, o transport.Options) (transport.Peer, error) {
 	command, cancel := context.WithCancel(ctx) // the command ends with the link, not with this call
 	stop := context.AfterFunc(setup, cancel)
@@ -185,7 +186,7 @@ func (s *Site) connect(ctx, setup context.Context, target string, start bridge, 
 		}
 		conn.Close()
 		cancel()
-		return peer, gat.SiteErrorf(s.Name(), "attach to %s: %w", target, err)
+		return peer, gat.SiteErrorf(s.Name(), "connect to %s: %w", target, err)
 	}
 	stop()
 	return peer, nil

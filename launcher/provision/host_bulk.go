@@ -18,8 +18,8 @@ const (
 	maxBridges = 2 // bulk streams with a bridge of their own, if the server does not forward to sockets
 )
 
-// bypassHub gives the host's pilots a second connection, for bulk data, that saves the copy through
-// the hub. It is only an optimization, so a failure is not retried before the next call.
+// bypassHub gives the host's pilots a second connection, for bulk data, which avoids a copy through the
+// hub. It is only an optimization, so a failure is not retried before the next call.
 func (h *siteHost) bypassHub(ctx context.Context) {
 	s := h.site
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
@@ -33,7 +33,7 @@ func (h *siteHost) bypassHub(ctx context.Context) {
 		peer, err := h.connectBulk(s.owner.life, ctx, socket, release)
 		if err != nil {
 			release(err)
-			s.log.Info("no connection past the hub", "socket", socket, "error", err)
+			s.log.Info("cannot open a bulk connection that bypasses the hub", "socket", socket, "error", err)
 			continue
 		}
 		s.deps.Rerouted(peer.ID)
@@ -75,7 +75,7 @@ func (h *siteHost) connectBulk(ctx, setup context.Context, socket string, closed
 	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: h.dialBulk(socket)}
 	conn, err := h.forward(setup, socket)
 	if err != nil {
-		s.log.Debug("not forwarded to a socket", "error", err)
+		s.log.Debug("the server does not forward to sockets", "error", err)
 		return s.connect(ctx, setup, socket, h.bridgeTo(socket), o)
 	}
 	peer, err := s.deps.Links.Connect(setup, conn, transport.Local, o)

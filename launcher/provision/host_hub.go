@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -20,8 +21,8 @@ import (
 // least every 10 s.
 const rejoinTimeout = 15 * time.Second
 
-// startHub starts the host's hub and keeps a connection to it. If wait is set, it returns when
-// the hub has joined.
+// startHub starts the host's hub and maintains a connection to it. If wait is set, it returns when the hub
+// has joined.
 func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 	s := h.site
 	var err error
@@ -85,11 +86,11 @@ func (h *siteHost) watchHub(ctx context.Context, p agentProcess) {
 	if err := host.Denied(s.Name(), h.Hostname, output.Reason, status.Exit); err != nil {
 		s.giveUp(err)
 	} else if output.Text != "" {
-		s.status.warn(fmt.Sprintf("the hub on %s ended: %s", h.Hostname, output.Text))
+		s.status.warn(fmt.Sprintf("the hub on %s exited: %s", h.Hostname, output.Text))
 	}
 }
 
-// replaceHub starts a hub in place of one that has died. If it cannot, the site is given up.
+// replaceHub starts a hub to replace one that has died. If it cannot, the site fails.
 func (h *siteHost) replaceHub(ctx context.Context) error {
 	s := h.site
 	if err := s.Failure(); gat.ClassOf(err) == gat.Denied {
@@ -121,7 +122,7 @@ func (h *siteHost) replaceHub(ctx context.Context) error {
 	s.mu.Unlock()
 	for _, address := range addresses {
 		if _, err := h.listen(ctx, wire.Listen{Host: address}); err != nil {
-			s.status.warn(fmt.Sprintf("the new hub on %s does not listen where the dead one did: %v", h.Hostname, err))
+			s.status.warn(fmt.Sprintf("the new hub on %s cannot listen on the address of the previous hub: %v", h.Hostname, err))
 		}
 	}
 	s.expectPilots(rejoinTimeout)
@@ -143,7 +144,8 @@ func (h *siteHost) hubID() wire.NodeID {
 	return h.hub
 }
 
-// addHubAddresses records addresses at which pilots call the hub, so that a replacement listens there too.
+// addHubAddresses records addresses at which pilots connect to the hub, so that a replacement listens
+// there too.
 func (h *siteHost) addHubAddresses(addresses ...string) {
 	s := h.site
 	s.mu.Lock()
@@ -178,11 +180,12 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 	port, address := s.request.PublicPort, s.config.Public
 	_, err := h.listen(ctx, wire.Listen{Public: port})
 	if err != nil {
-		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w; write another port under public", h.Hostname, port, err)
+		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w", h.Hostname, port, err)
+		err = hint.Errorf(err, "choose another port with --set %s.public=HOST:PORT", s.Name())
 	} else if address != "" { // at a cloud the session has opened the port itself
 		err = host.CallPublic(ctx, s.deps.Login.Dial, address)
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			err = fmt.Errorf("%s refuses connections, though the hub on %s listens on port %d: a firewall rejects them, or the name leads to another host", address, h.Hostname, port)
+			err = fmt.Errorf("%s refuses connections, although the hub on %s listens on port %d: a firewall rejects them, or the name belongs to another host", address, h.Hostname, port)
 		}
 	}
 	if err != nil && ctx.Err() == nil && !s.ending() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
@@ -17,8 +18,9 @@ type losses struct {
 	since        time.Time // when counting began, by the wall clock
 }
 
-// recentLosses returns the host's counters. Where pilots wait for work it first forgets old losses,
-// since such a session loses its agents whenever this machine sleeps. The caller holds the site's lock.
+// recentLosses returns the host's counters. If the session's pilots wait for work, it first resets old
+// counts, because such a session loses its agents whenever this machine is suspended. The caller holds the
+// site's lock.
 func (h *siteHost) recentLosses() *losses {
 	s := h.site
 	if s.waitsForWork() && time.Since(h.losses.since) > s.cfg.agentLeaseAt(s.config) {
@@ -78,11 +80,12 @@ func (u remoteUpkeep) restore(ctx context.Context, h *siteHost) error {
 	s.mu.Unlock()
 	expected := s.waitsForWork() && s.config.NoHub // the last idle pilot removes the directory
 	if !expected && (before > maxRestarts || before > 0 && joined > h.joinedAtRestore) {
-		return gat.SiteErrorf(h.Name, "what was put on %s is gone again (%s is emptied?): %s", h.Hostname, h.Base, host.ScratchHint)
+		err := gat.SiteErrorf(h.Name, "the run's files in %s on %s have disappeared again", h.Base, h.Hostname)
+		return hint.Errorf(err, "add --set %s.scratch=DIR with a directory that is not emptied automatically", s.Name())
 	}
 	h.joinedAtRestore = joined
-	if !s.waitsForWork() { // otherwise the last agent that left has removed it
-		s.status.warn(fmt.Sprintf("what was put on %s is gone, as after a reboot; preparing it again", h.Hostname))
+	if !s.waitsForWork() { // otherwise this is normal: the last agent to leave removes the directory
+		s.status.warn(fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname))
 	}
 	return h.reinstall(ctx)
 }
@@ -106,7 +109,7 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 		return err
 	}
 	if store.Binary != h.Binary {
-		return gat.SiteErrorf(h.Name, "the pilot was at %s and is now at %s: not going on there", h.Binary, store.Binary)
+		return gat.SiteErrorf(h.Name, "cannot continue on this host: the pilot binary moved from %s to %s", h.Binary, store.Binary)
 	}
 	return nil
 }

@@ -53,27 +53,27 @@ func (hostsKind) configure(rec *boot.Record, _ *Config, site *sites.Site) {
 }
 
 func (hostsKind) describe(p *sitePlanner) error {
-	p.step("log in by %s", p.logins())
+	p.step("log in with %s", p.logins())
 	if p.traits.MayQueue {
-		p.step("see whether it has a queueing system: then pilots go through that, and all below is for a host without")
+		p.step("check for a scheduler; if there is one, submit pilots to it instead of the steps below")
 	}
 	if !p.traits.LoginRunsPilots {
 		p.step("log in from there to %s", hostsText(p.Hosts))
 		p.runs(relayScriptName)
 	}
-	p.step("bring %s to %s of each host, removed at the end%s", p.binaryText(), p.scratch(), p.keptText())
+	p.step("upload %s to %s on each host; remove the run's files at the end%s", p.binaryText(), p.scratch(), p.keptText())
 	p.runs(loginScripts...)
 	switch {
 	case !p.traits.Hub:
-		p.step("no hub; %s that wait to be called over the login", p.pilotsText())
-		p.port("none that stays open: sockets in that directory")
+		p.step("start %s without a hub; this machine connects to pilots over the login", p.pilotsText())
+		p.port("none permanently; connections use Unix sockets in the run's directory")
 	case !p.traits.LoginRunsPilots:
-		p.step("a hub on the host logged in to, at the lowest priority, and %s on the hosts", p.pilotsText())
-		p.port("one TCP port of the hub, on the address that leads to the hosts, for them")
+		p.step("start a hub on the login host at the lowest priority, and %s on the hosts behind it", p.pilotsText())
+		p.port("one TCP port of the hub, on the address that faces the hosts, for their pilots")
 		p.hub(1)
 	default:
-		p.step("a hub, at the lowest priority, and %s there", p.pilotsText())
-		p.port("none that stays open: sockets in that directory, reached over the login")
+		p.step("start a hub at the lowest priority, and %s", p.pilotsText())
+		p.port("none permanently; connections use Unix sockets in the run's directory, reached over the login")
 		p.hub(0)
 	}
 	p.port("%s", directPort)
@@ -96,12 +96,12 @@ type hostsDriver struct {
 	*Site
 	noteSlowSetup func()
 
-	// The site's lock guards these.
+	// These fields are guarded by the site's lock.
 	starts    map[uint32]*pilotStart // by number
 	missed    int                    // pilots that never joined
 	lastJoin  time.Time              // when the newest pilot joined
 	resting   []*siteHost            // one entry for each pilot to start again when there is work
-	userLogin <-chan struct{}        // if not nil, resting pilots must wait until it is closed
+	userLogin <-chan struct{}        // if not nil, pilots in resting are not restarted until this channel is closed
 }
 
 func newHostsDriver(s *Site) *hostsDriver {
@@ -167,14 +167,14 @@ func (d *hostsDriver) admitPilots(ctx context.Context, head *siteHost) error {
 	return d.tokens.atHub(ctx, func() []wire.Token { return []wire.Token{t} })
 }
 
-// deployBesideHub starts the hub and the pilots on the login host. The pilots wait for the hub by
-// themselves, so both can start at once.
+// deployBesideHub starts the hub and the pilots on the login host. The pilots wait for the hub, so both
+// can start concurrently.
 func (d *hostsDriver) deployBesideHub(ctx context.Context, head *siteHost) error {
 	head.pilotHubs = []string{"unix:" + path.Join(head.dir(), head.hubSocket())}
 	head.bulk = true
 	if d.login.Attended() && d.earlier == nil {
-		// There is only one connection, and the server may allow only one session on it. The
-		// session to the hub stays open, so it must come last.
+		// There is only one connection, and the server may allow only one SSH session on it. The session
+		// to the hub remains open, so it must be opened last.
 		if err := d.startPilots(ctx, head, d.request.Count()); err != nil {
 			return err
 		}
@@ -205,7 +205,7 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 			h, err := d.prepareBehind(ctx, head, name)
 			if err == nil {
 				if d.earlier != nil {
-					release() // other hosts need not wait until its pilots have returned
+					release() // other hosts need not wait until this host's pilots have reconnected
 				}
 				err = d.startPilots(ctx, h, d.pilotsPerHost())
 			}
@@ -233,7 +233,7 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 			_, err := head.Script(ctx, ":", nil)
 			return err
 		}
-		if d.login.retry(ctx, head.Host, "the login to "+name, ping) == nil {
+		if d.login.retry(ctx, head.Host, "logging in to "+name, ping) == nil {
 			inner, err = d.loginBehind(ctx, head, name)
 		}
 	}
@@ -250,16 +250,16 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 	}
 	address, err := head.listen(ctx, wire.Listen{Host: h.From})
 	if err != nil {
-		d.log.Info("the hub does not listen", "address", h.From, "error", err)
-		return h, nil // the launcher calls its pilots instead
+		d.log.Info("the hub cannot listen", "address", h.From, "error", err)
+		return h, nil // the launcher connects to the host's pilots instead
 	}
 	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
 	head.addHubAddresses(address)
 	return h, nil
 }
 
-// loginBehind logs in to a host behind the login host. If the server forwards no connections, it
-// goes through the hub or through a command there.
+// loginBehind logs in to a host behind the login host. If the server does not forward connections, it
+// connects through the hub or through a relay command on the login host.
 func (d *hostsDriver) loginBehind(ctx context.Context, head *siteHost, name string) (*gat.Site, error) {
 	inner, err := d.login.Inner(ctx, name, nil)
 	if !errors.Is(err, gat.ErrForwarding) {

@@ -32,7 +32,7 @@ func setupTimeout(site *sites.Site) time.Duration {
 // slowSetupNote returns a function that explains, once, why the site's pilots have not joined yet.
 func slowSetupNote(s *Site) func() {
 	return sync.OnceFunc(func() {
-		s.status.note(fmt.Sprintf("a pilot has not joined after %v; its lines of setup run first, and may take %v", joinTimeout, setupTimeout(s.config)))
+		s.status.note(fmt.Sprintf("a pilot has not connected after %v; the site's setup commands run first, and may take up to %v", joinTimeout, setupTimeout(s.config)))
 	})
 }
 
@@ -43,11 +43,11 @@ type pilotStart struct {
 	number uint32
 
 	joined   bool
-	missed   bool // it counts among the pilots that never joined
+	missed   bool // the pilot is counted in hostsDriver.missed
 	replaced bool // another pilot was started in its place
 }
 
-// startPilots starts the given number of pilots on a host, less those of a previous launcher.
+// startPilots starts count pilots on a host, minus those that a previous launcher has started.
 func (d *hostsDriver) startPilots(ctx context.Context, h *siteHost, count int) error {
 	if d.earlier != nil {
 		count = d.adoptPilots(ctx, h, count)
@@ -181,7 +181,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 			return
 		case exit := <-exited:
 			if _, awaited := d.deadline(start, began); awaited {
-				d.neverJoined(start, "ended before it joined", h.lastOutput(ctx, p), exit)
+				d.neverJoined(start, "exited before it connected", h.lastOutput(ctx, p), exit)
 			}
 			return
 		case <-time.After(wait):
@@ -194,7 +194,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 		if wait <= 0 {
 			output := h.lastOutput(ctx, p)
 			d.cancelLate(ctx, h, p)
-			d.neverJoined(start, fmt.Sprintf("was started and did not join within %v", joinTimeout+setupTimeout(d.config)), output, 0)
+			d.neverJoined(start, fmt.Sprintf("started but did not connect within %v", joinTimeout+setupTimeout(d.config)), output, 0)
 			return
 		}
 		if setupTimeout(d.config) > 0 {
@@ -203,7 +203,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 	}
 }
 
-// cancelLate ends a pilot that is late. If it joined beside its replacement, the two would offer
+// cancelLate kills a pilot that is late. If it joined in addition to its replacement, the two would offer
 // the host's slots twice.
 func (d *hostsDriver) cancelLate(ctx context.Context, h *siteHost, p agentProcess) {
 	if p.id == "" || broken(h.Host) {
@@ -212,12 +212,12 @@ func (d *hostsDriver) cancelLate(ctx context.Context, h *siteHost, p agentProces
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	if err := h.Gat.Cancel(ctx, p.id); err != nil {
-		d.log.Info("a late pilot was not ended", "host", h.Hostname, "error", err)
+		d.log.Info("cannot kill a late pilot", "host", h.Hostname, "error", err)
 	}
 }
 
-// neverJoined gives a pilot up. It replaces a pilot that was killed or stopped for too long. It does
-// not replace one that printed an error, since the next would fail too.
+// neverJoined handles a pilot that did not join. It replaces a pilot that was killed or suspended for too
+// long. It does not replace one that printed an error, because the next would fail too.
 func (d *hostsDriver) neverJoined(start *pilotStart, symptom string, output host.AgentOutput, exit int) {
 	h := start.host
 	symptom = fmt.Sprintf("a pilot on %s %s", h.Hostname, symptom)
@@ -249,7 +249,7 @@ func (d *hostsDriver) hostOf(p wire.Peer) *siteHost {
 	if start := d.starts[p.Start]; start != nil {
 		return start.host
 	}
-	for _, h := range d.hosts { // a previous launcher has started it
+	for _, h := range d.hosts { // a previous launcher may have started the pilot
 		if h.Hostname == p.Name && h.pilots > 0 {
 			return h
 		}
@@ -271,7 +271,7 @@ func (d *hostsDriver) pilotUp(p wire.Peer) {
 	d.joined++
 	d.lastJoin = time.Now()
 	if start := d.starts[p.Start]; start != nil {
-		if start.missed { // it has joined after it was given up
+		if start.missed { // the pilot has joined after its timeout
 			d.missed--
 		}
 		start.joined, start.missed = true, false
@@ -308,8 +308,8 @@ func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {
 	d.status.pilotFailed(err)
 }
 
-// replacePilot starts a pilot in place of one that is gone, unless that has happened too often on the
-// host. It reports whether it does. The caller holds the site's lock.
+// replacePilot starts a pilot to replace a lost one, unless that has happened too often on the host. It
+// reports whether it started one. The caller holds the site's lock.
 func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 	losses := h.recentLosses()
 	if losses.pilots >= maxRestarts || d.finishing || d.deps.Demand.Over() {
@@ -338,7 +338,7 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 		d.update(func() {
 			d.deploying--
 			if needsUser || canWait && d.status.is(record.SiteDetached) {
-				d.resting = append(d.resting, h) // until the login is back
+				d.resting = append(d.resting, h) // retry when the login is restored
 				d.userLogin = nil
 			}
 			if needsUser {

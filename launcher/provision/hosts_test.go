@@ -181,7 +181,7 @@ func TestStopDuringStart(t *testing.T) {
 					began := time.Now()
 					w.endClean()
 					if took := time.Since(began); took > time.Second {
-						t.Errorf("the end took %v", took)
+						t.Errorf("stopping took %v, want at most 1s", took)
 					}
 					if err := w.p.Site("lab").Failure(); err != nil {
 						t.Errorf("a site that was stopped reports the failure %v", err)
@@ -200,7 +200,7 @@ func TestSilentHostIsReportedUnclean(t *testing.T) {
 		began := time.Now()
 		w.end()
 		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("the end took %v", took)
+			t.Errorf("stopping took %v, want at most 10s", took)
 		}
 		w.want("lab", record.SiteUnclean, 0)
 		if left := w.leftovers(); !slices.Equal(left, []record.Kind{record.KindDir}) || w.p.Site("lab").UncleanReason() == "" {
@@ -222,7 +222,7 @@ func TestLostPilotIsReplacedThreeTimes(t *testing.T) {
 		}
 		pass(time.Minute)
 		if n := len(w.started(wire.RolePilot)); n != 4 || w.p.Site("lab").MayGrow() {
-			t.Errorf("%d pilots were started, want 4 and no more to come", n)
+			t.Errorf("%d pilots were started, want 4 and MayGrow() = false", n)
 		}
 		w.endClean()
 	})
@@ -393,7 +393,7 @@ func TestHostsBehindTheLogin(t *testing.T) {
 		w.want("lab", record.SiteUp, 2)
 		for _, a := range w.started(wire.RolePilot) {
 			if a.host == head || !slices.Equal(a.boot.Hubs, []string{"tcp:" + hubAddress}) {
-				t.Errorf("a pilot on %s calls %q; want pilots behind the login that call its hub", a.host.Name, a.boot.Hubs)
+				t.Errorf("a pilot on %s connects to %q; want pilots only behind the login host, which connect to its hub", a.host.Name, a.boot.Hubs)
 			}
 		}
 		if s := w.p.Site("lab"); s.Failure() != nil || s.MaxWorkers() != 6 {

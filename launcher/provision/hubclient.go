@@ -41,7 +41,7 @@ func (c HubClient) Listen(ctx context.Context, hub wire.NodeID, want wire.Listen
 	return reply.Address, nil
 }
 
-// Grow sends a grow order to a hub, and returns what the hub has done under its latest order.
+// Grow sends a grow order to a hub, and returns the hub's report on its latest order.
 func (c HubClient) Grow(ctx context.Context, hub wire.NodeID, order *wire.GrowOrder) (*wire.Grown, error) {
 	return transport.Call[wire.Grown](ctx, c.Endpoint, hub, wire.StreamGrow, order)
 }

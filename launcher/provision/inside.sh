@@ -1,7 +1,7 @@
-# Finds, on the node where a job runs, the agent of a session that the job has
-# started, and becomes the bridge to it.
-# Arguments: session, the job's name as the agent knows it, socket. With "bring" in place of
-# the socket it hands its input, the agent's program, to the start that waits for it.
+# Runs on a compute node. It finds the pilot that a batch job has started, and connects
+# standard input and output to the pilot's socket.
+# Arguments: session, the job ID in the pilot's environment, socket. If the socket is "bring",
+# it instead delivers the pilot binary from standard input to the waiting start script.
 tries=0
 while [ $tries -lt 20 ]; do
 	for dir in /proc/[0-9]*; do

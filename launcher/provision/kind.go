@@ -17,7 +17,7 @@ type kind interface {
 	// traits returns the properties that the rest of the launcher depends on.
 	traits(site *sites.Site) Traits
 
-	// size fills in the parts of a request that the sites file leaves open.
+	// size fills in the parts of a request that the site's configuration does not set.
 	size(r *sites.PilotRequest, job sizing)
 
 	// configure adds the kind's own settings to the boot record of a hub or pilot.
@@ -57,7 +57,7 @@ type Traits struct {
 	// Shell is set if the launcher can run commands at the site.
 	Shell bool
 
-	// Scheduler names the queueing system that starts the pilots, if one is known.
+	// Scheduler names the scheduler that starts the pilots, if one is known.
 	Scheduler string
 
 	// MayQueue is set if pilots wait in a queue, or if the first login may still find one.
@@ -76,7 +76,7 @@ type Traits struct {
 	// Managed is set if a sweep gets managers at the site, which continue without the launcher.
 	Managed bool
 
-	// Deferred is set if the launcher does not contact the site until a job is short of workers.
+	// Deferred is set if the launcher does not contact the site until a job has too few workers.
 	Deferred bool
 
 	// NeedsPublicHub is set if the site's pilots can join only at the public hub of another site.
@@ -102,8 +102,8 @@ func (t Traits) polling(override time.Duration) (every time.Duration, grace int)
 	return t.pollEvery, t.pollGrace
 }
 
-// MaxElasticCores limits the cores that are requested at one site for a job that can do with
-// fewer, unless the sites file asks for more.
+// MaxElasticCores limits the cores that are requested at one site for a job that can run with fewer,
+// unless the site's configuration asks for more.
 const MaxElasticCores = 64
 
 // sizing is the input for choosing the number and size of pilots.
@@ -123,7 +123,7 @@ func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
 		r := site.Request()
 		if script := needs.Script; script != nil {
 			r.FromScript, r.GPUModel = true, script.GPUModel
-			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before)) // half of it is for the worker
+			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before)) // the worker gets half of this time
 		}
 		kindOf(site).size(&r, job)
 		requests[i] = r

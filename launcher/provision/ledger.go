@@ -29,7 +29,7 @@ func (l siteLedger) addExisting(kind record.Kind, host string, what record.Detai
 	return l.Confirm(seq, nil)
 }
 
-// addLogin records how a later clean-up can log in to the site.
+// addLogin records how a later cleanup can log in to the site.
 func (l siteLedger) addLogin(site *sites.Site) error {
 	what := record.Details{Hosts: site.Hosts, Path: site.Scratch}
 	for _, u := range site.URLs {

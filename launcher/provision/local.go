@@ -58,7 +58,7 @@ func (localKind) size(r *sites.PilotRequest, job sizing) {
 		return
 	}
 	r.Cores = slots
-	r.Note = fmt.Sprintf("%d cores are asked of this machine, which has %d", slots, cores)
+	r.Note = fmt.Sprintf("the job asks for %d cores, but this machine has %d, so workers share them", slots, cores)
 }
 
 func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
@@ -66,7 +66,7 @@ func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 }
 
 func (localKind) describe(p *sitePlanner) error {
-	p.step("%s on this machine, in %s, removed at the end", p.pilotsText(), cmp.Or(p.site.Scratch, "$TMPDIR or /tmp"))
+	p.step("start %s on this machine, with files in %s; remove the run's files at the end", p.pilotsText(), cmp.Or(p.site.Scratch, "$TMPDIR or /tmp"))
 	p.port("none")
 	p.runs(cleanScriptName)
 	var facts host.Facts
@@ -135,12 +135,12 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 			return d.ledger.Confirm(seq, func(w *record.Details) { w.Path = h.dir() })
 		}
 		errs = append(errs, err)
-		if err := d.ledger.Remove(seq, "could not be made"); err != nil {
+		if err := d.ledger.Remove(seq, "could not be created"); err != nil {
 			return err
 		}
 	}
 	h.Base = ""
-	return &gat.Error{Class: gat.Permanent, Op: "find scratch", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
+	return &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
 }
 
 // capacity is unknown until the pilots have joined.
@@ -168,9 +168,9 @@ func (localDriver) halt(ctx context.Context, h *siteHost) (clean bool, err error
 	return agentsLeave(ctx, h), nil
 }
 
-// agentsLeave waits until the agents on this machine have left and removed their directory, which is
-// faster than the clean-up script. Each agent creates a file there when it starts. Without any such
-// file the wait is short.
+// agentsLeave waits until the agents on this machine have exited and removed their directory, which is
+// faster than the cleanup script. It reports whether they have. Each agent creates a file there when it
+// starts. Without any such file the wait is short.
 func agentsLeave(ctx context.Context, h *siteHost) bool {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -194,8 +194,8 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 	}
 }
 
-// agentsRun reports whether an agent may still run on the host. An agent lives for a moment after
-// it has removed its directory.
+// agentsRun reports whether an agent may still run on the host. An agent continues to run briefly after it
+// has removed its directory.
 func agentsRun(ctx context.Context, h *siteHost) bool {
 	ids := h.processes()
 	if len(ids) == 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -51,7 +52,7 @@ func (l *login) noteAnswer() {
 	l.answered = true
 }
 
-// silence reports whether no host has ever answered, and since when an answer is awaited.
+// silence reports whether no host has ever answered, and when the first request was sent.
 func (l *login) silence() (silent bool, since time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,8 +73,8 @@ func (l *login) lastHubLoss() time.Time {
 	return l.hubLostAt
 }
 
-// wasAway reports whether the connection to the hub broke recently. A pilot that has left or was
-// never seen may then have done its work under a manager.
+// wasAway reports whether the connection to the hub broke recently. In that case a pilot that has left or
+// was never seen may have done its work under a site manager.
 func (l *login) wasAway() bool { return time.Since(l.lastHubLoss()) < recentLoss }
 
 // nextRedial returns a channel that is closed when the user has logged in again.
@@ -83,8 +84,8 @@ func (l *login) nextRedial() <-chan struct{} {
 	return l.redialed
 }
 
-// redial logs in again if the connection is lost. It then logs in again to each inner host whose broken
-// login needs the user.
+// redial logs in again if the connection is lost. It then logs in again to each inner host whose login is
+// broken and needs user input.
 func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 	lost := l.Detached() || isClosed(l.Broken())
 	if lost {
@@ -113,8 +114,8 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 func (l *login) reportDetached(err error, since time.Time) {
 	text := format.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || l.Detached() {
-		text = fmt.Sprintf("\"zorilla attach %s\" brings it back, its login needs you; what runs there goes on until %s",
-			l.session, since.Add(l.lease).Format("15:04"))
+		text = "logging in again needs your input; the site's workers continue until " + since.Add(l.lease).Format("15:04")
+		text = hint.Add(text, fmt.Sprintf("run zorilla attach %s to reconnect", l.session))
 	}
 	l.status.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
 }
@@ -144,7 +145,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 			return err
 		}
 		if first {
-			l.status.warn(fmt.Sprintf("%s did not succeed and is tried again: %s", step, shortText(err)))
+			l.status.warn(fmt.Sprintf("%s failed, retrying: %s", step, shortText(err)))
 		}
 		if detached {
 			l.reportDetached(err, firstFailure)

@@ -42,7 +42,7 @@ func (f *logFetcher) fetch(ctx context.Context) {
 		err = os.WriteFile(path, data, 0o600)
 	}
 	if err != nil {
-		s.status.warn(fmt.Sprintf("the log of the %s on %s was not to be had: %s", agent.Role, agent.Name, format.OneLine(err)))
+		s.status.warn(fmt.Sprintf("cannot download the log of the %s on %s: %s", agent.Role, agent.Name, format.OneLine(err)))
 		return
 	}
 	s.status.warn(fmt.Sprintf("the log of the %s on %s is in %s", agent.Role, agent.Name, path))

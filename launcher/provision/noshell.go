@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// noShellKind is a queueing system that only takes jobs, such as GRAM. It has no head node and
-// therefore no hub.
+// noShellKind is a scheduler that accepts only jobs, not shell commands, such as GRAM. It has no head node
+// and therefore no hub.
 type noShellKind struct{ queueKind }
 
 func (noShellKind) traits(site *sites.Site) Traits {
@@ -29,7 +29,7 @@ func (noShellKind) traits(site *sites.Site) Traits {
 }
 
 func (noShellKind) describe(p *sitePlanner) error {
-	p.step("connect to the scheduler by %s; there is no head node", p.logins())
+	p.step("connect to the scheduler with %s; the site has no head node", p.logins())
 	p.step("%s", DescribeUpload(p.site, p.binaryText()))
 	p.step("%s", noHubWarning)
 	p.port("%s", directPort)

@@ -78,7 +78,7 @@ type HubPlan struct {
 	Public    string  `json:"public,omitempty"`          // the address for pilots of other sites, if any
 }
 
-// String returns a phrase such as "nice 19, at most 10% of a core and 10 MB/s, one inner port".
+// String returns a phrase such as "nice 19, at most 10% of a core and 10 MB/s, one internal port".
 func (h *HubPlan) String() string {
 	text := fmt.Sprintf("nice %d", h.Nice)
 	var caps []string
@@ -93,11 +93,11 @@ func (h *HubPlan) String() string {
 	}
 	switch {
 	case h.Ports == 0 && h.Public == "":
-		text += ", no port"
+		text += ", no open port"
 	case h.Ports == 1:
-		text += ", one inner port"
+		text += ", one internal port"
 	case h.Ports > 1:
-		text += fmt.Sprintf(", %d inner ports at most", h.Ports)
+		text += fmt.Sprintf(", up to %d internal ports", h.Ports)
 	}
 	if h.Public != "" {
 		text += ", public at " + h.Public
@@ -166,7 +166,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 		p.URLs = append(p.URLs, u.Redacted())
 	}
 	if r.After > 0 {
-		p.step("nothing before the job has been short of workers for %s", format.FormatDuration(r.After))
+		p.step("wait until the job has had too few workers for %s", format.FormatDuration(r.After))
 	}
 	if err := kindOf(site).describe(p); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 		p.step("%s", r.Note)
 	}
 	if len(site.Setup) > 0 {
-		p.step("before its workers a pilot runs: %s", strings.Join(site.Setup, "; "))
+		p.step("run these setup commands in each pilot before its workers: %s", strings.Join(site.Setup, "; "))
 	}
 	if p.opts.Packages != nil {
 		p.Packages = p.opts.Packages(site)
@@ -186,7 +186,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 	}
 	pilot := p.cfg.bootRecord(r, wire.RolePilot)
 	if len(pilot.Programs) > 0 && p.traits.Remote {
-		p.step("a pilot without %s on its PATH leaves, and says so", strings.Join(pilot.Programs, ", "))
+		p.step("check that each host has %s on its PATH; otherwise its pilot reports that and exits", strings.Join(pilot.Programs, ", "))
 	}
 	if pilot.JobNetwork {
 		p.step("%s", describeNetwork(site))
@@ -198,7 +198,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 // publicHubs describes the site's own public hub, and those of other sites that its pilots use.
 func (p *sitePlanner) publicHubs(all []sites.PilotRequest) {
 	if port := p.request.PublicPort; port != 0 {
-		p.port("TCP port %d of the hub, on all addresses of its host, for pilots of other sites that this machine admits", port)
+		p.port("TCP port %d of the hub, on all addresses of its host, for authenticated pilots of other sites", port)
 	}
 	list := fixedPublicHubs(all, p.site)
 	for _, other := range all {
@@ -207,14 +207,14 @@ func (p *sitePlanner) publicHubs(all []sites.PilotRequest) {
 		}
 	}
 	if p.traits.NeedsPublicHub {
-		p.step("pilots join at %s", strings.Join(list, " or "))
+		p.step("connect pilots to the public hub at %s", strings.Join(list, " or "))
 	} else if len(list) > 0 && p.Hub != nil && p.Hub.Ports > 0 {
-		p.step("a pilot that does not reach the hub there joins at %s", strings.Join(list, " or "))
+		p.step("connect pilots that cannot reach this site's hub to the public hub at %s", strings.Join(list, " or "))
 	}
 }
 
 // directPort describes the port that direct connections between nodes need.
-const directPort = "a TCP port of a pilot, for seconds, whenever another node is to connect to it directly; it takes members of the session only"
+const directPort = "one TCP port of a pilot, for a few seconds, when another node connects directly; only members of the session are accepted"
 
 func (p *sitePlanner) step(format string, args ...any) {
 	p.Steps = append(p.Steps, fmt.Sprintf(format, args...))
@@ -231,7 +231,8 @@ func (p *sitePlanner) runs(scripts ...scriptName) {
 	}
 }
 
-// hub describes the site's hub from its boot record. The hub opens up to the given number of inner ports.
+// hub describes the site's hub from its boot record. The hub opens up to the given number of internal
+// ports.
 func (p *sitePlanner) hub(ports int) {
 	rec := p.cfg.bootRecord(p.request, wire.RoleHub)
 	p.Hub = &HubPlan{
@@ -246,11 +247,11 @@ func (p *sitePlanner) hub(ports int) {
 // leases describes how long the site continues without the launcher.
 func (p *sitePlanner) leases() {
 	workers := p.cfg.leaseAt(p.site)
-	p.step("without this machine workers go on for %s, what they leave waits for %s, and all else ends after %s",
+	p.step("if this machine disconnects: workers continue for %s, results are kept for %s, and hubs and idle pilots exit after %s",
 		format.FormatDuration(workers), format.FormatDuration(runjob.Retention(workers)), format.FormatDuration(p.cfg.agentLeaseAt(p.site)))
 }
 
-func (p *sitePlanner) logins() string { return strings.Join(p.URLs, ", else ") }
+func (p *sitePlanner) logins() string { return strings.Join(p.URLs, ", or else ") }
 
 func (p *sitePlanner) scratch() string {
 	return cmp.Or(p.site.Scratch, "$TMPDIR, /tmp or another scratch directory")
@@ -262,7 +263,7 @@ func (p *sitePlanner) pilotsText() string {
 
 func (p *sitePlanner) binaryText() string {
 	if p.opts.BinarySize == 0 {
-		return "the pilot (built first)"
+		return "the pilot (to be built first)"
 	}
 	return "the pilot (" + bytesize.Format(p.opts.BinarySize) + ")"
 }
@@ -271,11 +272,11 @@ func (p *sitePlanner) binaryText() string {
 func (p *sitePlanner) keptText() string {
 	switch site := p.site; {
 	case site.Keep && p.traits.Scheduler == "":
-		return ", but for the pilot, files and packages, which are kept for the next run"
+		return ", except the pilot, input files and packages, which are kept for the next run"
 	case site.Cache > 0 && site.KeepsFiles():
-		return ", but for files and packages, which are kept until zorilla gc"
+		return ", except input files and packages, which are cached until zorilla gc"
 	case site.Keep:
-		return ", but for the pilot, which is kept for the next run"
+		return ", except the pilot, which is kept for the next run"
 	}
 	return ""
 }
@@ -291,9 +292,9 @@ type PackagesPlan struct {
 func (p *PackagesPlan) String() string {
 	switch {
 	case p.Error != "":
-		return "its hosts cannot have the packages: " + p.Error
+		return "the packages cannot be installed at this site: " + p.Error
 	case p.Bytes > 0:
-		return fmt.Sprintf("the packages of %s (%s) are installed once on each host", p.From, bytesize.Format(p.Bytes))
+		return fmt.Sprintf("install the packages of %s (%s) once on each host", p.From, bytesize.Format(p.Bytes))
 	}
-	return fmt.Sprintf("the packages of %s are installed once on each host", p.From)
+	return fmt.Sprintf("install the packages of %s once on each host", p.From)
 }

@@ -14,36 +14,37 @@ import (
 // describeNetwork describes whether a job can have a network of its own at a site. A plan does not
 // log in, so for a remote site it relies on the result that [NoteNetwork] has cached.
 func describeNetwork(site *sites.Site) string {
-	const tried = "compute nodes may differ, and each host is tried"
+	const tried = "compute nodes may differ, so the run tests each host"
 	if !IsRemote(site) {
-		return "the job's own network on this machine: " + network.Allowed()
+		return "private network for the job on this machine: " + network.Allowed()
 	}
 	file := networkFile(site)
 	way, _ := os.ReadFile(file)
 	if info, err := os.Stat(file); err == nil && describeWay(string(way)) != "" {
-		return fmt.Sprintf("the job's own network on the login node: %s (zorilla sites check, %s); %s", describeWay(string(way)), info.ModTime().Format(time.DateOnly), tried)
+		return fmt.Sprintf("private network for the job on the login node: %s (from zorilla sites check on %s); %s", describeWay(string(way)), info.ModTime().Format(time.DateOnly), tried)
 	}
-	return "the job's own network: zorilla sites check tells what the login node allows; " + tried
+	return "private network for the job: unknown until zorilla sites check tests the login node; " + tried
 }
 
 func describeWay(way string) string {
 	switch way {
 	case "seccomp", "namespaces":
-		return "possible, by " + way
+		return "possible, using " + way
 	case "none":
 		return "not possible"
 	}
 	return ""
 }
 
-// NoteNetwork caches how a site's login node can give a job its own network, for later plans.
+// NoteNetwork caches the method with which a site's login node can give a job a private network:
+// "seccomp", "namespaces" or "none". Later plans show it.
 func NoteNetwork(site *sites.Site, way string) {
 	file := networkFile(site)
 	if !IsRemote(site) || file == "" || describeWay(way) == "" {
 		return
 	}
 	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-		os.WriteFile(file, []byte(way), 0o600) //nolint:errcheck // without the file, plans say that it is unknown
+		os.WriteFile(file, []byte(way), 0o600) //nolint:errcheck // without the file, plans report the method as unknown
 	}
 }
 

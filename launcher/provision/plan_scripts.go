@@ -45,15 +45,15 @@ func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
 		name       scriptName
 		what, text string
 	}{
-		{bootScriptName, "sets an instance's clocks and traffic quota, as root", guest.Script},
-		{probeScriptName, "looks at a host and makes the run's directory", host.ProbeScript},
-		{uploadScriptName, "takes the pilot", host.UploadScript},
-		{pathsScriptName, "looks for " + strings.Join(paths, ", ") + ": the run keeps to hosts that have what others lack", host.SurveyScript},
-		{startScriptName, "begins a pilot in a job: gets its program, checks it and becomes it", host.StartScript()},
-		{insideScriptName, "finds the pilot of a job on its node, where the hub is not reached from there", insideScript},
-		{relayScriptName, "opens a connection to a host behind, where the server forwards none", host.RelayScript},
-		{findScriptName, "finds the run's directory, where the launcher did not hear of it", host.FindScript},
-		{cleanScriptName, "sees to it that nothing is left, and says what is", host.CleanScript},
+		{bootScriptName, "sets an instance's shutdown timers and traffic quota, as root", guest.Script},
+		{probeScriptName, "inspects the host and creates the run's directory", host.ProbeScript},
+		{uploadScriptName, "receives the pilot binary", host.UploadScript},
+		{pathsScriptName, "checks for " + strings.Join(paths, ", ") + ", so that the run uses only hosts that have the paths", host.SurveyScript},
+		{startScriptName, "downloads, verifies and starts the pilot in a batch job", host.StartScript()},
+		{insideScriptName, "connects to a pilot through the scheduler, if its node cannot reach the hub", insideScript},
+		{relayScriptName, "connects to a host behind the login host, if SSH forwarding is disabled", host.RelayScript},
+		{findScriptName, "finds the run's directory, if its location was not recorded", host.FindScript},
+		{cleanScriptName, "removes the run's processes and files, and reports any that remain", host.CleanScript},
 	}
 	var plans []ScriptPlan
 	for _, script := range scripts {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -16,19 +17,19 @@ import (
 
 // Timeouts of [Provisioner.Stop].
 const (
-	rediscoverTimeout = 30 * time.Second // for finding the hosts of a previous launcher
-	stopTimeout       = 4 * time.Second  // for deployments to notice that they are canceled
+	rediscoverTimeout = 30 * time.Second // time to find the hosts of a previous launcher
+	stopTimeout       = 4 * time.Second  // time for deployments to notice that they are cancelled
 )
 
 // Errors of [Provisioner.Add].
 var (
-	ErrStopped   = errors.New("the session takes no more sites")
-	ErrDuplicate = errors.New("the session already has a site of this name")
+	ErrStopped   = errors.New("cannot add sites to a session that is ending")
+	ErrDuplicate = errors.New("the session already has a site with this name")
 )
 
-// A Provisioner gets pilots to a set of sites, which can grow while it runs. To end it, call
-// [Provisioner.Stop], then [Provisioner.Clean], then cancel the context passed to [New], and
-// finally call [Provisioner.Close]. Its methods are safe for concurrent use.
+// A Provisioner starts pilots at a set of sites, which can grow while it runs. To shut it down, call
+// [Provisioner.Stop], then [Provisioner.Clean], then cancel the context passed to [New], and finally call
+// [Provisioner.Close]. Its methods are safe for concurrent use.
 type Provisioner struct {
 	cfg    Config
 	deps   Deps
@@ -47,17 +48,17 @@ type Provisioner struct {
 	sites    []*Site              // the sites whose kind is known
 }
 
-// New returns a provisioner without sites. Its connections to agents last until ctx ends, so
-// ctx must outlive the clean-up.
+// New returns a provisioner without sites. Its connections to agents last until ctx ends, so ctx must
+// outlive the cleanup.
 func New(ctx context.Context, cfg Config, deps Deps) *Provisioner {
 	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx}
 	p.work, p.halt = context.WithCancel(ctx)
 	return p
 }
 
-// Add adds sites and starts pilots there in the background. It adds either all sites or none.
-// Sites that are added together know each other from the start, so one of them can depend on
-// the public hub of another.
+// Add adds sites and starts pilots there in the background. It adds either all sites or none. A site can
+// depend on the public hub of another site in the same call. Add returns [ErrStopped] after the
+// provisioner was stopped, and an error that wraps [ErrDuplicate] if a name is in use.
 func (p *Provisioner) Add(list ...*sites.Site) error {
 	added, err := p.register(list)
 	if err != nil {
@@ -69,7 +70,7 @@ func (p *Provisioner) Add(list ...*sites.Site) error {
 		starts[i] = p.announce(site)
 	}
 	for i, site := range added {
-		go func() { // register has added it to the wait groups
+		go func() { // register has added this goroutine to the wait groups
 			defer p.deploys.Done()
 			if site.rediscover {
 				defer p.rediscoveries.Done()
@@ -86,8 +87,8 @@ type pendingSite struct {
 	number     int
 	login      *login
 	ledger     siteLedger
-	survey     *host.Survey // nil if its hosts are not asked for paths
-	rediscover bool         // a previous launcher has created something there
+	survey     *host.Survey // nil if paths are not checked on the site's hosts
+	rediscover bool         // a previous launcher has created resources at the site
 }
 
 // register checks the new sites, numbers them and counts their deployments.
@@ -186,7 +187,8 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 		return err
 	}
 	if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
-		status.note(fmt.Sprintf("it has %s, so pilots go through its queue; --site ssh://... means the host itself", scheduler))
+		text := fmt.Sprintf("the host has %s, so pilots are submitted to its queue", scheduler)
+		status.note(hint.Add(text, "to run on the host itself, use --site ssh://HOST"))
 	}
 	for _, text := range site.Skipped {
 		status.warn(text)
@@ -257,8 +259,8 @@ func (p *Provisioner) Halt() {
 	p.halt()
 }
 
-// Stop cancels all deployments and waits briefly for them, so that the ledger lists all
-// resources. After a take-over it first waits until the hosts of the previous launcher are found.
+// Stop cancels all deployments and waits briefly for them, so that the ledger lists all resources. After
+// taking over a session, it first waits until the hosts of the previous launcher are found.
 func (p *Provisioner) Stop() {
 	p.refuseSites()
 	waitAtMost(&p.rediscoveries, rediscoverTimeout)

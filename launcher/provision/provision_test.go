@@ -32,7 +32,7 @@ func TestAddWhileRunning(t *testing.T) {
 			sockets[hub.boot.Socket] = true
 		}
 		if len(sockets) != 3 { // sites can share a directory
-			t.Errorf("three hubs have the sockets %v", sockets)
+			t.Errorf("the hubs' sockets are %v, want three different ones", sockets)
 		}
 		w.endClean()
 	})
@@ -54,7 +54,7 @@ func TestAddIsAllOrNothing(t *testing.T) {
 			t.Errorf("adding after the end: got %v, want ErrStopped", err)
 		}
 		if len(w.p.Sites()) != 1 || h.Calls(gat.OpLogIn) > 0 {
-			t.Error("a site of a refused call was used")
+			t.Error("a site was used although its call to Add failed")
 		}
 	})
 }
@@ -70,13 +70,13 @@ func TestAddPublicHub(t *testing.T) {
 		pass(time.Second)
 		first := w.last(wire.RolePilot)
 		if w.admits(first.boot) {
-			t.Error("the launcher admits pilots that can only come through their own hub")
+			t.Error("the launcher admits pilots that can join only through their own hub")
 		}
 		must(t, w.p.Add(public))
 		first.leave(wire.ReasonKilled)
 		pass(time.Second)
 		if rec := w.last(wire.RolePilot).boot; !slices.Contains(rec.Hubs, "public:"+public.Public) || !w.admits(rec) {
-			t.Errorf("the next pilot calls %q, admitted: %t; want the public hub and true", rec.Hubs, w.admits(rec))
+			t.Errorf("the next pilot connects to %q, admitted: %t; want the public hub and true", rec.Hubs, w.admits(rec))
 		}
 	})
 }
@@ -90,7 +90,7 @@ func TestDeferredSiteWaitsForAShortage(t *testing.T) {
 		w.setWanted(false)
 		pass(5 * time.Minute)
 		if h.Calls(gat.OpLogIn) > 0 || !w.p.Site("spare").MayGrow() {
-			t.Fatal("want no login yet, and a site that may still give pilots")
+			t.Fatal("want no login yet, and MayGrow() = true")
 		}
 		w.setWanted(true)
 		pass(time.Second)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -22,7 +23,10 @@ func checkPublicHub(all []sites.PilotRequest, site *sites.Site) error {
 	return nil
 }
 
-var errNoPublicHub = errors.New(`it has no head node, so its pilots need a public hub: use it together with a site that they can reach, and write public = "HOST:PORT" there, or public_hub = true at a cloud`)
+var errNoPublicHub = hint.Errorf(
+	errors.New("the site has no head node, so its pilots need a public hub at another site"),
+	"add a site that the pilots can reach, with --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud",
+)
 
 // hasPublicHub reports whether a site other than the given one has a public hub.
 func hasPublicHub(all []sites.PilotRequest, site *sites.Site) bool {

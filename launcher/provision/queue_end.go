@@ -10,11 +10,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// Timeouts for the session's jobs to leave the queue. They are separate from the clean-up of files, so
-// that a silent scheduler cannot use up its time.
+// Timeouts for the session's jobs to leave the queue. They are separate from the timeout for removing
+// files, so that an unresponsive scheduler cannot use up that time.
 const (
 	drainTimeout        = 10 * time.Second
-	drainTimeoutNoShell = time.Minute // its middleware polls the scheduler in turn
+	drainTimeoutNoShell = time.Minute // longer, because the middleware itself polls the scheduler
 )
 
 func (d *queueDriver) finish(ctx context.Context, failed bool) { d.cleaner.run(ctx, failed, d.drain) }
@@ -64,5 +64,5 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	if err := cleanup.CancelQueued(ctx, d.login.Site, d.deps.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
 		return err
 	}
-	return d.ledger.removeAll(open, "not in the queue any more")
+	return d.ledger.removeAll(open, "no longer in the queue")
 }

@@ -23,15 +23,15 @@ const (
 	growFirst   = 20 * time.Second // the delay of the first order; many runs are over by then
 	growEvery   = time.Minute      // how often the hub may run each scheduler command
 	growAway    = 30 * time.Second // how long the launcher must be silent before the hub acts
-	growLife    = 24 * time.Hour   // the lifetime of an order, which is that of a hub's right to admit pilots
+	growLife    = 24 * time.Hour   // the lifetime of an order; equals that of a hub's permission to admit pilots
 	growRenew   = 4 * time.Hour    // an order is renewed after this time, so that it lasts through a night
 )
 
 // growName is the name of the script that a hub submits.
 const growName = "grow"
 
-// growth is the loop's view of the hub's grow order. The order tells the hub to replace lost pilots
-// and to cancel surplus ones while the launcher is away.
+// growth is the loop's view of the hub's grow order. The order instructs the hub to replace lost pilots
+// and to cancel surplus ones while the launcher is disconnected.
 type growth struct {
 	script *growScript // nil until it was rendered
 	never  bool        // the backend cannot render a script
@@ -125,7 +125,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	}
 	o := l.orderNow()
 	loss := d.login.lastHubLoss()
-	if !loss.Equal(g.hubLoss) { // the hub may have acted while the launcher was away
+	if !loss.Equal(g.hubLoss) { // the hub may have acted while the launcher was disconnected
 		g.hubLoss, g.hub = loss, wire.NodeID{}
 	}
 	if o == nil || g.hub == hub && same(o, &g.order) && d.current(l.usableScript(hub)) {
@@ -181,7 +181,7 @@ func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 	}
 	if err != nil && d.owner.work.Err() == nil {
 		g.again = time.Now().Add(growFirst)
-		d.log.Info("no order for the hub", "error", err)
+		d.log.Info("cannot send the grow order to the hub", "error", err)
 	}
 }
 
@@ -206,18 +206,18 @@ func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Gr
 		return false, err
 	}
 	if report.Seq != o.Seq {
-		return false, fmt.Errorf("the hub has order %d, not %d", report.Seq, o.Seq)
+		return false, fmt.Errorf("the hub confirmed grow order %d, want %d", report.Seq, o.Seq)
 	}
 	return true, nil
 }
 
-// askHub sends an order to the hub. An empty order only asks what the hub has done under the last one.
+// askHub sends an order to the hub. An empty order only requests the hub's report on the previous order.
 func (d *queueDriver) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
 	report, err := d.deps.Hubs.Grow(ctx, hub, o)
 	if err == nil && report.Error != "" {
-		d.log.Info("a command of the hub's failed", "error", report.Error)
+		d.log.Info("a scheduler command failed at the hub", "error", report.Error)
 	}
 	return report, err
 }
@@ -245,7 +245,7 @@ func (d *queueDriver) takeOver(report *wire.Grown) (news bool, err error) {
 	if err := d.recordFound(grown); err != nil {
 		return false, err
 	}
-	d.status.warn(fmt.Sprintf("while the connection was away the hub submitted %d %s and cancelled %d",
+	d.status.warn(fmt.Sprintf("while this machine was disconnected, the hub submitted %d %s and cancelled %d",
 		len(grown), format.Plural(len(grown), "pilot"), len(cancelled)))
 	d.call(func(l *queueLoop) {
 		l.growth.jobs = append(l.growth.jobs, grown...)

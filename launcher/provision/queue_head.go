@@ -128,7 +128,7 @@ func (d *queueDriver) listen(ctx context.Context, nodes []string) (list []string
 	}
 	out, err := d.head.Script(ctx, privateScript, nil)
 	if err != nil {
-		return nil, gat.SiteErrorf(d.Name(), "look for an address that compute nodes reach: %w", errors.Join(append(errs, err)...))
+		return nil, gat.SiteErrorf(d.Name(), "list the network addresses of the head node: %w", errors.Join(append(errs, err)...))
 	}
 	for _, address := range strings.Fields(string(out)) {
 		if len(list) < maxListen && private(address) {
@@ -136,8 +136,8 @@ func (d *queueDriver) listen(ctx context.Context, nodes []string) (list []string
 		}
 	}
 	if len(list) == 0 {
-		return nil, &gat.Error{Class: gat.Permanent, Op: "find an address of the head node that compute nodes reach", Site: d.Name(),
-			Err: cmp.Or(errors.Join(errs...), errors.New("it has no private one"))}
+		return nil, &gat.Error{Class: gat.Permanent, Op: "find an address of the head node that compute nodes can reach", Site: d.Name(),
+			Err: cmp.Or(errors.Join(errs...), errors.New("the head node has no private IP address"))}
 	}
 	return list, nil
 }

@@ -40,7 +40,7 @@ func (d *queueDriver) slow(ctx context.Context, ids []gat.JobID, reached bool) {
 func (d *queueDriver) late(ctx context.Context, ids []gat.JobID, reached bool) {
 	if reached || !d.tryInside(ctx, ids, "exit 0") {
 		d.failed(ctx, ids, func(id gat.JobID) error {
-			return fmt.Errorf("job %s runs, and its pilot did not call the hub (%s) within %v", id, d.hubText(), joinTimeout+setupTimeout(d.config))
+			return fmt.Errorf("job %s is running, but its pilot did not connect to the hub (%s) within %v", id, d.hubText(), joinTimeout+setupTimeout(d.config))
 		})
 	}
 }
@@ -54,7 +54,7 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script str
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	if err := d.runInside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}); err != nil {
-		d.log.Info("pilots are not called through the scheduler", "error", err)
+		d.log.Info("cannot run commands inside a job", "error", err)
 		return false
 	}
 	d.call(func(l *queueLoop) {
@@ -91,14 +91,14 @@ func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c g
 	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream
 	status, err := p.Wait()
 	if err == nil && status != 0 {
-		err = fmt.Errorf("a command in job %s: exit status %d", id, status)
+		err = fmt.Errorf("a command inside job %s exited with status %d", id, status)
 	}
 	return err
 }
 
-// The warning for a queue without a hub, and the hint for a site that has switched its hub off.
+// The warning for a cluster without a hub, and the advice for a site whose hub is disabled.
 const (
-	noHubWarning = "what is not home when a pilot must leave is lost, for no hub is there to keep it"
+	noHubWarning = "without a hub, results that are not downloaded before a pilot exits are lost"
 	noHubHint    = `; to change that, remove hub = "none" from the site`
 )
 
@@ -106,7 +106,7 @@ const (
 // be reached that way, so they are cancelled and do not count as failures.
 func (l *queueLoop) callInside(running []gat.JobID) {
 	if !l.inside {
-		l.d.status.warn("the compute nodes do not reach the head node: pilots are submitted again and called through the scheduler; " + noHubWarning)
+		l.d.status.warn("the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; " + noHubWarning)
 	}
 	l.inside = true
 	l.queue.Drop(running)
@@ -114,7 +114,7 @@ func (l *queueLoop) callInside(running []gat.JobID) {
 	l.unwanted = append(l.unwanted, running...)
 }
 
-// stayInside keeps a connection through the scheduler to the pilot on a node of a job. If it never
+// stayInside maintains a connection through the scheduler to the pilot on a node of a job. If it never
 // connects, it reports the job as failed.
 func (d *queueDriver) stayInside(ctx context.Context, id gat.JobID, node int) {
 	wait := redialBackoff.First
@@ -140,7 +140,7 @@ func (d *queueDriver) stayInside(ctx context.Context, id gat.JobID, node int) {
 			return
 		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && time.Since(began) > joinTimeout+setupTimeout(d.config):
 			d.failed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
-				return fmt.Errorf("the pilot of job %s cannot be called through the scheduler: %w", id, err)
+				return fmt.Errorf("cannot reach the pilot of job %s through the scheduler: %w", id, err)
 			})
 			return
 		case errors.Is(err, errNoAgent) && !linked.IsZero():

@@ -172,7 +172,7 @@ func TestPilotsJoinWhileASubmissionHangs(t *testing.T) {
 		began := time.Now()
 		w.endClean()
 		if took := time.Since(began); took > 15*time.Second {
-			t.Errorf("the end took %v", took)
+			t.Errorf("stopping took %v, want at most 15s", took)
 		}
 	})
 }
@@ -221,7 +221,7 @@ func TestSilentSchedulerLeavesTimeForFiles(t *testing.T) {
 	})
 }
 
-// Pilots that work do not depend on the scheduler, and the clean-up waits for it to come back.
+// Running pilots do not depend on the scheduler, and the cleanup waits until the scheduler recovers.
 func TestSchedulerOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 2)

@@ -46,8 +46,8 @@ func (d *queueDriver) watch(ctx context.Context, ids []gat.JobID) {
 		case err == nil:
 			d.call(func(l *queueLoop) { l.queue.Told(time.Now(), st) })
 		case !silent:
-			d.log.Info("the queue does not answer", "error", err)
-			d.unanswered("the scheduler does not answer, and is asked again: " + shortText(err))
+			d.log.Info("the scheduler does not respond", "error", err)
+			d.unanswered("the scheduler does not respond, retrying: " + shortText(err))
 		}
 		silent = err != nil
 	}
@@ -57,7 +57,7 @@ func (d *queueDriver) watch(ctx context.Context, ids []gat.JobID) {
 // the answer has arrived.
 func (d *queueDriver) expectAnswer() (answered func()) {
 	timer := time.AfterFunc(slowAnswer, func() {
-		d.unanswered(fmt.Sprintf("the scheduler has not answered for %v; waiting for it", slowAnswer))
+		d.unanswered(fmt.Sprintf("the scheduler has not responded for %v; still waiting", slowAnswer))
 	})
 	return func() { timer.Stop() }
 }
@@ -72,7 +72,7 @@ func (d *queueDriver) unanswered(text string) {
 	})
 }
 
-// failed handles jobs that brought no pilot. Symptom returns the error for each job.
+// failed handles jobs that produced no pilot. The function symptom returns the error for each job.
 func (d *queueDriver) failed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
 	output := d.lastOutput(ctx)
 	var denied error
@@ -80,10 +80,10 @@ func (d *queueDriver) failed(ctx context.Context, ids []gat.JobID, symptom func(
 		for _, id := range ids {
 			st := l.queue.Status(id)
 			err := d.explain(symptom(id), st, output.Text)
-			d.log.Info("no pilot", "error", err)
+			d.log.Info("a job produced no pilot", "error", err)
 			denied = cmp.Or(denied, host.Denied(d.Name(), "the node of job "+string(id), output.Reason, st.Exit))
 			if denied != nil && l.queue.Counts().Up == 0 {
-				l.queue.GiveUp(denied) // it explains more than a count of failed jobs
+				l.queue.GiveUp(denied) // this error is more useful than a count of failed jobs
 			}
 			l.queue.Fail(time.Now(), id, err)
 		}
@@ -96,7 +96,7 @@ func (d *queueDriver) failed(ctx context.Context, ids []gat.JobID, symptom func(
 // explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
 func (d *queueDriver) explain(err error, st gat.JobStatus, output string) error {
 	if st.Exit == host.ExitNoProgram && d.shared == nil {
-		err = fmt.Errorf("%w: it could not fetch the pilot from the hub (%s)", err, d.hubText())
+		err = fmt.Errorf("%w: the job could not download the pilot from the hub (%s)", err, d.hubText())
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)
 	}
@@ -118,7 +118,7 @@ func (d *queueDriver) cancel(ctx context.Context, ids []gat.JobID) {
 		if err == nil {
 			return
 		}
-		d.log.Info("not cancelled", "error", err)
+		d.log.Info("cannot cancel jobs", "error", err)
 		backoff.Sleep(ctx, cancelAgain)
 	}
 }

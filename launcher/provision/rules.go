@@ -13,7 +13,7 @@ import (
 type Catalog interface {
 	// Backends returns the backends that the catalog has so far.
 	Backends() []gat.Backend
-	// AddDialect adds the backends for a queueing system that a sites file describes.
+	// AddDialect adds the backends for a scheduler that a sites file describes.
 	AddDialect(gat.CustomDialect) error
 	// CheckURL returns an error if no backend accepts the URL. It may add a plugin for the scheme.
 	CheckURL(*url.URL) error
@@ -33,7 +33,7 @@ func RulesOf(catalog Catalog) sites.Rules {
 	}
 }
 
-// checkQueue returns an error if the queueing system of a site cannot be asked for its pilots.
+// checkQueue returns an error if the site's settings cannot be expressed as a job for its scheduler.
 func checkQueue(backends []gat.Backend, s *sites.Site) error {
 	for _, u := range s.URLs {
 		renderer, ok := gat.Serving(backends, u.Scheme).(gat.Renderer)

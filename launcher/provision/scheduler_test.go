@@ -22,8 +22,8 @@ var (
 	noShellKind = gat.Kind{Queue: "fake", NoShell: true}
 )
 
-// A scheduler is a queueing system whose jobs wait until the test starts them. Unlike the queue of
-// package gatmem, it takes jobs that carry files and can lose its answer.
+// A scheduler is a fake batch scheduler whose jobs wait until the test starts them. Unlike the queue of
+// package gatmem, it accepts jobs with files and can lose its reply to a submission.
 type scheduler struct {
 	w    *world
 	head *hosttest.Host
@@ -43,7 +43,7 @@ type scheduler struct {
 type queuedJob struct {
 	gat.JobStatus
 	spec gat.JobSpec
-	kill context.CancelFunc // nil unless it runs
+	kill context.CancelFunc // nil unless the job is running
 }
 
 // queueSite returns a site with a scheduler. Its compute nodes share no directory with the head node.
@@ -69,7 +69,7 @@ func (q *scheduler) locked(f func()) {
 	f()
 }
 
-// fail makes all later operations of one kind end as do says. Nil ends the fault.
+// fail makes all later operations of one kind return the result of do. A nil do removes the fault.
 func (q *scheduler) fail(kind gat.Op, do func(context.Context) error) {
 	q.locked(func() {
 		q.before = func(ctx context.Context, op gat.Op) error {

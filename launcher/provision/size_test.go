@@ -83,7 +83,7 @@ func TestCloudSize(t *testing.T) {
 	}
 }
 
-// A queue is asked for what a job script asks for, unless the sites file sets it.
+// Pilots request the resources in a job script's directives, unless the site's configuration sets them.
 func TestSizeForScript(t *testing.T) {
 	script := jobscript.Read("#SBATCH -p short -A stars --signal=USR1@90", jobscript.Flags{})[0]
 	needs := sites.Needs{Workers: 300, Elastic: true, Cores: 2, Memory: 1 << 30, Script: script}

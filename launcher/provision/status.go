@@ -41,7 +41,7 @@ func (r *reporter) change(f func(*record.SiteChanged)) {
 	r.events.Emit(r.status) // under the lock, so that the last event has the latest status
 }
 
-// changeIfNew is like change, but emits nothing if the status stays the same.
+// changeIfNew is like change, but emits nothing if the status is unchanged.
 func (r *reporter) changeIfNew(f func(*record.SiteChanged)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

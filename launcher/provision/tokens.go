@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// tokenTTL is the longest time for which a join token is valid. It also ends with the session.
+// tokenTTL is the longest time for which a join token is valid. Tokens also expire with the session.
 const tokenTTL = 30 * 24 * time.Hour
 
 // newToken returns a token that admits the given number of agents.
@@ -63,10 +63,11 @@ func (a *admission) atHub(ctx context.Context, list func() []wire.Token) error {
 	return a.node.Call(ctx, func(now time.Duration, n *core.Node) { n.Admit(now, a.site, list()) })
 }
 
-// encodeBoot encodes a boot record with its agent's token, and saves the token for a take-over.
+// encodeBoot encodes a boot record with its agent's token, and saves the token for a launcher that takes
+// over the session.
 func (a *admission) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
 	if err := a.keys.AddToken(a.site, t); err != nil {
-		a.log.Warn("token not saved", "error", err)
+		a.log.Warn("cannot save the token", "error", err)
 	}
 	rec.Token, rec.Secret = t.Name, hex.EncodeToString(t.Secret)
 	return rec.Encode()

@@ -38,8 +38,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// A world is a provisioner with everything around it in memory: hosts, schedulers, agents and the
-// session's demand. It runs on the fake clock of a synctest bubble.
+// A world is a provisioner with in-memory fakes of its hosts, schedulers, agents and demand. It runs on
+// the fake clock of a synctest bubble.
 type world struct {
 	t        *testing.T
 	cfg      provision.Config
@@ -141,7 +141,7 @@ func (w *world) backends() []gat.Backend {
 	return []gat.Backend{w.machines, queueBackend{w, "queue", queueKind}, queueBackend{w, "noshell", noShellKind}}
 }
 
-// start creates the provisioner, adds the sites and waits until nothing more happens at once.
+// start creates the provisioner, adds the sites and waits until all goroutines are blocked.
 func (w *world) start(list ...*sites.Site) {
 	w.t.Helper()
 	var ctx context.Context
@@ -179,7 +179,7 @@ func (w *world) end() {
 	synctest.Wait()
 }
 
-// endClean is end, and then checks that nothing is left.
+// endClean calls end, and then checks that no resources remain.
 func (w *world) endClean() {
 	w.t.Helper()
 	w.end()
@@ -211,7 +211,7 @@ func (w *world) close() {
 	w.run.Close()
 }
 
-// leftovers returns the kinds of the ledger's entries that need a clean-up.
+// leftovers returns the kinds of the ledger entries that still need a cleanup.
 func (w *world) leftovers() (kinds []record.Kind) {
 	for _, m := range w.run.Ledger.Open() {
 		if m.Leftover() {
@@ -252,7 +252,7 @@ func (w *world) want(site string, state record.SiteState, up int) {
 	}
 }
 
-// wantFailed checks that a site has failed for good, and returns its error.
+// wantFailed checks that a site has failed permanently, and returns its error.
 func (w *world) wantFailed(name string) error {
 	w.t.Helper()
 	w.want(name, record.SiteFailed, 0)
@@ -316,7 +316,7 @@ func (w *world) last(role wire.Role) *agent {
 	return list[len(list)-1]
 }
 
-// runBinary plays the pilot binary, which is an agent or a bridge to one.
+// runBinary simulates the pilot binary, which runs as an agent or as a bridge to one.
 func (w *world) runBinary(ctx context.Context, h *hosttest.Host, p *gatmem.Proc) int {
 	if p.Args[1] == "attach" {
 		return w.runBridge(ctx, h, p)
@@ -426,7 +426,7 @@ func (hubs) Grow(context.Context, wire.NodeID, *wire.GrowOrder) (*wire.Grown, er
 
 func (hubs) Log(context.Context, wire.NodeID) ([]byte, error) { return []byte("log"), nil }
 
-// node stands for a launcher's node that has no peers, and ignores all calls.
+// node is a fake launcher node that has no peers and ignores all calls.
 type node struct{}
 
 func (node) Do(func(time.Duration, *core.Node))                          {}

@@ -28,7 +28,7 @@ type bench struct {
 	refuse   func(*budget.Order) iaas.Cause
 	hidden   bool // listings are empty
 	noBoot   bool
-	things   []iaas.Resource
+	resources   []iaas.Resource
 	orders   []*budget.Order
 	finished []string
 }
@@ -54,7 +54,7 @@ func (b *bench) pass(d time.Duration) {
 		}
 		for _, in := range fx.Terminate {
 			b.Sealed(in.ID, 0, 0)
-			b.things[slices.IndexFunc(b.things, func(t iaas.Resource) bool { return t.ID == in.ID })].State = iaas.Gone
+			b.resources[slices.IndexFunc(b.resources, func(t iaas.Resource) bool { return t.ID == in.ID })].State = iaas.Gone
 		}
 		b.Terminated(fx.Terminate)
 		for _, o := range fx.Close {
@@ -66,12 +66,12 @@ func (b *bench) pass(d time.Duration) {
 			b.Launched(b.now, o, iaas.Refusal{Cause: cause, Text: string(cause)})
 			for i := 0; i < o.Count && cause == ""; i++ {
 				at := netip.IPv6Loopback()
-				b.things = append(b.things, iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprint(len(b.things)), Type: o.Types[0].Name, Public: at, Private: at})
+				b.resources = append(b.resources, iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprint(len(b.resources)), Type: o.Types[0].Name, Public: at, Private: at})
 			}
 		}
 		if l := (iaas.Listing{Now: b.now}); fx.List {
 			if !b.hidden {
-				l.Resources = b.things
+				l.Resources = b.resources
 			}
 			b.Listed(l)
 		}
@@ -92,13 +92,13 @@ func (b *bench) want(t *testing.T, orders string, alive int) {
 	for _, o := range b.orders {
 		got = append(got, fmt.Sprint(o.Count, " ", o.Types[0].Name, map[bool]string{true: " spot"}[o.Spot]))
 	}
-	n := len(slices.DeleteFunc(slices.Clone(b.things), func(t iaas.Resource) bool { return t.State == iaas.Gone }))
+	n := len(slices.DeleteFunc(slices.Clone(b.resources), func(t iaas.Resource) bool { return t.State == iaas.Gone }))
 	if strings.Join(got, ", ") != orders || n != alive {
 		t.Fatalf("orders %q and %d instances, want %q and %d (%v)", got, n, orders, alive, b.Err())
 	}
 }
 
-func TestWhatACapBuys(t *testing.T) {
+func TestQuoteFitsCap(t *testing.T) {
 	for _, c := range []struct {
 		cents, least, count int
 		life                time.Duration
@@ -119,7 +119,7 @@ func TestWhatACapBuys(t *testing.T) {
 	}
 }
 
-func TestBurstAndGiveBack(t *testing.T) {
+func TestBurstAndRelease(t *testing.T) {
 	cfg := config()
 	cfg.After = 2 * time.Minute
 	b := newBench(five(), cfg, 8)
@@ -163,7 +163,7 @@ func TestIdleAndHead(t *testing.T) {
 	b.want(t, "2 cheap", 0)
 }
 
-func TestEmptyPools(t *testing.T) {
+func TestTypesWithoutCapacity(t *testing.T) {
 	cfg := config()
 	cfg.Spot = true
 	b := newBench(&budget.Budget{Cap: 50 * iaas.Dollar}, cfg, 6)
@@ -222,7 +222,7 @@ func TestUnlistedIsNotGone(t *testing.T) {
 	}
 }
 
-func TestNoMoneyForPartOfAGang(t *testing.T) {
+func TestNoOrderForPartOfParallelJob(t *testing.T) {
 	cfg := config()
 	cfg.Instances = 2
 	b := newBench(five(), cfg, 8)
@@ -252,7 +252,7 @@ func TestCheapestSiteFirst(t *testing.T) {
 func TestUselessInstances(t *testing.T) {
 	for name, injectFault := range map[string]func(*bench){
 		"workers do not start":     func(b *bench) { clear(b.demand.Busy) },
-		"instance dies after boot": func(b *bench) { b.things[len(b.things)-1].State = iaas.Gone },
+		"instance dies after boot": func(b *bench) { b.resources[len(b.resources)-1].State = iaas.Gone },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(five(), config(), 2)

@@ -219,7 +219,7 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 		s.end(in)
 	case in.state == booting && waited >= LoginTimeout:
 		text := fmt.Sprintf("no SSH login succeeded within %.0f minutes", LoginTimeout.Minutes())
-		s.Failed(in.ID, hint.Add(text, "use an image with cloud-init (--set image=ID) and a subnet with a route to the internet (--set subnets=ID)"))
+		s.Failed(in.ID, hint.Add(text, "use an image with cloud-init (--set image=ID) and a subnet with a route to the internet (--set subnet=ID)"))
 	case in.state == ready && waited >= JoinTimeout:
 		s.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:

@@ -113,7 +113,7 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		case !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus:
 			why = fmt.Sprintf("is too small for the job: it has %d cores, %s of memory and %d GPUs", t.Cores, bytesize.Format(t.Memory), t.GPUs)
 		case t.Price <= 0 || t.Price > iaas.MaxMoney:
-			why = "has no known price; write price = its US dollars an hour"
+			why = hint.Add("has no known price", priceHint)
 		default:
 			cfg.Types = append(cfg.Types, budget.Type{Name: t.Name, Arch: t.Arch, Workers: int(has.Slots) / slots, Hourly: t.Price + cat.Fees.Address + cat.Fees.Disk*iaas.Money(o.gib)})
 		}

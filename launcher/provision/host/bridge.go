@@ -20,6 +20,8 @@ type BridgeConn struct {
 	status int           // exit status; valid once ended is closed
 }
 
+// NewBridgeConn returns a connection over p. It calls moved with the byte counts of each write and read,
+// and discards the stderr of p.
 func NewBridgeConn(p gat.Process, moved func(sent, got int)) *BridgeConn {
 	c := &BridgeConn{Process: p, moved: moved, ended: make(chan struct{})}
 	go func() {

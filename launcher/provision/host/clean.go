@@ -14,7 +14,8 @@ import (
 )
 
 // Clean removes the session's processes and files from the host, and returns one line for each item that
-// remains. It first gives the agents there the grace period to exit by themselves.
+// remains. It first waits up to grace for the agents to exit by themselves. If binary is not empty, Clean
+// also removes that file.
 func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, grace time.Duration) (left []string, err error) {
 	bases := []string{h.Base}
 	if h.Base == "" { // the probe's answer was never recorded
@@ -43,7 +44,7 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 		}
 	}
 	if !strings.Contains(string(out), "end\n") {
-		return left, gat.SiteErrorf(h.Name, "clean up: unexpected answer %q", firstLine(out))
+		return left, gat.SiteErrorf(h.Name, "clean up: unexpected output %q", firstLine(out))
 	}
 	return left, nil
 }
@@ -53,10 +54,10 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 func (h *Host) find(ctx context.Context, session wire.SessionID) ([]string, error) {
 	out, err := h.Script(ctx, FindScript, nil, sessiondir.Name(session), h.Scratch)
 	if err != nil {
-		return nil, gat.SiteErrorf(h.Name, "look for what was made: %w", err)
+		return nil, gat.SiteErrorf(h.Name, "search for the run's directory: %w", err)
 	}
 	if !strings.HasSuffix(string(out), "end\n") {
-		return nil, gat.SiteErrorf(h.Name, "look for what was made: unexpected answer %q", firstLine(out))
+		return nil, gat.SiteErrorf(h.Name, "search for the run's directory: unexpected output %q", firstLine(out))
 	}
 	var bases []string
 	for line := range strings.Lines(string(out)) {

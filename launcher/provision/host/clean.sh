@@ -1,12 +1,12 @@
-# Sees to it that nothing of a session is left, and says what is. gat_remove comes
-# before it.
+# Kills a session's processes, removes its files, and prints a "left" line for each
+# item that remains. The function gat_remove is defined above.
 # Arguments: base directory, name of the session's directory, pilot binary to
 # remove (may be empty), tenths of a second to wait for agents to leave.
 base=$1 dir=$1/$2 binary=$3 patience=$4
 gat_tell=yes
 
-# agents prints the processes of agents of this session that still live here: each
-# wrote its id and start time into the session's directory, which hosts may share.
+# agents prints the PIDs of the session's agents that still run on this host. Each agent
+# writes its PID and start time to the session's directory, which hosts may share.
 agents() {
 	for f in "$dir"/agent-*; do
 		[ -f "$f" ] || continue
@@ -19,7 +19,7 @@ agents() {
 	done
 }
 
-# ending prints the agents that have removed the directory they began in, and are about to end.
+# ending prints the PIDs of agents that have removed their directory and are about to exit.
 ending() {
 	for f in $(grep -ls "$dir/" /proc/[0-9]*/cmdline 2>/dev/null); do
 		pid=${f#/proc/}
@@ -29,7 +29,7 @@ ending() {
 	done
 }
 
-# guards prints the processes that were left to remove the directory.
+# guards prints the PIDs of the guard processes, which remove the directory after the lease.
 guards() {
 	for f in $(grep -ls "$dir/" /proc/[0-9]*/cmdline 2>/dev/null); do
 		pid=${f#/proc/}
@@ -39,9 +39,9 @@ guards() {
 	done
 }
 
-# strays prints the processes whose working directory is there, or was: what a
-# worker left running, when all that watched over it was killed. One with a terminal is
-# somebody who looks around.
+# strays prints the PIDs of processes whose working directory is or was below the session's.
+# These are orphans of workers whose supervisors were killed. A process with a terminal is
+# skipped, because it is a user's interactive shell or command.
 strays() {
 	for pid in $(ls -l /proc/[0-9]*/cwd 2>/dev/null | grep -F -- "-> $dir/" | sed 's#.* /proc/\([0-9]*\)/.* -> .*#\1#' | sort -u); do
 		stat=$(cat "/proc/$pid/stat" 2>/dev/null)
@@ -52,11 +52,11 @@ strays() {
 
 case $2 in
 s-????????) ;;
-*) echo "not a session: $2" >&2; exit 1 ;;
+*) echo "not the name of a session directory: $2" >&2; exit 1 ;;
 esac
 tries=0
 while [ -e "$dir" ] && [ $tries -lt "$patience" ]; do
-	# An agent signs as soon as it starts: after half a second there is none to wait for.
+	# An agent writes its PID file at startup. If none has after half a second, stop waiting.
 	[ $tries -ge 5 ] && [ -z "$(agents)" ] && break
 	sleep 0.1 2>/dev/null || sleep 1
 	tries=$((tries + 1))
@@ -70,14 +70,14 @@ for sig in TERM KILL; do
 		tries=$((tries + 1))
 	done
 done
-# What killed agents guarded goes by itself; give it a moment, then remove the rest.
+# The workers of killed agents exit by themselves. Wait a second, then kill the rest.
 tries=0
 while [ -n "$(strays)" ] && [ $tries -lt 20 ]; do
 	[ $tries -lt 10 ] || kill -KILL $(strays) 2>/dev/null
 	sleep 0.1 2>/dev/null || sleep 1
 	tries=$((tries + 1))
 done
-# An agent that was killed while it removed the directory had given it a longer name.
+# An agent adds a suffix to the directory's name before it removes it, and may have been killed since.
 tries=0 left=
 for d in "$dir" "$dir".*; do
 	while [ -e "$d" ]; do
@@ -96,10 +96,10 @@ while [ -n "$(ending)" ] && [ $tries -lt 20 ]; do
 	tries=$((tries + 1))
 done
 for pid in $(agents) $(ending) $(strays); do echo "left process $pid"; done
-# Each guard leads a group, in which it sleeps; what could not be removed is not for it.
+# Kill each guard's process group, which includes its sleep. A guard could not remove the rest either.
 killed=$(guards) tries=0
 for pid in $killed; do kill -KILL "-$pid" 2>/dev/null || kill -KILL "$pid" 2>/dev/null; done
-while [ -n "$killed" ] && [ $tries -lt 10 ]; do # a busy host takes its time to end them
+while [ -n "$killed" ] && [ $tries -lt 10 ]; do # on a busy host they may take a while to exit
 	killed=$(guards) tries=$((tries + 1))
 	[ -z "$killed" ] || sleep 0.1 2>/dev/null || sleep 1
 done

@@ -27,23 +27,23 @@ func (e *DeniedError) Unwrap() error {
 	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.Site, Err: e.Denial}
 }
 
-// Denied returns the error of a host that can never run an agent: its policy forbids it, a setup
-// line failed, or a program or a GPU is missing. Reason and exit describe how an agent ended there.
-// Denied returns nil for any other end.
+// Denied returns an error if a host can never run an agent: its policy forbids agents, a setup command
+// failed, or a program or a GPU is missing. The arguments reason and exit describe how an agent exited
+// there. Denied returns nil for any other cause.
 func Denied(site, host string, reason wire.Reason, exit int) error {
 	e := &gat.Error{Class: gat.Permanent, Op: gat.Op("prepare " + host), Site: site, Err: errors.New(format.Reason(reason))}
 	switch {
 	case reason.Code == wire.ReasonSetupFailed:
-		e.Hint = "mend setup in the sites file"
+		e.Hint = "fix the site's setup commands, or replace them with --set setup=COMMAND"
 	case reason.Code == wire.ReasonMissingProgram:
 		e.Err = fmt.Errorf("there is no %s on the PATH", reason.Name)
 		e.Hint = command.MissingProgramHint(reason.Name, reason.Detail, site)
 	case reason.Code == wire.ReasonMissingGPU:
-		e.Hint = "--gpus N asks for GPUs of any model, --gpus 0 for none"
+		e.Hint = "use --gpus N to accept GPUs of any model, or --gpus 0 to run without"
 	case reason.Code == wire.ReasonDenied:
 		return &DeniedError{site, &policy.Denial{Host: reason.Name, Message: reason.Detail}}
 	case exit == policy.ExitDenied:
-		return &DeniedError{site, &policy.Denial{Host: host, Message: "its words are in " + policy.Path + " there"}}
+		return &DeniedError{site, &policy.Denial{Host: host, Message: "see " + policy.Path + " on that host"}}
 	default:
 		return nil
 	}
@@ -52,7 +52,7 @@ func Denied(site, host string, reason wire.Reason, exit int) error {
 
 // AgentOutput is the standard error of an agent that has failed.
 type AgentOutput struct {
-	Text   string      // for the user; may be empty
+	Text   string      // text to show to the user; may be empty
 	Reason wire.Reason // zero if the agent reported none
 }
 

@@ -1,4 +1,4 @@
-// Package host works on one machine over a login. It probes the machine, uploads the pilot binary,
+// Package host manages one remote machine over a login. It probes the machine, uploads the pilot binary,
 // opens connections through it, and removes what a session has created there. It does all this with
 // short shell scripts, which "zorilla plan" shows.
 //

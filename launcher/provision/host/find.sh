@@ -1,6 +1,6 @@
-# Prints the directories that hold a session's directory, one a line after
-# "base ", wherever the session may have been put. It makes nothing, and removes the
-# file of a probe that was killed, and the user's own directories in scratch where they are empty.
+# Searches the scratch directories for a session's directory, and prints "base PARENT"
+# for each match. It creates nothing. It removes the temporary file of a killed probe,
+# and the user's base directories if they are empty.
 # Arguments: name of the session's directory, the sites file's scratch directory
 # (may be empty).
 dir=$1 wanted=$2
@@ -17,7 +17,7 @@ for parent in "$@"; do
 		if [ -d "$1" ]; then
 			echo "base $base"
 		else
-			# Made just before it: as we make it, and empty.
+			# The probe may have created only the base. Remove it if it is private and empty.
 			case $(ls -ldn "$base" 2>/dev/null) in
 			drwx------*) rmdir "$base" 2>/dev/null ;;
 			esac

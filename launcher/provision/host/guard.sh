@@ -1,8 +1,8 @@
-# What follows becomes a process of its own: it removes a session's directory when nobody has
-# used it for a lease, be it that the launcher died before an agent was there, or with all
-# agents. gat_remove comes before it.
+# The guard is a background process that removes a session's directory once it has been unused
+# for the lease. That happens if the launcher dies before an agent starts, or together with
+# all agents. The function gat_remove is defined above.
 # Arguments: "zorilla-guard", the directory with a slash, the lease in seconds, another
-# directory (may be empty): as long as that is there, this one is in use.
+# directory (may be empty): while it exists, the first counts as in use.
 watch() {
 	dir=${2%/} lease=$3 beside=$4
 	trap '' HUP INT QUIT TERM
@@ -13,7 +13,7 @@ watch() {
 	seen= idle=0 tries=0
 	while sleep $tick; [ -d "$dir" ] && [ $tries -lt 3 ]; do
 		now=$(ls -lnA "$dir" 2>/dev/null)
-		if used || [ "$now" != "$seen" ]; then # an upload grows
+		if used || [ "$now" != "$seen" ]; then # an upload is in progress
 			seen=$now idle=0
 			continue
 		fi
@@ -25,8 +25,8 @@ watch() {
 	done
 }
 
-# used: does an agent live in the directory? Each has written when it began, and at which host,
-# for hosts may share the directory; each holds a lock.
+# used succeeds if an agent is running in the directory. Each agent holds a lock and records its
+# start time and host name, because hosts may share the directory.
 used() {
 	[ -z "$beside" ] || { [ -d "$beside" ]; return; }
 	for f in "$dir"/agent-*; do

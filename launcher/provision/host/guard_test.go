@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 )
 
-// A session's directory is removed where nobody comes to use it, or nobody is left who
-// does, and stays as long as an agent lives.
+// The guard removes a session's directory if no agent ever starts or all agents have died. It preserves
+// the directory while an agent runs.
 func TestGuard(t *testing.T) {
 	t.Parallel()
 	host, err := os.Hostname()
@@ -42,17 +42,17 @@ func TestGuard(t *testing.T) {
 		use    func(t *testing.T, dir string) (beside string)
 		remain bool
 	}{
-		"nobody came": {func(*testing.T, string) string { return "" }, false},
+		"no agent started": {func(*testing.T, string) string { return "" }, false},
 		"agent killed": {func(t *testing.T, dir string) string {
 			if err := os.WriteFile(filepath.Join(dir, "agent-x-1"), []byte("7\n"+host+"\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			return ""
 		}, false},
-		"agent lives":        {func(t *testing.T, dir string) string { sign(t, dir, host); return "" }, true},
-		"agent elsewhere":    {func(t *testing.T, dir string) string { sign(t, dir, "another"); return "" }, true},
-		"beside one in use":  {func(t *testing.T, dir string) string { return t.TempDir() }, true},
-		"beside one that is": {func(t *testing.T, dir string) string { return dir + "gone" }, false},
+		"agent running":            {func(t *testing.T, dir string) string { sign(t, dir, host); return "" }, true},
+		"agent on another host":    {func(t *testing.T, dir string) string { sign(t, dir, "another"); return "" }, true},
+		"linked directory exists":  {func(t *testing.T, dir string) string { return t.TempDir() }, true},
+		"linked directory is gone": {func(t *testing.T, dir string) string { return dir + "gone" }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -79,7 +79,7 @@ func TestGuard(t *testing.T) {
 				t.Helper()
 				for end := time.Now().Add(time.Minute); !ok(); {
 					if time.Now().After(end) {
-						t.Fatalf("not so within a minute: %s", what)
+						t.Fatalf("timed out waiting until %s", what)
 					}
 					<-time.After(20 * time.Millisecond)
 				}
@@ -89,12 +89,12 @@ func TestGuard(t *testing.T) {
 				until("the guard is gone", func() bool { return len(guards()) == 0 })
 				return
 			}
-			until("one guard is there", func() bool { return len(guards()) == 1 })
-			<-time.After(4 * time.Second) // of a lease of one
+			until("exactly one guard runs", func() bool { return len(guards()) == 1 })
+			<-time.After(4 * time.Second) // the lease is one second
 			if _, err := os.Lstat(dir); err != nil {
 				t.Errorf("the directory was removed: %v", err)
 			}
-			// The last look at a host ends the guard with the directory.
+			// The cleanup script kills the guard when it removes the directory.
 			out, err := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "", "0").Output()
 			if err != nil || string(out) != "end\n" {
 				t.Errorf("clean: %v, %q", err, out)
@@ -104,7 +104,7 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-// A clean-up that takes long says that it gets on.
+// A long cleanup reports progress by writing newlines to stderr.
 func TestCleanTells(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "base", "s-abcdefgh")
@@ -124,11 +124,11 @@ func TestCleanTells(t *testing.T) {
 		t.Errorf("clean: %v, %q", err, out)
 	}
 	if !strings.HasPrefix(said.String(), "\n\n\n") {
-		t.Errorf("of 3500 files it said %q, want three ends of lines first", said.String())
+		t.Errorf("stderr after removing 3500 files = %q, want three leading newlines", said.String())
 	}
 }
 
-// The last look at a host ends what a worker has left running there when nobody else did.
+// The cleanup script kills processes that a worker left running.
 func TestCleanEndsStrays(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "base", "s-abcdefgh")
@@ -151,6 +151,6 @@ func TestCleanEndsStrays(t *testing.T) {
 	select {
 	case <-ended:
 	case <-time.After(time.Minute):
-		t.Error("the daemon lives")
+		t.Error("the daemon is still running")
 	}
 }

@@ -37,7 +37,7 @@ var (
 
 // guardScript defines the shell function guard. Each script that creates a session's directory calls it to
 // start a background process, at most one per host, that removes the directory once it is unused.
-var guardScript = `# guard DIR SECONDS BESIDE: has a process remove DIR when nobody has used it for so long.
+var guardScript = `# guard DIR SECONDS BESIDE starts a process that removes DIR once it has been unused for SECONDS.
 guard() {
 	[ "$2" -gt 0 ] && (set -C; : >"$1/guard-$(uname -n)") 2>/dev/null || return 0
 	setsid=$(command -v setsid)
@@ -56,13 +56,13 @@ const (
 // further hosts behind it.
 type Host struct {
 	Name    string    // the site's name, or SITE/HOST for a host behind the login host
-	Behind  string    // name in the sites file of a host behind the login host; else empty
+	Behind  string    // for a host behind the login host, its name in the site's host list; otherwise empty
 	Gat     *gat.Site // the login to the host
 	Scratch string    // scratch directory from the sites file; may be empty
 
 	Facts
 	Binary string // path of the pilot binary on the host
-	Beside string // another session directory whose lifetime this host's shares; empty if agents run in this one
+	Beside string // if not empty, this host's session directory is retained while the directory Beside exists
 }
 
 // SessionDir returns the path of the session's directory on the host.
@@ -76,12 +76,12 @@ func seconds(lease time.Duration) string {
 }
 
 // ScratchHint is the hint for errors about an unusable scratch directory.
-const ScratchHint = `name a directory of your own where programs may run and that has room: scratch = "/path" in the sites file`
+const ScratchHint = "add --set scratch=DIR with a directory of yours that has free space and allows running programs"
 
 // MinFree is the free scratch space, in bytes, below which a failure is attributed to a full disk.
 const MinFree = 1 << 20
 
-// FreeNow returns how many bytes of scratch are free at the host now.
+// FreeNow returns the current free space in the host's scratch directory, in bytes.
 func (h *Host) FreeNow(ctx context.Context) (int64, error) {
 	out, err := h.Script(ctx, `df -Pk "$1" | { read -r _; read -r _ _ _ free _; echo "$free"; }`, nil, h.Base)
 	if err != nil {
@@ -105,7 +105,7 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 	case err != nil:
 		return said.Stdout, err
 	case said.Status > 128:
-		return said.Stdout, &gat.Error{Class: gat.Transient, Op: gat.OpRun, Err: fmt.Errorf("the shell there was killed by signal %d", said.Status-128)}
+		return said.Stdout, &gat.Error{Class: gat.Transient, Op: gat.OpRun, Err: fmt.Errorf("the remote shell was killed by signal %d", said.Status-128)}
 	case said.Status != 0:
 		return said.Stdout, &scriptError{status: said.Status, stderr: strings.TrimSpace(string(said.Stderr))}
 	}

@@ -27,7 +27,8 @@ type InstallConfig struct {
 	Site    *sites.Site
 	Lease   time.Duration // how long the session's directory lasts without the launcher
 
-	// LoginHub and LoginPilots say which agents will run on the login host, for the check of its policy.
+	// LoginHub and LoginPilots specify which agents will run on the login host. They are checked against
+	// its policy.
 	LoginHub, LoginPilots bool
 
 	Ledger   Ledger
@@ -36,7 +37,8 @@ type InstallConfig struct {
 	Progress Progress
 	Log      *slog.Logger
 
-	// Retry calls do, and repeats it after transient errors. Step names it in messages.
+	// Retry calls do, and repeats it after transient errors. Messages use step, such as "probing lab", to
+	// describe it.
 	Retry func(ctx context.Context, h *Host, step string, do func() error) error
 }
 
@@ -97,7 +99,7 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	if b := in.atHand(ctx, UsualPlatform); b != nil {
 		digests[UsualPlatform] = b.Digest
 	}
-	if err := in.cfg.Retry(ctx, h, "the look at "+h.Name, func() error { return h.Look(ctx, in.cfg.Session, in.cfg.Lease, digests) }); err != nil {
+	if err := in.cfg.Retry(ctx, h, "probing "+h.Name, func() error { return h.Look(ctx, in.cfg.Session, in.cfg.Lease, digests) }); err != nil {
 		return err
 	}
 	in.cfg.Progress.Answered(h.Platform)
@@ -151,7 +153,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 			return ctx.Err()
 		}
 	}
-	return in.cfg.Retry(ctx, h, "the upload of the pilot to "+h.Name, func() error {
+	return in.cfg.Retry(ctx, h, "uploading the pilot to "+h.Name, func() error {
 		return h.upload(ctx, in.cfg.Session, in.cfg.Lease, data, keep, in.cfg.Progress.Sent)
 	})
 }

@@ -17,7 +17,7 @@ import (
 // Facts are the results of probing a host.
 type Facts struct {
 	Platform    string   // such as "linux/amd64"
-	Hostname    string   // the host's own name for itself
+	Hostname    string   // the host name that the host itself reports
 	From        string   // source address of the login, as the host sees it
 	Base        string   // the user's own directory in the scratch space
 	CachedPilot string   // path of a pilot binary with the right digest, or empty
@@ -43,11 +43,11 @@ func (h *Host) Look(ctx context.Context, session wire.SessionID, lease time.Dura
 	defer cancel()
 	out, err := h.Script(ctx, ProbeScript, nil, args...)
 	if err != nil {
-		return gat.SiteErrorf(h.Name, "look at the host: %w", err)
+		return gat.SiteErrorf(h.Name, "probe the host: %w", err)
 	}
 	f, err := ParseFacts(out)
 	if err != nil {
-		return gat.SiteErrorf(h.Name, "look at the host: %w", err)
+		return gat.SiteErrorf(h.Name, "probe the host: %w", err)
 	}
 	if err := f.ScratchError(h.Name); err != nil {
 		return err
@@ -61,11 +61,12 @@ func (f *Facts) ScratchError(name string) error {
 	if f.Base != "" {
 		return nil
 	}
-	return &gat.Error{Class: gat.Permanent, Op: "find scratch", Site: name,
+	return &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: name,
 		Err:  errors.New("no usable directory: " + strings.Join(f.Refused, "; ")),
 		Hint: ScratchHint}
 }
 
+// ParseFacts parses the output of [ProbeScript].
 func ParseFacts(out []byte) (Facts, error) {
 	var f Facts
 	var allowed strings.Builder
@@ -107,7 +108,7 @@ func ParseFacts(out []byte) (Facts, error) {
 		}
 	}
 	if f.Platform == "" {
-		return f, fmt.Errorf("unexpected answer %q", firstLine(out))
+		return f, fmt.Errorf("unexpected output %q", firstLine(out))
 	}
 	if f.Base != "" && !path.IsAbs(f.Base) {
 		return f, fmt.Errorf("scratch directory %q is not an absolute path", f.Base)

@@ -1,9 +1,9 @@
-# Looks at a host: what it is, where scratch is safe and lets programs run,
-# and whether a pilot binary is there. It makes the session's directory, of mode
-# 0700, below one of the user's own; for the session "-" it only looks, and leaves
-# nothing. Arguments: session, the sites file's scratch directory (may be empty), the lease
-# in seconds, a directory that this one goes with (may be empty), then PLATFORM=DIGEST
-# (SHA-256) of the pilot binaries at hand. gat_open and guard come before it.
+# Probes a host. It prints the platform, finds a private scratch directory in which programs
+# can run, and checks for a cached pilot binary. It creates the session's directory with
+# mode 0700. For the session "-" it leaves no files behind.
+# Arguments: session, the site's scratch directory (may be empty), the lease in seconds,
+# the BESIDE argument of guard (may be empty), then PLATFORM=DIGEST (SHA-256) for each
+# available pilot binary. The functions gat_open and guard are defined above.
 umask 077
 session=$1 wanted=$2 lease=$3 beside=$4
 shift 4
@@ -22,7 +22,7 @@ echo "cores $(OMP_NUM_THREADS= OMP_THREAD_LIMIT= nproc 2>/dev/null || getconf _N
 for tool in gzip sha256sum; do
 	command -v $tool >/dev/null 2>&1 && echo "tool $tool"
 done
-# What the host's administrator allows, as it is written down.
+# Print the administrator's policy file. The launcher parses it.
 policy=/etc/zorilla/policy.toml
 if [ -f $policy ] && [ -r $policy ]; then
 	head -c 16385 $policy | awk '{print "policy " $0}'
@@ -34,30 +34,31 @@ for pair in "$@"; do
 	[ "${pair%%=*}" = "$os/$arch" ] && digest=${pair#*=}
 done
 
-# private PATH: is it a directory of the user's own alone?
+# private PATH succeeds if PATH is a directory that only this user can access.
 private() {
 	set -- $(ls -ldn "$1" 2>/dev/null)
 	case "$1 $3" in "drwx------"*" $uid") ;; *) return 1 ;; esac
 }
 
-# intact FILE: has it the pilot's digest? OpenSSL is several times as fast as most builds of sha256sum.
+# intact FILE succeeds if FILE has the pilot's digest.
+# OpenSSL is several times as fast as most builds of sha256sum.
 intact() {
 	sum=$(openssl dgst -sha256 -r <"$1" || sha256sum <"$1")
 	[ "${sum%% *}" = "$digest" ]
 } 2>/dev/null
 
-# own PARENT: prints "base " and the user's own directory below it, which it makes, or why
-# there can be none. Where somebody else has taken the name, it has a longer one.
+# own PARENT creates the user's directory below PARENT and prints "base DIR", or prints why
+# it cannot. If another user owns the usual name, it adds a random suffix.
 own() {
 	[ -d "$1" ] || { echo "$1: no such directory"; return; }
 	why=$(gat_open "$1")
 	[ -z "$why" ] || { echo "$why"; return; }
 	base=${1%/}/zorilla-$uid probe=
-	# A signal leaves nothing behind. The shell first reports its killed child, to a reader that has gone.
+	# Clean up after a signal. Ignore SIGPIPE: the shell first reports its killed child to a closed pipe.
 	trap '' PIPE
 	trap 'rm -f "$probe"; rmdir "$base" 2>/dev/null; exit 1' HUP INT TERM
 	if [ "$session" = - ] && [ ! -e "$base" ]; then
-		base=$base.$$ # gone again at once: nobody else may rely on it
+		base=$base.$$ # removed again immediately, so other runs must not use it
 	fi
 	if ! mkdir "$base" 2>/dev/null && ! private "$base"; then
 		[ -w "$1" ] || { echo "$1: not writable"; return; }
@@ -66,7 +67,7 @@ own() {
 			private "$base" && { new=$base; break; }
 		done
 		base=${new:-$(mktemp -d "${1%/}/zorilla-$uid.XXXXXXXX" 2>/dev/null)}
-		[ -n "$base" ] || { echo "$1: cannot make a directory"; return; }
+		[ -n "$base" ] || { echo "$1: cannot create a directory"; return; }
 	fi
 	probe=$base/.probe.$session.$$ # find.sh removes it after a SIGKILL
 	if ! printf '#!/bin/sh\nexit 7\n' >"$probe" 2>/dev/null; then
@@ -87,7 +88,7 @@ own() {
 	echo "base $base"
 }
 
-# room DIRECTORY: prints how much is free there, what kind of file system it is on,
+# room DIRECTORY prints the directory's free space in KiB, its file system type,
 # and whether it is in the home directory.
 room() {
 	echo "free $(df -Pk "$1" 2>/dev/null | awk 'NR==2 {print $4}')"
@@ -103,7 +104,7 @@ else
 	set -- ${TMPDIR:+"$TMPDIR"} /tmp /var/tmp /dev/shm ${XDG_RUNTIME_DIR:+"$XDG_RUNTIME_DIR"}
 fi
 for parent in "$@"; do
-	# The home directory may be small and shared by many hosts: it is taken when it is named.
+	# The home directory may be small and shared by many hosts, so it is used only on request.
 	case $parent/ in "${HOME:-/nowhere}"/*) [ -n "$wanted" ] || continue ;; esac
 	base=$(own "$parent")
 	case $base in
@@ -117,11 +118,11 @@ for parent in "$@"; do
 		exit 0
 	fi
 	dir=$base/s-$session
-	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot make it"; continue; }
+	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot create the directory"; continue; }
 	guard "$dir" "$lease" "$beside"
 	room "$base"
 	if [ -n "$digest" ] && [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && intact "$base/pilot-$digest"; then
-		touch "$base/pilot-$digest" # it is kept for as long as it is used
+		touch "$base/pilot-$digest" # mark the cached binary as recently used
 		echo "pilot $base/pilot-$digest"
 	fi
 	echo "base $base"

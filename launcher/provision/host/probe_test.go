@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
 
-// Who ends a look at a host in the middle of its try of a directory finds nothing there.
+// A probe that is interrupted while it tests a directory leaves no files behind.
 func TestLookEnded(t *testing.T) {
 	t.Parallel()
 	t.Run("terminated", func(t *testing.T) { endLook(t, syscall.SIGTERM) })
@@ -31,7 +31,7 @@ func endLook(t *testing.T, sig syscall.Signal) {
 	look := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "60", "")
 	look.Env = append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"))
 	unread, stderr := pipe(t)
-	unread.Close() // as when the connection has ended
+	unread.Close() // simulate a closed connection
 	ended, alive := pipe(t)
 	look.Stderr, look.ExtraFiles = stderr, []*os.File{alive}
 	look.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -42,7 +42,7 @@ func endLook(t *testing.T, sig syscall.Signal) {
 		t.Fatal(err)
 	}
 	if made, _ := filepath.Glob(filepath.Join(scratch, "*", ".probe.*")); len(made) != 1 {
-		t.Errorf("%d files are being tried, want 1", len(made))
+		t.Errorf("found %d temporary files of the probe, want 1", len(made))
 	}
 	syscall.Kill(-look.Process.Pid, sig)
 	look.Wait()
@@ -54,7 +54,7 @@ func endLook(t *testing.T, sig syscall.Signal) {
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(scratch, "*")); len(left) > 0 {
-		t.Errorf("left: %q", left)
+		t.Errorf("files left behind: %q", left)
 	}
 }
 

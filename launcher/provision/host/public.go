@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // publicTimeout limits a connection attempt to the public address of a hub.
@@ -31,11 +32,14 @@ func CallPublic(ctx context.Context, dial gat.DialFunc, address string) error {
 	var unknown *net.DNSError
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Errorf("nobody knows the host %s; write its name in the whole world, or its address, under public: %w", host, err)
+		err = fmt.Errorf("cannot resolve %s, the host name of the public hub: %w", host, err)
+		return hint.Errorf(err, "use the host's public name or IP address: --set SITE.public=HOST:%s", port)
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
-		return fmt.Errorf("a firewall rejects connections to %s, most likely that of %s itself; its administrator opens the port with: firewall-cmd --add-port=%s/tcp", address, host, port)
+		err = fmt.Errorf("a firewall rejects connections to %s, probably the firewall of %s itself", address, host)
+		return hint.Errorf(err, "ask its administrator to run firewall-cmd --add-port=%s/tcp", port)
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("nothing answers at %s: a firewall drops what comes, on the way to %s or there; ask for TCP port %s to be opened (in a cloud: in its security group), and try: nc -vz %s %s", address, host, port, host, port)
+		err = fmt.Errorf("connections to %s time out: a firewall on %s or on the route to it drops them", address, host)
+		return hint.Errorf(err, "have TCP port %s opened (in a cloud, in the security group), and test it with nc -vz %s %s", port, host, port)
 	}
 	return err
 }

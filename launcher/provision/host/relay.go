@@ -10,6 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
+// RelayScript connects its stdin and stdout to the host $1 and the TCP port $2.
+//
 //go:embed relay.sh
 var RelayScript string
 

@@ -14,10 +14,10 @@ var text string
 
 // StartScript returns the start script, without the first lines, which differ between runs.
 //
-// The script travels in a job, fetches the pilot binary from a hub and executes it. Schedulers limit
-// the size of a job script (Slurm to 4 MiB), so the job cannot carry the binary itself. The script needs
-// only sh, a tool for SHA-256, and one of curl, wget, python3, perl, bash and nc. It contains the
-// binary's digest, so nobody can make the job run a different program.
+// The script is submitted with a batch job. It downloads the pilot binary from a hub and executes it.
+// Schedulers limit the size of a job script (Slurm to 4 MiB), so the job cannot contain the binary itself.
+// The script needs only sh, a tool for SHA-256, and one of curl, wget, python3, perl, bash and nc. It
+// contains the binary's digest, so an attacker cannot make the job run a different program.
 func StartScript() string { return strings.TrimPrefix(text, "\n") }
 
 // Names of files in the start script's directory.

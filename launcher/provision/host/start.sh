@@ -1,14 +1,14 @@
 
-# The start of a pilot in a job: fetches the pilot's program from the hub of the site,
-# checks that it is the one that was meant, and becomes it, with the arguments that it
-# got. Without a hub it waits until the program is handed to it. It works in a
-# directory of its own, with the names start, request and pilot.
+# Starts a pilot in a batch job. It downloads the pilot binary from the site's hub,
+# verifies its digest, and executes it with this script's arguments. Without a hub it
+# waits until the launcher delivers the binary. It runs in a private directory, and
+# uses the files start, request and pilot.
 {
 umask 077
 
-# zorilla_get TOOL HOST PORT: becomes a tool that asks the hub, by a request of HTTP,
-# and writes the body of the answer to the file pilot. What is asked for is in no list
-# of arguments. Proxies are for the world outside.
+# zorilla_get TOOL HOST PORT executes TOOL to download the file pilot from the hub over
+# HTTP. The secret URL is not passed as an argument, where ps would show it. Proxies
+# are bypassed, because the hub is inside the site.
 zorilla_get() {
 	case $1 in
 	curl) printf 'url = "http://%s:%s/%s"\n' "$2" "$3" "$zorilla_name" ;;
@@ -53,8 +53,8 @@ exec cat <&3 >pilot' ;;
 	esac
 }
 
-# zorilla_whole: whether the file pilot is the program that was meant. One tool that
-# finds its digest is enough.
+# zorilla_whole succeeds if the file pilot has the expected digest. It tries several
+# tools, because a node may have only one of them.
 zorilla_whole() {
 	[ -s pilot ] || return 1
 	for zorilla_sum in 'sha256sum' 'shasum -a 256' 'openssl dgst -sha256' \
@@ -67,7 +67,7 @@ zorilla_whole() {
 	return 1
 }
 
-# zorilla_fetch: tries every tool that is there with every address of the hub, once.
+# zorilla_fetch tries each installed tool once with each address of the hub.
 zorilla_fetch() {
 	if [ -z "$zorilla_hubs" ]; then
 		zorilla_whole
@@ -92,10 +92,10 @@ trap 'kill $zorilla_pid; exit 143' TERM HUP INT
 zorilla_limit=
 ! timeout 5 true || zorilla_limit='timeout 600'
 zorilla_end=$(($(date +%s) + zorilla_lease))
-zorilla_wait=1 # an address that does not answer holds up the others
+zorilla_wait=1 # short at first, because an unreachable address delays the others
 until zorilla_fetch; do
 	if [ "$(date +%s)" -ge "$zorilla_end" ]; then
-		echo "zorilla: the pilot did not come from the hub at ${zorilla_hubs:-(none)}" >&3
+		echo "zorilla: cannot download the pilot from the hub at ${zorilla_hubs:-(none)}" >&3
 		exit 69
 	fi
 	[ -z "$zorilla_hubs" ] && sleep 0.2 || sleep 1

@@ -26,7 +26,7 @@ const (
 	name    = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 )
 
-// hub gives a program by its name, and returns its address.
+// hub starts an HTTP server that serves text as the program, and returns its address.
 func hub(t *testing.T, text string) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != "GET" || r.URL.Path != "/"+name {
@@ -40,8 +40,8 @@ func hub(t *testing.T, text string) string {
 	return s.Listener.Addr().String()
 }
 
-// run runs a start where some commands are to be had, and returns what it and its
-// program printed.
+// run runs the start script with only the given commands and a few basic ones on the PATH. It returns the
+// output of the script and its program.
 func run(t *testing.T, p host.Program, commands ...string) (out, complaints string, err error) {
 	return runIn(t, t.TempDir(), p, commands...)
 }
@@ -49,7 +49,7 @@ func run(t *testing.T, p host.Program, commands ...string) (out, complaints stri
 func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, complaints string, err error) {
 	bin := t.TempDir()
 	for _, c := range append(commands, "sh", "date", "sleep", "chmod", "rm", "cat", "ls", "tr") {
-		path := "/usr/bin/" + c // before what a user has put in front of it
+		path := "/usr/bin/" + c // prefer the system's command to a user's wrapper on the PATH
 		if _, err := os.Stat(path); err != nil {
 			if path, err = exec.LookPath(c); err != nil {
 				t.Skipf("this machine has no %s", c)
@@ -61,14 +61,14 @@ func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, c
 	}
 	f := p.File()
 	if len(f.Data) > 8<<10 {
-		t.Errorf("the start has %d bytes, want a few KB", len(f.Data))
+		t.Errorf("the start script has %d bytes, want at most 8 KiB", len(f.Data))
 	}
 	if err := os.WriteFile(filepath.Join(dir, f.Name), f.Data, f.Mode); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "/bin/sh", "./"+f.Name, "agent", "a b")
 	cmd.Dir = dir
-	// A proxy and the user's own settings are not for this.
+	// The script must ignore proxies and the user's settings.
 	cmd.Env = []string{"PATH=" + bin, "http_proxy=http://192.0.2.1:1", "HOME=" + dir}
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -78,8 +78,7 @@ func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, c
 
 func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
-// TestTools has each tool fetch a program where there is no other, and each that knows
-// SHA-256 check it.
+// Each download tool works when it is the only one installed, and so does each SHA-256 tool.
 func TestTools(t *testing.T) {
 	t.Parallel()
 	address := hub(t, program)
@@ -90,13 +89,13 @@ func TestTools(t *testing.T) {
 			t.Parallel()
 			out, complaints, err := run(t, host.Program{Hubs: []string{address}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
 			if want := "agent,a b,pilot,"; err != nil || out != want {
-				t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
+				t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, complaints)
 			}
 		})
 	}
 }
 
-// TestBrought: without a hub a start waits for the program to be handed to it.
+// Without a hub, the start script waits until the program is delivered to its directory.
 func TestBrought(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -115,12 +114,11 @@ func TestBrought(t *testing.T) {
 	})
 	out, complaints, err := runIn(t, dir, host.Program{Digest: digest(program), Wait: time.Minute}, "sha256sum")
 	if want := "agent,a b,pilot,"; err != nil || out != want {
-		t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
+		t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, complaints)
 	}
 }
 
-// TestAnother: a program that is not the one that was meant never runs, and an address
-// where nobody listens is no obstacle.
+// The start script never runs a program with the wrong digest, and skips unreachable addresses.
 func TestAnother(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -132,11 +130,11 @@ func TestAnother(t *testing.T) {
 	tools := []string{"bash", "sha256sum"}
 	out, complaints, err := run(t, host.Program{Hubs: []string{nobody, other, right}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
 	if want := "agent,a b,pilot,"; err != nil || out != want {
-		t.Errorf("the program printed %q, want %q; error %v, complaints %q", out, want, err, complaints)
+		t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, complaints)
 	}
 	out, complaints, err = run(t, host.Program{Hubs: []string{nobody, other}, Name: name, Digest: digest(program)}, tools...)
 	exit, _ := errors.AsType[*exec.ExitError](err)
 	if out != "" || exit == nil || exit.ExitCode() != host.ExitNoProgram || !strings.Contains(complaints, other) {
-		t.Errorf("printed %q, error %v, complaints %q; want exit status %d and the addresses", out, err, complaints, host.ExitNoProgram)
+		t.Errorf("stdout %q, error %v, stderr %q; want exit status %d and the hubs' addresses", out, err, complaints, host.ExitNoProgram)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// SurveyScript prints a digit for each of its arguments: 2 if the path exists, 1 if its directory does,
-// so that it can be an output, else 0.
+// SurveyScript prints a digit for each of its arguments: 2 if the path exists, 1 if only its parent
+// directory exists, so that it can be an output file, and 0 otherwise.
 const SurveyScript = `for p; do
 	if [ -e "$p" ]; then printf 2; elif [ -d "${p%/*}" ]; then printf 1; else printf 0; fi
 done
@@ -28,11 +28,11 @@ const SurveyTimeout = 2 * time.Minute
 
 // A Survey finds the hosts that have the paths which a command names and this machine lacks.
 //
-// A word such as /gpfs/genomes/hg38.fa or /api/v1 may or may not name a file. Each host is therefore
-// asked after the login, before anything starts there. A host is left out if another host has all of
-// its paths and more. A word that exists on no host excludes none.
+// An argument such as /gpfs/genomes/hg38.fa or /api/v1 may or may not name a file. Each host is therefore
+// checked after the login, before anything starts there. A host is excluded if another host has all of its
+// paths and more. A path that exists on no host excludes none.
 //
-// A Survey is safe for concurrent use. A nil Survey asks for nothing.
+// A Survey is safe for concurrent use. A nil Survey checks no paths.
 type Survey struct {
 	paths []string
 
@@ -131,7 +131,7 @@ func (s *Survey) lacks(digits string) error {
 		if other.digits[more] == hasDirectory {
 			missing = path.Dir(missing)
 		}
-		return fmt.Errorf("there is no %s, which the command names; the run keeps to hosts that have it, such as %s", missing, other.host)
+		return fmt.Errorf("the command uses %s, which this host does not have, so the run uses only hosts that have it, such as %s", missing, other.host)
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 // pathsTimeout limits the check for paths, because a file server may hang.
 const pathsTimeout = 30 * time.Second
 
-// SurveyedPaths returns the paths that the hosts of the sites are asked for. It returns nil if
-// there is only one host, since there is no choice to make.
+// SurveyedPaths returns the paths to check on the hosts of the sites. It returns nil if there is only one
+// host, because there is no choice to make.
 func SurveyedPaths(paths []string, list []*sites.Site) []string {
 	if len(list) == 1 && len(list[0].Hosts) < 2 {
 		return nil
@@ -26,8 +26,8 @@ func (s *Survey) Expect(site *sites.Site) {
 	}
 }
 
-// HasPaths returns an error for a host that lacks paths of the command which another one has. A
-// head node answers for the nodes of its queue.
+// HasPaths returns an error if h lacks a path of the command that another host has. A head node represents
+// the compute nodes of its cluster.
 func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 	paths := in.cfg.Survey.Paths()
 	if len(paths) == 0 || h.Behind == "" && len(in.cfg.Site.Hosts) > 0 {
@@ -37,7 +37,7 @@ func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 	defer cancel()
 	digits, err := h.Script(look, SurveyScript, nil, paths...)
 	if err != nil {
-		in.cfg.Log.Info("paths not looked for", "host", h.Name, "error", err)
+		in.cfg.Log.Info("cannot check the command's paths", "host", h.Name, "error", err)
 	}
 	return in.cfg.Survey.Answer(ctx, in.cfg.Site.Name, h.Name, string(digits))
 }

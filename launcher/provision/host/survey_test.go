@@ -11,18 +11,18 @@ import (
 
 func TestWhoIsLeftOut(t *testing.T) {
 	for name, c := range map[string]struct {
-		a, b  string // their answers
+		a, b  string // the survey output of hosts a and b
 		out   string
 		waits time.Duration
 	}{
-		"no host knows the words":      {"00", "00", "", 0},
-		"one has a file":               {"10", "20", "a", 0},
-		"one has room for an output":   {"01", "00", "b", 0},
-		"each has another":             {"20", "02", "", 0},
-		"one talks nonsense":           {"00", "999", "", 0},
-		"one cannot be reached":        {"00", "fails", "", 0},
-		"one is silent":                {"00", "silent", "", host.SurveyTimeout},
-		"who has all waits for no one": {"22", "silent", "", 0},
+		"no host has the paths":               {"00", "00", "", 0},
+		"one has a file":                      {"10", "20", "a", 0},
+		"one has the directory of an output":  {"01", "00", "b", 0},
+		"each has a different path":           {"20", "02", "", 0},
+		"one prints invalid output":           {"00", "999", "", 0},
+		"one cannot be reached":               {"00", "fails", "", 0},
+		"one never answers":                   {"00", "silent", "", host.SurveyTimeout},
+		"a host with all paths does not wait": {"22", "silent", "", 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := host.NewSurvey([]string{"/a/x", "/b/y"}, map[string]int{"a": 1, "b": 1})
@@ -39,7 +39,7 @@ func TestWhoIsLeftOut(t *testing.T) {
 			}
 			wg.Wait()
 			if took := time.Since(began); out != c.out || took != c.waits {
-				t.Errorf("%s: %q left out after %v, want %q after %v", name, out, took, c.out, c.waits)
+				t.Errorf("%s: excluded %q after %v, want %q after %v", name, out, took, c.out, c.waits)
 			}
 		})
 	}

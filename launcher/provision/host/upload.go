@@ -47,7 +47,7 @@ func (h *Host) upload(ctx context.Context, session wire.SessionID, lease time.Du
 		return uploadError(h.Name, err)
 	}
 	if strings.TrimSpace(string(out)) != "ok" {
-		return gat.SiteErrorf(h.Name, "upload the pilot: unexpected answer %q", firstLine(out))
+		return gat.SiteErrorf(h.Name, "upload the pilot: unexpected output %q", firstLine(out))
 	}
 	h.Binary = path.Join(dir, name)
 	return nil
@@ -67,17 +67,16 @@ func uploadError(site string, err error) error {
 // EquippedScript prints "there" if the directory $1 and the program $2 exist, and then "end".
 const EquippedScript = `[ -d "$1" ] && [ -x "$2" ] && echo there; echo end`
 
-// Equipped reports whether the session's directory and the pilot binary are
-// still there.
+// Equipped reports whether the session's directory and the pilot binary still exist.
 func (h *Host) Equipped(ctx context.Context, session wire.SessionID) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	out, err := h.Script(ctx, EquippedScript, nil, h.SessionDir(session), h.Binary)
 	if err != nil {
-		return false, gat.SiteErrorf(h.Name, "look at the host: %w", err)
+		return false, gat.SiteErrorf(h.Name, "check for the run's files: %w", err)
 	}
 	if !strings.HasSuffix(string(out), "end\n") {
-		return false, gat.SiteErrorf(h.Name, "look at the host: unexpected answer %q", firstLine(out))
+		return false, gat.SiteErrorf(h.Name, "check for the run's files: unexpected output %q", firstLine(out))
 	}
 	return strings.HasPrefix(string(out), "there"), nil
 }

@@ -1,12 +1,12 @@
-# Takes a pilot binary on standard input.
+# Installs the pilot binary that it reads from standard input.
 # Arguments: directory, file name, "gzip" or "raw", the binary's size in bytes, the
-# session's directory, which goes with the session whatever becomes of the upload, the
-# lease in seconds, a directory that the session's goes with (may be empty). guard comes
-# before it. The exit status is 28 if the disk is full.
+# session's directory (which holds the partial file, so that it is always cleaned up),
+# the lease in seconds, the BESIDE argument of guard (may be empty). The function guard
+# is defined above. The exit status is 28 if the disk is full.
 umask 077
 dir=$1 name=$2 mode=$3 size=$4 session=$5 lease=$6 beside=$7
 mkdir "${session%/*}" 2>/dev/null
-mkdir "$session" 2>/dev/null && guard "$session" "$lease" "$beside" # it was gone: this took longer than the lease
+mkdir "$session" 2>/dev/null && guard "$session" "$lease" "$beside" # the lease has expired since the probe
 mkdir "$dir" 2>/dev/null
 set -- $(ls -ldn "$dir" 2>/dev/null)
 case $1 in
@@ -18,7 +18,7 @@ new=$session/.new.$$
 trap 'rm -f "$new"' 0
 trap 'exit 143' HUP INT PIPE TERM
 fail() { # WHY STATUS [EXIT]
-	[ "$2" -le 128 ] || exit "$2" # what writes was killed
+	[ "$2" -le 128 ] || exit "$2" # the writing command was killed
 	echo "cannot write to $dir: ${1##*: }" >&2
 	case $1 in *"No space left"* | *"quota exceeded"*) exit 28 ;; esac
 	exit "${3:-1}"

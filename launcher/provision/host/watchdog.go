@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A Watchdog ends a context when the hosts of a site have been silent for too long. The context
-// lasts as long as they answer, however slow they are.
+// A Watchdog cancels a context when the hosts of a site have not responded for too long. The context
+// remains valid while they respond, however slowly.
 type Watchdog struct {
 	silence       time.Duration // the timeout for an answer
 	scriptSilence time.Duration // the timeout while one of our scripts runs
@@ -22,11 +22,11 @@ type watchdogKey struct{}
 func WithWatchdog(ctx context.Context, silence, scriptSilence time.Duration) (context.Context, *Watchdog) {
 	w := &Watchdog{silence: silence, scriptSilence: scriptSilence}
 	ctx, w.cancel = context.WithCancelCause(ctx)
-	w.timer = time.AfterFunc(silence, func() { w.cancel(fmt.Errorf("nothing was heard of it for %v", silence.Round(time.Second))) })
+	w.timer = time.AfterFunc(silence, func() { w.cancel(fmt.Errorf("no response for %v", silence.Round(time.Second))) })
 	return context.WithValue(ctx, watchdogKey{}, w), w
 }
 
-// scriptRuns tells the context's watchdog, if any, that a script has started or made progress.
+// scriptRuns notifies the context's watchdog, if any, that a script has started or made progress.
 func scriptRuns(ctx context.Context) {
 	if w, ok := ctx.Value(watchdogKey{}).(*Watchdog); ok {
 		w.timer.Reset(max(w.silence, w.scriptSilence))

@@ -9,7 +9,7 @@ import (
 // Dropped reports whether a job is known to have been cancelled.
 func (q *Queue) Dropped(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].cancelled }
 
-// Unseen reports whether the first pilot of a job is still awaited.
+// Unseen reports whether the queue is still waiting for the first pilot of a job.
 func (q *Queue) Unseen(id gat.JobID) bool {
 	j := q.jobs[id]
 	return j != nil && j.joined == 0 && j.pending() > 0
@@ -43,7 +43,7 @@ func (q *Queue) Wanted() (pilots, most int) {
 // Counts are the numbers of pilots in each state, for display.
 type Counts struct {
 	Queued   int // pilots waiting in the queue
-	Held     int // those of Queued that will not start without intervention
+	Held     int // pilots among Queued that will not start without intervention
 	Starting int // pilots that the scheduler reports as running and that have not connected
 	Up       int // connected pilots
 

@@ -1,5 +1,5 @@
-// Package queue tracks the pilots of one site in a queueing system. It decides when to submit more,
-// which jobs to cancel, and when to give the site up.
+// Package queue tracks the pilots of one site in a batch scheduler. It decides when to submit more,
+// which jobs to cancel, and when to give up on the site.
 //
 // A pilot's own connection is authoritative, and the scheduler's status is only a hint:
 //

@@ -52,7 +52,7 @@ func (q *Queue) Next(now time.Time) (d Do) {
 		switch {
 		case j.pending() == 0 || j.late || len(j.up) > 0:
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
-			q.close(fmt.Errorf("job %s was held for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason)))
+			q.close(fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason)))
 		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join+q.lim.Setup)):
 			j.late = true
 			d.Late = append(d.Late, j.id)
@@ -87,7 +87,7 @@ func (q *Queue) Next(now time.Time) (d Do) {
 
 func orUnknown(reason string) string {
 	if reason == "" {
-		return "the scheduler gives no reason"
+		return "no reason given"
 	}
 	return reason
 }

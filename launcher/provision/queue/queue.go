@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A site is given up after MaxRefused consecutive refused submissions, or after maxFailed consecutive jobs
-// that started but produced no pilot.
+// The queue gives up on a site after MaxRefused consecutive rejected submissions, or after maxFailed
+// consecutive jobs that started but produced no pilot.
 const (
 	MaxRefused = 10
 	maxFailed  = 3
@@ -23,7 +23,7 @@ const (
 const (
 	endGrace = 3 * time.Second // time for a pilot to connect after its job is reported as ended
 	settle   = 2 * time.Second // time with all wanted workers before queued jobs count as surplus
-	fullLife = time.Minute     // minimum life for a pilot's exit at its wall time not to be a loss
+	fullLife = time.Minute     // a pilot that reaches its wall time sooner than this counts as lost
 )
 
 // submitBackoff delays the next submission after a refusal or a failed start.
@@ -59,7 +59,7 @@ type Queue struct {
 	closed     error     // why nothing is submitted any more
 	trouble    error     // the last refusal or failure since a pilot connected
 
-	ending int       // pilots whose successors are wanted already
+	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants
 	fullAt time.Time // when full became true
 
@@ -86,7 +86,7 @@ type job struct {
 	up     map[wire.NodeID]pilot
 	joined int // pilots that have connected, at most pilots
 
-	cancelled bool // we have cancelled the job
+	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
 	outdated  bool // see [Queue.Outdate]
 }
@@ -192,9 +192,9 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 		q.close(err)
 	case q.live()+q.waited() > 0:
 	case q.refused >= MaxRefused:
-		q.close(fmt.Errorf("%d submissions were refused: %w", q.refused, err))
+		q.close(fmt.Errorf("the scheduler rejected %d submissions in a row: %w", q.refused, err))
 	case now.Sub(q.refusedAt) >= q.lim.Hold:
-		q.close(fmt.Errorf("submissions were refused for %v: %w", q.lim.Hold, err))
+		q.close(fmt.Errorf("the scheduler rejected all submissions for %v: %w", q.lim.Hold, err))
 	}
 	q.backOff(now, q.refused)
 }
@@ -275,10 +275,10 @@ type Loss int
 
 // The reasons for the loss of a pilot.
 const (
-	Lost      Loss = iota // it died, or left for a reason of its own
-	Expired               // it reached its wall time
+	Lost      Loss = iota // the pilot died, or left for any other reason
+	Expired               // the pilot reached its wall time
 	Restarted             // the scheduler is rerunning its job with a new pilot
-	Unneeded              // it had no work
+	Unneeded              // the pilot had no work
 )
 
 // Down records that a pilot is gone. A pilot that reached its wall time is replaced without counting as
@@ -321,7 +321,7 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	q.failed++
 	q.lost++
 	if q.failed >= maxFailed && q.live() == 0 {
-		q.close(fmt.Errorf("%d jobs started and brought no pilot: %w", q.failed, err))
+		q.close(fmt.Errorf("%d jobs started, but no pilot connected: %w", q.failed, err))
 	}
 	q.backOff(now, q.failed)
 }
@@ -398,7 +398,7 @@ func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
 // lost. Otherwise it returns nil.
 func (q *Queue) Err() error {
 	if q.closed == nil && q.worn() {
-		return fmt.Errorf("%d pilots were lost, no more are submitted", q.lost)
+		return fmt.Errorf("%d pilots were lost, so no more are submitted", q.lost)
 	}
 	return q.closed
 }
@@ -407,7 +407,7 @@ func (q *Queue) Err() error {
 func (q *Queue) worn() bool { return q.lost > q.lim.Lost }
 
 // ErrCoreTime is the error of a queue whose pilots have used up [Limits.CoreTime].
-var ErrCoreTime = errors.New("the core hours are used up")
+var ErrCoreTime = errors.New("the site's limit on core hours is reached")
 
 // live returns the number of connected pilots.
 func (q *Queue) live() (n int) {

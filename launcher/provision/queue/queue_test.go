@@ -10,11 +10,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/provision/queue"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A trial is a queue whose clock the test moves.
+// A trial is a queue with a clock that the test advances.
 type trial struct {
 	*testing.T
 	*queue.Queue
@@ -35,7 +36,7 @@ func begin(t *testing.T, l queue.Limits) *trial {
 
 func (x *trial) pass(d time.Duration) *trial { x.now = x.now.Add(d); return x }
 
-// next is what is to be done now, apart from when to ask again.
+// next returns the actions that are due now, without the time of the next call.
 func (x *trial) next() queue.Do {
 	d := x.Next(x.now)
 	d.Next = time.Time{}
@@ -45,11 +46,11 @@ func (x *trial) next() queue.Do {
 func (x *trial) want(want queue.Do) {
 	x.Helper()
 	if diff := cmp.Diff(want, x.next()); diff != "" {
-		x.Errorf("to do (-want +got):\n%s", diff)
+		x.Errorf("actions (-want +got):\n%s", diff)
 	}
 }
 
-// submit does the submission that is to be done, of n pilots, each in a job of its own.
+// submit checks that a submission of n pilots is due, and records one job for each pilot.
 func (x *trial) submit(n int) (ids []gat.JobID) {
 	x.Helper()
 	x.want(queue.Do{Submit: n})
@@ -70,8 +71,8 @@ func (x *trial) told(s gat.State, reason string, ids ...gat.JobID) {
 
 func node(n byte) wire.NodeID { return wire.NodeID{n} }
 
-// Why no pilot comes is told until one does: a refusal, a job that the scheduler does not
-// list, one that has ended.
+// Until a pilot connects, Counts reports why none has: a rejected submission, an unlisted job, or a failed
+// job.
 func TestTrouble(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Lost: 3, Hold: time.Hour})
 	says := func(want string) {
@@ -86,20 +87,20 @@ func TestTrouble(t *testing.T) {
 	ids := x.pass(time.Hour).submit(1)
 	says("no account")
 	x.told(gat.Unknown, "", ids...)
-	says("does not list job 1")
+	golden.Check(t, "unlisted job", x.Counts().Reason)
 	x.told(gat.Queued, "Priority", ids...)
 	says("Priority")
 	x.told(gat.Failed, "", ids...)
 	x.pass(time.Hour).want(queue.Do{Ended: ids})
-	x.Fail(x.now, ids[0], errors.New("a line of setup failed"))
-	says("a line of setup failed")
+	x.Fail(x.now, ids[0], errors.New("setup command failed"))
+	says("setup command failed")
 	ids = x.pass(time.Hour).submit(1)
 	x.Up(x.now, ids[0], node(1), 1)
 	says("")
 }
 
-// TestLimitOfJobs: where an array of five is one too many, those that the limit allows are
-// submitted, and the others are tried for again without an end.
+// If the scheduler's job limit rejects an array of five, the queue submits as many jobs as the limit
+// allows and retries the rest indefinitely.
 func TestLimitOfJobs(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 5, Hold: time.Minute})
 	allowed, there, tries := 3, 0, 0
@@ -109,12 +110,12 @@ func TestLimitOfJobs(t *testing.T) {
 		}
 		d := x.Next(x.now)
 		if len(d.Cancel) > 0 {
-			t.Fatalf("%v are cancelled", d.Cancel)
+			t.Fatalf("jobs %v were cancelled, want none", d.Cancel)
 		}
 		switch {
 		case d.Submit == 0:
 			if d.Next.IsZero() {
-				t.Fatalf("with %d of 3 pilots nothing more is tried", there)
+				t.Fatalf("the queue stopped retrying with %d pilots submitted", there)
 			}
 			x.now = d.Next
 		case there+d.Submit > allowed:
@@ -130,7 +131,7 @@ func TestLimitOfJobs(t *testing.T) {
 			x.told(gat.Queued, "", ids...)
 		}
 		if there == 3 && tries > 20 {
-			allowed = 5 // somebody's jobs have ended
+			allowed = 5 // other jobs have ended
 		}
 	}
 	if there != 5 || x.Err() != nil {
@@ -138,7 +139,7 @@ func TestLimitOfJobs(t *testing.T) {
 	}
 }
 
-// A pilot that is queued is never late, and the silence of a queue is no death.
+// A queued job is never late, and a job that the scheduler does not list is not considered dead.
 func TestPatience(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2})
 	began := x.now
@@ -160,8 +161,7 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// A job that starts has a minute for its pilot's call, counted from the start; when it is
-// suspended, from its going on.
+// A pilot has a minute to connect after its job starts. The time restarts when a suspended job resumes.
 func TestJoin(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Lost: 9})
 	ids := x.submit(1)
@@ -171,13 +171,13 @@ func TestJoin(t *testing.T) {
 	x.told(gat.Running, "", ids...)
 	x.pass(59 * time.Second).want(queue.Do{})
 	x.pass(2 * time.Second).want(queue.Do{Late: ids})
-	x.want(queue.Do{}) // once
+	x.want(queue.Do{}) // a late job is reported only once
 	x.Fail(x.now, ids[0], errors.New("no call"))
 	x.want(queue.Do{Cancel: ids})
 	x.pass(2 * time.Second).submit(1)
 }
 
-// With lines of setup the job is told of as slow each minute, until their time is over too.
+// With setup commands, a job is reported as slow every minute, and as late after the setup timeout.
 func TestJoinAfterSetup(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2, Lost: 9, Setup: 2 * time.Minute})
 	ids := x.submit(2)
@@ -190,7 +190,7 @@ func TestJoinAfterSetup(t *testing.T) {
 	x.pass(time.Minute).want(queue.Do{Late: ids[1:]})
 }
 
-// Three jobs in a row without a pilot are the end of it, unless others are there.
+// The queue gives up after three consecutive jobs without a pilot, unless another pilot is connected.
 func TestFailedStarts(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 4, Lost: 9})
 	ids := x.submit(4)
@@ -202,10 +202,10 @@ func TestFailedStarts(t *testing.T) {
 	}
 	x.want(queue.Do{Cancel: ids[3:]})
 	if err := x.Err(); err == nil || !strings.Contains(err.Error(), "command not found") {
-		t.Errorf("given up with %v, want the last failure", err)
+		t.Errorf("Err() = %v, want the last failure", err)
 	}
 	if x.MayGrow() {
-		t.Error("may grow after it was given up")
+		t.Error("MayGrow() = true after the queue gave up")
 	}
 }
 
@@ -220,19 +220,19 @@ func TestFailedStartsBesideOthers(t *testing.T) {
 	}
 	x.want(queue.Do{})
 	x.pass(9 * time.Second)
-	again := x.submit(3) // after 2, 4, 8 seconds
+	again := x.submit(3) // the backoff is 2, 4, then 8 seconds
 	x.told(gat.Failed, "", again...)
 	x.pass(11 * time.Second).want(queue.Do{Ended: again})
 	for _, id := range again {
 		x.Fail(x.now, id, errors.New("broken node"))
 	}
-	x.pass(time.Hour).want(queue.Do{}) // as many were replaced as may be
+	x.pass(time.Hour).want(queue.Do{}) // the limit on replacements is reached
 	if x.Err() == nil || x.MayGrow() || x.Counts().Up != 1 {
-		t.Errorf("no more with %v, may grow %v, %+v; want the reason and the one that is up", x.Err(), x.MayGrow(), x.Counts())
+		t.Errorf("Err() = %v, MayGrow() = %v, counts %+v; want an error, false and one pilot up", x.Err(), x.MayGrow(), x.Counts())
 	}
 }
 
-// Pilots that are held, or refused, for too long are the end, with the scheduler's words.
+// The queue gives up when a job is held for too long, and its error contains the scheduler's reason.
 func TestHeld(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2, Hold: time.Minute})
 	ids := x.submit(2)
@@ -240,12 +240,12 @@ func TestHeld(t *testing.T) {
 	x.pass(30*time.Second).told(gat.Queued, "", ids[1]) // released
 	x.pass(30*time.Second).told(gat.Held, "PartitionNodeLimit", ids[1])
 	if c := x.Counts(); c.Queued != 2 || c.Held != 1 || c.Reason != "PartitionNodeLimit" {
-		t.Errorf("counts %+v, want one of two held and why", c)
+		t.Errorf("counts %+v, want one of two held, with the reason", c)
 	}
 	x.pass(59 * time.Second).want(queue.Do{})
 	x.pass(time.Second).want(queue.Do{Cancel: ids})
 	if err := x.Err(); err == nil || !strings.Contains(err.Error(), "PartitionNodeLimit") {
-		t.Errorf("given up with %v, want the scheduler's words", err)
+		t.Errorf("Err() = %v, want the scheduler's reason", err)
 	}
 }
 
@@ -255,22 +255,22 @@ func TestRefused(t *testing.T) {
 	began := x.now
 	for n := range queue.MaxRefused {
 		x.want(queue.Do{Submit: max(1, 2-n)})
-		x.want(queue.Do{}) // one at a time
+		x.want(queue.Do{}) // only one submission is in progress at a time
 		x.Refused(x.now, down, false)
 		if n < queue.MaxRefused-1 {
 			at := x.Next(x.now).Next
 			if wait := at.Sub(x.now); wait < 2*time.Second || wait > time.Minute {
-				t.Errorf("waits for %v after refusal %d", wait, n+1)
+				t.Errorf("the delay is %v after refusal %d, want 2s to 1m", wait, n+1)
 			}
 			x.now = at
 		}
 	}
 	x.want(queue.Do{})
 	if !errors.Is(x.Err(), down) {
-		t.Errorf("given up with %v, want %v", x.Err(), down)
+		t.Errorf("Err() = %v, want %v", x.Err(), down)
 	}
 	if d := x.now.Sub(began); d > 10*time.Minute {
-		t.Errorf("refused for %v before it was given up", d)
+		t.Errorf("the queue gave up after %v, want at most 10m", d)
 	}
 }
 
@@ -281,12 +281,12 @@ func TestRefusedForGood(t *testing.T) {
 	x.Refused(x.now, errors.New("invalid partition"), true)
 	x.want(queue.Do{Cancel: []gat.JobID{"1"}})
 	if x.Err() == nil || x.MayGrow() {
-		t.Errorf("given up with %v, may grow %v", x.Err(), x.MayGrow())
+		t.Errorf("Err() = %v, MayGrow() = %v; want an error and false", x.Err(), x.MayGrow())
 	}
 }
 
-// What is queued when the application has all it wants is cancelled, but not at once; it
-// is submitted again when that changes.
+// Queued jobs are cancelled shortly after the application has all its workers, and submitted again when it
+// needs more.
 func TestSurplus(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 3, Lost: 9})
 	ids := x.submit(3)
@@ -301,30 +301,29 @@ func TestSurplus(t *testing.T) {
 	x.submit(3)
 }
 
-// A scheduler runs a job again whose pilot was lost, and has been replaced.
+// The scheduler reruns a job whose lost pilot has already been replaced.
 func TestRequeue(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2, Lost: 1})
 	ids := x.submit(2)
 	for i, id := range ids {
 		if x.Up(x.now, id, node(byte(i)), 1) {
-			t.Errorf("job %s runs again", id)
+			t.Errorf("job %s is reported as rerun on its first start", id)
 		}
 	}
 	x.Down(x.now, node(1), queue.Lost)
 	more := x.submit(1)
 	if !x.Up(x.now, ids[1], node(7), 1) {
-		t.Errorf("job %s does not run again", ids[1])
+		t.Errorf("job %s is not reported as rerun", ids[1])
 	}
 	x.want(queue.Do{Cancel: more})
-	x.Down(x.now, node(7), queue.Restarted) // and again, before we heard of its end
+	x.Down(x.now, node(7), queue.Restarted) // the job is rerun again before the pilot's exit is noticed
 	x.want(queue.Do{})
 	x.Up(x.now, ids[1], node(8), 1)
 	x.Down(x.now, node(8), queue.Lost)
-	x.pass(time.Hour).want(queue.Do{}) // replaced once already
+	x.pass(time.Hour).want(queue.Do{}) // the one allowed replacement is used up
 }
 
-// A pilot whose wall time came is replaced as often as it takes; one that leaves at once
-// is a loss.
+// A pilot that reaches its wall time is always replaced, but one that exits immediately counts as lost.
 func TestWalltime(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1})
 	for n := range byte(5) {
@@ -338,7 +337,7 @@ func TestWalltime(t *testing.T) {
 	x.pass(time.Hour).want(queue.Do{})
 }
 
-// The pilots of a job of several nodes are counted one by one.
+// The pilots of a multi-node job are counted individually.
 func TestMulti(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 3, Lost: 9})
 	x.want(queue.Do{Submit: 3})
@@ -346,17 +345,17 @@ func TestMulti(t *testing.T) {
 	x.told(gat.Running, "", "1")
 	for n := range byte(2) {
 		if x.Up(x.now, "1", node(n), 1) {
-			t.Error("runs again")
+			t.Error("the job is reported as rerun")
 		}
 	}
 	if c := x.Counts(); c.Up != 2 || c.Starting != 1 {
 		t.Errorf("counts %+v, want 2 up, 1 starting", c)
 	}
-	x.told(gat.Done, "", "1") // the third never called, the others work on
+	x.told(gat.Done, "", "1") // the third pilot never connected, and the others continue to work
 	x.want(queue.Do{Submit: 1})
 }
 
-// A scheduler that does not tell its jobs who they are.
+// Pilots are matched to jobs even if the scheduler does not give jobs their IDs.
 func TestNameless(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2})
 	ids := x.submit(2)
@@ -368,7 +367,7 @@ func TestNameless(t *testing.T) {
 	}
 }
 
-// The bound on core time ends pilots, and what waits, when it is reached.
+// When the core time limit is reached, the queue drains its pilots and cancels waiting jobs.
 func TestCoreTime(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 3, Cores: 4, CoreTime: 8 * time.Hour, Lost: 9})
 	ids := x.submit(3)
@@ -379,46 +378,46 @@ func TestCoreTime(t *testing.T) {
 		t.Errorf("spent %v, want 6h", got)
 	}
 	if at := x.Next(x.now).Next; at.Sub(x.now) != 15*time.Minute {
-		t.Errorf("looks again after %v, want 15m", at.Sub(x.now))
+		t.Errorf("the next call is due after %v, want 15m", at.Sub(x.now))
 	}
 	x.pass(15 * time.Minute).want(queue.Do{Cancel: ids[2:], Drain: true})
 	x.Down(x.now, node(1), queue.Lost)
 	x.Down(x.now, node(2), queue.Lost)
 	x.pass(time.Hour).want(queue.Do{})
 	if !errors.Is(x.Err(), queue.ErrCoreTime) || x.Spent(x.now) != 8*time.Hour {
-		t.Errorf("given up with %v after %v", x.Err(), x.Spent(x.now))
+		t.Errorf("Err() = %v after %v of core time, want ErrCoreTime after 8h", x.Err(), x.Spent(x.now))
 	}
 }
 
-// What somebody else has submitted in the place of lost pilots counts as that; what
-// it has cancelled is not waited for.
+// Jobs that a hub has submitted count as replacements. The queue does not wait for jobs that the hub has
+// cancelled.
 func TestAdopt(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2, Lost: 2})
 	ids := x.submit(2)
 	if pilots, most := x.Wanted(); pilots != 2 || most != 2 {
-		t.Errorf("wants %d, %d more; want 2, 2", pilots, most)
+		t.Errorf("Wanted() = %d, %d; want 2, 2", pilots, most)
 	}
 	x.Adopt(x.now, []gat.JobID{"7"})
 	x.Adopt(x.now, []gat.JobID{"7"})
 	x.Drop(ids[:1])
 	if !x.Dropped(ids[0]) || x.Dropped(ids[1]) {
-		t.Error("it is not known what was cancelled")
+		t.Error("Dropped does not match the jobs passed to Drop")
 	}
 	x.want(queue.Do{})
 	if pilots, most := x.Wanted(); pilots != 2 || most != 1 {
-		t.Errorf("wants %d, %d more; want 2, 1", pilots, most)
+		t.Errorf("Wanted() = %d, %d; want 2, 1", pilots, most)
 	}
 	x.Up(x.now, "7", node(1), 1)
 	x.Full(x.now, true)
 	if pilots, most := x.Wanted(); pilots != 1 || most != 0 {
-		t.Errorf("wants %d, %d more when the application has all; want 1, 0", pilots, most)
+		t.Errorf("Wanted() = %d, %d with all workers running; want 1, 0", pilots, most)
 	}
 	if diff := cmp.Diff([]gat.JobID{ids[0], ids[1]}, x.Idle()); diff != "" {
-		t.Errorf("without pilots (-want +got):\n%s", diff)
+		t.Errorf("idle jobs (-want +got):\n%s", diff)
 	}
 }
 
-// A submission that did not take place is no refusal.
+// A postponed submission does not count as a refusal.
 func TestPostpone(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1})
 	for range 3 * queue.MaxRefused {
@@ -428,7 +427,7 @@ func TestPostpone(t *testing.T) {
 		x.pass(5 * time.Second)
 	}
 	if x.Err() != nil || !x.MayGrow() {
-		t.Errorf("given up with %v", x.Err())
+		t.Errorf("Err() = %v, want nil and MayGrow() = true", x.Err())
 	}
 	x.SetJoin(time.Second)
 	ids := x.submit(1)
@@ -439,20 +438,20 @@ func TestPostpone(t *testing.T) {
 	x.GiveUp(errors.New("the hub died"))
 	x.want(queue.Do{Cancel: ids})
 	if x.MayGrow() {
-		t.Error("may grow")
+		t.Error("MayGrow() = true after GiveUp")
 	}
 }
 
-// A pilot may name a job that the scheduler has not told us: one of the user's, in which
-// this program was started. That job is nobody's to cancel, and the pilot counts for one
-// that was submitted.
+// A pilot may report a job ID that the scheduler has not confirmed, such as the user's own job in which
+// the launcher was started. That job must never be cancelled, and the pilot is attributed to a submitted
+// job.
 func TestForeignJob(t *testing.T) {
 	const foreign = gat.JobID("15_7")
 	x := begin(t, queue.Limits{Pilots: 1, Join: time.Minute, Hold: time.Hour})
 	x.want(queue.Do{Submit: 1})
-	x.Up(x.now, foreign, node(1), 1) // quicker than the scheduler's answer
+	x.Up(x.now, foreign, node(1), 1) // the pilot connects before the submission returns
 	if x.Knows(foreign) || len(x.Unfinished()) > 0 {
-		t.Errorf("job %s is taken for ours", foreign)
+		t.Errorf("job %s is treated as one of the site's jobs", foreign)
 	}
 	x.Submitted(x.now, []gat.JobID{"20"}, 1)
 	x.want(queue.Do{})
@@ -472,11 +471,11 @@ func TestForeignJob(t *testing.T) {
 	}
 }
 
-// A pilot that was counted for another job goes to its own when that is told of.
+// A pilot that was attributed to another job moves to its own job once that job is confirmed.
 func TestOwnJobIsToldLate(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Lost: 2, Hold: time.Hour})
 	ids := x.submit(1)
-	x.Up(x.now, "7", node(1), 1) // of a submission that a hub made, or whose answer is on its way
+	x.Up(x.now, "7", node(1), 1) // a hub submitted job 7, or its submission has not returned yet
 	if c := x.Counts(); c.Up != 1 || c.Queued != 0 {
 		t.Errorf("counts %+v, want 1 up", c)
 	}
@@ -485,7 +484,7 @@ func TestOwnJobIsToldLate(t *testing.T) {
 		t.Errorf("counts %+v, want 1 up, 1 queued", c)
 	}
 	if diff := cmp.Diff(ids, x.Idle()); diff != "" {
-		t.Errorf("without pilots (-want +got):\n%s", diff)
+		t.Errorf("idle jobs (-want +got):\n%s", diff)
 	}
 }
 
@@ -495,7 +494,7 @@ func TestPilotsOfASession(t *testing.T) {
 	x.pass(time.Hour).Ending(1)
 	next := x.submit(1)[0]
 	x.Full(x.now, true)
-	x.pass(9 * time.Minute).want(queue.Do{}) // it keeps its place between two jobs
+	x.pass(9 * time.Minute).want(queue.Do{}) // the queued job is not cancelled in a short pause between two of the session's jobs
 	x.Up(x.now, next, wire.NodeID{2}, 1)
 	x.Ending(0)
 	x.Down(x.now, wire.NodeID{1}, queue.Expired)
@@ -503,12 +502,13 @@ func TestPilotsOfASession(t *testing.T) {
 	x.told(gat.Done, "", "1", next)
 	x.pass(time.Hour).want(queue.Do{})
 
-	x.Full(x.now, false) // none was lost, and the cap counts all
+	x.Full(x.now, false) // no pilot was lost, and the core time limit counts all of them
 	x.Up(x.now, x.submit(1)[0], wire.NodeID{3}, 1)
 	x.pass(51 * time.Minute).want(queue.Do{Drain: true})
 }
 
-// TestManyMornings: the pilots that a hub has submitted at night do not wear the site out.
+// Pilots that a hub submits while the launcher is disconnected do not use up the limit on replacements,
+// even over many days.
 func TestManyMornings(t *testing.T) {
 	q, now := queue.New(queue.Limits{Pilots: 1, Lost: 3}), time.Unix(1, 0)
 	for day := range byte(7) {

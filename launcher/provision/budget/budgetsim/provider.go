@@ -142,7 +142,7 @@ func (p *provider) list() iaas.Listing {
 	return l
 }
 
-// bill returns what the provider charges by a time, and how many instances lived too long.
+// bill returns the total charges at time until, and how many instances exceeded their lifetime.
 func (p *provider) bill(until time.Time) (sum iaas.Money, leaked int) {
 	for _, g := range p.guests {
 		g.endBy(until)

@@ -1,8 +1,8 @@
-// Package hosttest provides hosts in memory that answer the shell scripts of package host. It is
-// for tests of code that prepares and cleans hosts, and works inside [testing/synctest].
+// Package hosttest provides in-memory hosts that simulate the shell scripts of package host. It is for
+// tests of code that prepares and cleans hosts, and works inside [testing/synctest].
 //
-// A host does not interpret the scripts. It recognizes each by its text and has the same effect.
-// The scripts themselves are tested against real shells elsewhere.
+// A host does not interpret the scripts. It recognizes each script by its text and simulates its effect.
+// The tests of package host run the scripts in real shells.
 package hosttest
 
 import (
@@ -78,7 +78,7 @@ func (h *Host) MakeSession(id wire.SessionID) string {
 	return dir
 }
 
-// Wipe removes a session's directory and kills its processes, as a clean-up or a reboot does.
+// Wipe removes a session's directory and kills its processes, as a cleanup or a reboot does.
 func (h *Host) Wipe(dir string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
