@@ -23,14 +23,14 @@ func config() budget.Config {
 // A bench is a planner with a fake provider. The provider accepts every order unless the test sets refuse.
 type bench struct {
 	*budget.Planner
-	now      time.Time
-	demand   budget.Demand
-	refuse   func(*budget.Order) iaas.Cause
-	hidden   bool // listings are empty
-	noBoot   bool
-	resources   []iaas.Resource
-	orders   []*budget.Order
-	finished []string
+	now       time.Time
+	demand    budget.Demand
+	refuse    func(*budget.Order) iaas.Cause
+	hidden    bool // listings are empty
+	noBoot    bool
+	resources []iaas.Resource
+	orders    []*budget.Order
+	finished  []string
 }
 
 func newBench(spending *budget.Budget, cfg budget.Config, want int) *bench {

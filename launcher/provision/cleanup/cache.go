@@ -24,7 +24,7 @@ func isCache(m record.Resource) bool { return m.Details.Cache && !m.Removed }
 
 // emptyCaches removes the sites' cache directories and returns their ledger entries. It does nothing while
 // any run is active, because that run may use a cache.
-func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Made, error) {
+func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Resource, error) {
 	all, err := state.Runs()
 	if err != nil || slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Running }) {
 		return nil, err

@@ -51,10 +51,10 @@ type Options struct {
 // Report describes the result of [Run].
 type Report struct {
 	Runs      []RunReport
-	Elsewhere []record.RunInfo // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo // skipped sweeps that can be resumed, and whose sites may hold results
-	Kept      []record.Made    // pilots, files and packages that sites retain for later runs, without duplicates
-	Emptied   []record.Made    // entries like those of Kept that were in a site's cache and are now removed
+	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
+	Alone     []record.RunInfo  // skipped sweeps that can be resumed, and whose sites may hold results
+	Kept      []record.Resource // pilots, files and packages that sites retain for later runs, without duplicates
+	Emptied   []record.Resource // entries like those of Kept that were in a site's cache and are now removed
 }
 
 // RunReport describes the cleanup of one run.
@@ -290,7 +290,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 // cleanFiles ends the run's processes on a host and removes the run's files.
 func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
 	run := r.run
-	if begun := run.Ledger.Begun(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
+	if begun := run.Ledger.Header(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
 		err := fmt.Errorf("the run's files are on another machine, %s", begun.On.Name)
 		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.On.Name)
 	}
@@ -353,14 +353,14 @@ type dirLocation struct {
 
 // dirsOf returns the locations of the session's directories from the ledger's entries. If none is
 // recorded, it returns one empty dirLocation, because a directory may exist anyway.
-func dirsOf(made []record.Made, local bool) (dirs []dirLocation) {
+func dirsOf(made []record.Resource, local bool) (dirs []dirLocation) {
 	for _, m := range made {
 		if m.Kind != record.KindDir {
 			continue
 		}
-		d := dirLocation{scratch: m.What.Path}
+		d := dirLocation{scratch: m.Details.Path}
 		if m.Confirmed {
-			d = dirLocation{base: parentOf(m.What.Path, local)}
+			d = dirLocation{base: parentOf(m.Details.Path, local)}
 		}
 		if !slices.Contains(dirs, d) {
 			dirs = append(dirs, d)

@@ -182,8 +182,8 @@ func TestQueuedJobs(t *testing.T) {
 		r.dir("das", "", h)
 		known, unknown, foreign := r.submit(h, "ours"), r.submit(h, "ours"), r.submit(h, "theirs")
 		h.Start(known)
-		r.made(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Jobs: []string{string(known)}}})
-		r.planned(record.Made{Site: "das", Kind: record.KindJob, What: record.What{Name: "ours"}}) // the reply to the submission was lost
+		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(known)}}})
+		r.planned(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours"}}) // the reply to the submission was lost
 		r.wantGC(3, 0)
 		wantEmpty(t, h)
 		got := []gat.State{r.state(h, known), r.state(h, unknown), r.state(h, foreign)}

@@ -20,7 +20,7 @@ var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * ti
 // CancelQueued cancels the batch jobs of the ledger entries in made, and repeats that until the queue has
 // none of them or ctx ends. If exiting is not nil, it reports which jobs are about to exit by themselves.
 // The first round does not cancel those.
-func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Made, exiting func(gat.JobID) bool) error {
+func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, exiting func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {

@@ -74,7 +74,7 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 		r.Action = s.Decide(ctx, r)
 	}
 	if r.Action == Fetch {
-		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Begun().Out, ".")); err != nil {
+		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Header().Out, ".")); err != nil {
 			return fmt.Errorf("cannot fetch the results in %s, so they remain on the host: %w", r.Path, err)
 		}
 	}

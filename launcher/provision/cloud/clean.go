@@ -148,12 +148,12 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, onListing func(iaas
 	w := &removal{filter: iaas.Filter{Run: run.Name, Site: c.target.Site}, choose: onListing, recent: make(map[string]recentResource)}
 	for _, m := range run.Ledger.Open() {
 		if m.Site == c.target.Site && m.Kind == record.KindRented {
-			w.recent[m.What.ID] = recentResource{iaas.Resource{Kind: iaas.Kind(m.What.Name), ID: m.What.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
+			w.recent[m.Details.ID] = recentResource{iaas.Resource{Kind: iaas.Kind(m.Details.Name), ID: m.Details.ID}, time.Now().Add(min(iaas.Lag, iaas.Lag-time.Since(m.Time)))}
 		}
 	}
 	err := c.removeAll(ctx, w)
 	for _, m := range run.Ledger.Open() { // record partial progress, so that a retry need not wait for these resources to be listed
-		if t, ok := w.removed[m.What.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
+		if t, ok := w.removed[m.Details.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
 			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
 		}
 	}

@@ -150,8 +150,8 @@ func (s *Renter) recordGone(list []*budget.Instance) {
 			x.cancel()
 			delete(s.instances, in.ID)
 		}
-		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.What) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
-		s.failed(s.markRemoved(func(m record.Made) bool { return m.What.ID == in.ID || m.Host == in.ID }))
+		s.failed(s.Run.Ledger.Confirm(s.entries[in.ID], func(w *record.Details) { w.Type, w.Cost = in.Type, in.Cost.Dollars() }))
+		s.failed(s.markRemoved(func(m record.Resource) bool { return m.Details.ID == in.ID || m.Host == in.ID }))
 	}
 }
 
@@ -221,8 +221,8 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if err := errors.Join(state.sent.Validate(), ctx.Err()); err != nil {
 		return err
 	}
-	what := record.What{Name: state.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
-	if state.entry, err = s.Run.Ledger.Make(record.Made{Site: s.config.Name, Kind: record.KindOrder, What: what}); err != nil {
+	what := record.Details{Name: state.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
+	if state.entry, err = s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: what}); err != nil {
 		return err
 	}
 	market := "the provider"
@@ -305,7 +305,7 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 			}
 		}
 		state.created = slices.DeleteFunc(state.created, func(m iaas.Resource) bool { return m.ID == t.ID })
-		s.failed(s.markRemoved(func(m record.Made) bool { return m.What.ID == t.ID }))
+		s.failed(s.markRemoved(func(m record.Resource) bool { return m.Details.ID == t.ID }))
 	}
 	return nil
 }

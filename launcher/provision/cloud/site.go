@@ -286,18 +286,18 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		return true, err
 	}
 	for o, state := range s.orders {
-		err = errors.Join(err, s.Run.Ledger.Confirm(state.entry, func(w *record.What) { w.Cost = o.Cost().Dollars() }))
+		err = errors.Join(err, s.Run.Ledger.Confirm(state.entry, func(w *record.Details) { w.Cost = o.Cost().Dollars() }))
 	}
 	s.note("all instances are terminated; the run cost at most %v at this site", spent)
-	return true, errors.Join(err, s.markRemoved(func(record.Made) bool { return true }))
+	return true, errors.Join(err, s.markRemoved(func(record.Resource) bool { return true }))
 }
 
 // markRemoved marks the site's ledger entries that match which as removed.
-func (s *Renter) markRemoved(which func(record.Made) bool) (err error) {
+func (s *Renter) markRemoved(which func(record.Resource) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
 		if m.Site == s.config.Name && m.Leftover() && which(m) {
 			if m.Kind == record.KindResults {
-				s.warn(fmt.Sprintf("the results in %s were not downloaded, and are lost with their instance", m.What.Path))
+				s.warn(fmt.Sprintf("the results in %s were not downloaded, and are lost with their instance", m.Details.Path))
 			}
 			err = errors.Join(err, s.Run.Ledger.Remove(m.Seq, "the provider confirmed the removal"))
 		}
