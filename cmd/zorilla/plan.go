@@ -127,7 +127,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	for _, s := range p.Sites {
 		fmt.Fprintf(out, "\n%s\n", s.Site)
 		for _, step := range s.Steps {
-			fmt.Fprintf(out, "  %s\n", step)
+			fmt.Fprintf(out, "  %s\n", strings.ReplaceAll(step, "\n", "\n    "))
 		}
 		switch local := strings.HasPrefix(s.URLs[0], "local:"); {
 		case s.Hub != nil:

@@ -350,7 +350,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	wg.Go(func() { c.Behind = checkBehind(ctx, g, site) })
 	var public error
 	if site.Public != "" {
-		wg.Go(func() { public = host.CallPublic(ctx, o.Dial, site.Public) })
+		wg.Go(func() { public = host.DialPublic(ctx, o.Dial, site.Public) })
 	}
 	wg.Wait()
 
@@ -487,7 +487,7 @@ func lookBehind(ctx context.Context, g *gat.Site, site *sites.Site, name string)
 	}
 	defer inner.Close()
 	h := &host.Host{Name: inner.Name(), Gat: inner, Scratch: site.Scratch}
-	if err := h.Look(ctx, lookOnly, 0, nil); err != nil {
+	if err := h.Probe(ctx, lookOnly, 0, nil); err != nil {
 		c.Error = err.Error()
 	}
 	c.Platform, c.Cores, c.Scratch, c.Free = h.Platform, h.Cores, h.Base, h.Free

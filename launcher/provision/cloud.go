@@ -148,12 +148,12 @@ func (d *cloudDriver) Build(ctx context.Context, platform string) error {
 // Equip implements [cloud.Hosts].
 func (d *cloudDriver) Equip(ctx context.Context, id string, login *gat.Site) (cloud.Host, error) {
 	h := &siteHost{
-		Host:       &host.Host{Name: login.Name(), Behind: id, Gat: login},
-		site:       d.Site,
-		upkeep:     remoteUpkeep{},
-		rental:     ctx,
-		pilotToken: d.token,
-		bulk:       true,
+		Host:        &host.Host{Name: login.Name(), Behind: id, Gat: login},
+		site:        d.Site,
+		maintainer:  remoteMaintainer{},
+		instanceCtx: ctx,
+		pilotToken:  d.token,
+		bulk:        true,
 	}
 	if err := d.installer.Probe(ctx, h.Host, guest.Scratch); err != nil {
 		return nil, err
@@ -173,10 +173,10 @@ type rentedHost struct {
 }
 
 func (h rentedHost) StartHub(address string) (listening string, err error) {
-	if err := h.startHub(h.rental, true); err != nil {
+	if err := h.startHub(h.instanceCtx, true); err != nil {
 		return "", err
 	}
-	listening, err = h.listen(h.rental, wire.Listen{Host: address})
+	listening, err = h.listen(h.instanceCtx, wire.Listen{Host: address})
 	if err == nil {
 		h.addHubAddresses(listening)
 	}
@@ -185,7 +185,7 @@ func (h rentedHost) StartHub(address string) (listening string, err error) {
 
 func (h rentedHost) StartPilot(hub string, life time.Duration) error {
 	h.pilotHubs, h.pilotWalltime = []string{hub}, life
-	return h.driver.startPilot(h.rental, h.siteHost)
+	return h.driver.startPilot(h.instanceCtx, h.siteHost)
 }
 
 func (h rentedHost) Spare() {

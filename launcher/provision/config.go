@@ -24,10 +24,10 @@ import (
 type Config struct {
 	Session wire.SessionID
 
-	// Needs determines the number and size of pilots where the sites file leaves them open.
+	// Needs determines the number and size of pilots where a site's configuration does not set them.
 	Needs sites.Needs
 
-	// Lease is how long workers keep running without the launcher. A site can override it.
+	// Lease is how long workers continue to run without the launcher. A site can override it.
 	Lease time.Duration
 
 	// AgentLease is how long hubs, idle pilots and their files last without the launcher.
@@ -66,7 +66,7 @@ type Deps struct {
 	Hubs     Hubs
 	Binaries Binaries
 
-	// Rerouted is called when the launcher has got a faster connection to a pilot.
+	// Rerouted is called when the launcher has established a faster connection to a pilot.
 	Rerouted func(wire.NodeID)
 
 	Login  gat.SiteConfig // the template for all logins, without a site's name and URLs
@@ -84,7 +84,7 @@ type Deps struct {
 	Earlier map[string]*record.SavedSite
 }
 
-// Demand reports what the jobs of a session want, all together. Its methods must not block.
+// Demand reports the total needs of a session's jobs. Its methods must not block.
 type Demand interface {
 	// Over reports whether no job is left and none will follow. It is called with a site's lock
 	// held, so it must not take a lock.

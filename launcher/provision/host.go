@@ -17,13 +17,13 @@ import (
 // connections to them, and cleans up after them.
 type siteHost struct {
 	*host.Host
-	site   *Site
-	upkeep upkeep
+	site       *Site
+	maintainer maintainer
 
-	upWithHub bool            // the site counts as up once this host's hub has joined
-	rental    context.Context // is cancelled when a cloud instance is released; nil for other hosts
-	publish   []string        // files in which the hub writes its addresses
-	store     *host.Host      // a head node's shared directory, if it is not in the scratch directory
+	upWithHub   bool            // the site counts as up once this host's hub has joined
+	instanceCtx context.Context // is cancelled when a cloud instance is released; nil for other hosts
+	publish     []string        // files in which the hub writes its addresses
+	store       *host.Host      // a head node's shared directory, if it is not in the scratch directory
 
 	// These fields are set before the first pilot starts.
 	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher dials the pilots
@@ -43,13 +43,13 @@ type siteHost struct {
 	restoring       sync.Mutex // held while the host is prepared again
 	joinedAtRestore int        // the site's count of joined pilots at the last restore
 
-	soughtOldHub         atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
+	triedOldHub          atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
 	hubStarted, hubEnded atomic.Int32 // the agent numbers of the newest hub, and of the last that has exited
 	bridges              atomic.Int32 // the bridges that carry single bulk streams
 }
 
-// upkeep maintains a host after it was prepared.
-type upkeep interface {
+// maintainer maintains a host after it was prepared.
+type maintainer interface {
 	// equipped reports whether the session's directory and the pilot binary exist.
 	equipped(ctx context.Context, h *siteHost) (bool, error)
 
@@ -62,7 +62,7 @@ type upkeep interface {
 }
 
 // life returns a context that ends when the host's agents no longer need to be monitored.
-func (h *siteHost) life() context.Context { return cmp.Or(h.rental, h.site.owner.life) }
+func (h *siteHost) life() context.Context { return cmp.Or(h.instanceCtx, h.site.owner.life) }
 
 // dir returns the session's directory on the host.
 func (h *siteHost) dir() string { return h.SessionDir(h.site.cfg.Session) }
@@ -84,7 +84,7 @@ func (h *siteHost) prepare(ctx context.Context) error {
 // clean removes the session from the host and updates the ledger. It returns the leftovers on the host.
 func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	s := h.site
-	clean, err := h.upkeep.halt(ctx, h)
+	clean, err := h.maintainer.halt(ctx, h)
 	if err != nil {
 		return nil, err
 	}

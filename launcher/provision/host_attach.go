@@ -18,18 +18,18 @@ const (
 	attachTimeout     = 30 * time.Second // timeout from the start of a bridge until the link is up
 	agentStartTimeout = 15 * time.Second // timeout for a new agent to answer on its socket
 
-	// admitEvery is how often the launcher offers to renew a hub's permission to admit pilots. The
+	// renewAdmissionEvery is how often the launcher offers to renew a hub's permission to admit pilots. The
 	// permission is valid for 24 hours, and the hub accepts the offer in the second half of that time.
-	admitEvery = time.Hour
+	renewAdmissionEvery = time.Hour
 )
 
 // errNoAgent reports that no agent listens on a socket.
 var errNoAgent = errors.New("no hub or pilot is listening")
 
-// stayAttached maintains a connection to an agent's socket over the login to its host, and reconnects when
+// maintainConnection maintains a connection to an agent's socket over the login to its host, and reconnects when
 // it breaks. If up is not nil, it must have a buffer. It receives nil when the connection is made, or the
 // error that prevents it.
-func (h *siteHost) stayAttached(ctx context.Context, socket string, up chan<- error) {
+func (h *siteHost) maintainConnection(ctx context.Context, socket string, up chan<- error) {
 	s := h.site
 	isHub := socket == h.hubSocket()
 	report := func(err error) {
@@ -122,7 +122,7 @@ func (h *siteHost) attached(ctx context.Context, peer transport.Peer, isHub bool
 // awaitClose waits until a connection closes and returns the reason. Meanwhile it renews a hub's
 // permission to admit pilots.
 func (s *Site) awaitClose(ctx context.Context, peer transport.Peer, closed <-chan error) error {
-	offer := time.NewTicker(admitEvery)
+	offer := time.NewTicker(renewAdmissionEvery)
 	defer offer.Stop()
 	for {
 		select {

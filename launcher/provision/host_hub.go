@@ -26,7 +26,7 @@ const rejoinTimeout = 15 * time.Second
 func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 	s := h.site
 	var err error
-	if s.earlier != nil && !h.soughtOldHub.Swap(true) {
+	if s.earlier != nil && !h.triedOldHub.Swap(true) {
 		err = h.adoptHub()
 	} else {
 		err = h.newHub(ctx)
@@ -35,7 +35,7 @@ func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 		return err
 	}
 	up := make(chan error, 1)
-	s.wg.Go(func() { h.stayAttached(h.life(), h.hubSocket(), up) })
+	s.wg.Go(func() { h.maintainConnection(h.life(), h.hubSocket(), up) })
 	if !wait {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w", h.Hostname, port, err)
 		err = hint.Errorf(err, "choose another port with --set %s.public=HOST:PORT", s.Name())
 	} else if address != "" { // at a cloud the session has opened the port itself
-		err = host.CallPublic(ctx, s.deps.Login.Dial, address)
+		err = host.DialPublic(ctx, s.deps.Login.Dial, address)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			err = fmt.Errorf("%s refuses connections, although the hub on %s listens on port %d: a firewall rejects them, or the name belongs to another host", address, h.Hostname, port)
 		}

@@ -33,28 +33,28 @@ func (h *siteHost) recentLosses() *losses {
 // directory meanwhile. In that case restartAgent prepares the host and tries again.
 func (h *siteHost) restartAgent(ctx context.Context, start func() error) error {
 	for tries := 0; ; tries++ {
-		err := h.upkeep.restore(ctx, h)
+		err := h.maintainer.restore(ctx, h)
 		if err == nil {
 			err = start()
 		}
 		if err == nil || ctx.Err() != nil || tries == maxRestarts {
 			return err
 		}
-		if equipped, checkErr := h.upkeep.equipped(ctx, h); equipped || checkErr != nil {
+		if equipped, checkErr := h.maintainer.equipped(ctx, h); equipped || checkErr != nil {
 			return err
 		}
 	}
 }
 
-// remoteUpkeep is the [upkeep] of a host that is reached over a login.
-type remoteUpkeep struct{}
+// remoteMaintainer is the [maintainer] of a host that is reached over a login.
+type remoteMaintainer struct{}
 
-func (remoteUpkeep) equipped(ctx context.Context, h *siteHost) (bool, error) {
+func (remoteMaintainer) equipped(ctx context.Context, h *siteHost) (bool, error) {
 	return h.Equipped(ctx, h.site.cfg.Session)
 }
 
 // halt ends the site's setup commands, which may still run.
-func (remoteUpkeep) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
+func (remoteMaintainer) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
 	ids := h.processes()
 	if len(h.site.config.Setup) > 0 && len(ids) > 0 {
 		return false, h.Gat.Cancel(ctx, ids...)
@@ -65,7 +65,7 @@ func (remoteUpkeep) halt(ctx context.Context, h *siteHost) (clean bool, err erro
 // restore prepares a host again if its files are gone, as after a reboot. It does so only once,
 // because scratch space that is emptied repeatedly is useless. Losses before the next pilot has
 // joined do not count, since agents that fail to start remove the files themselves.
-func (u remoteUpkeep) restore(ctx context.Context, h *siteHost) error {
+func (u remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
 	h.restoring.Lock()
 	defer h.restoring.Unlock()

@@ -100,8 +100,8 @@ type hostsDriver struct {
 	starts    map[uint32]*pilotStart // by number
 	missed    int                    // pilots that never joined
 	lastJoin  time.Time              // when the newest pilot joined
-	resting   []*siteHost            // one entry for each pilot to start again when there is work
-	userLogin <-chan struct{}        // if not nil, pilots in resting are not restarted until this channel is closed
+	idleHosts []*siteHost            // one entry for each pilot to start again when there is work
+	userLogin <-chan struct{}        // if not nil, pilots in idleHosts are not restarted until this channel is closed
 }
 
 func newHostsDriver(s *Site) *hostsDriver {
@@ -116,10 +116,10 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 		return err
 	}
 	head := &siteHost{
-		Host:      &host.Host{Name: d.Name(), Gat: d.login.Site},
-		site:      d.Site,
-		upkeep:    remoteUpkeep{},
-		upWithHub: true,
+		Host:       &host.Host{Name: d.Name(), Gat: d.login.Site},
+		site:       d.Site,
+		maintainer: remoteMaintainer{},
+		upWithHub:  true,
 	}
 	if err := head.prepare(ctx); err != nil {
 		return err
@@ -241,7 +241,7 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 		d.installer.SkipSurvey()
 		return nil, err
 	}
-	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, site: d.Site, upkeep: head.upkeep}
+	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, site: d.Site, maintainer: head.maintainer}
 	if err := h.prepare(ctx); err != nil {
 		return nil, err
 	}

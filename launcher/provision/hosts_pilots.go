@@ -67,7 +67,7 @@ func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) i
 	d.update(func() { h.pilots = started })
 	if len(h.pilotHubs) == 0 {
 		for i := range started {
-			d.wg.Go(func() { h.stayAttached(d.owner.life, h.pilotSocket(i), nil) })
+			d.wg.Go(func() { h.maintainConnection(d.owner.life, h.pilotSocket(i), nil) })
 		}
 	}
 	if !d.earlier.Wanted(ctx) {
@@ -91,14 +91,14 @@ func (d *hostsDriver) countCores(h *siteHost) {
 // it.
 func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	d.countCores(h)
-	called := len(h.pilotHubs) == 0
+	dialed := len(h.pilotHubs) == 0
 	rec := d.cfg.bootRecord(&d.request, wire.RolePilot)
 	rec.Hubs = h.pilotHubs
 	rec.Walltime = max(rec.Walltime, boot.Duration(h.pilotWalltime))
 	token := h.pilotToken
 	var err error
 	switch {
-	case called:
+	case dialed:
 		token = newToken(wire.RolePilot, 1)
 		err = d.tokens.atLauncher(token)
 	case h.Behind != "":
@@ -111,7 +111,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	}
 	start, number := d.newStart(h)
 	rec.Start = start.number
-	if h.bulk || called {
+	if h.bulk || dialed {
 		rec.Socket = h.pilotSocket(number)
 	}
 	if number == 0 {
@@ -124,11 +124,11 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		return err
 	}
 	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
-	if h.rental == nil { // package cloud replaces the whole host if its pilot does not join
+	if h.instanceCtx == nil { // package cloud replaces the whole host if its pilot does not join
 		d.wg.Go(func() { d.watchStart(h.life(), start, p) })
 	}
-	if called {
-		d.wg.Go(func() { h.stayAttached(d.owner.life, rec.Socket, nil) })
+	if dialed {
+		d.wg.Go(func() { h.maintainConnection(d.owner.life, rec.Socket, nil) })
 	}
 	return nil
 }
@@ -291,7 +291,7 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	switch {
 	case h == nil, start != nil && start.replaced:
 	case idle && !d.status.is(record.SiteFailed):
-		d.resting = append(d.resting, h)
+		d.idleHosts = append(d.idleHosts, h)
 	default:
 		d.replacePilot(h, goneText(p, reason))
 	}
@@ -338,7 +338,7 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 		d.update(func() {
 			d.deploying--
 			if needsUser || canWait && d.status.is(record.SiteDetached) {
-				d.resting = append(d.resting, h) // retry when the login is restored
+				d.idleHosts = append(d.idleHosts, h) // retry when the login is restored
 				d.userLogin = nil
 			}
 			if needsUser {
@@ -360,16 +360,16 @@ func (d *hostsDriver) nudge() {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for wake && len(d.resting) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {
-		d.restartPilot(d.resting[0])
-		d.resting = d.resting[1:]
+	for wake && len(d.idleHosts) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {
+		d.restartPilot(d.idleHosts[0])
+		d.idleHosts = d.idleHosts[1:]
 	}
 }
 
-// mayWake reports whether the site has pilots in d.resting and is not known to be unreachable. The caller
+// mayWake reports whether the site has pilots in d.idleHosts and is not known to be unreachable. The caller
 // holds the site's lock.
 func (d *hostsDriver) mayWake() bool {
-	return len(d.resting) > 0 && (!d.status.is(record.SiteDetached) || d.err == nil)
+	return len(d.idleHosts) > 0 && (!d.status.is(record.SiteDetached) || d.err == nil)
 }
 
 func (d *hostsDriver) mayGrow() bool {
@@ -379,7 +379,7 @@ func (d *hostsDriver) mayGrow() bool {
 func (d *hostsDriver) stop(error) {
 	d.update(func() {
 		d.missed = max(d.missed, d.status.get().Submitted-d.joined)
-		d.resting = nil
+		d.idleHosts = nil
 		for _, start := range d.starts {
 			start.missed = !start.joined
 		}

@@ -75,7 +75,7 @@ func TestHostStartsAndIsCleaned(t *testing.T) {
 	})
 }
 
-func TestLedgerComesFirstOnHosts(t *testing.T) {
+func TestResourcesAreRecordedBeforeCreation(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, h := w.hostSite("lab")
 		site.Pilots = 2
@@ -105,7 +105,7 @@ func TestLedgerComesFirstOnHosts(t *testing.T) {
 	})
 }
 
-func TestNothingIsMadeWithoutLedger(t *testing.T) {
+func TestNothingIsCreatedWithoutLedger(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, h := w.hostSite("lab")
 		h.Fault(gat.OpLogIn, 1, func(context.Context) error { return w.run.Ledger.Close() })

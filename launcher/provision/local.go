@@ -83,12 +83,12 @@ func (localKind) describe(p *sitePlanner) error {
 func (localKind) newDriver(s *Site) driver { return localDriver{newHostsDriver(s)} }
 
 // A localDriver starts pilots on this machine. They dial the launcher's own socket, so nothing is
-// uploaded and no port is opened. It is also the [upkeep] of its host.
+// uploaded and no port is opened. It is also the [maintainer] of its host.
 type localDriver struct{ *hostsDriver }
 
 func (d localDriver) deploy(ctx context.Context) error {
 	d.status.set(record.SiteStarting)
-	h := &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Site}, site: d.Site, upkeep: d}
+	h := &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Site}, site: d.Site, maintainer: d}
 	d.login.noteAnswer()
 	h.Hostname, _ = os.Hostname()
 	if err := d.installer.HasPaths(ctx, h.Host); err != nil {
@@ -162,7 +162,7 @@ func (localDriver) equipped(_ context.Context, h *siteHost) (bool, error) {
 }
 
 func (localDriver) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
-	if _, err := (remoteUpkeep{}).halt(ctx, h); err != nil {
+	if _, err := (remoteMaintainer{}).halt(ctx, h); err != nil {
 		return false, err
 	}
 	return agentsLeave(ctx, h), nil

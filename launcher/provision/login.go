@@ -73,9 +73,9 @@ func (l *login) lastHubLoss() time.Time {
 	return l.hubLostAt
 }
 
-// wasAway reports whether the connection to the hub broke recently. In that case a pilot that has left or
+// recentlyDisconnected reports whether the connection to the hub broke recently. In that case a pilot that has left or
 // was never seen may have done its work under a site manager.
-func (l *login) wasAway() bool { return time.Since(l.lastHubLoss()) < recentLoss }
+func (l *login) recentlyDisconnected() bool { return time.Since(l.lastHubLoss()) < recentLoss }
 
 // nextRedial returns a channel that is closed when the user has logged in again.
 func (l *login) nextRedial() <-chan struct{} {

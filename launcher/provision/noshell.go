@@ -39,17 +39,17 @@ func (noShellKind) describe(p *sitePlanner) error {
 // parallelSubmits limits the concurrent submissions to a site without a shell.
 const parallelSubmits = 4
 
-// submitApart submits n pilots to a site without a shell. There the token is part of the job's
+// submitSeparately submits n pilots to a site without a shell. There the token is part of the job's
 // description, which the middleware may store anywhere. Each job therefore gets its own token, which
 // admits only its pilots, once. The loop withdraws the token when it stops waiting for them.
-func (d *queueDriver) submitApart(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
+func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
 	jobs := make([][]gat.JobID, d.job(n).Count)
 	each = n / len(jobs)
-	group, going := errgroup.WithContext(ctx)
+	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelSubmits)
 	for i := range jobs {
 		group.Go(func() (err error) {
-			if err := going.Err(); err != nil {
+			if err := groupCtx.Err(); err != nil {
 				return err
 			}
 			t := newToken(wire.RolePilot, each)

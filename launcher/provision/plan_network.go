@@ -19,17 +19,17 @@ func describeNetwork(site *sites.Site) string {
 		return "private network for the job on this machine: " + network.Allowed()
 	}
 	file := networkFile(site)
-	way, _ := os.ReadFile(file)
-	if info, err := os.Stat(file); err == nil && describeWay(string(way)) != "" {
-		return fmt.Sprintf("private network for the job on the login node: %s (from zorilla sites check on %s); %s", describeWay(string(way)), info.ModTime().Format(time.DateOnly), tried)
+	method, _ := os.ReadFile(file)
+	if info, err := os.Stat(file); err == nil && describeMethod(string(method)) != "" {
+		return fmt.Sprintf("private network for the job on the login node: %s (from zorilla sites check on %s); %s", describeMethod(string(method)), info.ModTime().Format(time.DateOnly), tried)
 	}
 	return "private network for the job: unknown until zorilla sites check tests the login node; " + tried
 }
 
-func describeWay(way string) string {
-	switch way {
+func describeMethod(method string) string {
+	switch method {
 	case "seccomp", "namespaces":
-		return "possible, using " + way
+		return "possible, using " + method
 	case "none":
 		return "not possible"
 	}
@@ -38,13 +38,13 @@ func describeWay(way string) string {
 
 // NoteNetwork caches the method with which a site's login node can give a job a private network:
 // "seccomp", "namespaces" or "none". Later plans show it.
-func NoteNetwork(site *sites.Site, way string) {
+func NoteNetwork(site *sites.Site, method string) {
 	file := networkFile(site)
-	if !IsRemote(site) || file == "" || describeWay(way) == "" {
+	if !IsRemote(site) || file == "" || describeMethod(method) == "" {
 		return
 	}
 	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-		os.WriteFile(file, []byte(way), 0o600) //nolint:errcheck // without the file, plans report the method as unknown
+		os.WriteFile(file, []byte(method), 0o600) //nolint:errcheck // without the file, plans report the method as unknown
 	}
 }
 

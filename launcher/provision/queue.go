@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -17,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// queueKind is a queueing system with a head node that the launcher logs in to.
+// queueKind is a batch scheduler with a head node that the launcher logs in to.
 type queueKind struct{}
 
 func (queueKind) traits(site *sites.Site) Traits {
@@ -53,7 +54,7 @@ func sharedDir(site *sites.Site) string {
 	return site.Shared
 }
 
-// holdTimeout returns how long the scheduler may hold or refuse pilots before the site is given up.
+// holdTimeout returns how long the scheduler may hold or reject pilots before the site fails.
 func holdTimeout(site *sites.Site) time.Duration {
 	return cmp.Or(site.QueueTimeout, sites.DefaultQueueTimeout)
 }
@@ -71,7 +72,7 @@ type queueDriver struct {
 	calls chan loopCall
 	wake  chan struct{} // has a buffer of one
 
-	// deploy sets these before the first submission. They do not change afterwards.
+	// deploy sets these fields before the first submission. They do not change afterwards.
 	head      *siteHost  // nil if the site has no shell
 	platform  string     // the platform of the compute nodes
 	shared    *host.Host // the directory that nodes share with the head node, or nil
@@ -85,10 +86,10 @@ type queueDriver struct {
 
 	notedQueues sync.Map // the names that noteQueue has reported
 
-	// These are for callers that must not wait for the loop.
-	growing   atomic.Bool  // more pilots may still join
-	asked     atomic.Int64 // the wall time of the latest submission
-	nodeCores atomic.Int64 // the cores of the largest node; 0 means unknown
+	// These fields are for callers that must not wait for the loop.
+	growing      atomic.Bool  // more pilots may still join
+	lastWalltime atomic.Int64 // the wall time of the latest submission
+	nodeCores    atomic.Int64 // the cores of the largest node; 0 means unknown
 }
 
 // newQueueDriver returns a driver and starts its loop, which ends with the provisioner's context.
@@ -112,13 +113,13 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		return gat.AtSite(d.Name(), err)
 	}
 	if d.config.NoHub {
-		d.status.warn(noHubWarning + noHubHint)
+		d.status.warn(hint.Add(noHubWarning, enableHubHint(d.Name())))
 	}
 	d.status.set(record.SiteConnecting)
 	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
-	info := d.describeInBackground(ctx) // while the head node is prepared
+	info := d.describeInBackground(ctx) // runs while the head node is prepared
 	if !d.traits.Shell {
 		d.status.warn(noHubWarning)
 		d.status.set(record.SiteStarting)
@@ -137,7 +138,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		return ctx.Err()
 	}
 	d.call(func(l *queueLoop) { l.phase = active })
-	// Stop waits for this goroutine, so no submission begins during the clean-up.
+	// Stop waits for this goroutine, so no submission begins during the cleanup.
 	d.owner.spawn(func(ctx context.Context) {
 		<-ctx.Done()
 		d.call(func(l *queueLoop) { l.phase = stopped })
@@ -167,14 +168,14 @@ func (d *queueDriver) describeInBackground(ctx context.Context) func() gat.Queue
 	}
 }
 
-// describe asks the queueing system about its queues and nodes.
+// describe asks the scheduler about its queues and nodes.
 func (d *queueDriver) describe(ctx context.Context) gat.QueueInfo {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	defer d.expectAnswer()()
 	info, err := d.login.Describe(ctx)
 	if err != nil {
-		d.log.Info("the queueing system does not describe itself", "error", err)
+		d.log.Info("cannot list the scheduler's queues and nodes", "error", err)
 	}
 	return info
 }
@@ -187,7 +188,7 @@ func (d *queueDriver) fitNodes(info gat.QueueInfo) {
 	}
 	d.nodeCores.Store(int64(largest))
 	if most == 0 {
-		most = largest // the scheduler chooses
+		most = largest // the queue is unknown, so the scheduler may choose any node
 	}
 	if request.AllCores {
 		d.resources.Cores = max(d.resources.Cores, most)
@@ -229,11 +230,11 @@ func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	d.call(func(l *queueLoop) { l.pilotDown(p, reason) })
 }
 
-func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.denied(err) }
+func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.handleDenied(err) }
 
-// denied gives the site up, because the next job would be denied too. It does nothing while other
-// nodes run pilots.
-func (d *queueDriver) denied(err error) {
+// handleDenied makes the site fail, because the next job would be denied too. It does nothing while other nodes
+// run pilots.
+func (d *queueDriver) handleDenied(err error) {
 	alone := false
 	d.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
 	if alone {
@@ -251,9 +252,9 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	if !d.earlier.Wanted(ctx) {
 		return false
 	}
-	ids, err := d.findLost(ctx, doubt{since: time.Now().Add(-doubtTime)})
+	ids, err := d.findLost(ctx, unconfirmedSubmission{since: time.Now().Add(-submitSettleTime)})
 	if err != nil { // their pilots are counted when they join
-		d.log.Info("jobs of the earlier launcher not found", "error", err)
+		d.log.Info("cannot find the jobs of the previous launcher", "error", err)
 	}
 	each := 1
 	if d.config.Shape == gat.Multi {
@@ -264,7 +265,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		l.submissions = int(d.deps.Keys.Epoch) << 16 // so that boot files get new names
 		l.submitted(ids, each, nil)
 		if d.config.MaxCoreHours > 0 {
-			l.queue.GiveUp(errors.New("how much of max_core_hours is left is not known, so no more pilots are submitted"))
+			l.queue.GiveUp(errors.New("no more pilots are submitted, because it is unknown how much of max_core_hours the previous launcher used"))
 		}
 	})
 	return true

@@ -29,7 +29,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	defer cancel()
 	var waiting []gat.JobID
 	deployed, left := false, make(chan struct{})
-	d.call(func(l *queueLoop) { waiting, deployed, l.left = l.queue.Idle(), l.phase != preparing, left })
+	d.call(func(l *queueLoop) { waiting, deployed, l.noPilots = l.queue.Idle(), l.phase != preparing, left })
 	if !deployed && d.earlier == nil {
 		return nil
 	}

@@ -18,13 +18,13 @@ import (
 
 // The timing of grow orders.
 const (
-	growTimeout = 45 * time.Second // the hub finishes a running command before it answers
-	growPause   = 2 * time.Second  // the minimum time between two orders
-	growFirst   = 20 * time.Second // the delay of the first order; many runs are over by then
-	growEvery   = time.Minute      // how often the hub may run each scheduler command
-	growAway    = 30 * time.Second // how long the launcher must be silent before the hub acts
-	growLife    = 24 * time.Hour   // the lifetime of an order; equals that of a hub's permission to admit pilots
-	growRenew   = 4 * time.Hour    // an order is renewed after this time, so that it lasts through a night
+	growTimeout      = 45 * time.Second // the hub finishes a running command before it answers
+	growPause        = 2 * time.Second  // the minimum time between two orders
+	growFirst        = 20 * time.Second // the delay of the first order; many runs are over by then
+	growEvery        = time.Minute      // how often the hub may run each scheduler command
+	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub acts
+	growTTL          = 24 * time.Hour   // the lifetime of an order; equals that of a hub's permission to admit pilots
+	growRenew        = 4 * time.Hour    // an order is renewed after this time, so that it lasts through a night
 )
 
 // growName is the name of the script that a hub submits.
@@ -33,18 +33,18 @@ const growName = "grow"
 // growth is the loop's view of the hub's grow order. The order instructs the hub to replace lost pilots
 // and to cancel surplus ones while the launcher is disconnected.
 type growth struct {
-	script *growScript // nil until it was rendered
-	never  bool        // the backend cannot render a script
-	jobs   []gat.JobID // the jobs that the hub has submitted
+	script      *growScript // nil until it was rendered
+	unsupported bool        // the backend cannot render a script
+	jobs        []gat.JobID // the jobs that the hub has submitted
 
 	order   wire.GrowOrder // the last order that was accepted
 	hub     wire.NodeID    // the hub that accepted it
 	hubLoss time.Time      // the login's lastHubLoss at the last check
 
-	first   time.Time   // no order is sent before this time
-	sending bool        // an order is in progress
-	to      wire.NodeID // the hub that the last order was sent to
-	again   time.Time   // that hub gets no other order before this time
+	first     time.Time   // no order is sent before this time
+	sending   bool        // an order is in progress
+	to        wire.NodeID // the hub that the last order was sent to
+	notBefore time.Time   // that hub gets no other order before this time
 }
 
 // A growScript holds the commands with which a hub submits a pilot. It does not change.
@@ -91,7 +91,7 @@ func (d *queueDriver) hubPilots() int {
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
 		return 0 // a hub counts neither core hours nor the pilots of a job
 	}
-	walltime := cmp.Or(d.config.Walltime, min(time.Duration(d.asked.Load()), time.Hour), time.Hour)
+	walltime := cmp.Or(d.config.Walltime, min(time.Duration(d.lastWalltime.Load()), time.Hour), time.Hour)
 	return min(wire.MaxGrowJobs, d.request.Count()*(3+int(d.login.lease/walltime)))
 }
 
@@ -108,7 +108,7 @@ func (d *queueDriver) linkedHub() wire.NodeID {
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	d, g := l.d, &l.growth
 	hub := d.linkedHub()
-	if g.never || g.sending || d.deps.Demand.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
+	if g.unsupported || g.sending || d.deps.Demand.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
 		return time.Time{}
 	}
 	if l.submitting {
@@ -128,14 +128,14 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	if !loss.Equal(g.hubLoss) { // the hub may have acted while the launcher was disconnected
 		g.hubLoss, g.hub = loss, wire.NodeID{}
 	}
-	if o == nil || g.hub == hub && same(o, &g.order) && d.current(l.usableScript(hub)) {
+	if o == nil || g.hub == hub && sameOrder(o, &g.order) && d.current(l.usableScript(hub)) {
 		return now.Add(growRenew / 4)
 	}
-	if g.to == hub && now.Before(g.again) {
-		return g.again
+	if g.to == hub && now.Before(g.notBefore) {
+		return g.notBefore
 	}
 	o.Seq = g.order.Seq + 1
-	g.sending, g.to, g.again = true, hub, now.Add(growPause)
+	g.sending, g.to, g.notBefore = true, hub, now.Add(growPause)
 	d.owner.spawn(func(ctx context.Context) {
 		accepted, err := d.sendOrder(ctx, hub, o)
 		d.call(func(l *queueLoop) { l.orderSent(o, accepted, err) })
@@ -147,9 +147,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 // if no order can express the current state.
 func (l *queueLoop) orderNow() *wire.GrowOrder {
 	d := l.d
-	o := &wire.GrowOrder{Interval: growEvery, Away: growAway, TTL: growLife}
+	o := &wire.GrowOrder{Interval: growEvery, Away: growOfflineAfter, TTL: growTTL}
 	if d.cfg.Poll > 0 {
-		o.Interval, o.Away = d.cfg.Poll, growAway/2
+		o.Interval, o.Away = d.cfg.Poll, growOfflineAfter/2
 	}
 	for _, id := range l.queue.Useful() {
 		if !wire.IsGrowJob(string(id)) || len(o.Jobs) == wire.MaxGrowJobs {
@@ -165,8 +165,8 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	return o
 }
 
-// same reports whether two orders are equivalent.
-func same(a, b *wire.GrowOrder) bool {
+// sameOrder reports whether two orders are equivalent.
+func sameOrder(a, b *wire.GrowOrder) bool {
 	return a.Pilots == b.Pilots && a.MaxSubmits == b.MaxSubmits && slices.Equal(a.Jobs, b.Jobs)
 }
 
@@ -174,13 +174,13 @@ func same(a, b *wire.GrowOrder) bool {
 func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 	d := l.d
 	g := &l.growth
-	g.sending, g.never = false, errors.Is(err, gat.ErrCannot)
+	g.sending, g.unsupported = false, errors.Is(err, gat.ErrCannot)
 	g.hub = wire.NodeID{}
 	if accepted {
 		g.order, g.hub = *o, g.to
 	}
 	if err != nil && d.owner.work.Err() == nil {
-		g.again = time.Now().Add(growFirst)
+		g.notBefore = time.Now().Add(growFirst)
 		d.log.Info("cannot send the grow order to the hub", "error", err)
 	}
 }
@@ -192,10 +192,10 @@ func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Gr
 	if err != nil {
 		return false, err
 	}
-	if news, err := d.takeOver(report); err != nil || news {
+	if changed, err := d.takeOver(report); err != nil || changed {
 		return false, err
 	}
-	texts, err := d.growTexts(ctx, hub)
+	texts, err := d.growCommands(ctx, hub)
 	if err != nil {
 		return false, err
 	}
@@ -224,7 +224,7 @@ func (d *queueDriver) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowO
 
 // takeOver adopts the jobs that the hub has submitted, and drops those that it has cancelled.
 // It reports whether there were any.
-func (d *queueDriver) takeOver(report *wire.Grown) (news bool, err error) {
+func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
 	var grown, cancelled []gat.JobID
 	d.call(func(l *queueLoop) {
 		for _, j := range report.Jobs {
@@ -232,7 +232,7 @@ func (d *queueDriver) takeOver(report *wire.Grown) (news bool, err error) {
 			switch {
 			case j.Cancelled && !l.queue.Dropped(id):
 				cancelled = append(cancelled, id)
-			case j.State == wire.GrowDone && l.queue.Unseen(id) && d.login.wasAway():
+			case j.State == wire.GrowDone && l.queue.Unseen(id) && d.login.recentlyDisconnected():
 				l.queue.Drop([]gat.JobID{id})
 			case j.Ours && !j.Cancelled && j.State != wire.GrowDone && !slices.Contains(l.growth.jobs, id):
 				grown = append(grown, id)
@@ -256,9 +256,9 @@ func (d *queueDriver) takeOver(report *wire.Grown) (news bool, err error) {
 	return true, nil
 }
 
-// growTexts returns the commands with which the hub submits a pilot. It renders them and uploads
+// growCommands returns the commands with which the hub submits a pilot. It renders them and uploads
 // the job script to the head node, unless the previous script is still valid.
-func (d *queueDriver) growTexts(ctx context.Context, hub wire.NodeID) (*gat.SubmitScripts, error) {
+func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID) (*gat.SubmitScripts, error) {
 	var old *growScript
 	var most int
 	d.call(func(l *queueLoop) { old, most = l.usableScript(hub), l.queue.Limit() })
@@ -280,7 +280,7 @@ func (d *queueDriver) growTexts(ctx context.Context, hub wire.NodeID) (*gat.Subm
 			return nil, err
 		}
 		token := newToken(wire.RolePilot, joinsPerPilot*(most+d.hubPilots()))
-		if err := d.equip(ctx, &s.spec, token); err != nil {
+		if err := d.addPilotCommand(ctx, &s.spec, token); err != nil {
 			return nil, err
 		}
 		s.token = token.Name

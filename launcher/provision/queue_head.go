@@ -25,8 +25,8 @@ const (
 
 // The values of SiteChanged.Files for a site without a shared directory.
 const (
-	fetched = "fetched from the hub"
-	handed  = "handed over by the scheduler"
+	filesFromHub      = "fetched from the hub"
+	filesViaScheduler = "handed over by the scheduler"
 )
 
 // maxListen limits the addresses on which a hub listens for the pilots of a queue.
@@ -34,7 +34,7 @@ const maxListen = 3
 
 // deployHead prepares the head node and starts a hub there that compute nodes can reach.
 func (d *queueDriver) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
-	d.head = &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Head()}, site: d.Site, upkeep: headNode{}}
+	d.head = &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Head()}, site: d.Site, maintainer: headNode{}}
 	if err := d.prepare(ctx); err != nil {
 		return err
 	}
@@ -95,9 +95,9 @@ func (d *queueDriver) prepare(ctx context.Context) error {
 		case d.shared != nil:
 			c.Files = path.Dir(d.shared.Base)
 		case d.config.NoHub:
-			c.Files = handed
+			c.Files = filesViaScheduler
 		default:
-			c.Files = fetched
+			c.Files = filesFromHub
 		}
 	})
 	return head.recordCaches(d.cfg.bootRecord(&d.request, wire.RolePilot))
@@ -151,8 +151,8 @@ func private(address string) bool {
 	return err == nil && (ip.IsPrivate() || ip.Is4() && ip.As4()[0] == 100 && ip.As4()[1]&0xc0 == 64)
 }
 
-// headNode is the upkeep of a host that runs no pilots.
-type headNode struct{ remoteUpkeep }
+// headNode is the maintainer of a host that runs no pilots.
+type headNode struct{ remoteMaintainer }
 
 // halt does nothing: drain ends the jobs, and the hub leaves by itself.
 func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }

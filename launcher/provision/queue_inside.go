@@ -22,24 +22,24 @@ var insideScript string
 // adds its process ID.
 const insideSocket = "pilot.sock"
 
-// callSoon is the delay from the start of a job until the launcher connects to its pilot through the
+// insideConnectDelay is the delay from the start of a job until the launcher connects to its pilot through the
 // scheduler.
-const callSoon = time.Second
+const insideConnectDelay = time.Second
 
-// bringTimeout limits the transfer of the pilot binary to a node through the scheduler.
-const bringTimeout = 2 * time.Minute
+// deliverTimeout limits the transfer of the pilot binary to a node through the scheduler.
+const deliverTimeout = 2 * time.Minute
 
-// slow handles running jobs whose pilots have not joined yet, possibly because of their setup commands.
-func (d *queueDriver) slow(ctx context.Context, ids []gat.JobID, reached bool) {
+// handleSlow handles running jobs whose pilots have not joined yet, possibly because of their setup commands.
+func (d *queueDriver) handleSlow(ctx context.Context, ids []gat.JobID, reached bool) {
 	if reached || !d.tryInside(ctx, ids, "! "+loginenv.SetupRuns) {
 		d.noteSlowSetup()
 	}
 }
 
-// late handles running jobs whose pilots have not joined in time.
-func (d *queueDriver) late(ctx context.Context, ids []gat.JobID, reached bool) {
+// handleLate handles running jobs whose pilots have not joined in time.
+func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID, reached bool) {
 	if reached || !d.tryInside(ctx, ids, "exit 0") {
-		d.failed(ctx, ids, func(id gat.JobID) error {
+		d.handleFailed(ctx, ids, func(id gat.JobID) error {
 			return fmt.Errorf("job %s is running, but its pilot did not connect to the hub (%s) within %v", id, d.hubText(), joinTimeout+setupTimeout(d.config))
 		})
 	}
@@ -60,19 +60,19 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script str
 	d.call(func(l *queueLoop) {
 		switched = !l.reached
 		if switched {
-			l.callInside(ids)
+			l.switchToInside(ids)
 		}
 	})
 	return switched
 }
 
-// bringInside sends the pilot binary from the head node to the start script that waits for it on
+// deliverPilotInside sends the pilot binary from the head node to the start script that waits for it on
 // a node of a job. It has no effect if the pilot already runs.
-func (d *queueDriver) bringInside(ctx context.Context, id gat.JobID, node int) error {
+func (d *queueDriver) deliverPilotInside(ctx context.Context, id gat.JobID, node int) error {
 	if d.shared != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()
 	command := d.insideCommand(id, "bring")
 	command.Input = d.head.Binary
@@ -96,33 +96,33 @@ func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c g
 	return err
 }
 
-// The warning for a cluster without a hub, and the advice for a site whose hub is disabled.
-const (
-	noHubWarning = "without a hub, results that are not downloaded before a pilot exits are lost"
-	noHubHint    = `; to change that, remove hub = "none" from the site`
-)
+// noHubWarning is the warning for a cluster without a hub.
+const noHubWarning = "without a hub, results that are not downloaded before a pilot exits are lost"
 
-// callInside switches to connecting to pilots through the scheduler. Jobs that are already running cannot
+// enableHubHint returns the hint for a site whose hub is disabled.
+func enableHubHint(site string) string { return "add --set " + site + ".hub=auto to start a hub" }
+
+// switchToInside switches to connecting to pilots through the scheduler. Jobs that are already running cannot
 // be reached that way, so they are cancelled and do not count as failures.
-func (l *queueLoop) callInside(running []gat.JobID) {
+func (l *queueLoop) switchToInside(running []gat.JobID) {
 	if !l.inside {
 		l.d.status.warn("the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; " + noHubWarning)
 	}
 	l.inside = true
 	l.queue.Drop(running)
-	l.queue.SetJoin(callSoon)
+	l.queue.SetJoin(insideConnectDelay)
 	l.unwanted = append(l.unwanted, running...)
 }
 
-// stayInside maintains a connection through the scheduler to the pilot on a node of a job. If it never
+// maintainInsideConnection maintains a connection through the scheduler to the pilot on a node of a job. If it never
 // connects, it reports the job as failed.
-func (d *queueDriver) stayInside(ctx context.Context, id gat.JobID, node int) {
+func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID, node int) {
 	wait := redialBackoff.First
 	began, linked := time.Now(), wire.NodeID{} // linked is zero until the first connection
 	for ctx.Err() == nil {
 		closed := make(chan error, 4)
 		var peer transport.Peer
-		err := d.bringInside(ctx, id, node)
+		err := d.deliverPilotInside(ctx, id, node)
 		if err == nil {
 			peer, err = d.attachInside(ctx, id, node, closed)
 		}
@@ -139,7 +139,7 @@ func (d *queueDriver) stayInside(ctx context.Context, id gat.JobID, node int) {
 		case d.ending():
 			return
 		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && time.Since(began) > joinTimeout+setupTimeout(d.config):
-			d.failed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
+			d.handleFailed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
 				return fmt.Errorf("cannot reach the pilot of job %s through the scheduler: %w", id, err)
 			})
 			return

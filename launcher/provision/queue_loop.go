@@ -16,12 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A queueLoop owns the changing state of a site with a queueing system. One goroutine
-// runs all its methods, so it has no lock.
+// A queueLoop owns the mutable state of a site with a scheduler. One goroutine runs all its methods, so it
+// has no lock.
 //
 // The loop never waits for a login, a disk or another loop. For such work it starts a goroutine, which
-// returns its result through [queueDriver.call]. Any goroutine may therefore wait for this loop,
-// including the loop of the launcher's node.
+// returns its result through [queueDriver.call]. Any goroutine may therefore wait for this loop, including
+// the loop of the launcher's node.
 type queueLoop struct {
 	d *queueDriver
 
@@ -30,11 +30,11 @@ type queueLoop struct {
 
 	submitting  bool // a submission is in progress
 	submissions int
-	issued      []wire.Token // the tokens of the latest submissions
-	doubt       doubt        // set if the answer to the last submission was lost
-	growth      growth       // what the hub does while the launcher is away
+	issued      []wire.Token          // the tokens of the latest submissions
+	unconfirmed unconfirmedSubmission // set if the answer to the last submission was lost
+	growth      growth                // the order that the hub follows while the launcher is disconnected
 
-	ownTokens map[gat.JobID]string // the name of each job's token; see [queueDriver.submitApart]
+	ownTokens map[gat.JobID]string // the name of each job's token; see [queueDriver.submitSeparately]
 	hubs      []string             // the public hubs at the last step
 
 	unwanted   []gat.JobID // the jobs to cancel next
@@ -44,9 +44,9 @@ type queueLoop struct {
 	reached bool // a pilot has reached a hub by itself
 
 	reportedFailure bool // the site's failure was reported to the user
-	reportedSilence bool // the scheduler's silence was reported to the user
+	reportedSilence bool // the user was warned that the scheduler does not respond
 
-	left chan struct{} // closed when no pilot is up; nil unless drain waits for that
+	noPilots chan struct{} // closed when no pilot is up; nil unless drain waits for that
 }
 
 // A phase is a stage in the life of a queueLoop. The phases follow in this order.
@@ -71,7 +71,7 @@ func newQueueLoop(d *queueDriver) *queueLoop {
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
 	if site.NoHub {
-		limits.Join, limits.Setup = callSoon, 0
+		limits.Join, limits.Setup = insideConnectDelay, 0
 	}
 	return &queueLoop{d: d, queue: queue.New(limits), inside: site.NoHub, ownTokens: make(map[gat.JobID]string)}
 }
@@ -122,9 +122,9 @@ func (l *queueLoop) run() {
 // if only an event can cause more work.
 func (l *queueLoop) step() <-chan time.Time {
 	d := l.d
-	if l.left != nil && l.queue.Counts().Up == 0 {
-		close(l.left)
-		l.left = nil
+	if l.noPilots != nil && l.queue.Counts().Up == 0 {
+		close(l.noPilots)
+		l.noPilots = nil
 	}
 	if l.phase != active || d.owner.work.Err() != nil {
 		return nil
@@ -146,7 +146,7 @@ func (l *queueLoop) step() <-chan time.Time {
 	return time.After(time.Until(next))
 }
 
-// updateDemand tells the queue whether more pilots are wanted.
+// updateDemand informs the queue whether more pilots are wanted.
 func (l *queueLoop) updateDemand(now time.Time) {
 	d := l.d
 	wanted, ending := d.deps.Demand.Wants(now, d.Name())
@@ -161,10 +161,10 @@ func (l *queueLoop) updateDemand(now time.Time) {
 }
 
 // do starts the actions that the queue has decided on.
-func (l *queueLoop) do(next queue.Do) {
+func (l *queueLoop) do(next queue.Actions) {
 	d := l.d
 	if next.Drain {
-		d.status.warn(fmt.Sprintf("max_core_hours = %g is reached: its pilots leave", d.config.MaxCoreHours))
+		d.status.warn(fmt.Sprintf("the limit of %g core hours (max_core_hours) is reached, so the site's pilots are stopped", d.config.MaxCoreHours))
 		next.Cancel = l.queue.Unfinished()
 	}
 	l.withdraw(slices.Concat(next.Cancel, next.Late, next.Ended))
@@ -182,26 +182,26 @@ func (l *queueLoop) do(next queue.Do) {
 	case l.inside:
 		for _, id := range next.Late {
 			for node := range l.queue.Pilots(id) {
-				d.wg.Go(func() { d.stayInside(d.owner.life, id, node) })
+				d.wg.Go(func() { d.maintainInsideConnection(d.owner.life, id, node) })
 			}
 		}
 	case len(next.Late) > 0:
-		d.owner.spawn(func(ctx context.Context) { d.late(ctx, next.Late, reached) })
+		d.owner.spawn(func(ctx context.Context) { d.handleLate(ctx, next.Late, reached) })
 	case len(next.Slow) > 0:
-		d.owner.spawn(func(ctx context.Context) { d.slow(ctx, next.Slow, reached) })
+		d.owner.spawn(func(ctx context.Context) { d.handleSlow(ctx, next.Slow, reached) })
 	}
-	if len(next.Ended) > 0 && d.login.wasAway() {
+	if len(next.Ended) > 0 && d.login.recentlyDisconnected() {
 		l.queue.Drop(next.Ended)
 		d.nudge()
 	} else if len(next.Ended) > 0 {
 		d.owner.spawn(func(ctx context.Context) {
-			d.failed(ctx, next.Ended, func(id gat.JobID) error { return fmt.Errorf("job %s ended before its pilot called", id) })
+			d.handleFailed(ctx, next.Ended, func(id gat.JobID) error { return fmt.Errorf("job %s ended before its pilot connected", id) })
 		})
 	}
 	if next.Submit > 0 {
-		doubt := l.doubt
+		unconfirmed := l.unconfirmed
 		l.submitting = true
-		d.owner.spawn(func(ctx context.Context) { d.submit(ctx, next.Submit, doubt) })
+		d.owner.spawn(func(ctx context.Context) { d.submit(ctx, next.Submit, unconfirmed) })
 	}
 }
 
@@ -209,9 +209,9 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	d := l.d
 	l.reached = l.reached || !l.inside
 	if l.queue.Up(time.Now(), gat.JobID(p.Job), p.ID, int(p.Offer.Cores)) {
-		d.log.Info("the scheduler runs a job again", "job", p.Job, "node", p.Name)
+		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
 	}
-	walltime := cmp.Or(time.Duration(d.asked.Load()), d.config.Walltime, d.maxWalltime)
+	walltime := cmp.Or(time.Duration(d.lastWalltime.Load()), d.config.Walltime, d.maxWalltime)
 	d.deps.Observer.Lasts(time.Now(), p, walltime, cmp.Or(d.config.Walltime, d.longestWalltime()))
 	counts := l.queue.Counts()
 	d.status.change(func(c *record.SiteChanged) {
@@ -223,7 +223,7 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	d := l.d
 	why := queue.Lost
-	if d.login.wasAway() {
+	if d.login.recentlyDisconnected() {
 		why = queue.Expired
 	}
 	if d.leftIdle(reason) {
@@ -236,7 +236,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
 	case wire.ReasonRequeued:
 		why = queue.Restarted
-		d.log.Info("the scheduler runs a job again", "job", p.Job, "node", p.Name)
+		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
 	}
 	l.queue.Down(time.Now(), p.ID, why)
 }
@@ -268,7 +268,7 @@ func (l *queueLoop) publish(now time.Time) {
 			s.State = record.SiteQueued
 		}
 	})
-	// This comes last, so that a job that fails for lack of pilots finds the reason.
+	// Notify the observer last, so that the reason is available to a job that fails for lack of pilots.
 	if d.growing.Swap(growing) != growing {
 		d.deps.Observer.Changed()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -16,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// QueuePlan describes what a run would request from a queueing system.
+// QueuePlan describes what a run would request from a scheduler.
 type QueuePlan struct {
 	Jobs   int    `json:"jobs"`             // the number of jobs in the first submission
 	Nodes  int    `json:"nodes"`            // nodes per job
@@ -33,43 +34,44 @@ type QueuePlan struct {
 
 func (queueKind) describe(p *sitePlanner) error {
 	site := p.site
-	p.step("log in to the head node by %s", p.logins())
+	p.step("log in to the head node with %s", p.logins())
 	if site.NoHub {
-		p.step("bring the pilot to %s on the head node, removed at the end%s", p.scratch(), p.keptText())
-		p.step("no hub on the head node: links to the pilots run through the scheduler's own commands")
-		p.step("%s", noHubWarning+noHubHint)
+		p.step("upload the pilot to %s on the head node; remove the run's files at the end%s", p.scratch(), p.keptText())
+		p.step("start no hub on the head node; connect to the pilots through the scheduler's commands")
+		p.step("%s", hint.Add(noHubWarning, enableHubHint(site.Name)))
 		p.port("none on the head node")
 	} else {
-		p.step("a hub on the head node, at the lowest priority, in %s there, removed at the end", p.scratch())
-		p.step("what is not home when a pilot must leave waits with the hub, in half of what is free there at most")
-		p.port("a TCP port of the hub on each address of the head node that leads to compute nodes, at most %d, for them", maxListen)
+		p.step("start a hub on the head node at the lowest priority, with files in %s; remove them at the end", p.scratch())
+		p.step("store results at the hub if a pilot exits before they are downloaded, using at most half of the free disk space")
+		p.port("up to %d TCP ports of the hub, one on each address of the head node that faces compute nodes, for their pilots", maxListen)
 		p.hub(maxListen)
 	}
 	p.port("%s", directPort)
 	switch {
 	case sharedDir(site) != "":
-		p.step("bring %s to %s, from where the compute nodes start it, removed at the end%s", p.binaryText(), site.Shared, p.keptText())
+		p.step("upload %s to %s, where the compute nodes start it; remove the run's files at the end%s", p.binaryText(), site.Shared, p.keptText())
 	case site.Shared == sharedNone:
 		p.step("%s", DescribeUpload(site, p.binaryText()))
 	default:
-		p.step("%s, unless scratch on the head node turns out to be on a network file system: then they are put and started there", DescribeUpload(site, p.binaryText()))
+		p.step("%s", DescribeUpload(site, p.binaryText()))
+		p.step("if the head node's scratch directory is on a network file system, start the pilots from there instead")
 	}
 	p.runs(loginScripts...)
 	p.runs(insideScriptName)
 	return describeSubmission(p)
 }
 
-// DescribeUpload describes how the pilot binary gets to compute nodes that share no directory
-// with the head node. The text uses the given phrase for the binary.
+// DescribeUpload describes how the pilot binary reaches compute nodes that share no directory with the
+// head node. The text uses the given phrase for the binary.
 func DescribeUpload(site *sites.Site, binary string) string {
-	token, from := "the token travels in the script body", "fetches "+binary+" from the hub"
+	token, from := "the job script contains a join token", "downloads "+binary+" from the hub"
 	switch traits := TraitsOf(site); {
 	case traits.NeedsPublicHub:
-		token, from = "a token that is good once travels in the job's description", "fetches "+binary+" from a public hub"
+		token, from = "the job description contains a single-use join token", "downloads "+binary+" from a public hub"
 	case !traits.Hub:
-		from = "gets " + binary + " from the head node through the scheduler's own commands"
+		from = "receives " + binary + " from the head node through the scheduler's commands"
 	}
-	return token + ", with a small start that " + from + " and checks its SHA-256"
+	return token + " and a short start script, which " + from + " and verifies its SHA-256"
 }
 
 // describeSubmission builds the first submission as the driver does, and has the backend render it.
@@ -84,17 +86,17 @@ func describeSubmission(p *sitePlanner) error {
 		Cores:  p.Pilots * max(1, spec.Resources.Cores),
 	}
 	p.Queue = q
-	p.step("submit %s, and cancel those that still wait when the job has what it wants", submissionText(spec, p.traits.Shell))
+	p.step("submit %s; cancel queued pilots once the job has all its workers", submissionText(spec, p.traits.Shell))
 	if r := spec.Resources; r.Walltime > 0 && r.Queue == "" && p.traits.Scheduler != wire.GridEngine {
 		p.step("if the default queue does not allow %s, use a queue that does, or name the queues that fit", format.FormatDuration(r.Walltime))
 	}
-	p.step("a pilot finds scratch on its own node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
+	p.step("use a scratch directory on each compute node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
 	if p.traits.Shell {
-		p.step("ask the queue at most once in 60 s, for all runs of yours together")
+		p.step("poll the scheduler at most once a minute, for all your runs together")
 	} else {
-		p.step("ask the queue at most once in 60 s")
+		p.step("poll the scheduler at most once a minute")
 	}
-	p.step("give the site up when the scheduler holds pilots, or takes none, for %s", format.FormatDuration(holdTimeout(site)))
+	p.step("give up on the site if the scheduler holds or rejects pilots for %s", format.FormatDuration(holdTimeout(site)))
 	describeCost(p)
 	p.leases()
 	if err := addPlaceholderCommand(p, &spec); err != nil {
@@ -105,19 +107,20 @@ func describeSubmission(p *sitePlanner) error {
 	return err
 }
 
-// submissionText describes the jobs of a submission and their resources. Arrays is false where
+// submissionText describes the jobs of a submission and their resources. The argument arrays is false if
 // each job is submitted separately.
 func submissionText(spec gat.JobSpec, arrays bool) string {
 	r := spec.Resources
 	var text string
 	switch {
 	case r.Nodes > 1:
-		text = fmt.Sprintf("one job of %d nodes, a pilot on each", r.Nodes)
+		text = fmt.Sprintf("one batch job of %d nodes, with one pilot per node", r.Nodes)
 	case spec.Count > 1 && r.Shape != gat.Single && arrays:
-		text = fmt.Sprintf("%d jobs, a pilot each, as an array where the system has them", spec.Count)
+		text = fmt.Sprintf("%d batch jobs (as a job array if supported), with one pilot each", spec.Count)
 	default:
-		text = fmt.Sprintf("%d %s, a pilot each", spec.Count, format.Plural(spec.Count, "job"))
+		text = fmt.Sprintf("%d batch %s, with one pilot each", spec.Count, format.Plural(spec.Count, "job"))
 	}
+	separator := ": "
 	for _, part := range []struct {
 		set  bool
 		text string
@@ -132,7 +135,8 @@ func submissionText(spec gat.JobSpec, arrays bool) string {
 		{r.Constraint != "", "constraint " + r.Constraint},
 	} {
 		if part.set {
-			text += ", " + part.text
+			text += separator + part.text
+			separator = ", "
 		}
 	}
 	return text
@@ -144,22 +148,23 @@ func describeCost(p *sitePlanner) {
 	note := ""
 	switch {
 	case r.Cores == 0 && r.Slots == 0:
-		note = ", counting one core where the site says nothing, and not whole nodes"
+		note = ", assuming one core per pilot (more if the scheduler grants whole nodes)"
 	case r.Exclusive:
-		note = ", not counting the rest of whole nodes"
+		note = ", plus the unused cores of whole nodes"
 	}
 	q.CoreHours = float64(q.Cores) * p.opts.Walltime.Hours()
 	if limit > 0 && (q.CoreHours == 0 || limit < q.CoreHours) {
 		q.CoreHours = limit
 	}
 	if q.CoreHours > 0 {
-		p.step("at most %.4g core hours%s", q.CoreHours, note)
+		p.step("use at most %.4g core hours%s", q.CoreHours, note)
 		return
 	}
-	p.step("%d core hours for each hour that all pilots are up%s; --walltime of the job or max_core_hours of the site bounds it", q.Cores, note)
+	text := fmt.Sprintf("use %d core %s per hour while all pilots run%s", q.Cores, format.Plural(q.Cores, "hour"), note)
+	p.step("%s", hint.Add(text, "to limit the total, add --walltime DURATION or --set "+p.Site+".max_core_hours=N"))
 }
 
-// addPlaceholderCommand completes a submission like [queueDriver.equip]. It uses placeholders of
+// addPlaceholderCommand completes a submission like [queueDriver.addPilotCommand]. It uses placeholders of
 // the right length for secrets and for values that only the site can supply.
 func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	const address = "192.0.2.255:65535"
@@ -192,7 +197,7 @@ func Render(backends []gat.Backend, site *sites.Site, spec gat.JobSpec) (gat.Ren
 	u := site.URLs[0]
 	b := gat.Serving(backends, u.Scheme)
 	if b == nil {
-		return gat.Rendering{}, fmt.Errorf("unknown scheme %q", u.Scheme)
+		return gat.Rendering{}, fmt.Errorf("unknown URL scheme %q", u.Scheme)
 	}
 	r, ok := b.(gat.Renderer)
 	if !ok {

@@ -11,12 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// namesTimeout limits the query for the names that a scheduler knows. Without an answer nothing is
-// submitted, since the wrong queue or account might be charged.
+// namesTimeout limits the query for the names, such as queues and accounts, that a scheduler knows.
+// Without an answer nothing is submitted, because the wrong queue or account might be charged.
 const namesTimeout = 2 * time.Minute
 
-// addNames sets the resources of a pilot. It adds those of a job script's names that the scheduler
-// knows, and reports them to the user.
+// addNames sets the resources of a pilot. It adds the names from a job script, such as its queue and
+// account, that the scheduler knows, and reports them to the user.
 func (d *queueDriver) addNames(ctx context.Context) error {
 	request := &d.request
 	d.resources = pilotResources(request)

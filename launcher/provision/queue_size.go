@@ -8,17 +8,18 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Defaults for pilots in a queue, where the sites file gives no size.
+// Defaults for the size of pilots at a cluster.
 const (
 	defaultPilotCores = 8         // unless one worker needs more
 	maxWholeNodes     = 4         // for a sweep whose tasks take one node each
-	minPilotMemory    = 256 << 20 // bytes; the pilot itself needs some
+	minPilotMemory    = 256 << 20 // bytes; the pilot process itself needs memory
 )
 
 // wholeMemoryFlag asks Slurm for all memory of a node.
@@ -34,7 +35,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	} else {
 		limitToRemaining(r, job.Needs)
 	}
-	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a file, the job supplies the defaults
+	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a sites file, the job supplies the defaults
 		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // per pilot
 		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
 		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
@@ -89,13 +90,10 @@ func choosePilots(r *sites.PilotRequest, n sites.Needs) {
 	if r.Pilots == 1 && !r.AutoSized {
 		return
 	}
-	where := "under [site." + site.Name + "]"
-	if site.File == "" {
-		where += " in a sites file"
-	}
+
 	cores = r.Pilots * each
-	r.Note = fmt.Sprintf("asks %s for %d %s; pilots = ..., cores = ... and walltime = ... %s change that",
-		site.Kind.Queue, cores, format.Plural(cores, "core"), where)
+	text := fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, cores, format.Plural(cores, "core"))
+	r.Note = hint.Add(text, fmt.Sprintf("to change the request, add --set %[1]s.pilots=N, --set %[1]s.cores=N or --set %[1]s.walltime=DURATION", site.Name))
 }
 
 // sizeForScript gives each pilot the size that the job script would have had as a job of its
@@ -162,7 +160,7 @@ func namesText(names, used []gat.Name) string {
 		parts = append(parts, "uses the script's "+strings.Join(known, ", "))
 	}
 	if len(unknown) > 0 {
-		parts = append(parts, "left out, as only its own cluster knows them: "+strings.Join(unknown, ", "))
+		parts = append(parts, "the script's settings that this site does not know are left out: "+strings.Join(unknown, ", "))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -17,39 +17,39 @@ import (
 
 // Limits on submissions.
 const (
-	submitTimeout = 2 * time.Minute
-	submitHalt    = 3 * time.Second // how long a submission may continue after the session has stopped
-	maxBatchToken = 64              // how many of the latest submissions have a valid token
-	joinsPerPilot = 3               // a scheduler may run a job again
+	submitTimeout   = 2 * time.Minute
+	submitStopGrace = 3 * time.Second // how long a submission may continue after the session has stopped
+	maxBatchToken   = 64              // number of recent submissions whose tokens remain valid
+	joinsPerPilot   = 3               // more than one, because a scheduler may rerun a job
 )
 
 // submit submits n pilots. If the answer to an earlier submission was lost, it first searches for that
 // submission's jobs, and submits nothing if it finds any.
-func (d *queueDriver) submit(ctx context.Context, n int, unsure doubt) {
+func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmedSubmission) {
 	d.awaitRentedHub(ctx)
 	// A submission in progress gets time to finish when the session stops, so that its jobs are known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(submitHalt, cancel) })
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(submitStopGrace, cancel) })
 	defer stop()
-	ids, err := d.findLost(sctx, unsure)
-	each := unsure.each
+	ids, err := d.findLost(sctx, unconfirmed)
+	each := unconfirmed.each
 	if err == nil {
-		unsure = doubt{}
+		unconfirmed = unconfirmedSubmission{}
 	}
 	if err == nil && len(ids) == 0 && ctx.Err() == nil {
 		if d.head == nil {
-			ids, each, err = d.submitApart(ctx, sctx, n)
+			ids, each, err = d.submitSeparately(ctx, sctx, n)
 		} else {
 			ids, each, err = d.trySubmit(ctx, sctx, n, newToken(wire.RolePilot, joinsPerPilot*n))
 		}
 		if errors.Is(err, gat.ErrUnsure) {
-			unsure = doubt{time.Now(), each}
+			unconfirmed = unconfirmedSubmission{time.Now(), each}
 		}
 	}
 	err = d.explainRefusal(err, n)
 	d.call(func(l *queueLoop) {
-		l.submitting, l.doubt = false, unsure
+		l.submitting, l.unconfirmed = false, unconfirmed
 		l.submitted(ids, each, err)
 	})
 }
@@ -63,7 +63,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 	if err == nil || d.owner.work.Err() != nil {
 		return
 	}
-	d.log.Info("not submitted", "error", err)
+	d.log.Info("the submission failed", "error", err)
 	if errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed) {
 		l.queue.Postpone(now)
 		return
@@ -78,8 +78,8 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) 
 	spec := d.job(n)
 	d.noteQueue(spec.Resources)
 	each = n / spec.Count
-	d.asked.Store(int64(spec.Resources.Walltime))
-	if err := d.equip(ctx, &spec, t); err != nil {
+	d.lastWalltime.Store(int64(spec.Resources.Walltime))
+	if err := d.addPilotCommand(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
 	seq, err := d.ledger.Add(record.KindJob, "", record.Details{Name: spec.Name})
@@ -93,13 +93,13 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) 
 	case len(ids) > 0:
 		err = errors.Join(err, d.ledger.Confirm(seq, func(w *record.Details) { w.Jobs = jobTexts(ids) }))
 	case err != nil && gat.ClassOf(err) != gat.Transient && sctx.Err() == nil:
-		err = errors.Join(err, d.ledger.Remove(seq, "refused by the scheduler"))
+		err = errors.Join(err, d.ledger.Remove(seq, "rejected by the scheduler"))
 	}
 	return ids, each, err
 }
 
-// admit makes a token valid at the site's hub. It makes it valid at the launcher for pilots that
-// come through the scheduler or a public hub.
+// admit makes a token valid at the site's hub. For pilots that connect through the scheduler or a public
+// hub, it makes the token valid at the launcher.
 func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) error {
 	if inside {
 		return d.tokens.atLauncher(t)
@@ -121,9 +121,9 @@ func (l *queueLoop) addToken(t wire.Token) int {
 	return l.submissions
 }
 
-// equip gives a submission its command and a boot record with a token.
-// The record goes into the shared directory, or else travels with the job.
-func (d *queueDriver) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
+// addPilotCommand gives a submission its command and a boot record with a token. The record is written to the shared
+// directory if there is one, and is otherwise submitted with the job.
+func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
 	var number int
 	var inside bool // this can change during a run
 	d.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })
@@ -153,8 +153,8 @@ func (d *queueDriver) equip(ctx context.Context, spec *gat.JobSpec, t wire.Token
 		if !inside {
 			program.Hubs, program.Name = slices.Concat(d.addresses, d.publicHubs(d.platform)), d.cfg.BinaryName
 			if len(program.Hubs) == 0 {
-				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: d.Name(), Err: fmt.Errorf("no public hub has the pilot for %s", d.platform),
-					Hint: "write public at a site of that platform; a cloud with public_hub needs --max-cost, and a type of that platform"}
+				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: d.Name(), Err: fmt.Errorf("no public hub has the pilot binary for %s", d.platform),
+					Hint: "add --set SITE.public=HOST:PORT for a site of that platform; a cloud with public_hub needs --max-cost and an instance type of that platform"}
 			}
 		}
 		data, err := d.tokens.encodeBoot(rec, t)
@@ -195,28 +195,28 @@ func startFromShared(spec *gat.JobSpec, session wire.SessionID, binary, bootFile
 	spec.Stderr = stderrFile
 }
 
-// doubtTime is how long a scheduler may still be processing a submission whose answer was lost.
-const doubtTime = 10 * time.Second
+// submitSettleTime is how long a scheduler may still be processing a submission whose answer was lost.
+const submitSettleTime = 10 * time.Second
 
-// A doubt describes a submission whose answer was lost. Its jobs may be in the queue.
-type doubt struct {
+// An unconfirmedSubmission describes a submission whose answer was lost. Its jobs may be in the queue.
+type unconfirmedSubmission struct {
 	since time.Time // zero if there is no such submission
 	each  int       // the pilots in each of its jobs
 }
 
-// findLost looks for the jobs of a submission whose answer was lost: they have the session's
-// name, and the loop does not know them. This may take a minute, since all runs share one listing.
-func (d *queueDriver) findLost(ctx context.Context, unsure doubt) (ids []gat.JobID, err error) {
-	if unsure.since.IsZero() {
+// findLost searches for the jobs of a submission whose answer was lost: they have the session's name, and
+// the loop does not know them. This may take a minute, because all runs share one listing.
+func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmission) (ids []gat.JobID, err error) {
+	if unconfirmed.since.IsZero() {
 		return nil, nil
 	}
-	settled := doubtTime
+	settled := submitSettleTime
 	if d.cfg.Poll > 0 {
 		settled = min(settled, d.cfg.Poll)
 	}
-	found, err := d.login.Find(ctx, jobName(d.cfg.Session), unsure.since.Add(settled))
+	found, err := d.login.Find(ctx, jobName(d.cfg.Session), unconfirmed.since.Add(settled))
 	if err != nil && !errors.Is(err, gat.ErrCannot) {
-		return nil, fmt.Errorf("look for jobs of a submission whose answer was lost: %w", err)
+		return nil, fmt.Errorf("search the queue for the jobs of an unconfirmed submission: %w", err)
 	}
 	d.call(func(l *queueLoop) {
 		for _, st := range found {
@@ -228,7 +228,7 @@ func (d *queueDriver) findLost(ctx context.Context, unsure doubt) (ids []gat.Job
 	if err := d.recordFound(ids); err != nil {
 		return nil, err
 	}
-	d.log.Info("jobs found of a submission whose answer was lost", "jobs", len(ids))
+	d.log.Info("found the jobs of an unconfirmed submission", "jobs", len(ids))
 	return ids, nil
 }
 

@@ -61,7 +61,7 @@ func TestQueueSubmitsAndCancelsSurplus(t *testing.T) {
 	})
 }
 
-func TestQueueRefusesForGood(t *testing.T) {
+func TestPermanentRefusalFailsTheSite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 1)
 		site.File, site.Keys = "/home/me/sites.toml", map[string]int{"queue": 9}
@@ -81,7 +81,7 @@ func TestQueueRefusesForGood(t *testing.T) {
 	})
 }
 
-func TestQueueRefusesForAWhile(t *testing.T) {
+func TestTemporaryRefusalIsRetried(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 1)
 		q.fail(gat.OpSubmit, gatmem.Fail(gat.Permanent, "limit reached"))

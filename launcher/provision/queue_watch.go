@@ -14,10 +14,10 @@ import (
 
 // The timing of queries and cancellations.
 const (
-	cancelTimeout   = time.Minute
-	cancelAgain     = 10 * time.Second // the delay after a failed cancellation
-	slowAnswer      = 10 * time.Second // the user is warned after this time without an answer
-	firstQueryDelay = 5 * time.Second  // the delay of the first query; an idle queue has started the job by then
+	cancelTimeout    = time.Minute
+	cancelRetryDelay = 10 * time.Second // the delay after a failed cancellation
+	slowAnswer       = 10 * time.Second // the user is warned after this time without an answer
+	firstQueryDelay  = 5 * time.Second  // the delay of the first query; an idle queue has started the job by then
 )
 
 // follow counts the pilots of new jobs, and starts to watch the jobs.
@@ -44,7 +44,7 @@ func (d *queueDriver) watch(ctx context.Context, ids []gat.JobID) {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			d.call(func(l *queueLoop) { l.queue.Told(time.Now(), st) })
+			d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), st) })
 		case !silent:
 			d.log.Info("the scheduler does not respond", "error", err)
 			d.unanswered("the scheduler does not respond, retrying: " + shortText(err))
@@ -72,8 +72,8 @@ func (d *queueDriver) unanswered(text string) {
 	})
 }
 
-// failed handles jobs that produced no pilot. The function symptom returns the error for each job.
-func (d *queueDriver) failed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
+// handleFailed handles jobs that produced no pilot. The function symptom returns the error for each job.
+func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom func(gat.JobID) error) {
 	output := d.lastOutput(ctx)
 	var denied error
 	d.call(func(l *queueLoop) {
@@ -89,7 +89,7 @@ func (d *queueDriver) failed(ctx context.Context, ids []gat.JobID, symptom func(
 		}
 	})
 	if denied != nil {
-		d.denied(denied)
+		d.handleDenied(denied)
 	}
 }
 
@@ -119,6 +119,6 @@ func (d *queueDriver) cancel(ctx context.Context, ids []gat.JobID) {
 			return
 		}
 		d.log.Info("cannot cancel jobs", "error", err)
-		backoff.Sleep(ctx, cancelAgain)
+		backoff.Sleep(ctx, cancelRetryDelay)
 	}
 }

@@ -35,7 +35,7 @@ type Site struct {
 	config  *sites.Site // request.Site
 	traits  Traits
 	number  int               // the site's position in the session, from 0
-	earlier *record.SavedSite // nil unless a previous launcher has created something here
+	earlier *record.SavedSite // nil unless a previous launcher has created resources at this site
 
 	log       *slog.Logger
 	status    *reporter
@@ -52,8 +52,8 @@ type Site struct {
 
 	// mu guards the fields below, and the counters of the site's hosts and of a hostsDriver.
 	mu        sync.Mutex
-	hosts     []*siteHost // the hosts on which something may have been created
-	deploying int         // operations in progress that may bring pilots
+	hosts     []*siteHost // the hosts on which resources may have been created
+	deploying int         // operations in progress that may start pilots
 	joined    int         // pilots that have ever joined
 	err       error       // why the site has failed
 	finishing bool
@@ -132,7 +132,7 @@ func (s *Site) Failure() error {
 // PilotUp counts a pilot that has joined.
 func (s *Site) PilotUp(p wire.Peer) {
 	if p.Offer.Slots == 0 {
-		return // it has joined only to report why it cannot work
+		return // the pilot has joined only to report why it cannot work
 	}
 	s.status.note(freeText(s.Name(), p.Offer, s.deps.Demand.Workload().Cores, s.runsTasks()))
 	s.driver.pilotUp(p)
@@ -184,7 +184,7 @@ func (s *Site) run(ctx context.Context, detection error) {
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
 	if s.deps.Earlier != nil && s.Paid() {
-		return gat.SiteErrorf(s.Name(), "its cap was for the launcher that died, so nothing more is rented")
+		return gat.SiteErrorf(s.Name(), "no more instances are rented, because the spending cap applied only to the previous launcher")
 	}
 	if s.traits.Deferred && s.earlier == nil {
 		if err := awaitShortage(ctx, s.deps.Demand, s.request.After); err != nil {
@@ -216,8 +216,8 @@ func awaitShortage(ctx context.Context, demand Demand, after time.Duration) erro
 	}
 }
 
-// update runs f under the site's lock. It then tells the observer that the result of MayGrow or
-// Failure may have changed.
+// update runs f under the site's lock. It then notifies the observer that the result of MayGrow or Failure
+// may have changed.
 func (s *Site) update(f func()) {
 	s.mu.Lock()
 	f()
@@ -238,12 +238,12 @@ func (s *Site) expectPilots(within time.Duration) {
 	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), within) })
 }
 
-// reportKilled tells the launcher's node that an agent is certainly dead.
+// reportKilled notifies the launcher's node that an agent is certainly dead.
 func (s *Site) reportKilled(id wire.NodeID) {
 	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, wire.Reason{Code: wire.ReasonKilled}) })
 }
 
-// ending reports whether the clean-up has begun.
+// ending reports whether the cleanup has begun.
 func (s *Site) ending() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,8 +253,8 @@ func (s *Site) ending() bool {
 // needed reports whether the session still has a use for the site's pilots.
 func (s *Site) needed() bool { return !s.ending() && !s.deps.Demand.Over() }
 
-// waitsForWork reports whether pilots wait for more work, leave when none comes, and are started
-// again on demand.
+// waitsForWork reports whether pilots wait for more work, leave when none arrives, and are started again
+// on demand.
 func (s *Site) waitsForWork() bool { return s.cfg.Idle > 0 }
 
 // leftIdle reports whether a pilot has left for lack of work, which is not a loss.
@@ -268,7 +268,7 @@ func (s *Site) leftIdle(reason wire.Reason) bool {
 // runsTasks reports whether the workers run the tasks of a sweep. Only sweeps can be taken over.
 func (s *Site) runsTasks() bool { return s.cfg.Needs.Elastic || s.deps.Earlier != nil }
 
-// addHost registers a host for the clean-up.
+// addHost registers a host for the cleanup.
 func (s *Site) addHost(h *siteHost) {
 	s.login.noteUse()
 	s.mu.Lock()
@@ -304,7 +304,7 @@ func (s *Site) close() {
 }
 
 func goneText(p wire.Peer, reason wire.Reason) string {
-	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(format.Reason(reason), "no reason known"))
+	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(format.Reason(reason), "reason unknown"))
 }
 
 // maxErrorText limits the bytes of an error in an event, since each host can add to it.

@@ -14,10 +14,10 @@ import (
 // transferred bytes and records the bridge's exit status.
 type BridgeConn struct {
 	gat.Process
-	moved  func(sent, got int)
-	silent atomic.Bool   // the bridge's output has ended
-	ended  chan struct{} // closed when the bridge has exited
-	status int           // exit status; valid once ended is closed
+	moved       func(sent, got int)
+	outputEnded atomic.Bool   // the bridge's output has ended
+	ended       chan struct{} // closed when the bridge has exited
+	status      int           // exit status; valid once ended is closed
 }
 
 // NewBridgeConn returns a connection over p. It calls moved with the byte counts of each write and read,
@@ -37,7 +37,7 @@ func (c *BridgeConn) Read(p []byte) (int, error) {
 	n, err := c.Stdout().Read(p)
 	c.moved(0, n)
 	if err != nil {
-		c.silent.Store(true)
+		c.outputEnded.Store(true)
 	}
 	return n, err
 }
@@ -52,8 +52,8 @@ func (c *BridgeConn) Write(p []byte) (int, error) {
 // Close ends the bridge. If the bridge's output has already ended, Close first waits up to a second for
 // its exit status.
 func (c *BridgeConn) Close() error {
-	if c.silent.Load() {
-		c.rest()
+	if c.outputEnded.Load() {
+		c.awaitExit()
 	}
 	return c.Process.Close()
 }
@@ -61,8 +61,8 @@ func (c *BridgeConn) Close() error {
 // CloseWrite closes the bridge's stdin.
 func (c *BridgeConn) CloseWrite() error { return c.Stdin().Close() }
 
-// rest waits up to a second for the bridge to exit, and reports whether it has.
-func (c *BridgeConn) rest() bool {
+// awaitExit waits up to a second for the bridge to exit, and reports whether it has.
+func (c *BridgeConn) awaitExit() bool {
 	select {
 	case <-c.ended:
 		return true
@@ -74,7 +74,7 @@ func (c *BridgeConn) rest() bool {
 // NoAgent reports whether the bridge exited because the host has no agent. A missing pilot binary counts
 // too, because agents remove the binary when they leave.
 func (c *BridgeConn) NoAgent() bool {
-	return c.rest() && (c.status == boot.ExitNoAgent || c.status == exitNotFound)
+	return c.awaitExit() && (c.status == boot.ExitNoAgent || c.status == exitNotFound)
 }
 
 var _ io.ReadWriteCloser = (*BridgeConn)(nil)

@@ -2,7 +2,7 @@
 # item that remains. The function gat_remove is defined above.
 # Arguments: base directory, name of the session's directory, pilot binary to
 # remove (may be empty), tenths of a second to wait for agents to leave.
-base=$1 dir=$1/$2 binary=$3 patience=$4
+base=$1 dir=$1/$2 binary=$3 grace=$4
 gat_tell=yes
 
 # agents prints the PIDs of the session's agents that still run on this host. Each agent
@@ -55,7 +55,7 @@ s-????????) ;;
 *) echo "not the name of a session directory: $2" >&2; exit 1 ;;
 esac
 tries=0
-while [ -e "$dir" ] && [ $tries -lt "$patience" ]; do
+while [ -e "$dir" ] && [ $tries -lt "$grace" ]; do
 	# An agent writes its PID file at startup. If none has after half a second, stop waiting.
 	[ $tries -ge 5 ] && [ -z "$(agents)" ] && break
 	sleep 0.1 2>/dev/null || sleep 1

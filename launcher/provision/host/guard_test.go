@@ -22,7 +22,7 @@ func TestGuard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sign := func(t *testing.T, dir, host string) {
+	startAgent := func(t *testing.T, dir, host string) {
 		agent := exec.Command("sleep", "60")
 		if err := agent.Start(); err != nil {
 			t.Fatal(err)
@@ -49,8 +49,8 @@ func TestGuard(t *testing.T) {
 			}
 			return ""
 		}, false},
-		"agent running":            {func(t *testing.T, dir string) string { sign(t, dir, host); return "" }, true},
-		"agent on another host":    {func(t *testing.T, dir string) string { sign(t, dir, "another"); return "" }, true},
+		"agent running":            {func(t *testing.T, dir string) string { startAgent(t, dir, host); return "" }, true},
+		"agent on another host":    {func(t *testing.T, dir string) string { startAgent(t, dir, "another"); return "" }, true},
 		"linked directory exists":  {func(t *testing.T, dir string) string { return t.TempDir() }, true},
 		"linked directory is gone": {func(t *testing.T, dir string) string { return dir + "gone" }, false},
 	} {
@@ -105,7 +105,7 @@ func TestGuard(t *testing.T) {
 }
 
 // A long cleanup reports progress by writing newlines to stderr.
-func TestCleanTells(t *testing.T) {
+func TestCleanReportsProgress(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "base", "s-abcdefgh")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -116,20 +116,20 @@ func TestCleanTells(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var said strings.Builder
+	var stderr strings.Builder
 	cmd := exec.Command("/bin/sh", "-c", CleanScript, "sh", filepath.Dir(dir), filepath.Base(dir), "", "0")
-	cmd.Stderr = &said
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil || string(out) != "end\n" {
 		t.Errorf("clean: %v, %q", err, out)
 	}
-	if !strings.HasPrefix(said.String(), "\n\n\n") {
-		t.Errorf("stderr after removing 3500 files = %q, want three leading newlines", said.String())
+	if !strings.HasPrefix(stderr.String(), "\n\n\n") {
+		t.Errorf("stderr after removing 3500 files = %q, want three leading newlines", stderr.String())
 	}
 }
 
 // The cleanup script kills processes that a worker left running.
-func TestCleanEndsStrays(t *testing.T) {
+func TestCleanKillsOrphans(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "base", "s-abcdefgh")
 	inner := filepath.Join(dir, "worker")

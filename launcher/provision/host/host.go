@@ -99,27 +99,27 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 		return nil, err
 	}
 	defer p.Close()
-	scriptRuns(ctx)
-	said, err := gat.Collect(ctx, heard{p, &countingReader{p.Stderr(), func(int) { scriptRuns(ctx) }}}, stdin, maxAnswer, maxAnswer)
+	noteScriptProgress(ctx)
+	result, err := gat.Collect(ctx, watchedProcess{p, &countingReader{p.Stderr(), func(int) { noteScriptProgress(ctx) }}}, stdin, maxAnswer, maxAnswer)
 	switch {
 	case err != nil:
-		return said.Stdout, err
-	case said.Status > 128:
-		return said.Stdout, &gat.Error{Class: gat.Transient, Op: gat.OpRun, Err: fmt.Errorf("the remote shell was killed by signal %d", said.Status-128)}
-	case said.Status != 0:
-		return said.Stdout, &scriptError{status: said.Status, stderr: strings.TrimSpace(string(said.Stderr))}
+		return result.Stdout, err
+	case result.Status > 128:
+		return result.Stdout, &gat.Error{Class: gat.Transient, Op: gat.OpRun, Err: fmt.Errorf("the remote shell was killed by signal %d", result.Status-128)}
+	case result.Status != 0:
+		return result.Stdout, &scriptError{status: result.Status, stderr: strings.TrimSpace(string(result.Stderr))}
 	}
-	return said.Stdout, nil
+	return result.Stdout, nil
 }
 
-// heard wraps a process so that output on its stderr resets the watchdog. A slow script writes newlines to
+// watchedProcess wraps a process so that output on its stderr resets the watchdog. A slow script writes newlines to
 // stderr to show progress.
-type heard struct {
+type watchedProcess struct {
 	gat.Process
 	stderr io.Reader
 }
 
-func (h heard) Stderr() io.Reader { return h.stderr }
+func (h watchedProcess) Stderr() io.Reader { return h.stderr }
 
 func firstLine(b []byte) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(b)), "\n")

@@ -96,10 +96,10 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 		return err
 	}
 	digests := make(map[string]string)
-	if b := in.atHand(ctx, UsualPlatform); b != nil {
+	if b := in.readyBinary(ctx, UsualPlatform); b != nil {
 		digests[UsualPlatform] = b.Digest
 	}
-	if err := in.cfg.Retry(ctx, h, "probing "+h.Name, func() error { return h.Look(ctx, in.cfg.Session, in.cfg.Lease, digests) }); err != nil {
+	if err := in.cfg.Retry(ctx, h, "probing "+h.Name, func() error { return h.Probe(ctx, in.cfg.Session, in.cfg.Lease, digests) }); err != nil {
 		return err
 	}
 	in.cfg.Progress.Answered(h.Platform)
@@ -124,7 +124,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	}
 	if keep && h.Platform != UsualPlatform {
 		// The first probe checked only for a cached binary of UsualPlatform.
-		if err := h.Look(ctx, in.cfg.Session, in.cfg.Lease, map[string]string{h.Platform: b.Digest}); err != nil {
+		if err := h.Probe(ctx, in.cfg.Session, in.cfg.Lease, map[string]string{h.Platform: b.Digest}); err != nil {
 			return err
 		}
 		if h.CachedPilot != "" {
@@ -158,8 +158,8 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	})
 }
 
-// atHand returns the pilot binary, or nil if it is still being built.
-func (in *Installer) atHand(ctx context.Context, platform string) *binary.Binary {
+// readyBinary returns the pilot binary, or nil if it is still being built.
+func (in *Installer) readyBinary(ctx context.Context, platform string) *binary.Binary {
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
 	b, err := in.cfg.Binaries.Find(ctx, platform)

@@ -25,16 +25,16 @@ type Facts struct {
 	Free        int64    // free scratch space in bytes
 	Gzip        bool     // gzip is installed
 	FS          string   // file system type of the scratch space, such as "ext4" or "nfs4"; empty if unknown
-	AtHome      bool     // scratch is in the home directory
+	InHomeDir   bool     // scratch is in the home directory
 	Refused     []string // scratch directories that were not usable, with reasons
 
 	Policy    policy.Policy // the policy of the host's administrator
 	PolicyErr error         // error from reading or parsing the policy
 }
 
-// Look probes the host and sets h.Facts. The map digests holds the SHA-256 of each available pilot binary,
+// Probe probes the host and sets h.Facts. The map digests holds the SHA-256 of each available pilot binary,
 // by platform.
-func (h *Host) Look(ctx context.Context, session wire.SessionID, lease time.Duration, digests map[string]string) error {
+func (h *Host) Probe(ctx context.Context, session wire.SessionID, lease time.Duration, digests map[string]string) error {
 	args := []string{string(session), h.Scratch, seconds(lease), h.Beside}
 	for platform, digest := range digests {
 		args = append(args, platform+"="+digest)
@@ -69,7 +69,7 @@ func (f *Facts) ScratchError(name string) error {
 // ParseFacts parses the output of [ProbeScript].
 func ParseFacts(out []byte) (Facts, error) {
 	var f Facts
-	var allowed strings.Builder
+	var policyText strings.Builder
 	for line := range strings.Lines(string(out)) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
 		switch key {
@@ -91,11 +91,11 @@ func ParseFacts(out []byte) (Facts, error) {
 		case "fs":
 			f.FS = value
 		case "home":
-			f.AtHome = true
+			f.InHomeDir = true
 		case "tool":
 			f.Gzip = f.Gzip || value == "gzip"
 		case "policy":
-			allowed.WriteString(value + "\n")
+			policyText.WriteString(value + "\n")
 		case "nopolicy":
 			f.PolicyErr = errors.New(policy.Path + ": cannot be read")
 		case "refused":
@@ -103,7 +103,7 @@ func ParseFacts(out []byte) (Facts, error) {
 		}
 	}
 	if f.PolicyErr == nil {
-		if f.Policy, f.PolicyErr = policy.Parse([]byte(allowed.String())); f.PolicyErr != nil {
+		if f.Policy, f.PolicyErr = policy.Parse([]byte(policyText.String())); f.PolicyErr != nil {
 			f.PolicyErr = fmt.Errorf("%s: %w", policy.Path, f.PolicyErr)
 		}
 	}
@@ -119,7 +119,7 @@ func ParseFacts(out []byte) (Facts, error) {
 // Networked reports whether the host's scratch space is on a file system that other hosts probably share.
 // The home directory does not count, because it has a quota and may not be shared.
 func (f *Facts) Networked() bool {
-	if f.AtHome {
+	if f.InHomeDir {
 		return false
 	}
 	switch f.FS {

@@ -88,9 +88,9 @@ own() {
 	echo "base $base"
 }
 
-# room DIRECTORY prints the directory's free space in KiB, its file system type,
+# disk_info DIRECTORY prints the directory's free space in KiB, its file system type,
 # and whether it is in the home directory.
-room() {
+disk_info() {
 	echo "free $(df -Pk "$1" 2>/dev/null | awk 'NR==2 {print $4}')"
 	kind=$(df -PT "$1" 2>/dev/null | awk 'NR==2 {print $2}')
 	[ -n "$kind" ] || kind=$(stat -f -c %T "$1" 2>/dev/null)
@@ -113,14 +113,14 @@ for parent in "$@"; do
 	esac
 	if [ "$session" = - ]; then
 		rmdir "$base" 2>/dev/null
-		room "$parent"
+		disk_info "$parent"
 		echo "base ${base%.$$}"
 		exit 0
 	fi
 	dir=$base/s-$session
 	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot create the directory"; continue; }
 	guard "$dir" "$lease" "$beside"
-	room "$base"
+	disk_info "$base"
 	if [ -n "$digest" ] && [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && intact "$base/pilot-$digest"; then
 		touch "$base/pilot-$digest" # mark the cached binary as recently used
 		echo "pilot $base/pilot-$digest"

@@ -13,13 +13,13 @@ import (
 )
 
 // A probe that is interrupted while it tests a directory leaves no files behind.
-func TestLookEnded(t *testing.T) {
+func TestInterruptedProbeLeavesNoFiles(t *testing.T) {
 	t.Parallel()
-	t.Run("terminated", func(t *testing.T) { endLook(t, syscall.SIGTERM) })
-	t.Run("killed", func(t *testing.T) { endLook(t, syscall.SIGKILL) })
+	t.Run("terminated", func(t *testing.T) { interruptProbe(t, syscall.SIGTERM) })
+	t.Run("killed", func(t *testing.T) { interruptProbe(t, syscall.SIGKILL) })
 }
 
-func endLook(t *testing.T, sig syscall.Signal) {
+func interruptProbe(t *testing.T, sig syscall.Signal) {
 	scratch, tools := t.TempDir(), t.TempDir()
 	began := filepath.Join(tools, "began")
 	if err := syscall.Mkfifo(began, 0o600); err != nil {
@@ -28,14 +28,14 @@ func endLook(t *testing.T, sig syscall.Signal) {
 	if err := gattest.WriteProgram(filepath.Join(tools, "df"), []byte("#!/bin/sh\necho now >"+began+"\nexec sleep 60\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	look := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "60", "")
-	look.Env = append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"))
+	probe := exec.Command("/bin/sh", "-c", ProbeScript, "sh", "abcdefgh", scratch, "60", "")
+	probe.Env = append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"))
 	unread, stderr := pipe(t)
 	unread.Close() // simulate a closed connection
 	ended, alive := pipe(t)
-	look.Stderr, look.ExtraFiles = stderr, []*os.File{alive}
-	look.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := look.Start(); err != nil {
+	probe.Stderr, probe.ExtraFiles = stderr, []*os.File{alive}
+	probe.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := probe.Start(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.ReadFile(began); err != nil {
@@ -44,8 +44,8 @@ func endLook(t *testing.T, sig syscall.Signal) {
 	if made, _ := filepath.Glob(filepath.Join(scratch, "*", ".probe.*")); len(made) != 1 {
 		t.Errorf("found %d temporary files of the probe, want 1", len(made))
 	}
-	syscall.Kill(-look.Process.Pid, sig)
-	look.Wait()
+	syscall.Kill(-probe.Process.Pid, sig)
+	probe.Wait()
 	alive.Close()
 	ended.Read(make([]byte, 1)) // waits for all processes of the script
 	if sig == syscall.SIGKILL {

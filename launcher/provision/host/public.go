@@ -16,9 +16,9 @@ import (
 // publicTimeout limits a connection attempt to the public address of a hub.
 const publicTimeout = 5 * time.Second
 
-// CallPublic tests whether the public address of a hub accepts connections. Its error names the likely
+// DialPublic tests whether the public address of a hub accepts connections. Its error names the likely
 // obstacle and how to fix it. If nothing listens at the address, the error matches [syscall.ECONNREFUSED].
-func CallPublic(ctx context.Context, dial gat.DialFunc, address string) error {
+func DialPublic(ctx context.Context, dial gat.DialFunc, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, publicTimeout)
 	defer cancel()
 	if dial == nil {

@@ -22,8 +22,8 @@ func StartScript() string { return strings.TrimPrefix(text, "\n") }
 
 // Names of files in the start script's directory.
 const (
-	StartName = "start" // the script, which the job runs as "./start"; removed before the program runs
-	Brought   = "pilot" // the program; it appears atomically
+	StartName   = "start" // the script, which the job runs as "./start"; removed before the program runs
+	ProgramName = "pilot" // the program; it appears atomically
 )
 
 // ExitNoProgram is the exit status of a start script that could not fetch the program from any hub in
@@ -32,7 +32,7 @@ const ExitNoProgram = 69
 
 // A Program describes the binary that a start script fetches, and where it is served.
 type Program struct {
-	Hubs   []string      // HOST:PORT, tried in order; if empty, the script waits for the file [Brought]
+	Hubs   []string      // HOST:PORT, tried in order; if empty, the script waits for the file [ProgramName]
 	Name   string        // name under which a hub serves it; letters and digits
 	Digest string        // SHA-256 of the program, hexadecimal
 	Wait   time.Duration // how long to wait for a hub; the same as a pilot's wait for a hub

@@ -53,9 +53,9 @@ exec cat <&3 >pilot' ;;
 	esac
 }
 
-# zorilla_whole succeeds if the file pilot has the expected digest. It tries several
+# zorilla_verify succeeds if the file pilot has the expected digest. It tries several
 # tools, because a node may have only one of them.
-zorilla_whole() {
+zorilla_verify() {
 	[ -s pilot ] || return 1
 	for zorilla_sum in 'sha256sum' 'shasum -a 256' 'openssl dgst -sha256' \
 		'python3 -c "import hashlib, sys; print(hashlib.sha256(sys.stdin.buffer.read()).hexdigest())"' \
@@ -70,7 +70,7 @@ zorilla_whole() {
 # zorilla_fetch tries each installed tool once with each address of the hub.
 zorilla_fetch() {
 	if [ -z "$zorilla_hubs" ]; then
-		zorilla_whole
+		zorilla_verify
 		return
 	fi
 	for zorilla_tool in curl wget python3 perl bash nc; do
@@ -79,7 +79,7 @@ zorilla_fetch() {
 			zorilla_get "$zorilla_tool" "${zorilla_hub%:*}" "${zorilla_hub##*:}" &
 			zorilla_pid=$!
 			wait "$zorilla_pid"
-			zorilla_whole && return
+			zorilla_verify && return
 			rm -f pilot
 		done
 	done

@@ -42,11 +42,11 @@ func hub(t *testing.T, text string) string {
 
 // run runs the start script with only the given commands and a few basic ones on the PATH. It returns the
 // output of the script and its program.
-func run(t *testing.T, p host.Program, commands ...string) (out, complaints string, err error) {
+func run(t *testing.T, p host.Program, commands ...string) (out, errOut string, err error) {
 	return runIn(t, t.TempDir(), p, commands...)
 }
 
-func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, complaints string, err error) {
+func runIn(t *testing.T, dir string, p host.Program, commands ...string) (out, errOut string, err error) {
 	bin := t.TempDir()
 	for _, c := range append(commands, "sh", "date", "sleep", "chmod", "rm", "cat", "ls", "tr") {
 		path := "/usr/bin/" + c // prefer the system's command to a user's wrapper on the PATH
@@ -87,16 +87,16 @@ func TestTools(t *testing.T) {
 	} {
 		t.Run(strings.Join(tools, " "), func(t *testing.T) {
 			t.Parallel()
-			out, complaints, err := run(t, host.Program{Hubs: []string{address}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
+			out, errOut, err := run(t, host.Program{Hubs: []string{address}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
 			if want := "agent,a b,pilot,"; err != nil || out != want {
-				t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, complaints)
+				t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, errOut)
 			}
 		})
 	}
 }
 
 // Without a hub, the start script waits until the program is delivered to its directory.
-func TestBrought(t *testing.T) {
+func TestStartWaitsForDeliveredProgram(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	var others sync.WaitGroup
@@ -108,33 +108,33 @@ func TestBrought(t *testing.T) {
 			}
 		}
 		part := filepath.Join(dir, "part")
-		if err := errors.Join(os.WriteFile(part, []byte(program), 0o600), os.Rename(part, filepath.Join(dir, host.Brought))); err != nil {
+		if err := errors.Join(os.WriteFile(part, []byte(program), 0o600), os.Rename(part, filepath.Join(dir, host.ProgramName))); err != nil {
 			t.Error(err)
 		}
 	})
-	out, complaints, err := runIn(t, dir, host.Program{Digest: digest(program), Wait: time.Minute}, "sha256sum")
+	out, errOut, err := runIn(t, dir, host.Program{Digest: digest(program), Wait: time.Minute}, "sha256sum")
 	if want := "agent,a b,pilot,"; err != nil || out != want {
-		t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, complaints)
+		t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, errOut)
 	}
 }
 
 // The start script never runs a program with the wrong digest, and skips unreachable addresses.
-func TestAnother(t *testing.T) {
+func TestStartRejectsWrongDigest(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.Close()
-	nobody, other, right := l.Addr().String(), hub(t, "#!/bin/sh\necho another\n"), hub(t, program)
+	unreachable, other, right := l.Addr().String(), hub(t, "#!/bin/sh\necho another\n"), hub(t, program)
 	tools := []string{"bash", "sha256sum"}
-	out, complaints, err := run(t, host.Program{Hubs: []string{nobody, other, right}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
+	out, errOut, err := run(t, host.Program{Hubs: []string{unreachable, other, right}, Name: name, Digest: digest(program), Wait: 5 * time.Second}, tools...)
 	if want := "agent,a b,pilot,"; err != nil || out != want {
-		t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, complaints)
+		t.Errorf("the program printed %q, want %q; error %v, stderr %q", out, want, err, errOut)
 	}
-	out, complaints, err = run(t, host.Program{Hubs: []string{nobody, other}, Name: name, Digest: digest(program)}, tools...)
+	out, errOut, err = run(t, host.Program{Hubs: []string{unreachable, other}, Name: name, Digest: digest(program)}, tools...)
 	exit, _ := errors.AsType[*exec.ExitError](err)
-	if out != "" || exit == nil || exit.ExitCode() != host.ExitNoProgram || !strings.Contains(complaints, other) {
-		t.Errorf("stdout %q, error %v, stderr %q; want exit status %d and the hubs' addresses", out, err, complaints, host.ExitNoProgram)
+	if out != "" || exit == nil || exit.ExitCode() != host.ExitNoProgram || !strings.Contains(errOut, other) {
+		t.Errorf("stdout %q, error %v, stderr %q; want exit status %d and the hubs' addresses", out, err, errOut, host.ExitNoProgram)
 	}
 }

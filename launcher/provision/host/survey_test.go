@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
-func TestWhoIsLeftOut(t *testing.T) {
+func TestSurveyExcludesHosts(t *testing.T) {
 	for name, c := range map[string]struct {
 		a, b  string // the survey output of hosts a and b
 		out   string

@@ -26,8 +26,8 @@ func WithWatchdog(ctx context.Context, silence, scriptSilence time.Duration) (co
 	return context.WithValue(ctx, watchdogKey{}, w), w
 }
 
-// scriptRuns notifies the context's watchdog, if any, that a script has started or made progress.
-func scriptRuns(ctx context.Context) {
+// noteScriptProgress notifies the context's watchdog, if any, that a script has started or made progress.
+func noteScriptProgress(ctx context.Context) {
 	if w, ok := ctx.Value(watchdogKey{}).(*Watchdog); ok {
 		w.timer.Reset(max(w.silence, w.scriptSilence))
 	}

@@ -16,7 +16,7 @@ func (q *Queue) Unseen(id gat.JobID) bool {
 }
 
 // Knows reports whether the scheduler has confirmed a job as one of this site's.
-func (q *Queue) Knows(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].ours }
+func (q *Queue) Knows(id gat.JobID) bool { return q.jobs[id] != nil && q.jobs[id].confirmed }
 
 // Pilots returns the number of pilots that a job is to run, or 0 for an unknown job.
 func (q *Queue) Pilots(id gat.JobID) int {
@@ -34,7 +34,7 @@ func (q *Queue) Wanted() (pilots, most int) {
 	switch {
 	case q.closed != nil, q.full:
 		return min(q.live(), q.lim.Pilots), 0 // a pilot and its successor may overlap
-	case q.worn():
+	case q.tooManyLost():
 		return q.lim.Pilots, 0
 	}
 	return q.lim.Pilots, q.lim.Lost - q.lost
@@ -83,8 +83,8 @@ func (q *Queue) Counts() (c Counts) {
 	if held != "" {
 		c.Reason = held
 	}
-	if c.Reason == "" && q.trouble != nil {
-		c.Reason = q.trouble.Error()
+	if c.Reason == "" && q.lastErr != nil {
+		c.Reason = q.lastErr.Error()
 	}
 	return c
 }
@@ -157,7 +157,7 @@ func (q *Queue) account(now time.Time) {
 // confirmed, because the caller must not act on those.
 func (q *Queue) ids(which func(*job) bool) (ids []gat.JobID) {
 	for _, j := range q.order {
-		if j.ours && which(j) {
+		if j.confirmed && which(j) {
 			ids = append(ids, j.id)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Do lists the actions that the caller of [Queue.Next] must perform now.
-type Do struct {
+// Actions lists the actions that the caller of [Queue.Next] must perform now.
+type Actions struct {
 	// Submit is the number of pilots to submit. If it is not 0, the caller must answer with Submitted,
 	// Refused, or both.
 	Submit int
@@ -33,7 +33,7 @@ type Do struct {
 }
 
 // Next returns the actions to perform now.
-func (q *Queue) Next(now time.Time) (d Do) {
+func (q *Queue) Next(now time.Time) (d Actions) {
 	q.account(now)
 	by := func(t time.Time) {
 		if d.Next.IsZero() || t.Before(d.Next) {
@@ -76,11 +76,11 @@ func (q *Queue) Next(now time.Time) (d Do) {
 		q.cancelSurplus(&d)
 	}
 	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
-	if n := q.short(); n > 0 && q.submitting == 0 && !q.full && due(q.pauseTo) {
-		if q.most > 0 {
-			n = min(n, q.most)
+	if n := q.shortfall(); n > 0 && q.submitting == 0 && !q.full && due(q.pausedUntil) {
+		if q.maxBatch > 0 {
+			n = min(n, q.maxBatch)
 		}
-		q.submitting, q.asked, d.Submit = n, n, n
+		q.submitting, q.lastBatch, d.Submit = n, n, n
 	}
 	return d
 }
@@ -102,7 +102,7 @@ func (q *Queue) grace(j *job) time.Duration {
 }
 
 // cancel adds the unfinished jobs that match which to d.Cancel. It adds each job only once.
-func (q *Queue) cancel(d *Do, which func(*job) bool) {
+func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 	d.Cancel = append(d.Cancel, q.ids(func(j *job) bool {
 		if j.cancelled || j.state.Final() || !which(j) {
 			return false
@@ -114,8 +114,8 @@ func (q *Queue) cancel(d *Do, which func(*job) bool) {
 
 // cancelSurplus cancels the newest waiting jobs while there are more pilots than wanted. That happens, for
 // example, when the scheduler reruns a job whose pilot has already been replaced.
-func (q *Queue) cancelSurplus(d *Do) {
-	surplus := q.live() + q.waited() - q.lim.Pilots - q.ending
+func (q *Queue) cancelSurplus(d *Actions) {
+	surplus := q.live() + q.pendingPilots() - q.lim.Pilots - q.ending
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		if n := j.pending(); n > 0 && n <= surplus && len(j.up) == 0 && j.state < gat.Running {
@@ -127,7 +127,7 @@ func (q *Queue) cancelSurplus(d *Do) {
 }
 
 // checkCoreTime closes the queue and drains its pilots when the core time limit is reached.
-func (q *Queue) checkCoreTime(now time.Time, d *Do, by func(time.Time)) {
+func (q *Queue) checkCoreTime(now time.Time, d *Actions, by func(time.Time)) {
 	if q.lim.CoreTime == 0 {
 		return
 	}

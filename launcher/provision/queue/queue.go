@@ -21,9 +21,9 @@ const (
 
 // Delays and thresholds of the queue's decisions.
 const (
-	endGrace = 3 * time.Second // time for a pilot to connect after its job is reported as ended
-	settle   = 2 * time.Second // time with all wanted workers before queued jobs count as surplus
-	fullLife = time.Minute     // a pilot that reaches its wall time sooner than this counts as lost
+	endGrace     = 3 * time.Second // time for a pilot to connect after its job is reported as ended
+	settle       = 2 * time.Second // time with all wanted workers before queued jobs count as surplus
+	minPilotLife = time.Minute     // a pilot that reaches its wall time sooner than this counts as lost
 )
 
 // submitBackoff delays the next submission after a refusal or a failed start.
@@ -48,16 +48,16 @@ type Queue struct {
 	jobs  map[gat.JobID]*job
 	order []*job // jobs in order of submission
 
-	submitting int       // pilots in the submission in progress
-	asked      int       // pilots of the last submission
-	most       int       // size limit of the next submission after a refusal; 0 means no limit
-	pauseTo    time.Time // earliest time of the next submission
-	refused    int       // number of consecutive refused submissions
-	refusedAt  time.Time // time of the first of those refusals
-	failed     int       // jobs that produced no pilot since the last pilot connected
-	lost       int       // lost pilots, counted against Limits.Lost
-	closed     error     // why nothing is submitted any more
-	trouble    error     // the last refusal or failure since a pilot connected
+	submitting  int       // pilots in the submission in progress
+	lastBatch   int       // pilots of the last submission
+	maxBatch    int       // size limit of the next submission after a refusal; 0 means no limit
+	pausedUntil time.Time // earliest time of the next submission
+	refused     int       // number of consecutive refused submissions
+	refusedAt   time.Time // time of the first of those refusals
+	failed      int       // jobs that produced no pilot since the last pilot connected
+	lost        int       // lost pilots, counted against Limits.Lost
+	closed      error     // why nothing is submitted any more
+	lastErr     error     // the last refusal or failure since a pilot connected
 
 	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants
@@ -70,9 +70,9 @@ type Queue struct {
 
 // job is one job of the site's scheduler. It runs one pilot, or several if it spans several nodes.
 type job struct {
-	id     gat.JobID
-	ours   bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
-	pilots int  // number of pilots that the job is to run
+	id        gat.JobID
+	confirmed bool // the scheduler has confirmed the ID; otherwise only a pilot has named it
+	pilots    int  // number of pilots that the job is to run
 
 	state  gat.State // state reported by the scheduler
 	reason string
@@ -80,8 +80,8 @@ type job struct {
 	since  time.Time // when that state was first seen
 	start  time.Time // start time that the scheduler expects; zero if unknown
 	gone   bool      // the scheduler no longer has a record of the job
-	late   bool      // already reported in Do.Late or Do.Ended
-	slow   time.Time // when it was last reported in Do.Slow
+	late   bool      // already reported in Actions.Late or Actions.Ended
+	slow   time.Time // when it was last reported in Actions.Slow
 
 	up     map[wire.NodeID]pilot
 	joined int // pilots that have connected, at most pilots
@@ -92,9 +92,9 @@ type job struct {
 }
 
 type pilot struct {
-	says  gat.JobID // the job ID that the pilot reported
-	cores int
-	since time.Time
+	reportedJob gat.JobID // the job ID that the pilot reported
+	cores       int
+	since       time.Time
 }
 
 // New returns an empty queue.
@@ -105,7 +105,7 @@ func New(l Limits) *Queue {
 // pending returns how many pilots of the job may still connect for the first time.
 func (j *job) pending() int {
 	switch {
-	case j.cancelled, j.failed, !j.ours:
+	case j.cancelled, j.failed, !j.confirmed:
 		return 0
 	case j.state.Final() && j.joined > 0:
 		return 0 // the pilots on its other nodes ended with the job
@@ -122,7 +122,7 @@ func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 		return
 	}
 	q.refused = 0
-	q.most *= 4
+	q.maxBatch *= 4
 	for _, id := range ids {
 		if !q.Knows(id) {
 			q.add(now, id, each)
@@ -135,20 +135,20 @@ func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 func (q *Queue) add(now time.Time, id gat.JobID, pilots int) {
 	j := q.jobs[id]
 	if j == nil {
-		j = q.enter(now, id)
+		j = q.newJob(now, id)
 	}
-	j.ours, j.pilots = true, pilots
+	j.confirmed, j.pilots = true, pilots
 	for _, o := range q.order {
 		for node, p := range o.up {
-			if o != j && p.says == id {
-				o.hand(j, node)
+			if o != j && p.reportedJob == id {
+				o.movePilot(j, node)
 			}
 		}
 	}
 }
 
-// hand moves a pilot from j to the job that it actually runs in.
-func (j *job) hand(to *job, node wire.NodeID) {
+// movePilot moves a pilot from j to the job that it actually runs in.
+func (j *job) movePilot(to *job, node wire.NodeID) {
 	to.up[node] = j.up[node]
 	delete(j.up, node)
 	j.joined, to.joined = max(0, j.joined-1), min(to.joined+1, to.pilots)
@@ -158,18 +158,18 @@ func (j *job) hand(to *job, node wire.NodeID) {
 // assignPilots moves pilots from unconfirmed jobs to jobs that are waiting for a pilot.
 func (q *Queue) assignPilots() {
 	for _, o := range q.order {
-		if o.ours {
+		if o.confirmed {
 			continue
 		}
 		for _, node := range slices.SortedFunc(maps.Keys(o.up), wire.NodeID.Compare) {
-			if j := q.nameless(); j != nil {
-				o.hand(j, node)
+			if j := q.likelyJob(); j != nil {
+				o.movePilot(j, node)
 			}
 		}
 	}
 }
 
-func (q *Queue) enter(now time.Time, id gat.JobID) *job {
+func (q *Queue) newJob(now time.Time, id gat.JobID) *job {
 	j := &job{id: id, pilots: 1, state: gat.Queued, exit: -1, since: now, up: make(map[wire.NodeID]pilot)}
 	q.jobs[id] = j
 	q.order = append(q.order, j)
@@ -181,16 +181,16 @@ func (q *Queue) enter(now time.Time, id gat.JobID) *job {
 // job limit may have been reached. Such refusals do not cause the site to be given up while it has
 // connected or pending pilots.
 func (q *Queue) Refused(now time.Time, err error, final bool) {
-	q.submitting, q.trouble = 0, err
+	q.submitting, q.lastErr = 0, err
 	if q.refused == 0 {
 		q.refusedAt = now
 	}
 	q.refused++
-	q.most = max(1, q.asked/2)
+	q.maxBatch = max(1, q.lastBatch/2)
 	switch {
 	case final:
 		q.close(err)
-	case q.live()+q.waited() > 0:
+	case q.live()+q.pendingPilots() > 0:
 	case q.refused >= MaxRefused:
 		q.close(fmt.Errorf("the scheduler rejected %d submissions in a row: %w", q.refused, err))
 	case now.Sub(q.refusedAt) >= q.lim.Hold:
@@ -201,12 +201,12 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 
 // backOff delays the next submission. The delay grows with the number of consecutive failures.
 func (q *Queue) backOff(now time.Time, times int) {
-	q.pauseTo = now.Add(submitBackoff.Delay(times - 1))
+	q.pausedUntil = now.Add(submitBackoff.Delay(times - 1))
 }
 
-// Told records the status that the scheduler reports for a job. A status of [gat.Unknown] does not change
+// UpdateStatus records the status that the scheduler reports for a job. A status of [gat.Unknown] does not change
 // the job's state.
-func (q *Queue) Told(now time.Time, st gat.JobStatus) {
+func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	j := q.jobs[st.ID]
 	if j == nil {
 		return
@@ -235,7 +235,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	q.account(now)
 	j := q.jobs[id]
 	if !q.Knows(id) {
-		if other := q.nameless(); other != nil {
+		if other := q.likelyJob(); other != nil {
 			j = other
 		}
 	}
@@ -243,7 +243,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	case j == nil && id == "":
 		return false
 	case j == nil:
-		j = q.enter(now, id)
+		j = q.newJob(now, id)
 	}
 	if q.lim.Cores > 0 {
 		cores = q.lim.Cores
@@ -252,15 +252,15 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	j.up[node] = pilot{id, cores, now}
 	j.joined = min(j.joined+1, j.pilots)
 	j.failed = false
-	q.failed, q.trouble = 0, nil
+	q.failed, q.lastErr = 0, nil
 	if q.refused == 0 {
-		q.pauseTo = time.Time{}
+		q.pausedUntil = time.Time{}
 	}
 	return again
 }
 
-// nameless returns the most likely job for a pilot without a confirmed job ID, or nil.
-func (q *Queue) nameless() *job {
+// likelyJob returns the most likely job for a pilot without a confirmed job ID, or nil.
+func (q *Queue) likelyJob() *job {
 	var best *job
 	for _, j := range q.order {
 		if j.pending() > 0 && (best == nil || j.state == gat.Running && best.state != gat.Running) {
@@ -294,8 +294,8 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		delete(j.up, node)
 		switch {
 		case j.cancelled || q.drained:
-		case why == Unneeded, why == Expired && now.Sub(p.since) >= fullLife:
-			if !q.worn() { // offset an earlier loss, so that losses do not add up over days
+		case why == Unneeded, why == Expired && now.Sub(p.since) >= minPilotLife:
+			if !q.tooManyLost() { // offset an earlier loss, so that losses do not add up over days
 				q.lost = max(0, q.lost-1)
 			}
 		case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
@@ -317,7 +317,7 @@ func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 		return
 	}
 	q.account(now)
-	j.failed, q.trouble = true, err
+	j.failed, q.lastErr = true, err
 	q.failed++
 	q.lost++
 	if q.failed >= maxFailed && q.live() == 0 {
@@ -372,7 +372,7 @@ func (q *Queue) GiveUp(err error) { q.close(err) }
 // after a short delay.
 func (q *Queue) Postpone(now time.Time) {
 	q.submitting = 0
-	q.pauseTo = now.Add(submitBackoff.First)
+	q.pausedUntil = now.Add(submitBackoff.First)
 }
 
 func (q *Queue) close(err error) {
@@ -397,14 +397,14 @@ func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
 // Err returns the reason why no more pilots are submitted: the queue was given up, or too many pilots were
 // lost. Otherwise it returns nil.
 func (q *Queue) Err() error {
-	if q.closed == nil && q.worn() {
+	if q.closed == nil && q.tooManyLost() {
 		return fmt.Errorf("%d pilots were lost, so no more are submitted", q.lost)
 	}
 	return q.closed
 }
 
-// worn reports whether more pilots were lost than are replaced.
-func (q *Queue) worn() bool { return q.lost > q.lim.Lost }
+// tooManyLost reports whether more pilots were lost than are replaced.
+func (q *Queue) tooManyLost() bool { return q.lost > q.lim.Lost }
 
 // ErrCoreTime is the error of a queue whose pilots have used up [Limits.CoreTime].
 var ErrCoreTime = errors.New("the site's limit on core hours is reached")
@@ -417,23 +417,23 @@ func (q *Queue) live() (n int) {
 	return n
 }
 
-// waited returns the number of pilots that may still connect.
-func (q *Queue) waited() (n int) {
+// pendingPilots returns the number of pilots that may still connect.
+func (q *Queue) pendingPilots() (n int) {
 	for _, j := range q.order {
 		n += j.pending()
 	}
 	return n
 }
 
-// short returns the number of pilots that need to be submitted.
-func (q *Queue) short() int {
-	if q.closed != nil || q.worn() {
+// shortfall returns the number of pilots that need to be submitted.
+func (q *Queue) shortfall() int {
+	if q.closed != nil || q.tooManyLost() {
 		return 0
 	}
-	return max(0, q.lim.Pilots+q.ending-q.live()-q.waited()-q.submitting)
+	return max(0, q.lim.Pilots+q.ending-q.live()-q.pendingPilots()-q.submitting)
 }
 
 // MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {
-	return q.closed == nil && (q.submitting > 0 || q.waited() > 0 || q.short() > 0)
+	return q.closed == nil && (q.submitting > 0 || q.pendingPilots() > 0 || q.shortfall() > 0)
 }

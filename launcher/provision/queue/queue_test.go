@@ -37,13 +37,13 @@ func begin(t *testing.T, l queue.Limits) *trial {
 func (x *trial) pass(d time.Duration) *trial { x.now = x.now.Add(d); return x }
 
 // next returns the actions that are due now, without the time of the next call.
-func (x *trial) next() queue.Do {
+func (x *trial) next() queue.Actions {
 	d := x.Next(x.now)
 	d.Next = time.Time{}
 	return d
 }
 
-func (x *trial) want(want queue.Do) {
+func (x *trial) want(want queue.Actions) {
 	x.Helper()
 	if diff := cmp.Diff(want, x.next()); diff != "" {
 		x.Errorf("actions (-want +got):\n%s", diff)
@@ -53,19 +53,19 @@ func (x *trial) want(want queue.Do) {
 // submit checks that a submission of n pilots is due, and records one job for each pilot.
 func (x *trial) submit(n int) (ids []gat.JobID) {
 	x.Helper()
-	x.want(queue.Do{Submit: n})
+	x.want(queue.Actions{Submit: n})
 	for range n {
 		x.ids++
 		ids = append(ids, gat.JobID(fmt.Sprint(x.ids)))
 	}
 	x.Submitted(x.now, ids, 1)
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	return ids
 }
 
-func (x *trial) told(s gat.State, reason string, ids ...gat.JobID) {
+func (x *trial) setStatus(s gat.State, reason string, ids ...gat.JobID) {
 	for _, id := range ids {
-		x.Told(x.now, gat.JobStatus{ID: id, State: s, Exit: 0, Reason: reason})
+		x.UpdateStatus(x.now, gat.JobStatus{ID: id, State: s, Exit: 0, Reason: reason})
 	}
 }
 
@@ -73,39 +73,39 @@ func node(n byte) wire.NodeID { return wire.NodeID{n} }
 
 // Until a pilot connects, Counts reports why none has: a rejected submission, an unlisted job, or a failed
 // job.
-func TestTrouble(t *testing.T) {
+func TestCountsReportWhyNoPilotConnects(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Lost: 3, Hold: time.Hour})
-	says := func(want string) {
+	wantReason := func(want string) {
 		t.Helper()
 		if c := x.Counts(); !strings.Contains(c.Reason, want) || want == "" && c.Reason != "" {
 			t.Errorf("the reason is %q, want %q", c.Reason, want)
 		}
 	}
-	x.want(queue.Do{Submit: 1})
+	x.want(queue.Actions{Submit: 1})
 	x.Refused(x.now, errors.New("no account"), false)
-	says("no account")
+	wantReason("no account")
 	ids := x.pass(time.Hour).submit(1)
-	says("no account")
-	x.told(gat.Unknown, "", ids...)
+	wantReason("no account")
+	x.setStatus(gat.Unknown, "", ids...)
 	golden.Check(t, "unlisted job", x.Counts().Reason)
-	x.told(gat.Queued, "Priority", ids...)
-	says("Priority")
-	x.told(gat.Failed, "", ids...)
-	x.pass(time.Hour).want(queue.Do{Ended: ids})
+	x.setStatus(gat.Queued, "Priority", ids...)
+	wantReason("Priority")
+	x.setStatus(gat.Failed, "", ids...)
+	x.pass(time.Hour).want(queue.Actions{Ended: ids})
 	x.Fail(x.now, ids[0], errors.New("setup command failed"))
-	says("setup command failed")
+	wantReason("setup command failed")
 	ids = x.pass(time.Hour).submit(1)
 	x.Up(x.now, ids[0], node(1), 1)
-	says("")
+	wantReason("")
 }
 
 // If the scheduler's job limit rejects an array of five, the queue submits as many jobs as the limit
 // allows and retries the rest indefinitely.
-func TestLimitOfJobs(t *testing.T) {
+func TestJobLimitReducesSubmissions(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 5, Hold: time.Minute})
-	allowed, there, tries := 3, 0, 0
+	allowed, submitted, tries := 3, 0, 0
 	for range 200 {
-		if there == 5 {
+		if submitted == 5 {
 			break
 		}
 		d := x.Next(x.now)
@@ -115,44 +115,44 @@ func TestLimitOfJobs(t *testing.T) {
 		switch {
 		case d.Submit == 0:
 			if d.Next.IsZero() {
-				t.Fatalf("the queue stopped retrying with %d pilots submitted", there)
+				t.Fatalf("the queue stopped retrying with %d pilots submitted", submitted)
 			}
 			x.now = d.Next
-		case there+d.Submit > allowed:
+		case submitted+d.Submit > allowed:
 			tries++
 			x.Refused(x.now, errors.New("would exceed the limit"), false)
 		default:
 			var ids []gat.JobID
 			for range d.Submit {
-				there++
-				ids = append(ids, gat.JobID(fmt.Sprint(there)))
+				submitted++
+				ids = append(ids, gat.JobID(fmt.Sprint(submitted)))
 			}
 			x.Submitted(x.now, ids, 1)
-			x.told(gat.Queued, "", ids...)
+			x.setStatus(gat.Queued, "", ids...)
 		}
-		if there == 3 && tries > 20 {
+		if submitted == 3 && tries > 20 {
 			allowed = 5 // other jobs have ended
 		}
 	}
-	if there != 5 || x.Err() != nil {
-		t.Errorf("%d pilots, error %v; want all 5", there, x.Err())
+	if submitted != 5 || x.Err() != nil {
+		t.Errorf("%d pilots, error %v; want all 5", submitted, x.Err())
 	}
 }
 
 // A queued job is never late, and a job that the scheduler does not list is not considered dead.
-func TestPatience(t *testing.T) {
+func TestQueuedJobIsNeverLate(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2})
 	began := x.now
 	ids := x.submit(2)
-	x.told(gat.Queued, "Priority", ids...)
-	x.pass(300 * time.Hour).want(queue.Do{})
+	x.setStatus(gat.Queued, "Priority", ids...)
+	x.pass(300 * time.Hour).want(queue.Actions{})
 	if diff := cmp.Diff(queue.Counts{Queued: 2, Reason: "Priority", Since: began}, x.Counts()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	x.Up(x.now, ids[0], node(1), 4)
-	x.told(gat.Unknown, "", ids...)
-	x.Told(x.now, gat.JobStatus{ID: ids[0], State: gat.Failed, Exit: -1, Reason: "no record"})
-	x.pass(time.Hour).want(queue.Do{})
+	x.setStatus(gat.Unknown, "", ids...)
+	x.UpdateStatus(x.now, gat.JobStatus{ID: ids[0], State: gat.Failed, Exit: -1, Reason: "no record"})
+	x.pass(time.Hour).want(queue.Actions{})
 	if c := x.Counts(); c.Up != 1 || c.Queued != 1 || !x.MayGrow() {
 		t.Errorf("%+v, may grow %v; want one up and one queued", c, x.MayGrow())
 	}
@@ -165,15 +165,15 @@ func TestPatience(t *testing.T) {
 func TestJoin(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Lost: 9})
 	ids := x.submit(1)
-	x.pass(time.Hour).told(gat.Running, "", ids...)
-	x.pass(50*time.Second).told(gat.Running, "suspended", ids...)
-	x.pass(time.Hour).want(queue.Do{})
-	x.told(gat.Running, "", ids...)
-	x.pass(59 * time.Second).want(queue.Do{})
-	x.pass(2 * time.Second).want(queue.Do{Late: ids})
-	x.want(queue.Do{}) // a late job is reported only once
+	x.pass(time.Hour).setStatus(gat.Running, "", ids...)
+	x.pass(50*time.Second).setStatus(gat.Running, "suspended", ids...)
+	x.pass(time.Hour).want(queue.Actions{})
+	x.setStatus(gat.Running, "", ids...)
+	x.pass(59 * time.Second).want(queue.Actions{})
+	x.pass(2 * time.Second).want(queue.Actions{Late: ids})
+	x.want(queue.Actions{}) // a late job is reported only once
 	x.Fail(x.now, ids[0], errors.New("no call"))
-	x.want(queue.Do{Cancel: ids})
+	x.want(queue.Actions{Cancel: ids})
 	x.pass(2 * time.Second).submit(1)
 }
 
@@ -181,26 +181,26 @@ func TestJoin(t *testing.T) {
 func TestJoinAfterSetup(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2, Lost: 9, Setup: 2 * time.Minute})
 	ids := x.submit(2)
-	x.told(gat.Running, "", ids...)
-	x.pass(59 * time.Second).want(queue.Do{})
-	x.pass(2 * time.Second).want(queue.Do{Slow: ids})
-	x.pass(59 * time.Second).want(queue.Do{})
+	x.setStatus(gat.Running, "", ids...)
+	x.pass(59 * time.Second).want(queue.Actions{})
+	x.pass(2 * time.Second).want(queue.Actions{Slow: ids})
+	x.pass(59 * time.Second).want(queue.Actions{})
 	x.Up(x.now, ids[0], node(1), 1)
-	x.pass(2 * time.Second).want(queue.Do{Slow: ids[1:]})
-	x.pass(time.Minute).want(queue.Do{Late: ids[1:]})
+	x.pass(2 * time.Second).want(queue.Actions{Slow: ids[1:]})
+	x.pass(time.Minute).want(queue.Actions{Late: ids[1:]})
 }
 
 // The queue gives up after three consecutive jobs without a pilot, unless another pilot is connected.
 func TestFailedStarts(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 4, Lost: 9})
 	ids := x.submit(4)
-	x.told(gat.Failed, "", ids[:3]...)
-	x.want(queue.Do{})
-	x.pass(11 * time.Second).want(queue.Do{Ended: ids[:3]})
+	x.setStatus(gat.Failed, "", ids[:3]...)
+	x.want(queue.Actions{})
+	x.pass(11 * time.Second).want(queue.Actions{Ended: ids[:3]})
 	for _, id := range ids[:3] {
 		x.Fail(x.now, id, errors.New("command not found"))
 	}
-	x.want(queue.Do{Cancel: ids[3:]})
+	x.want(queue.Actions{Cancel: ids[3:]})
 	if err := x.Err(); err == nil || !strings.Contains(err.Error(), "command not found") {
 		t.Errorf("Err() = %v, want the last failure", err)
 	}
@@ -209,24 +209,24 @@ func TestFailedStarts(t *testing.T) {
 	}
 }
 
-func TestFailedStartsBesideOthers(t *testing.T) {
+func TestFailedStartsWhileAPilotIsUp(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 4, Lost: 4})
 	ids := x.submit(4)
 	x.Up(x.now, ids[3], node(1), 1)
-	x.told(gat.Failed, "", ids[:3]...)
-	x.pass(11 * time.Second).want(queue.Do{Ended: ids[:3]})
+	x.setStatus(gat.Failed, "", ids[:3]...)
+	x.pass(11 * time.Second).want(queue.Actions{Ended: ids[:3]})
 	for _, id := range ids[:3] {
 		x.Fail(x.now, id, errors.New("broken node"))
 	}
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	x.pass(9 * time.Second)
 	again := x.submit(3) // the backoff is 2, 4, then 8 seconds
-	x.told(gat.Failed, "", again...)
-	x.pass(11 * time.Second).want(queue.Do{Ended: again})
+	x.setStatus(gat.Failed, "", again...)
+	x.pass(11 * time.Second).want(queue.Actions{Ended: again})
 	for _, id := range again {
 		x.Fail(x.now, id, errors.New("broken node"))
 	}
-	x.pass(time.Hour).want(queue.Do{}) // the limit on replacements is reached
+	x.pass(time.Hour).want(queue.Actions{}) // the limit on replacements is reached
 	if x.Err() == nil || x.MayGrow() || x.Counts().Up != 1 {
 		t.Errorf("Err() = %v, MayGrow() = %v, counts %+v; want an error, false and one pilot up", x.Err(), x.MayGrow(), x.Counts())
 	}
@@ -236,14 +236,14 @@ func TestFailedStartsBesideOthers(t *testing.T) {
 func TestHeld(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2, Hold: time.Minute})
 	ids := x.submit(2)
-	x.pass(time.Hour).told(gat.Held, "PartitionNodeLimit", ids[1])
-	x.pass(30*time.Second).told(gat.Queued, "", ids[1]) // released
-	x.pass(30*time.Second).told(gat.Held, "PartitionNodeLimit", ids[1])
+	x.pass(time.Hour).setStatus(gat.Held, "PartitionNodeLimit", ids[1])
+	x.pass(30*time.Second).setStatus(gat.Queued, "", ids[1]) // released
+	x.pass(30*time.Second).setStatus(gat.Held, "PartitionNodeLimit", ids[1])
 	if c := x.Counts(); c.Queued != 2 || c.Held != 1 || c.Reason != "PartitionNodeLimit" {
 		t.Errorf("counts %+v, want one of two held, with the reason", c)
 	}
-	x.pass(59 * time.Second).want(queue.Do{})
-	x.pass(time.Second).want(queue.Do{Cancel: ids})
+	x.pass(59 * time.Second).want(queue.Actions{})
+	x.pass(time.Second).want(queue.Actions{Cancel: ids})
 	if err := x.Err(); err == nil || !strings.Contains(err.Error(), "PartitionNodeLimit") {
 		t.Errorf("Err() = %v, want the scheduler's reason", err)
 	}
@@ -254,8 +254,8 @@ func TestRefused(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2})
 	began := x.now
 	for n := range queue.MaxRefused {
-		x.want(queue.Do{Submit: max(1, 2-n)})
-		x.want(queue.Do{}) // only one submission is in progress at a time
+		x.want(queue.Actions{Submit: max(1, 2-n)})
+		x.want(queue.Actions{}) // only one submission is in progress at a time
 		x.Refused(x.now, down, false)
 		if n < queue.MaxRefused-1 {
 			at := x.Next(x.now).Next
@@ -265,7 +265,7 @@ func TestRefused(t *testing.T) {
 			x.now = at
 		}
 	}
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	if !errors.Is(x.Err(), down) {
 		t.Errorf("Err() = %v, want %v", x.Err(), down)
 	}
@@ -274,12 +274,12 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-func TestRefusedForGood(t *testing.T) {
+func TestPermanentRefusal(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2})
-	x.want(queue.Do{Submit: 2})
+	x.want(queue.Actions{Submit: 2})
 	x.Submitted(x.now, []gat.JobID{"1"}, 1)
 	x.Refused(x.now, errors.New("invalid partition"), true)
-	x.want(queue.Do{Cancel: []gat.JobID{"1"}})
+	x.want(queue.Actions{Cancel: []gat.JobID{"1"}})
 	if x.Err() == nil || x.MayGrow() {
 		t.Errorf("Err() = %v, MayGrow() = %v; want an error and false", x.Err(), x.MayGrow())
 	}
@@ -292,10 +292,10 @@ func TestSurplus(t *testing.T) {
 	ids := x.submit(3)
 	x.Up(x.now, ids[0], node(1), 1)
 	x.Full(x.now, true)
-	x.pass(time.Second).want(queue.Do{})
+	x.pass(time.Second).want(queue.Actions{})
 	x.Full(x.now, true)
-	x.pass(time.Second).want(queue.Do{Cancel: ids[1:]})
-	x.want(queue.Do{})
+	x.pass(time.Second).want(queue.Actions{Cancel: ids[1:]})
+	x.want(queue.Actions{})
 	x.Down(x.now, node(1), queue.Lost)
 	x.Full(x.now, false)
 	x.submit(3)
@@ -315,12 +315,12 @@ func TestRequeue(t *testing.T) {
 	if !x.Up(x.now, ids[1], node(7), 1) {
 		t.Errorf("job %s is not reported as rerun", ids[1])
 	}
-	x.want(queue.Do{Cancel: more})
+	x.want(queue.Actions{Cancel: more})
 	x.Down(x.now, node(7), queue.Restarted) // the job is rerun again before the pilot's exit is noticed
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	x.Up(x.now, ids[1], node(8), 1)
 	x.Down(x.now, node(8), queue.Lost)
-	x.pass(time.Hour).want(queue.Do{}) // the one allowed replacement is used up
+	x.pass(time.Hour).want(queue.Actions{}) // the one allowed replacement is used up
 }
 
 // A pilot that reaches its wall time is always replaced, but one that exits immediately counts as lost.
@@ -334,15 +334,15 @@ func TestWalltime(t *testing.T) {
 	ids := x.submit(1)
 	x.Up(x.now, ids[0], node(9), 1)
 	x.pass(time.Second).Down(x.now, node(9), queue.Expired)
-	x.pass(time.Hour).want(queue.Do{})
+	x.pass(time.Hour).want(queue.Actions{})
 }
 
 // The pilots of a multi-node job are counted individually.
-func TestMulti(t *testing.T) {
+func TestMultiNodeJob(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 3, Lost: 9})
-	x.want(queue.Do{Submit: 3})
+	x.want(queue.Actions{Submit: 3})
 	x.Submitted(x.now, []gat.JobID{"1"}, 3)
-	x.told(gat.Running, "", "1")
+	x.setStatus(gat.Running, "", "1")
 	for n := range byte(2) {
 		if x.Up(x.now, "1", node(n), 1) {
 			t.Error("the job is reported as rerun")
@@ -351,17 +351,17 @@ func TestMulti(t *testing.T) {
 	if c := x.Counts(); c.Up != 2 || c.Starting != 1 {
 		t.Errorf("counts %+v, want 2 up, 1 starting", c)
 	}
-	x.told(gat.Done, "", "1") // the third pilot never connected, and the others continue to work
-	x.want(queue.Do{Submit: 1})
+	x.setStatus(gat.Done, "", "1") // the third pilot never connected, and the others continue to work
+	x.want(queue.Actions{Submit: 1})
 }
 
 // Pilots are matched to jobs even if the scheduler does not give jobs their IDs.
-func TestNameless(t *testing.T) {
+func TestPilotWithoutJobID(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 2})
 	ids := x.submit(2)
-	x.told(gat.Running, "", ids[1])
+	x.setStatus(gat.Running, "", ids[1])
 	x.Up(x.now, "", node(1), 1)
-	x.pass(time.Hour).want(queue.Do{})
+	x.pass(time.Hour).want(queue.Actions{})
 	if c := x.Counts(); c.Up != 1 || c.Queued != 1 || c.Starting != 0 {
 		t.Errorf("counts %+v, want 1 up, 1 queued", c)
 	}
@@ -373,17 +373,17 @@ func TestCoreTime(t *testing.T) {
 	ids := x.submit(3)
 	x.Up(x.now, ids[0], node(1), 1)
 	x.pass(30*time.Minute).Up(x.now, ids[1], node(2), 64)
-	x.pass(30 * time.Minute).want(queue.Do{}) // 6 of 8 hours
+	x.pass(30 * time.Minute).want(queue.Actions{}) // 6 of 8 hours
 	if got := x.Spent(x.now); got != 6*time.Hour {
 		t.Errorf("spent %v, want 6h", got)
 	}
 	if at := x.Next(x.now).Next; at.Sub(x.now) != 15*time.Minute {
 		t.Errorf("the next call is due after %v, want 15m", at.Sub(x.now))
 	}
-	x.pass(15 * time.Minute).want(queue.Do{Cancel: ids[2:], Drain: true})
+	x.pass(15 * time.Minute).want(queue.Actions{Cancel: ids[2:], Drain: true})
 	x.Down(x.now, node(1), queue.Lost)
 	x.Down(x.now, node(2), queue.Lost)
-	x.pass(time.Hour).want(queue.Do{})
+	x.pass(time.Hour).want(queue.Actions{})
 	if !errors.Is(x.Err(), queue.ErrCoreTime) || x.Spent(x.now) != 8*time.Hour {
 		t.Errorf("Err() = %v after %v of core time, want ErrCoreTime after 8h", x.Err(), x.Spent(x.now))
 	}
@@ -403,7 +403,7 @@ func TestAdopt(t *testing.T) {
 	if !x.Dropped(ids[0]) || x.Dropped(ids[1]) {
 		t.Error("Dropped does not match the jobs passed to Drop")
 	}
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	if pilots, most := x.Wanted(); pilots != 2 || most != 1 {
 		t.Errorf("Wanted() = %d, %d; want 2, 1", pilots, most)
 	}
@@ -421,9 +421,9 @@ func TestAdopt(t *testing.T) {
 func TestPostpone(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1})
 	for range 3 * queue.MaxRefused {
-		x.want(queue.Do{Submit: 1})
+		x.want(queue.Actions{Submit: 1})
 		x.Postpone(x.now)
-		x.want(queue.Do{})
+		x.want(queue.Actions{})
 		x.pass(5 * time.Second)
 	}
 	if x.Err() != nil || !x.MayGrow() {
@@ -431,12 +431,12 @@ func TestPostpone(t *testing.T) {
 	}
 	x.SetJoin(time.Second)
 	ids := x.submit(1)
-	x.Told(x.now, gat.JobStatus{ID: ids[0], State: gat.Running, Exit: -1, Reason: "node gone"})
+	x.UpdateStatus(x.now, gat.JobStatus{ID: ids[0], State: gat.Running, Exit: -1, Reason: "node gone"})
 	if st := x.Status(ids[0]); st.State != gat.Running || st.Reason != "node gone" || st.Exit != -1 {
 		t.Errorf("status %+v", st)
 	}
 	x.GiveUp(errors.New("the hub died"))
-	x.want(queue.Do{Cancel: ids})
+	x.want(queue.Actions{Cancel: ids})
 	if x.MayGrow() {
 		t.Error("MayGrow() = true after GiveUp")
 	}
@@ -448,31 +448,31 @@ func TestPostpone(t *testing.T) {
 func TestForeignJob(t *testing.T) {
 	const foreign = gat.JobID("15_7")
 	x := begin(t, queue.Limits{Pilots: 1, Join: time.Minute, Hold: time.Hour})
-	x.want(queue.Do{Submit: 1})
+	x.want(queue.Actions{Submit: 1})
 	x.Up(x.now, foreign, node(1), 1) // the pilot connects before the submission returns
 	if x.Knows(foreign) || len(x.Unfinished()) > 0 {
 		t.Errorf("job %s is treated as one of the site's jobs", foreign)
 	}
 	x.Submitted(x.now, []gat.JobID{"20"}, 1)
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	if c := x.Counts(); c.Up != 1 || c.Queued != 0 {
 		t.Errorf("counts %+v, want 1 up", c)
 	}
-	x.pass(2 * time.Hour).want(queue.Do{}) // job 20 has its pilot
+	x.pass(2 * time.Hour).want(queue.Actions{}) // job 20 has its pilot
 	if diff := cmp.Diff([]gat.JobID{"20"}, x.Unfinished()); diff != "" {
 		t.Errorf("unfinished (-want +got):\n%s", diff)
 	}
 	x.Down(x.now, node(1), queue.Lost)
 	x.Up(x.now, foreign, node(2), 1) // no job waits for a pilot
 	x.GiveUp(errors.New("enough"))
-	x.want(queue.Do{})
+	x.want(queue.Actions{})
 	if diff := cmp.Diff([]gat.JobID{"20"}, x.Unfinished()); diff != "" {
 		t.Errorf("unfinished in the end (-want +got):\n%s", diff)
 	}
 }
 
 // A pilot that was attributed to another job moves to its own job once that job is confirmed.
-func TestOwnJobIsToldLate(t *testing.T) {
+func TestJobConfirmedAfterItsPilot(t *testing.T) {
 	x := begin(t, queue.Limits{Pilots: 1, Lost: 2, Hold: time.Hour})
 	ids := x.submit(1)
 	x.Up(x.now, "7", node(1), 1) // a hub submitted job 7, or its submission has not returned yet
@@ -494,22 +494,22 @@ func TestPilotsOfASession(t *testing.T) {
 	x.pass(time.Hour).Ending(1)
 	next := x.submit(1)[0]
 	x.Full(x.now, true)
-	x.pass(9 * time.Minute).want(queue.Do{}) // the queued job is not cancelled in a short pause between two of the session's jobs
+	x.pass(9 * time.Minute).want(queue.Actions{}) // the queued job is not cancelled in a short pause between two of the session's jobs
 	x.Up(x.now, next, wire.NodeID{2}, 1)
 	x.Ending(0)
 	x.Down(x.now, wire.NodeID{1}, queue.Expired)
 	x.pass(time.Hour).Down(x.now, wire.NodeID{2}, queue.Unneeded)
-	x.told(gat.Done, "", "1", next)
-	x.pass(time.Hour).want(queue.Do{})
+	x.setStatus(gat.Done, "", "1", next)
+	x.pass(time.Hour).want(queue.Actions{})
 
 	x.Full(x.now, false) // no pilot was lost, and the core time limit counts all of them
 	x.Up(x.now, x.submit(1)[0], wire.NodeID{3}, 1)
-	x.pass(51 * time.Minute).want(queue.Do{Drain: true})
+	x.pass(51 * time.Minute).want(queue.Actions{Drain: true})
 }
 
 // Pilots that a hub submits while the launcher is disconnected do not use up the limit on replacements,
 // even over many days.
-func TestManyMornings(t *testing.T) {
+func TestAdoptedPilotsDoNotExhaustReplacements(t *testing.T) {
 	q, now := queue.New(queue.Limits{Pilots: 1, Lost: 3}), time.Unix(1, 0)
 	for day := range byte(7) {
 		id, pilot := gat.JobID([]byte{'a' + day}), wire.NodeID{day}

@@ -33,9 +33,9 @@ func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 	if len(paths) == 0 || h.Behind == "" && len(in.cfg.Site.Hosts) > 0 {
 		return nil
 	}
-	look, cancel := context.WithTimeout(ctx, pathsTimeout)
+	checkCtx, cancel := context.WithTimeout(ctx, pathsTimeout)
 	defer cancel()
-	digits, err := h.Script(look, SurveyScript, nil, paths...)
+	digits, err := h.Script(checkCtx, SurveyScript, nil, paths...)
 	if err != nil {
 		in.cfg.Log.Info("cannot check the command's paths", "host", h.Name, "error", err)
 	}
