@@ -188,7 +188,7 @@ func TestSessionInAQueue(t *testing.T) {
 	das.NoLeftovers(t)
 
 	u.does("echo 'max_core_hours = 0.005' >>sites.toml && zorilla up", "an hour at a time")
-	u.does("while zorilla run -q sleep 2; do echo ran; done", "(?s)ran.*core hours are used up")
+	u.does("while zorilla run -q sleep 2; do echo ran; done", "(?s)ran.*max_core_hours")
 	u.does("zorilla down", "is down")
 	das.NoLeftovers(t)
 }

@@ -156,7 +156,7 @@ func TestCheckSitesQueue(t *testing.T) {
 	}{
 		{"default queue", sites.Site{}, info, nil, "", "walltime is not set: the queue's default counts; short ends jobs after 1h"},
 		{"what the scheduler's part says", sites.Site{}, info, nil, "", "It has only been held to recordings."},
-		{"carried", sites.Site{Walltime: time.Hour}, info, nil, "", "the token travels in the script body"},
+		{"carried", sites.Site{Walltime: time.Hour}, info, nil, "", "SHA-256"},
 		{"shared", sites.Site{Shared: home}, info, nil, "", "pilots are started from " + home + ", which the sites file says is shared"},
 		{"not there", sites.Site{Shared: "/nonexistent"}, info, nil, "shared: /nonexistent: no such directory", ""},
 		{"typo", sites.Site{Queue: "shrot"}, info, nil, `there is no queue "shrot"; did you mean "short"?; there is short, long`, ""},

@@ -9,7 +9,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -114,8 +113,9 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 func (l *login) reportDetached(err error, since time.Time) {
 	text := format.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || l.Detached() {
-		text = "logging in again needs your input; the site's workers continue until " + since.Add(l.lease).Format("15:04")
-		text = hint.Add(text, fmt.Sprintf("run zorilla attach %s to reconnect", l.session))
+		// The command is not a hint, so that one-line views such as "zorilla ps" show it too.
+		text = fmt.Sprintf("the site needs a new login, and \"zorilla attach %s\" brings it back; its workers continue until %s",
+			l.session, since.Add(l.lease).Format("15:04"))
 	}
 	l.status.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
 }

@@ -160,7 +160,7 @@ func namesText(names, used []gat.Name) string {
 		parts = append(parts, "uses the script's "+strings.Join(known, ", "))
 	}
 	if len(unknown) > 0 {
-		parts = append(parts, "the script's settings that this site does not know are left out: "+strings.Join(unknown, ", "))
+		parts = append(parts, "left out these settings, which the site does not know: "+strings.Join(unknown, ", "))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -196,7 +196,7 @@ func TestQueueInside(t *testing.T) {
 	}
 	if n := x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(w.Text, `is lost, for no hub is there to keep it; to change that, remove hub = "none"`)
+		return ok && strings.Contains(w.Text, ".hub=auto")
 	}); n != 1 {
 		t.Errorf("the run said %d times beforehand that results can be lost, want once", n)
 	}

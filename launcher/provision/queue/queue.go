@@ -407,7 +407,7 @@ func (q *Queue) Err() error {
 func (q *Queue) tooManyLost() bool { return q.lost > q.lim.Lost }
 
 // ErrCoreTime is the error of a queue whose pilots have used up [Limits.CoreTime].
-var ErrCoreTime = errors.New("the site's limit on core hours is reached")
+var ErrCoreTime = errors.New("the site's limit on core hours (max_core_hours) is reached")
 
 // live returns the number of connected pilots.
 func (q *Queue) live() (n int) {
