@@ -225,7 +225,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		step("%v", err)
 	} else {
 		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
-		step("%s", o.text(q))
+		step("rent %s", o.text(q))
 		step("prices are from %s, and include a %d GiB disk and a public address", o.Source, o.gib)
 	}
 	if r.PublicPort != 0 {

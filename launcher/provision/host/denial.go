@@ -39,7 +39,7 @@ func Denied(site, host string, reason wire.Reason, exit int) error {
 		e.Err = fmt.Errorf("there is no %s on the PATH", reason.Name)
 		e.Hint = command.MissingProgramHint(reason.Name, reason.Detail, site)
 	case reason.Code == wire.ReasonMissingGPU:
-		e.Hint = "use --gpus N to accept GPUs of any model, or --gpus 0 to run without"
+		e.Hint = "--gpus N accepts GPUs of any model, and --gpus 0 runs without a GPU"
 	case reason.Code == wire.ReasonDenied:
 		return &DeniedError{site, &policy.Denial{Host: reason.Name, Message: reason.Detail}}
 	case exit == policy.ExitDenied:
