@@ -16,7 +16,7 @@ import (
 func describeNetwork(site *sites.Site) string {
 	const tried = "compute nodes may differ, so the run tests each host"
 	if !IsRemote(site) {
-		return "private network for the job on this machine: " + network.Allowed()
+		return "on this machine, " + network.Allowed()
 	}
 	file := networkFile(site)
 	method, _ := os.ReadFile(file)
