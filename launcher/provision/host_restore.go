@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // losses counts the agents and files that had to be replaced on a host.
@@ -85,7 +86,7 @@ func (u remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	}
 	h.joinedAtRestore = joined
 	if !s.waitsForWork() { // otherwise this is normal: the last agent to leave removes the directory
-		s.status.warn(fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname))
+		s.status.warnWithCode(record.WarnHostReinstalled, fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname))
 	}
 	return h.reinstall(ctx)
 }

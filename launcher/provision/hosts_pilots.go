@@ -316,7 +316,7 @@ func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 		return false
 	}
 	losses.pilots++
-	d.status.warn(gone + "; starting another")
+	d.status.warnWithCode(record.WarnPilotRestarted, gone+"; starting another")
 	d.restartPilot(h)
 	return true
 }

@@ -245,7 +245,7 @@ func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
 	if err := d.recordFound(grown); err != nil {
 		return false, err
 	}
-	d.status.warn(fmt.Sprintf("while this machine was disconnected, the hub submitted %d %s and cancelled %d",
+	d.status.warnWithCode(record.WarnHubSubmitted, fmt.Sprintf("while this machine was disconnected, the hub submitted %d %s and cancelled %d",
 		len(grown), format.Plural(len(grown), "pilot"), len(cancelled)))
 	d.call(func(l *queueLoop) {
 		l.growth.jobs = append(l.growth.jobs, grown...)

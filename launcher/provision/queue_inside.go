@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
@@ -106,7 +107,7 @@ func enableHubHint(site string) string { return "add --set " + site + ".hub=auto
 // be reached that way, so they are cancelled and do not count as failures.
 func (l *queueLoop) switchToInside(running []gat.JobID) {
 	if !l.inside {
-		l.d.status.warn("the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; " + noHubWarning)
+		l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
 	}
 	l.inside = true
 	l.queue.Drop(running)

@@ -100,6 +100,11 @@ func (r *reporter) note(text string) {
 	}
 }
 
+// warnWithCode emits a warning that programs can recognize by its code.
+func (r *reporter) warnWithCode(code record.WarningCode, text string) {
+	r.events.Emit(record.Warned{Site: r.site, Text: text, Code: code})
+}
+
 // countBytes adds to the bytes that were sent to the site and received from it.
 func (r *reporter) countBytes(sent, received int) {
 	r.sent.Add(int64(sent))

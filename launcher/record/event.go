@@ -144,8 +144,14 @@ type Warned struct {
 // A WarningCode identifies a warning that programs treat specially.
 type WarningCode string
 
-// WarnPilotExcluded is the code of the warning that a job assigns no more workers to a pilot.
-const WarnPilotExcluded WarningCode = "pilot-shunned"
+// The codes of warnings.
+const (
+	WarnPilotExcluded   WarningCode = "pilot-shunned"    // a job assigns no more workers to a pilot
+	WarnPilotRestarted  WarningCode = "pilot-restarted"  // a pilot on a host has ended, and the launcher starts another
+	WarnHostReinstalled WarningCode = "host-reinstalled" // the session's files have disappeared from a host, and are uploaded again
+	WarnHubUnreachable  WarningCode = "hub-unreachable"  // compute nodes cannot reach the hub, so pilots connect through the scheduler
+	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
+)
 
 // WorkerWarning returns a warning about one worker.
 func WorkerWarning(site string, rank int, text string) Warned {
