@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNoSession is returned by [Connect] if the Config does not select a background session.
-var ErrNoSession = errors.New("no session in the background is selected")
+var ErrNoSession = errors.New("no background session is selected")
 
 // Connect returns the background session that cfg.Session names, or else the one that is running. It
 // returns [ErrNoSession] if cfg.Session is empty and either no session is running or cfg requests new
@@ -28,25 +28,26 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	case !named && (cfg.New || cfg.SitesFile != ""):
 		return nil, ErrNoSession
 	case cfg.New:
-		return nil, &UsageError{errors.New("--in and --new exclude each other")}
+		return nil, &UsageError{errors.New("--in and --new cannot be used together")}
 	}
 	client, err := daemon.Find(cfg.StateDir, cfg.Session)
 	if errors.Is(err, daemon.ErrNone) && !named {
 		return nil, ErrNoSession
 	}
 	if err != nil {
-		return nil, &UsageError{fmt.Errorf("%w; --in NAME chooses a session, --new takes other machines", err)}
+		return nil, &UsageError{hint.Errorf(err, "choose a session with --in NAME, or add --new to start new machines")}
 	}
 	if len(cfg.Set) > 0 {
 		err := fmt.Errorf("--set cannot change the sites of session %s, which is already running", client.Name)
 		return nil, &UsageError{hint.Errorf(err, "add --new to run outside the session, or run zorilla down and then zorilla up with --set")}
 	}
 	if flag := sessionSetting(&cfg.Machines); flag != "" {
-		return nil, &UsageError{fmt.Errorf("session %s has its own %s; leave that out, or take other machines with --new", client.Name, flag)}
+		return nil, &UsageError{hint.Errorf(fmt.Errorf("%s cannot change session %s, which is already running", flag, client.Name),
+			"remove %s, or add --new to start new machines", flag)}
 	}
 	info, err := client.Info(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("%w; --new takes other machines", err)
+		return nil, hint.Errorf(err, "add --new to run outside the session")
 	}
 	names, missing := matchSites(cfg.typedSites(), info)
 	if problem := sitesProblem(names, missing, info); problem != "" {
@@ -83,11 +84,11 @@ func sessionSetting(m *Machines) string {
 }
 
 // StartBackground starts a session that outlives this process. It runs cmd, which must call
-// [ServeBackground] with the same Config and name. Until the session can take jobs, its events and
-// questions go to cfg.Events and cfg.Ask, and stop can end it.
+// [ServeBackground] with the same Config and name. Until the session accepts jobs, it sends its events to
+// cfg.Events and its prompts to cfg.Ask, and stop can end it.
 //
-// StartBackground returns the state of the session. If the session has ended instead, the state is nil
-// and the result says why.
+// StartBackground returns the state of the session. If the session has already ended, the state is nil and
+// the result has the reason.
 func StartBackground(cmd *exec.Cmd, cfg Config, name string, stop Stopper) (*Info, Result, error) {
 	session, err := cfg.forRunner()
 	if err != nil {

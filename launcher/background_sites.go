@@ -52,7 +52,7 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 		}
 		info, err := client.Info(ctx)
 		if err != nil {
-			skipped = &SessionSkippedError{Session: name, Reason: "does not answer"}
+			skipped = &SessionSkippedError{Session: name, Reason: "does not respond"}
 			continue
 		}
 		names, missing := matchSites(typed, info)
@@ -75,7 +75,7 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 // A typedSite is an element of Config.Sites.
 type typedSite struct {
 	arg  string
-	site *sites.Site // what arg would mean for a new session; nil if it is unknown here
+	site *sites.Site // the site that arg selects for a new session; nil if arg selects none
 }
 
 func (cfg *Config) typedSites() []typedSite {

@@ -22,19 +22,19 @@ import (
 type Config struct {
 	Machines
 
-	// Ask gets passwords, one-time codes and the consent to spend money from the user. If it is
-	// nil, a site that needs an answer fails.
+	// Ask prompts the user for passwords, one-time codes and consent to spend money. If it is nil, a site
+	// that needs an answer fails.
 	Ask gat.Asker
 	// Events receives the events of the session itself, such as [SiteChanged], one call at a time.
 	// It must not block for long. It may be nil.
 	Events func(Event)
-	// Stdin is what "-" means in Spec.Stdin and Spec.Each. If it is a regular file, it is also the
-	// default for Spec.Stdin. It may be nil.
+	// Stdin is the file that "-" refers to in Spec.Stdin and Spec.Each. If it is a regular file, it is
+	// also the default for Spec.Stdin. It may be nil.
 	Stdin *os.File
 
-	// Backends are the kinds of middleware that sites may use. Nil means all that Zorilla has.
+	// Backends are the kinds of middleware that sites may use. Nil means all built-in backends.
 	Backends []gat.Backend
-	// StateDir holds the records of runs. Empty means that of the zorilla command.
+	// StateDir holds the records of runs. Empty means the state directory of the zorilla command.
 	StateDir string
 	// Log receives messages for developers. It may be nil.
 	Log *slog.Logger
@@ -47,7 +47,8 @@ type Config struct {
 	// Version is the version of the calling program, for reports. If it is set, a session in the
 	// background takes jobs only from the same version.
 	Version string
-	// CommandLine is what "zorilla ps" shows for the session. Nil means the name of this program.
+	// CommandLine is the command that "zorilla ps" shows for the session. Nil means the name of this
+	// program.
 	CommandLine []string
 }
 

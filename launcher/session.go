@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -39,9 +40,9 @@ type Session struct {
 	running map[*Job]bool
 }
 
-// Open starts a session in this process. It returns while the logins go on, and jobs may be
-// submitted at once. The caller must call [Session.Close]. When ctx ends, the session stops all jobs
-// and cleans up.
+// Open starts a session in this process. It returns without waiting for the logins, and jobs may be
+// submitted at once. The caller must call [Session.Close]. When ctx ends, the session stops all jobs and
+// cleans up.
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	rc, err := cfg.forRunner()
 	if err != nil {
@@ -67,10 +68,11 @@ func (s *Session) Info(ctx context.Context) (Info, error) {
 	return s.runner.Info(), nil
 }
 
-// Submit starts a job and returns without waiting for it. It returns a [*UsageError] for a mistake
-// that is visible before the job starts. [Job.Wait] reports all other failures.
+// Submit starts a job and returns without waiting for it. It returns a [*UsageError] for a mistake that is
+// visible before the job starts. [Job.Wait] reports all other failures.
 //
-// When ctx ends, the job ends at once and its results are not collected. [Job.Cancel] is gentler.
+// When ctx ends, the job ends at once and its results are not collected. To stop the job and still collect
+// its results, use [Job.Cancel].
 func (s *Session) Submit(ctx context.Context, spec Spec) (*Job, error) {
 	submission, err := s.Prepare(spec)
 	if err != nil {
@@ -97,7 +99,7 @@ func (s *Session) Submit(ctx context.Context, spec Spec) (*Job, error) {
 // [*UsageError].
 func (s *Session) Prepare(spec Spec) (*Submission, error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
-		return nil, &UsageError{errors.New("a run can only be taken over with the session that it had")}
+		return nil, &UsageError{errors.New("a run can be taken over only in its original session")}
 	}
 	job, err := workload.Resolve(spec, s.target())
 	if err != nil {
@@ -146,7 +148,7 @@ func (s *Session) target() workload.Target {
 // sites that the session was opened with.
 func (s *Session) AddSite(site string, settings ...string) error {
 	if s.client != nil {
-		return fmt.Errorf("add a site to session %s in the background: %w", s.Name(), errors.ErrUnsupported)
+		return fmt.Errorf("add a site to background session %s: %w", s.Name(), errors.ErrUnsupported)
 	}
 	s.mu.Lock()
 	closed := s.closed
@@ -166,9 +168,9 @@ func (s *Session) AddSite(site string, settings ...string) error {
 	return s.runner.AddSite(list[0])
 }
 
-// Close cancels the jobs that [Session.Submit] has started, and waits for their results. It then
-// removes everything that a session from [Open] has created at its sites. If something may be left,
-// the error is a [*LeftoverError]. A session from [Connect] stays up.
+// Close cancels the jobs that [Session.Submit] has started, and waits for their results. It then removes
+// everything that a session from [Open] has created at its sites. If some resources may remain, the error
+// is a [*LeftoverError]. A session from [Connect] keeps running.
 func (s *Session) Close() error {
 	s.mu.Lock()
 	s.closed = true
@@ -198,5 +200,6 @@ type LeftoverError struct {
 
 func (e *LeftoverError) Error() string {
 	n := len(e.Leftovers)
-	return fmt.Sprintf("%d %s may be left behind; remove with: zorilla gc %s", n, format.Plural(n, "thing"), e.Session)
+	return hint.Add(fmt.Sprintf("%d %s may remain at the sites", n, format.Plural(n, "resource")),
+		fmt.Sprintf("run zorilla gc %s", e.Session))
 }

@@ -36,8 +36,8 @@ func submit(t *testing.T, session *launcher.Session, spec launcher.Spec) *launch
 	return job
 }
 
-// The test binary can be the pilot, and no other is to be had. So the job succeeds exactly if the
-// session executes its caller.
+// The test binary is the only available pilot. The job therefore succeeds exactly if the session executes
+// the calling program.
 func TestCallerIsThePilotOnlyWithSelf(t *testing.T) {
 	notADirectory := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(notADirectory, nil, 0o600); err != nil {
@@ -47,7 +47,7 @@ func TestCallerIsThePilotOnlyWithSelf(t *testing.T) {
 	if err := os.Symlink("/bin/sh", filepath.Join(bin, "sh")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(os.Getenv("ZORILLA_PILOT"), filepath.Join(bin, "zorilla")); err != nil { // the caller in disguise
+	if err := os.Symlink(os.Getenv("ZORILLA_PILOT"), filepath.Join(bin, "zorilla")); err != nil { // the calling program under another name
 		t.Fatal(err)
 	}
 	t.Setenv("ZORILLA_PILOT", "")

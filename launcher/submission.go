@@ -29,8 +29,8 @@ type runFunc func(context.Context, workload.Job, runner.Options, Stopper) Result
 
 // Hooks connect a running job to its caller. All fields are optional.
 type Hooks struct {
-	// Events receives every event of the job, in order, one call at a time. While it blocks, workers
-	// that print are held back. The Data of an [OutputWritten] is valid only during the call.
+	// Events receives every event of the job, in order, one call at a time. While it blocks, workers that
+	// write output may block too. The Data of an [OutputWritten] is valid only during the call.
 	Events func(Event)
 	// HideTaskOutput suppresses the events with the output of a sweep's tasks.
 	HideTaskOutput bool
@@ -42,7 +42,7 @@ type Hooks struct {
 
 func newSubmission(cfg *Config, spec Spec, job *workload.Job, run runFunc) (*Submission, error) {
 	s := &Submission{job: job, run: run, version: cfg.Version}
-	if job.Resume || job.Submitted() { // the earlier launcher or sbatch has settled the standard input
+	if job.Resume || job.Submitted() { // the earlier launcher or sbatch has already chosen the standard input
 		return s, nil
 	}
 	var err error
@@ -52,9 +52,9 @@ func newSubmission(cfg *Config, spec Spec, job *workload.Job, run runFunc) (*Sub
 	return s, nil
 }
 
-// Prepare checks a Spec for a job that gets a session of its own. That session asks queues and clouds
-// for what this job needs, and ends with it. Prepare starts nothing. Its errors are of type
-// [*UsageError].
+// Prepare checks a Spec for a job that gets a session of its own. That session requests the resources that
+// this job needs from queues and clouds, and ends with the job. Prepare starts nothing. Its errors are of
+// type [*UsageError].
 //
 // If spec.Earlier.Resume is set, the job takes over the sweep of a killed launcher, with its session.
 func Prepare(cfg Config, spec Spec) (*Submission, error) {
@@ -110,7 +110,7 @@ func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
 	switch s, err := Connect(ctx, cfg); {
 	case err == nil:
 		slots := s.first.Slots()
-		job.Remarks = append(job.Remarks, fmt.Sprintf("it would run in session %s, which has %d %s; the sites here are those of --new",
+		job.Remarks = append(job.Remarks, fmt.Sprintf("the job would run in session %s, which has %d %s, but this plan shows the sites for a run with --new",
 			s.Name(), slots, format.Plural(slots, "slot")))
 	case !errors.Is(err, ErrNoSession):
 		return nil, err
@@ -168,7 +168,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	if run.Session == "" {
 		job.session, err = cfg.forRunner()
 	} else if job.session, err = killedSession(cfg, state, run.Session); err != nil {
-		err = fmt.Errorf("the session of run %s: %w", spec.Earlier.Run, err)
+		err = fmt.Errorf("restore the session of run %s: %w", spec.Earlier.Run, err)
 	}
 	if err != nil {
 		return job, err
@@ -211,5 +211,5 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 // moving its remaining result files to their destinations. It does nothing and returns false if no files
 // remain or if tasks have to run first. Its parameters are not part of the stable API.
 func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
-	return runner.PutRest(run, report)
+	return runner.FinishInPlace(run, report)
 }

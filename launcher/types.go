@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Types that describe what to run, and where.
+// Types that describe a job and the machines on which it runs.
 type (
 	// A Spec describes a job. Only its Command is required.
 	Spec = workload.Spec
@@ -17,7 +17,7 @@ type (
 	Input = workload.Input
 	// Machines selects the sites of a session, and sets its limits.
 	Machines = workload.Machines
-	// Size is what a session asks of queues and clouds.
+	// Size is the amount of resources that a session requests from queues and clouds.
 	Size = workload.Size
 )
 
@@ -42,7 +42,7 @@ type (
 	TasksEnded = record.TasksEnded
 	// OutputWritten carries a piece of the standard output or error of a worker or task.
 	OutputWritten = record.OutputWritten
-	// Progressed reports how far a slow step, such as an upload, has come.
+	// Progressed reports the progress of a slow step, such as an upload.
 	Progressed = record.Progressed
 	// Noted is a remark for the user.
 	Noted = record.Noted

@@ -33,26 +33,26 @@ var (
 	checkNetworkScript string
 )
 
-// glanceScript returns the single script that checks a host. The script takes three arguments, any of
+// inspectScript returns the single script that checks a host. The script takes three arguments, any of
 // which may be empty: the scratch directory from the sites file, the shared directory from that file, and
 // the setup lines.
-func glanceScript() string {
+func inspectScript() string {
 	part := func(name, args, text string) string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
 	}
-	return "# Looks at a host for zorilla sites check; leaves nothing.\n" +
+	return "# Inspects a host for zorilla sites check. It creates no files.\n" +
 		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh \"$@\"")
 }
 
 // Concurrency limits and timeouts of site checks.
 const (
-	checkSites   = 64               // sites at a time; sites.maxLogins limits their logins
-	checkProbes  = 32               // probes at a time, which may wait in queues
-	checkHosts   = 10               // inner hosts of one site at a time
-	checkLogin   = 20 * time.Second // timeout of one login
-	checkTimeout = 60 * time.Second // timeout for a site, including its inner hosts
-	checkSilence = 15 * time.Second // timeout for a site that does not respond
-	checkWork    = 45 * time.Second // the same timeout once a script has started there
+	checkSites     = 64               // sites at a time; sites.maxLogins limits their logins
+	checkProbes    = 32               // probes at a time, which may wait in queues
+	checkHosts     = 10               // inner hosts of one site at a time
+	loginTimeout   = 20 * time.Second // timeout of one login
+	checkTimeout   = 60 * time.Second // timeout for a site, including its inner hosts
+	silenceTimeout = 15 * time.Second // timeout for a site that does not respond
+	scriptTimeout  = 45 * time.Second // the same timeout once a script has started there
 )
 
 // SiteCheck is the result of checking one site. The check leaves nothing behind there.
@@ -177,7 +177,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	checks := make([]SiteCheck, len(sites))
 	o.config = o.Config()
 	var wg sync.WaitGroup
-	var telling sync.Mutex
+	var foundMu sync.Mutex
 	semaphore, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
 	for i, site := range sites {
 		wg.Go(func() {
@@ -185,28 +185,28 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			checks[i] = checkSite(ctx, site, o)
 			<-semaphore
 			if err := provision.CheckPublicHub(sites, site); err != nil {
-				checks[i].wrong("%v", err)
+				checks[i].fail("%v", err)
 			}
 			traits := provision.TraitsOf(site)
 			if o.Binaries != nil && traits.Remote {
 				checks[i].findPilots(ctx, o.Binaries)
 			}
 			if o.Probe != nil && traits.NeedsPublicHub {
-				checks[i].warn("no job was sent: the site cannot run one without another site's hub")
+				checks[i].warn("no test job was submitted, because the site needs the public hub of another site")
 			} else if o.Probe != nil && traits.Paid {
-				checks[i].warn("no job was sent: that would cost money")
+				checks[i].warn("no test job was submitted, because it would cost money")
 			} else if checks[i].Usable && o.Probe != nil {
 				probes <- struct{}{}
 				defer func() { <-probes }()
 				p := o.Probe(ctx, site)
 				checks[i].Probe = &p
 				if p.Error != "" {
-					checks[i].wrong("probe: %s", p.Error)
+					checks[i].fail("the test job failed: %s", p.Error)
 				}
 			}
 			if o.Found != nil {
-				telling.Lock()
-				defer telling.Unlock()
+				foundMu.Lock()
+				defer foundMu.Unlock()
 				o.Found(checks[i])
 			}
 		})
@@ -215,8 +215,8 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	return checks
 }
 
-// wrong marks the site as unusable and records the reason.
-func (c *SiteCheck) wrong(format string, args ...any) {
+// fail marks the site as unusable and records the reason.
+func (c *SiteCheck) fail(format string, args ...any) {
 	c.Usable = false
 	c.Wrong = append(c.Wrong, flatten(fmt.Sprintf(format, args...)))
 }
@@ -264,7 +264,7 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 		if _, err := binaries.Find(ctx, platform); err != nil {
 			text, hints := hint.Split(err.Error())
 			text = format.Shortened(strings.ReplaceAll(text, "\n", "; "), maxPilotError)
-			c.wrong("%s", hint.Add(text, strings.Join(hints, "; ")))
+			c.fail("%s", hint.Add(text, strings.Join(hints, "; ")))
 		}
 	}
 }
@@ -273,7 +273,7 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 // took.
 func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error) {
 	cfg := o.config
-	cfg.Name, cfg.URLs, cfg.Retries, cfg.LoginTimeout = site.Name, site.URLs, -1, checkLogin
+	cfg.Name, cfg.URLs, cfg.Retries, cfg.LoginTimeout = site.Name, site.URLs, -1, loginTimeout
 	cfg.Observe = func(op gat.Operation) {
 		if op.Op == gat.OpLogIn && op.Site == site.Name {
 			took.Store(int64(op.Took))
@@ -296,19 +296,19 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	var took atomic.Int64
 	g, err := o.siteOf(site, &took)
 	if err != nil {
-		c.wrong("%v", err)
+		c.fail("%v", err)
 		return c
 	}
 	defer g.Close()
 	if err := g.Login(ctx); err != nil {
-		c.wrong("%s", gat.TrimSite(site.Name, err.Error()))
+		c.fail("%s", gat.TrimSite(site.Name, err.Error()))
 		return c
 	}
 	c.URL, c.By = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
 	if site.Look {
 		if site, err = site.Looked(ctx, g); err != nil {
-			c.wrong("%s", gat.TrimSite(c.Site, err.Error()))
+			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
 			return c
 		}
 		c.URL, traits = site.URLs[0].Redacted(), provision.TraitsOf(site)
@@ -316,10 +316,11 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 			c.warn("%s", text)
 		}
 		if traits.Scheduler != "" {
-			c.note("it has %s, so pilots go through its queue; ssh://%s means the host itself", traits.Scheduler, site.URLs[0].Host)
+			c.note("%s", hint.Add(fmt.Sprintf("the host has %s, so pilots are submitted to its queue", traits.Scheduler),
+				fmt.Sprintf("to run on the host itself, write ssh://%s", site.URLs[0].Host)))
 		}
 	} else if traits.Remote && traits.LoginRunsPilots {
-		defer c.unqueued(ctx, g, site)
+		defer c.warnIfSchedulerUnused(ctx, g, site)
 	}
 	c.Scheduler = traits.Scheduler
 
@@ -327,18 +328,18 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	defer cancel()
 	if !traits.Shell {
 		info, err := g.Describe(ctx)
-		c.queue(site, o, info, err, host.Facts{}, surroundings{})
+		c.queue(site, o, info, err, host.Facts{}, hostProperties{})
 		return c
 	}
-	ctx, watchdog := host.WithWatchdog(ctx, checkSilence, checkWork)
+	ctx, watchdog := host.WithWatchdog(ctx, silenceTimeout, scriptTimeout)
 	defer watchdog.Stop()
 	head := &host.Host{Name: site.Name, Gat: g, Scratch: site.Scratch}
-	var saw glance
+	var seen inspection
 	var info gat.QueueInfo
-	var sawErr, queueErr error
+	var inspectErr, queueErr error
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		saw, sawErr = look(ctx, head, site)
+		seen, inspectErr = inspect(ctx, head, site)
 		watchdog.Answered()
 	})
 	if traits.Scheduler != "" {
@@ -347,57 +348,58 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	if traits.Remote {
 		wg.Go(func() { c.Forwarding = forwarding(ctx, g) })
 	}
-	wg.Go(func() { c.Behind = checkBehind(ctx, g, site) })
+	wg.Go(func() { c.Behind = checkInnerHosts(ctx, g, site) })
 	var public error
 	if site.Public != "" {
 		wg.Go(func() { public = host.DialPublic(ctx, o.Dial, site.Public) })
 	}
 	wg.Wait()
 
-	c.facts(site, saw.facts, cmp.Or(sawErr, saw.factsErr))
-	c.surroundings(saw.around)
-	c.inUse(site, saw.around)
+	c.facts(site, seen.facts, cmp.Or(inspectErr, seen.factsErr))
+	c.recordProperties(seen.properties)
+	c.inUse(site, seen.properties)
 	if c.Forwarding == "no" {
-		c.note("the server does not forward connections; what is behind it is reached through a hub or a command there")
+		c.note("the ssh server does not forward connections, so inner hosts are reached through a hub or a relay command")
 	}
-	c.Python, c.Java, c.JavaModules = saw.python, saw.javas, saw.modules
-	if sawErr == nil {
-		c.java(site, saw.javaErr)
+	c.Python, c.Java, c.JavaModules = seen.python, seen.javas, seen.modules
+	if inspectErr == nil {
+		c.java(site, seen.javaErr)
 	}
-	c.behind()
+	c.reportInnerHosts()
 	switch {
 	case site.Public == "":
 	case errors.Is(public, syscall.ECONNREFUSED):
-		c.note("public: connections get to %s, where a hub will listen", site.Public)
+		c.note("the public address %s is reachable, and a hub will listen there", site.Public)
 	case public == nil:
-		c.warn("public: something listens at %s already: a hub of a run of yours, or another program, for which the hub needs another port", site.Public)
+		c.warn("%s", hint.Add(fmt.Sprintf("the public address %s is already in use, by the hub of another run or by another program", site.Public),
+			fmt.Sprintf("if it is another program, choose another port with --set %s.public=HOST:PORT", site.Name)))
 	default:
-		c.warn("public: %v", public)
+		c.warn("public address: %v", public)
 	}
 	if traits.Scheduler != "" {
-		site = c.queue(site, o, info, queueErr, saw.facts, saw.around)
+		site = c.queue(site, o, info, queueErr, seen.facts, seen.properties)
 		if _, err := provision.Render(o.Backends, site, provision.SampleJob(site)); err != nil {
-			c.wrong("%v", err)
+			c.fail("%v", err)
 		}
 	}
 	return c
 }
 
-// unqueued adds a note if a host that is configured to run workers directly has a queueing system. It runs
+// warnIfSchedulerUnused adds a note if a host that is configured to run workers directly has a queueing system. It runs
 // after all other checks, because a server may allow only one session at a time.
-func (c *SiteCheck) unqueued(ctx context.Context, g *gat.Site, site *sites.Site) {
+func (c *SiteCheck) warnIfSchedulerUnused(ctx context.Context, g *gat.Site, site *sites.Site) {
 	name, _ := g.FindQueue(ctx) // an unsupported system needs no warning
 	if name == "" {
 		return
 	}
 	u := *site.URLs[0]
 	u.Scheme = name + "+" + u.Scheme
-	c.warn("%s", hint.Add("the host has "+name+", but workers would run on the host itself, which may be a shared login node", "to go through the queue write "+u.Redacted()))
+	c.warn("%s", hint.Add("the host has "+name+", but workers would run on the host itself, which may be a shared login node", "to use the queue, write "+u.Redacted()))
 }
 
 // forwarding tests whether a server forwards connections. It returns a value for SiteCheck.Forwarding.
 func forwarding(ctx context.Context, g *gat.Site) string {
-	conn, err := g.Forward(ctx, "tcp", nobody)
+	conn, err := g.Forward(ctx, "tcp", closedAddress)
 	switch {
 	case err == nil:
 		conn.Close()
@@ -415,15 +417,15 @@ func forwarding(ctx context.Context, g *gat.Site) string {
 	}
 }
 
-// nobody is an address at which nothing listens. A server that forwards connections reports a failure to
+// closedAddress is an address at which nothing listens. A server that forwards connections reports a failure to
 // connect to it.
-const nobody = "127.0.0.1:1"
+const closedAddress = "127.0.0.1:1"
 
-// clockSlack is the clock offset above which the check adds a note.
-const clockSlack = time.Minute
+// maxClockOffset is the clock offset above which the check adds a note.
+const maxClockOffset = time.Minute
 
-// lookOnly is the session name that makes the host probe create nothing.
-const lookOnly = "-"
+// inspectOnly is the session name that makes the host probe create nothing.
+const inspectOnly = "-"
 
 // facts records the facts about the site's login host, or the error from collecting them.
 func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
@@ -432,34 +434,35 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	if f.Platform != "" {
 		if d := f.Denial(traits.Hub, traits.LoginRunsPilots); d != nil {
 			c.Policy = "denied"
-			c.wrong("%v", d)
+			c.fail("%v", d)
 		} else {
 			c.Policy = f.Policy.Bounds()
 			if c.Policy != "" {
-				c.warn("its administrator allows %s", c.Policy)
+				c.warn("the host's administrator limits runs to %s", c.Policy)
 			}
 		}
 	}
 	if err != nil {
 		text := gat.TrimSite(site.Name, err.Error())
 		if traits.Scheduler != "" { // pilots and their scratch space are on other nodes
-			c.warn("on its own host: %s", text)
+			c.warn("on the login host: %s", text)
 			return
 		}
-		c.wrong("%s", text)
+		c.fail("%s", text)
 		return
 	}
 	c.Scratch, c.Free, c.Kind = f.Base, f.Free, f.FS
 	if traits.Remote && !slices.Contains(pilotPlatforms, f.Platform) {
-		c.wrong("it is %s; pilots run on linux/amd64 and linux/arm64: name hosts of these in hosts = [...], or leave the site out", f.Platform)
+		c.fail("%s", hint.Add(fmt.Sprintf("the host's platform is %s, but pilots run only on linux/amd64 and linux/arm64", f.Platform),
+			fmt.Sprintf("name supported hosts with --set %s.hosts=HOST,HOST", site.Name)))
 	}
 	for _, r := range f.Refused {
 		c.note("scratch %s", r)
 	}
 }
 
-// checkBehind checks the inner hosts of a site concurrently.
-func checkBehind(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck {
+// checkInnerHosts checks the inner hosts of a site concurrently.
+func checkInnerHosts(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck {
 	checks := make([]HostCheck, len(site.Hosts))
 	var wg sync.WaitGroup
 	semaphore := make(chan struct{}, checkHosts)
@@ -467,15 +470,15 @@ func checkBehind(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			defer func() { <-semaphore }()
-			checks[i] = lookBehind(ctx, g, site, name)
+			checks[i] = checkInnerHost(ctx, g, site, name)
 		})
 	}
 	wg.Wait()
 	return checks
 }
 
-// lookBehind checks one inner host of a site.
-func lookBehind(ctx context.Context, g *gat.Site, site *sites.Site, name string) HostCheck {
+// checkInnerHost checks one inner host of a site.
+func checkInnerHost(ctx context.Context, g *gat.Site, site *sites.Site, name string) HostCheck {
 	c := HostCheck{Host: name}
 	inner, err := g.Inner(ctx, name, nil)
 	if errors.Is(err, gat.ErrForwarding) {
@@ -487,15 +490,15 @@ func lookBehind(ctx context.Context, g *gat.Site, site *sites.Site, name string)
 	}
 	defer inner.Close()
 	h := &host.Host{Name: inner.Name(), Gat: inner, Scratch: site.Scratch}
-	if err := h.Probe(ctx, lookOnly, 0, nil); err != nil {
+	if err := h.Probe(ctx, inspectOnly, 0, nil); err != nil {
 		c.Error = err.Error()
 	}
 	c.Platform, c.Cores, c.Scratch, c.Free = h.Platform, h.Cores, h.Base, h.Free
 	return c
 }
 
-// behind adds notes for the inner hosts that failed. The site is unusable if all of them failed.
-func (c *SiteCheck) behind() {
+// reportInnerHosts adds notes for the inner hosts that failed. The site is unusable if all of them failed.
+func (c *SiteCheck) reportInnerHosts() {
 	bad := 0
 	for i, h := range c.Behind {
 		if h.Error == "" {
@@ -509,7 +512,7 @@ func (c *SiteCheck) behind() {
 	}
 	switch {
 	case bad > 0 && bad == len(c.Behind):
-		c.wrong("none of the %d hosts can be used", bad)
+		c.fail("none of the %d hosts can be used", bad)
 	case bad > 3:
 		c.warn("%d more hosts cannot be used", bad-3)
 	}

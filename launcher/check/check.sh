@@ -1,5 +1,5 @@
-# Looks at what else the user has at a host, beside scratch. It makes nothing.
-# Argument: a directory that is said to be shared (may be empty).
+# Prints the properties of a host other than its scratch space. It creates no files.
+# Argument: the configured shared directory (may be empty).
 date +"clock %s.%N"
 awk '/^MemTotal:/ {print "memory", $2}' /proc/meminfo 2>/dev/null
 if [ -d "$HOME" ]; then
@@ -9,7 +9,7 @@ if [ -d "$HOME" ]; then
 fi
 [ -z "$1" ] || [ -d "$1" ] || echo missing
 [ -z "$1" ] || [ -w "$1" ] || echo readonly
-# A route to everywhere: nothing is sent to find out whether it leads anywhere.
+# Check for a default route. No packet is sent, so a firewall may still block traffic.
 if [ -r /proc/net/route ]; then
 	if awk '$2 == "00000000" && $8 == "00000000" {f = 1} END {exit !f}' /proc/net/route ||
 		awk '$1 ~ /^0+$/ && $2 == "00" && $10 != "lo" {f = 1} END {exit !f}' /proc/net/ipv6_route 2>/dev/null; then
@@ -18,7 +18,7 @@ if [ -r /proc/net/route ]; then
 		echo "outbound none"
 	fi
 fi
-# How much of the processors is in use, in thousandths of a core, and GPUs on which somebody computes.
+# Print the CPU load in thousandths of a core, and the GPUs that have running processes.
 # Processes with a positive nice value do not count.
 used() { awk '/^cpu / {print $2 + $4 + $7 + $8}' /proc/stat 2>/dev/null; }
 began=$(used) && [ -n "$began" ] && sleep 1 && echo "busy $((($(used) - began) * 10))"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Looks around where a worker runs; its own directory is in scratch. It makes nothing.
+# Describes the node on which this worker runs. The working directory is in the scratch space. It creates no files.
 # check_network.sh and check_runtimes.sh follow.
 echo "host $(uname -n)"
 echo "platform $(uname -s | tr 'A-Z' 'a-z')/$(uname -m)"

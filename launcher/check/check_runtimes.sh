@@ -2,8 +2,8 @@
 # lines as a pilot would. It creates no files.
 # Arguments: the lines of setup (may be empty).
 
-# The command module is a function; where the login shell does not pass it on it is
-# defined by one of these.
+# "module" is a shell function. If the login shell does not export it, one of these
+# files defines it.
 if ! command -v module >/dev/null 2>&1; then
 	for init in ${LMOD_PKG:+"$LMOD_PKG/init/sh"} ${MODULESHOME:+"$MODULESHOME/init/sh"} /etc/profile.d/lmod.sh /etc/profile.d/z00_lmod.sh \
 		/etc/profile.d/modules.sh /usr/share/lmod/lmod/init/sh /usr/share/Modules/init/sh /usr/share/modules/init/sh; do
@@ -22,7 +22,7 @@ fi
 
 python3 -V 2>/dev/null </dev/null | sed -n '1s/^Python \([0-9][0-9.]*\).*/python \1/p'
 
-# version PROGRAM: what the release file of a Java says, or Java itself.
+# version PROGRAM: prints the Java version from the release file, or else from "java -version".
 version() {
 	real=$(readlink -f "$1" 2>/dev/null || echo "$1")
 	home=${real%/bin/java}

@@ -19,13 +19,15 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/check"
+
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// queued is this machine with a queueing system that only describes itself.
+// queued is a backend for this machine with a scheduler that can only describe itself.
 type queued struct {
 	gat.Backend
 	info gat.QueueInfo
@@ -55,12 +57,11 @@ type queuedLogin struct {
 
 func (l queuedLogin) Describe(context.Context) (gat.QueueInfo, error) { return l.q.info, l.q.err }
 
-// alone gives a test a home and a directory for temporary files of its own, and
-// sees to it that nothing is left in them.
-func alone(t *testing.T) (home string) {
+// isolate gives a test its own home and temporary directories, and checks that both are empty at its end.
+func isolate(t *testing.T) (home string) {
 	t.Helper()
 	if runtime.GOOS == "windows" {
-		t.Skip("there is no shell to look with")
+		t.Skip("the check scripts need a shell")
 	}
 	home, tmp := t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
@@ -69,7 +70,7 @@ func alone(t *testing.T) (home string) {
 		for _, dir := range []string{home, tmp} {
 			entries, err := os.ReadDir(dir)
 			if err != nil || len(entries) > 0 {
-				t.Errorf("left in %s: %v, %v", dir, entries, err)
+				t.Errorf("files remain in %s: %v, %v", dir, entries, err)
 			}
 		}
 	})
@@ -77,7 +78,7 @@ func alone(t *testing.T) (home string) {
 }
 
 func TestCheckSites(t *testing.T) {
-	alone(t)
+	isolate(t)
 	jdk := t.TempDir()
 	writeFile(t, filepath.Join(jdk, "release"), "JAVA_VERSION=\"21.0.4\"\n", 0o600)
 	if err := os.Mkdir(filepath.Join(jdk, "bin"), 0o700); err != nil {
@@ -86,7 +87,7 @@ func TestCheckSites(t *testing.T) {
 	writeFile(t, filepath.Join(jdk, "bin", "java"), "#!/bin/sh\n", 0o700)
 	here := []*url.URL{{Scheme: "local"}}
 	shut := t.TempDir()
-	if err := os.Chmod(shut, 0o777); err != nil { // others may rename what is in it
+	if err := os.Chmod(shut, 0o777); err != nil { // other users could rename its files
 		t.Fatal(err)
 	}
 	got := check.Sites(t.Context(), []*sites.Site{
@@ -104,24 +105,24 @@ func TestCheckSites(t *testing.T) {
 	}
 	good := got[0]
 	if !good.Usable || len(good.Wrong) > 0 {
-		t.Errorf("the site that does is refused: %q", good.Wrong)
+		t.Errorf("the good site is not usable: %q", good.Wrong)
 	}
 	if good.URL != "local:" || good.Platform == "" || good.Cores < 1 || good.Free < 1 || good.Scratch != filepath.Join(os.Getenv("TMPDIR"), "zorilla-"+ownID()) {
-		t.Errorf("the site that does: %+v", good)
+		t.Errorf("unexpected facts about the good site: %+v", good)
 	}
 	if len(good.Java) == 0 || good.Java[0].Version != "21.0.4" {
-		t.Errorf("java %v, want the one of setup first", good.Java)
+		t.Errorf("Java = %v, want the runtime from the setup line first", good.Java)
 	}
-	for i, want := range []string{1: "no usable directory: ", 2: "a line of setup failed: no such module", 3: `unknown scheme "nothing"`} {
+	for i, want := range []string{1: shut, 2: "no such module", 3: `"nothing"`} {
 		if want != "" && (got[i].Usable || !strings.Contains(strings.Join(got[i].Wrong, "\n"), want)) {
 			t.Errorf("site %s: usable %v, wrong %q; want %q", got[i].Site, got[i].Usable, got[i].Wrong, want)
 		}
 	}
 }
 
-// Modules that bring Java are told.
+// The check lists the environment modules that provide Java.
 func TestCheckSitesModules(t *testing.T) {
-	alone(t)
+	isolate(t)
 	modules := t.TempDir()
 	if err := os.Mkdir(filepath.Join(modules, "init"), 0o700); err != nil {
 		t.Fatal(err)
@@ -137,11 +138,11 @@ func TestCheckSitesModules(t *testing.T) {
 }
 
 func TestCheckSitesQueue(t *testing.T) {
-	home := alone(t)
+	home := isolate(t)
 	info := gat.QueueInfo{Scheduler: "Slurm", Version: "22.05.8", Accounts: []string{"physics", "chem"}, Queues: []gat.QueueState{
 		{Name: "short", Default: true, MaxWalltime: time.Hour, Nodes: 4, FreeSlots: 12, Slots: 64, State: "up", Usable: true},
 		{Name: "long", Nodes: 2, Slots: 32, State: "up", Why: "group staff only"},
-	}, Notes: []string{"It has only been held to recordings."}}
+	}, Notes: []string{"a note from the backend"}}
 	shut := info
 	shut.Queues = []gat.QueueState{{Name: "long", State: "down"}}
 	strict := info
@@ -151,25 +152,25 @@ func TestCheckSitesQueue(t *testing.T) {
 		site  sites.Site
 		info  gat.QueueInfo
 		err   error
-		wrong string // empty: usable
+		wrong string // data that the problem must contain; empty if the site is usable
 		note  string
 	}{
-		{"default queue", sites.Site{}, info, nil, "", "walltime is not set: the queue's default counts; short ends jobs after 1h"},
-		{"what the scheduler's part says", sites.Site{}, info, nil, "", "It has only been held to recordings."},
-		{"carried", sites.Site{Walltime: time.Hour}, info, nil, "", "SHA-256"},
-		{"shared", sites.Site{Shared: home}, info, nil, "", "pilots are started from " + home + ", which the sites file says is shared"},
-		{"not there", sites.Site{Shared: "/nonexistent"}, info, nil, "shared: /nonexistent: no such directory", ""},
-		{"typo", sites.Site{Queue: "shrot"}, info, nil, `there is no queue "shrot"; did you mean "short"?; there is short, long`, ""},
+		{"default queue", sites.Site{}, info, nil, "", "1h"},
+		{"note of the backend", sites.Site{}, info, nil, "", "a note from the backend"},
+		{"no shared directory", sites.Site{Walltime: time.Hour}, info, nil, "", "SHA-256"},
+		{"shared", sites.Site{Shared: home}, info, nil, "", home},
+		{"missing shared directory", sites.Site{Shared: "/nonexistent"}, info, nil, "/nonexistent", ""},
+		{"typo", sites.Site{Queue: "shrot"}, info, nil, "big.queue=short", ""},
 		{"several queues", sites.Site{Queue: "short,long"}, info, nil, "", ""},
-		{"closed to us", sites.Site{Queue: "long"}, info, nil, "the queue long cannot be used: group staff only", ""},
-		{"no queue at all", sites.Site{}, shut, nil, "none of the queues takes jobs of yours", ""},
-		{"too long", sites.Site{Walltime: 2 * time.Hour}, info, nil, "walltime is 2h, the queue short ends jobs after 1h", ""},
-		{"too wide", sites.Site{Shape: gat.Multi, Pilots: 5}, info, nil, "a job of 5 nodes is asked for, the queue short has 4", ""},
+		{"closed queue", sites.Site{Queue: "long"}, info, nil, "group staff only", ""},
+		{"no usable queue", sites.Site{}, shut, nil, " ", ""},
+		{"too long", sites.Site{Walltime: 2 * time.Hour}, info, nil, "big.walltime=1h", ""},
+		{"too many nodes", sites.Site{Shape: gat.Multi, Pilots: 5}, info, nil, "big.pilots=4", ""},
 		{"no account", sites.Site{}, strict, nil, "--set big.account=", ""},
 		{"account", sites.Site{Account: "chem"}, strict, nil, "", ""},
-		{"another's account", sites.Site{Account: "math"}, strict, nil, `the account "math" is not one of yours: physics, chem`, ""},
+		{"account of another user", sites.Site{Account: "math"}, strict, nil, "physics, chem", ""},
 		{"scheduler down", sites.Site{}, info, errors.New("slurm_load_partitions: Unable to contact slurm controller"), "Unable to contact slurm controller", ""},
-		{"cannot be asked", sites.Site{}, info, gat.ErrCannot, "", "the queueing system cannot be asked about itself; a job tells"},
+		{"scheduler without a description", sites.Site{}, info, gat.ErrCannot, "", "--deep"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel() // each check measures the host's load for a second
@@ -183,6 +184,7 @@ func TestCheckSitesQueue(t *testing.T) {
 			if !strings.Contains(strings.Join(got.Notes, "\n"), tt.note) {
 				t.Errorf("notes %q, want %q", got.Notes, tt.note)
 			}
+			golden.Check(t, "problems", strings.Join(got.Wrong, "\n"))
 			if tt.err != nil {
 				return
 			}
@@ -197,9 +199,9 @@ func TestCheckSitesQueue(t *testing.T) {
 	}
 }
 
-// What a queueing system cannot be asked for is known before anything is submitted: PBS runs no
-// commands inside jobs, by which pilots without a hub are called.
-func TestCannotBeAsked(t *testing.T) {
+// Check and plan detect a request that a scheduler cannot fulfill before anything is submitted. Pilots
+// without a hub are reached through a command inside their job, and PBS cannot run such commands.
+func TestUnsupportedRequestIsDetectedEarly(t *testing.T) {
 	t.Parallel()
 	backends := []gat.Backend{batch.New(pbs.Dialect(), local.Backend{})}
 	site := &sites.Site{Name: "big", URLs: []*url.URL{{Scheme: "pbs+local"}}, Kind: gat.KindOf(backends[0]), NoHub: true}
@@ -210,7 +212,7 @@ func TestCannotBeAsked(t *testing.T) {
 	app := filepath.Join(t.TempDir(), "app")
 	writeFile(t, app, "#!/bin/sh\n", 0o700)
 	if _, err := runner.PlanRun(t.Context(), runner.Config{Sites: []*sites.Site{site}, Access: sites.Access{Backends: backends}}, workload.Job{App: app, Workers: 1}, runner.Options{}); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("the plan: %v; want %q", err, want)
+		t.Errorf("PlanRun error = %v, want one with %q", err, want)
 	}
 }
 

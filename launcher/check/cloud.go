@@ -13,13 +13,13 @@ import (
 func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 	client, err := cloud.Open(ctx, o.config, site.Name, site.URLs[0], o.Notify)
 	if err != nil {
-		c.wrong("%v", err)
+		c.fail("%v", err)
 		return
 	}
 	defer client.Close()
 	began := time.Now()
 	if c.Notes, err = client.Check(ctx, site); err != nil {
-		c.wrong("%v", err)
+		c.fail("%v", err)
 		return
 	}
 	c.Warnings = slices.Clone(c.Notes) // they are about prices and running instances

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -48,11 +49,11 @@ type ProbeCheck struct {
 
 // Limits of a probe.
 const (
-	probeWall   = 3 * time.Minute        // wall time requested from a queueing system
-	probeRun    = time.Minute            // timeout from the first pilot's join to the end
-	probeAsk    = 150 * time.Millisecond // interval between polls of the pilot's link
-	probeAsks   = 40
-	maxProbeOut = 64 << 10 // approximate limit on the worker's output, in bytes
+	probeWalltime    = 3 * time.Minute        // wall time requested from a queueing system
+	probeTimeout     = time.Minute            // timeout from the first pilot's join to the end
+	linkPollInterval = 150 * time.Millisecond // interval between polls of the pilot's link
+	maxLinkPolls     = 40
+	maxProbeOut      = 64 << 10 // approximate limit on the worker's output, in bytes
 )
 
 // ProbeOptions configure the session of a probe. The fields are those of [runner.Config].
@@ -81,7 +82,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	}
 	cfg := runner.Config{
 		Access:    o.Access,
-		Sites:     []*sites.Site{probed(site)},
+		Sites:     []*sites.Site{reduceForProbe(site)},
 		State:     o.State,
 		Pilot:     o.Pilot,
 		SelfPilot: o.SelfPilot,
@@ -89,7 +90,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		Command:   o.Command,
 		Events:    p.event,
 	}
-	p.late = time.AfterFunc(wait, p.give)
+	p.timer = time.AfterFunc(wait, p.timeOut)
 	p.overlay = func(run string) (record.Overlay, error) {
 		state, err := record.OpenState(cfg.State)
 		if err != nil {
@@ -105,20 +106,20 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	}
 	job := workload.Job{App: app, Workers: 1, Out: filepath.Join(dir, "out")}
 	result := runner.Run(ctx, cfg, job, runner.Options{}, runner.Stopper{Graceful: p.stop, Now: p.stop})
-	p.late.Stop()
-	p.asking.Wait()
+	p.timer.Stop()
+	p.polling.Wait()
 	return p.conclude(result, wait)
 }
 
-// probed returns a copy of site that is reduced to one pilot with a short wall time.
-func probed(site *sites.Site) *sites.Site {
+// reduceForProbe returns a copy of site that is reduced to one pilot with a short wall time.
+func reduceForProbe(site *sites.Site) *sites.Site {
 	one := *site
 	one.Pilots, one.After = 1, 0
 	if len(one.Hosts) > 1 {
 		one.Hosts = one.Hosts[:1]
 	}
-	if provision.TraitsOf(site).Scheduler != "" && (one.Walltime == 0 || one.Walltime > probeWall) {
-		one.Walltime = probeWall
+	if provision.TraitsOf(site).Scheduler != "" && (one.Walltime == 0 || one.Walltime > probeWalltime) {
+		one.Walltime = probeWalltime
 	}
 	if one.Shape == gat.Multi {
 		one.Shape = gat.Single
@@ -131,25 +132,25 @@ type probe struct {
 	ctx     context.Context
 	began   time.Time
 	stop    chan struct{} // closed when the probe is complete or has timed out
-	late    *time.Timer
+	timer   *time.Timer
 	overlay func(run string) (record.Overlay, error)
-	asking  sync.WaitGroup
+	polling sync.WaitGroup
 
-	mu    sync.Mutex
-	check ProbeCheck
-	out   bytes.Buffer
-	site  record.SiteChanged // last state of the site before any timeout
-	gave  bool               // the probe timed out
-	asked bool               // polling of the link has finished
-	done  bool               // the probe was stopped because it is complete
+	mu       sync.Mutex
+	check    ProbeCheck
+	out      bytes.Buffer
+	site     record.SiteChanged // last state of the site before any timeout
+	timedOut bool               // the probe timed out
+	polled   bool               // polling of the link has finished
+	done     bool               // the probe was stopped because it is complete
 }
 
-// give stops the probe after a timeout.
-func (p *probe) give() {
+// timeOut stops the probe after a timeout.
+func (p *probe) timeOut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.gave && !p.done {
-		p.gave = true
+	if !p.timedOut && !p.done {
+		p.timedOut = true
 		close(p.stop)
 	}
 }
@@ -157,7 +158,7 @@ func (p *probe) give() {
 // finish stops the probe if the worker's output is complete and polling of the link has finished. The
 // caller must hold p.mu.
 func (p *probe) finish() {
-	if p.asked && bytes.HasSuffix(p.out.Bytes(), []byte("\nend\n")) && !p.gave && !p.done {
+	if p.polled && bytes.HasSuffix(p.out.Bytes(), []byte("\nend\n")) && !p.timedOut && !p.done {
 		p.done = true
 		close(p.stop)
 	}
@@ -168,15 +169,15 @@ func (p *probe) event(e record.Event) {
 	defer p.mu.Unlock()
 	switch d := e.Data.(type) {
 	case record.SiteChanged:
-		if !p.gave {
+		if !p.timedOut {
 			p.site = d
 		}
 	case record.PilotChanged:
 		if d.Role == wire.RolePilot && d.State == record.PilotUp && p.check.Waited == 0 {
 			p.check.Waited = e.Time.Sub(p.began).Seconds()
 			p.check.Slots = d.Slots
-			p.late.Reset(probeRun)
-			p.asking.Go(func() { p.ask(p.ctx, e.Run, d.Node) })
+			p.timer.Reset(probeTimeout)
+			p.polling.Go(func() { p.pollLink(p.ctx, e.Run, d.Node) })
 		}
 	case record.OutputWritten:
 		if p.out.Len() < maxProbeOut && d.Stream == record.Stdout {
@@ -186,18 +187,18 @@ func (p *probe) event(e record.Event) {
 	}
 }
 
-// ask polls the overlay for the type of a pilot's link. It needs several polls, because at first the hub
+// pollLink polls the overlay for the type of a pilot's link. It needs several polls, because at first the hub
 // knows only that the pilot has joined.
-func (p *probe) ask(ctx context.Context, run, node string) {
+func (p *probe) pollLink(ctx context.Context, run, node string) {
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.asked = true
+		p.polled = true
 		p.finish()
 	}()
-	tick := time.NewTicker(probeAsk)
+	tick := time.NewTicker(linkPollInterval)
 	defer tick.Stop()
-	for range probeAsks {
+	for range maxLinkPolls {
 		o, err := p.overlay(run)
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return // the run has ended
@@ -263,19 +264,20 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 		}
 	}
 	switch {
-	case p.gave && c.Waited == 0:
-		c.Error = fmt.Sprintf("no pilot joined within %v; the site is %s", wait, p.site.State)
+	case p.timedOut && c.Waited == 0:
+		c.Error = fmt.Sprintf("no pilot joined within %v, and the site's state is %s", wait, p.site.State)
 		if p.site.Reason != "" {
 			c.Error += ": " + p.site.Reason
 		}
-	case p.gave:
-		c.Error = fmt.Sprintf("the worker took more than %v", probeRun)
+	case p.timedOut:
+		c.Error = fmt.Sprintf("the worker did not finish within %v", probeTimeout)
 	case !p.done && r.Err != nil:
 		c.Error = format.OneLine(r.Err)
 	case !p.done && r.Outcome != record.OutcomeOK:
-		c.Error = fmt.Sprintf("the worker ended with status %d", r.Exit)
+		c.Error = fmt.Sprintf("the worker exited with status %d", r.Exit)
 	case len(r.Report.Leftovers) > 0:
-		c.Error = fmt.Sprintf("%d %s may be left behind; remove with: zorilla gc %s", len(r.Report.Leftovers), format.Plural(len(r.Report.Leftovers), "thing"), r.Run)
+		c.Error = hint.Add(fmt.Sprintf("%d %s may remain at the site", len(r.Report.Leftovers), format.Plural(len(r.Report.Leftovers), "resource")),
+			fmt.Sprintf("run zorilla gc %s", r.Run))
 	}
 	return c
 }

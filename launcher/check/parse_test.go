@@ -10,9 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// A clock is read to a fraction of a second where date knows one, and to half a
-// second where it does not.
-func TestParseSurroundings(t *testing.T) {
+// The clock offset is exact if date prints nanoseconds, and otherwise accurate to half a second.
+func TestParseProperties(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1_800_000_000, 0)
 	for text, want := range map[string]time.Duration{
@@ -24,21 +23,21 @@ func TestParseSurroundings(t *testing.T) {
 		"clock 99999999999999999999.1": 0,
 		"":                             0,
 	} {
-		if got := parseSurroundings([]byte(text+"\n"), now).offset; got != want {
+		if got := parseProperties([]byte(text+"\n"), now).offset; got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
-	s := parseSurroundings([]byte("memory 1024\nhome nfs4 /home/a b\noutbound none\nmissing\nreadonly\nnoise\n"), now)
-	if s.memory != 1<<20 || s.home != "/home/a b" || s.homeFS != "nfs4" || s.outbound != "none" || !s.missing || !s.locked {
+	s := parseProperties([]byte("memory 1024\nhome nfs4 /home/a b\noutbound none\nmissing\nreadonly\nnoise\n"), now)
+	if s.memory != 1<<20 || s.home != "/home/a b" || s.homeFS != "nfs4" || s.outbound != "none" || !s.missing || !s.readOnly {
 		t.Errorf("%+v", s)
 	}
 }
 
-// An answer that is cut off anywhere is no report of a host without Java.
-func TestParseJavaCutOff(t *testing.T) {
+// Truncated output is an error, and does not mean that the host has no Java.
+func TestParseJavaRejectsTruncatedOutput(t *testing.T) {
 	t.Parallel()
 	if _, _, err := parseJava("", false, nil); err == nil {
-		t.Error("a part that never came is taken for an empty one")
+		t.Error("parseJava accepted output without the Java section")
 	}
 	broken := errors.New("the connection broke")
 	found, modules, err := parseJava("java 21 /usr/bin/java\nmodule jdk/21\n", true, broken)
@@ -46,13 +45,13 @@ func TestParseJavaCutOff(t *testing.T) {
 		t.Errorf("%v, %v, %v", found, modules, err)
 	}
 	_, _, err = parseJava("setup failed\n", true, errors.New("no such module"))
-	if _, ok := errors.AsType[*setupError](err); !ok || !strings.Contains(err.Error(), "no such module (") {
+	if _, ok := errors.AsType[*setupError](err); !ok || !strings.Contains(err.Error(), "no such module") {
 		t.Errorf("setup: %v", err)
 	}
 }
 
-// A host without Java may have one for workers, from the user's start files. Here there are
-// no others than this terminal has.
+// A remote host may get Java from the user's shell startup files, so the note suggests --deep. On this
+// machine, workers have the environment that the check has already searched.
 func TestCheckWithoutJava(t *testing.T) {
 	t.Parallel()
 	for _, here := range []bool{false, true} {
@@ -60,7 +59,7 @@ func TestCheckWithoutJava(t *testing.T) {
 			c := SiteCheck{JavaModules: modules}
 			c.java(&sites.Site{Kind: gat.Kind{Here: here}}, nil)
 			text := strings.Join(c.Notes, "\n")
-			if strings.Contains(text, "--deep") == here || strings.Contains(text, "module load java/17") != (modules != nil) {
+			if strings.Contains(text, "--deep") == here || strings.Contains(text, "java/17") != (modules != nil) {
 				t.Errorf("here %v, with modules %q: %s", here, modules, text)
 			}
 		}

@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -17,13 +18,14 @@ import (
 
 // queue records the description of a queueing system and checks the site's settings against it. It returns
 // the site as changed by [Options.Complete].
-func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err error, f host.Facts, about surroundings) *sites.Site {
+func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err error, f host.Facts, about hostProperties) *sites.Site {
 	switch {
 	case errors.Is(err, gat.ErrCannot):
 		info = gat.QueueInfo{Scheduler: provision.TraitsOf(site).Scheduler}
-		c.note("the queueing system cannot be asked about itself; a job tells")
+		c.note("%s", hint.Add("this scheduler does not report its queues and limits",
+			"to submit a test job, run zorilla sites check --deep"))
 	case err != nil:
-		c.wrong("%s", gat.TrimSite(site.Name, err.Error()))
+		c.fail("%s", gat.TrimSite(site.Name, err.Error()))
 		return site
 	}
 	c.Queue = queueOf(info)
@@ -31,12 +33,12 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 	if o.Complete != nil {
 		completed, err := o.Complete(site, c.Queue)
 		if err != nil {
-			c.wrong("%v", err)
+			c.fail("%v", err)
 			return site
 		}
 		site = completed
 	}
-	c.choice(site, info)
+	c.checkQueueSettings(site, info)
 	c.shared(site, f, about)
 	return site
 }
@@ -50,17 +52,18 @@ func queueOf(info gat.QueueInfo) *QueueCheck {
 	return q
 }
 
-// choice checks that the site's queue, account and wall time are acceptable to the scheduler.
-func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
+// checkQueueSettings checks that the site's queue, account and wall time are acceptable to the scheduler.
+func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 	if info.AccountNeeded && site.Account == "" {
 		advice := "add --set " + site.Name + ".account=NAME"
 		if len(info.Accounts) > 0 {
 			advice += "; your accounts there: " + strings.Join(info.Accounts, ", ")
 		}
-		c.wrong("%s", hint.Add("jobs need an account", advice))
+		c.fail("%s", hint.Add("jobs need an account", advice))
 	}
 	if site.Account != "" && len(info.Accounts) > 0 && !slices.Contains(info.Accounts, site.Account) {
-		c.wrong("the account %q is not one of yours: %s", site.Account, strings.Join(info.Accounts, ", "))
+		c.fail("%s", hint.Add(fmt.Sprintf("you cannot use the account %q", site.Account),
+			fmt.Sprintf("add --set %s.account=NAME; your accounts there: %s", site.Name, strings.Join(info.Accounts, ", "))))
 	}
 	if len(info.Queues) == 0 {
 		return
@@ -72,22 +75,27 @@ func (c *SiteCheck) choice(site *sites.Site, info gat.QueueInfo) {
 	}
 	switch {
 	case !ok && site.Queue == "" && !slices.ContainsFunc(info.Queues, func(q gat.QueueState) bool { return q.Usable }):
-		c.wrong("none of the queues takes jobs of yours")
+		c.fail("none of the queues accepts your jobs")
 	case !ok && site.Queue == "":
 		return // the scheduler chooses
 	case !ok && strings.ContainsAny(site.Queue, ",@"):
 		return // a list or a part of a queue, which only the scheduler can check
 	case !ok:
-		c.wrong("there is no queue %q%s; there is %s", site.Queue, format.DidYouMean(site.Queue, queueNames(info)), strings.Join(queueNames(info), ", "))
+		names := queueNames(info)
+		near := cmp.Or(format.Nearest(site.Queue, names), "NAME")
+		c.fail("%s", hint.Add(fmt.Sprintf("the queue %q does not exist", site.Queue),
+			fmt.Sprintf("add --set %s.queue=%s; the queues there: %s", site.Name, near, strings.Join(names, ", "))))
 	case !q.Usable:
-		c.wrong("the queue %s cannot be used: %s", q.Name, cmp.Or(q.Why, q.State, "the scheduler says so"))
+		c.fail("the queue %s cannot be used: %s", q.Name, cmp.Or(q.Why, q.State, "the scheduler gives no reason"))
 	case q.MaxWalltime > 0 && site.Walltime > q.MaxWalltime:
-		c.wrong("walltime is %s, the queue %s ends jobs after %s", format.FormatDuration(site.Walltime), q.Name, format.FormatDuration(q.MaxWalltime))
+		c.fail("%s", hint.Add(fmt.Sprintf("walltime is %s, but the queue %s allows at most %s", format.FormatDuration(site.Walltime), q.Name, format.FormatDuration(q.MaxWalltime)),
+			fmt.Sprintf("add --set %s.walltime=%s", site.Name, format.FormatDuration(q.MaxWalltime))))
 	case q.Nodes > 0 && site.Shape == gat.Multi && site.Pilots > q.Nodes:
-		c.wrong("a job of %d nodes is asked for, the queue %s has %d", site.Pilots, q.Name, q.Nodes)
+		c.fail("%s", hint.Add(fmt.Sprintf("the site requests a job of %d nodes, but the queue %s has only %d", site.Pilots, q.Name, q.Nodes),
+			fmt.Sprintf("add --set %s.pilots=%d", site.Name, q.Nodes)))
 	}
 	if ok && q.MaxWalltime > 0 && site.Walltime == 0 {
-		c.note("walltime is not set: the queue's default counts; %s ends jobs after %s", q.Name, format.FormatDuration(q.MaxWalltime))
+		c.note("walltime is not set, so pilots get the default of the queue %s, which allows at most %s", q.Name, format.FormatDuration(q.MaxWalltime))
 	}
 }
 
@@ -110,21 +118,21 @@ func queueNames(info gat.QueueInfo) (names []string) {
 
 // shared reports how the pilot binary reaches the compute nodes, as far as that is known without running a
 // job.
-func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about surroundings) {
+func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about hostProperties) {
 	dir, why := sharedDir(site, f)
 	switch {
 	case site.Shared == dir && about.missing:
-		c.wrong("shared: %s: no such directory", dir)
-	case site.Shared == dir && about.locked:
-		c.wrong("shared: %s cannot be written", dir)
+		c.fail("the shared directory %s does not exist", dir)
+	case site.Shared == dir && about.readOnly:
+		c.fail("the shared directory %s is not writable", dir)
 	case dir != "":
 		c.Queue.Shared = dir
 		c.note("pilots are started from %s, %s", dir, why)
 	case site.Shared == "" && (&host.Facts{FS: about.homeFS}).Networked():
-		c.note("%s; %s is on a network file system (%s): shared = %q starts pilots from there, if the compute nodes see it",
-			provision.DescribeUpload(site, "the pilot"), about.home, about.homeFS, about.home)
+		c.note("%s", hint.Add(provision.DescribeUpload(site, "the pilot"),
+			fmt.Sprintf("if the compute nodes can read %s, which is on a network file system (%s), add --set %s.shared=%s", about.home, about.homeFS, site.Name, about.home)))
 	default:
-		c.note("%s: no directory is known that the compute nodes share", provision.DescribeUpload(site, "the pilot"))
+		c.note("%s, because no shared directory is known", provision.DescribeUpload(site, "the pilot"))
 	}
 }
 
@@ -136,9 +144,9 @@ func sharedDir(site *sites.Site, f host.Facts) (dir, why string) {
 	case site.Shared == "none":
 		return "", ""
 	case site.Shared != "":
-		return site.Shared, "which the sites file says is shared"
+		return site.Shared, "the configured shared directory"
 	case f.Base != "" && f.Networked():
-		return path.Dir(f.Base), "scratch on a network file system (" + f.FS + ")"
+		return path.Dir(f.Base), "the scratch directory on a network file system (" + f.FS + ")"
 	}
 	return "", ""
 }

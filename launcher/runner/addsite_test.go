@@ -61,7 +61,7 @@ func TestAddSite(t *testing.T) {
 	third := *second
 	third.Name, third.Lease = "third", 1000*time.Hour
 	if err := r.AddSite(&third); err == nil {
-		t.Error("AddSite accepts a lease that is longer than the ledger says")
+		t.Error("AddSite accepted a lease that is longer than the one in the ledger")
 	}
 
 	end := r.Down(false)

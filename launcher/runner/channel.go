@@ -15,8 +15,8 @@ func (r *Runner) jobRunBy(ctx context.Context, pilot wire.NodeID, key *wire.Key)
 	granted := func(n *core.Node) bool {
 		return n.Runs(key.Job, pilot, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
 	}
-	if !askNode(ctx, r.agent, granted) {
-		r.log.Warn("stream of an attempt refused", "peer", pilot.Short())
+	if !queryNode(ctx, r.agent, granted) {
+		r.log.Warn("refused a stream for an attempt that the peer does not run", "peer", pilot.Short())
 		return nil
 	}
 	return r.jobs.get(key.Job)

@@ -21,8 +21,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 )
 
-// What comes over a channel runs as code at home. A pilot that knows the key of another one's worker
-// does not get through, and that worker's channel goes on.
+// Data from a channel is executed on the launcher's machine. A pilot that knows the key of another pilot's
+// worker must not get a connection, and that worker's channel must continue to work.
 func TestHostilePilotGetsNoChannel(t *testing.T) {
 	t.Parallel()
 	check := func(err error) {
@@ -48,8 +48,8 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		t.Fatal(err, (<-result).Err)
 	}
 	defer honest.Close()
-	var who access.ChannelWorker
-	check(wire.ReadValue(honest, access.MaxChannelFrame, &who))
+	var hello access.ChannelWorker
+	check(wire.ReadValue(honest, access.MaxChannelFrame, &hello))
 	go func() {
 		for c, err := program.Accept(); err == nil; c, err = program.Accept() {
 			io.WriteString(c, "a call")
@@ -71,39 +71,39 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 		}()
 		return e
 	}
-	home, hostile := node(wire.RoleLauncher), node(wire.RolePilot)
+	launcher, hostile := node(wire.RoleLauncher), node(wire.RolePilot)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	check(err)
 	defer l.Close()
-	go home.Serve(ctx, l, transport.TCP)
+	go launcher.Serve(ctx, l, transport.TCP)
 	conn, err := net.Dial("tcp", l.Addr().String())
 	check(err)
 	_, err = hostile.Connect(ctx, conn, transport.TCP, transport.Options{})
 	check(err)
 
-	id, attempt := s.jobs.all()[0].jobID, uint32(who.Attempt)
+	id, attempt := s.jobs.all()[0].jobID, uint32(hello.Attempt)
 	for name, first := range map[string]any{
 		"the worker's key": wire.Key{Job: id, Attempt: attempt},
 		"its next attempt": wire.Key{Job: id, Attempt: attempt + 1},
 		"no such rank":     wire.Key{Job: id, Rank: 1 << 30, Attempt: attempt},
 		"no such job":      wire.Key{Attempt: attempt},
 		"no key":           "pickle",
-		"too much":         make([]byte, 2*access.MaxChannelFrame),
+		"oversized frame":  make([]byte, 2*access.MaxChannelFrame),
 	} {
-		st, err := hostile.OpenStream(ctx, home.ID(), wire.StreamChannel)
+		st, err := hostile.OpenStream(ctx, launcher.ID(), wire.StreamChannel)
 		check(err)
-		wire.WriteValue(st, first) // home may hang up before it has read all
+		wire.WriteValue(st, first) // the launcher may close the stream before it has read everything
 		if got, _ := io.ReadAll(st); len(got) > 0 {
-			t.Errorf("with %s the pilot has got %q", name, got)
+			t.Errorf("%s: the hostile pilot received %q", name, got)
 		}
 		st.Close()
 	}
 
 	io.WriteString(honest, "back\n")
 	if got, err := io.ReadAll(honest); string(got) != "back\n" {
-		t.Errorf("the worker answers %q, %v", got, err)
+		t.Errorf("the worker replied %q, %v; want an echo", got, err)
 	}
 	honest.Close()
 	check((<-result).Err)

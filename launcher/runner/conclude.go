@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
@@ -22,13 +23,13 @@ type usageError struct{ err error }
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-// A countError only says how many workers or tasks failed.
+// A countError reports only the number of workers or tasks that failed.
 type countError struct{ error }
 
 // conclude emits the last event, writes the report and returns the result. The leftovers argument is nil
 // if the job's session continues.
 func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
-	r := j.judge(end, err)
+	r := j.resultOf(end, err)
 	if r.Out != "" {
 		placeErr := j.putInPlace()
 		if placeErr != nil && r.Exit == 0 {
@@ -55,9 +56,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
 		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped != "")
 	}
-	var away []record.Undelivered
+	var undelivered []record.Undelivered
 	if j.sweep != nil {
-		away = j.sweep.reportParked()
+		undelivered = j.sweep.reportParked()
 	}
 	j.warnings.summarize(j.events)
 	j.events.Emit(last)
@@ -69,7 +70,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 	}
 	r.State = dir.Path
 	r.Status = dir.Journal.Status()
-	r.Report = j.report(away, leftovers)
+	r.Report = j.report(undelivered, leftovers)
 	if r.Out == "" {
 		j.out.Discard()
 		j.writeSummariesToState(r.Report)
@@ -79,9 +80,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 	return r
 }
 
-// judge returns the outcome of a job that has ended, or has failed with err. A job succeeds only if all
+// resultOf returns the outcome of a job that has ended, or has failed with err. A job succeeds only if all
 // its results are in the output directory.
-func (j *jobRun) judge(end core.JobEnded, err error) Result {
+func (j *jobRun) resultOf(end core.JobEnded, err error) Result {
 	r := Result{
 		Run:       j.name,
 		Session:   j.sessionID,
@@ -108,7 +109,7 @@ func (j *jobRun) judge(end core.JobEnded, err error) Result {
 	}
 	removed := j.out.Removed()
 	if r.Exit == 0 && removed {
-		r.fail(fmt.Errorf("the output directory %s was removed, with the results that had come", j.out.Path))
+		r.fail(fmt.Errorf("the output directory %s was removed, and the results in it are lost", j.out.Path))
 	}
 	s := j.sweep
 	if s == nil {
@@ -116,11 +117,11 @@ func (j *jobRun) judge(end core.JobEnded, err error) Result {
 	}
 	missing := s.tasks.Count() - s.dir.Count(tasks.Done)
 	if r.Exit == 0 && missing > 0 {
-		r.fail(fmt.Errorf("the results of %d %s are not here", missing, format.Plural(missing, "task")))
+		r.fail(fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task")))
 	}
 	if s.tableErr != nil && !removed {
-		r.fail(fmt.Errorf("%s cannot be written: %s; make room, then: zorilla rerun %s",
-			filepath.Join(j.out.Path, tasks.TableName), results.DiskReason(s.tableErr), j.name))
+		r.fail(hint.Errorf(fmt.Errorf("cannot write %s: %s", filepath.Join(j.out.Path, tasks.TableName), results.DiskReason(s.tableErr)),
+			"make room on the disk, then run zorilla rerun %s", j.name))
 	}
 	return r
 }
@@ -140,7 +141,7 @@ func (r *Result) fail(err error) {
 }
 
 // report returns the report of a job whose last event is in its journal.
-func (j *jobRun) report(away []record.Undelivered, leftovers []record.Leftover) record.Report {
+func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Leftover) record.Report {
 	journal := j.record.Journal
 	report := journal.Report()
 	report.Command = j.job.CommandLine
@@ -149,7 +150,7 @@ func (j *jobRun) report(away []record.Undelivered, leftovers []record.Leftover) 
 		report.Leftovers = leftovers
 	}
 	if report.Sweep != nil {
-		report.Sweep.Undelivered = away
+		report.Sweep.Undelivered = undelivered
 	}
 	if j.opts.Notes != nil {
 		report.Notes = j.opts.Notes()
@@ -202,7 +203,7 @@ func (j *jobRun) writeReport(report record.Report) error {
 		defer root.Close()
 		state := &record.Out{Root: root}
 		if state.WriteReport(report) == nil {
-			err = fmt.Errorf("%w; it is in %s", err, filepath.Join(j.dir, "report.json"))
+			err = fmt.Errorf("the report was saved as %s instead: %w", filepath.Join(j.dir, "report.json"), err)
 		}
 	}
 	if j.out.Removed() {

@@ -40,8 +40,8 @@ type Config struct {
 	// Lease is how long workers keep running without contact to the launcher. A site's own lease
 	// takes precedence. Zero means 16 hours.
 	Lease time.Duration
-	// Patience is how long idle pilots and hubs live without contact to the launcher, and how long
-	// the launcher waits for a site that is cut off. Zero means 10 minutes, or Lease if that is shorter.
+	// AgentLease is how long idle pilots and hubs live without contact to the launcher, and how long the
+	// launcher waits for an unreachable site. Zero means 10 minutes, or Lease if that is shorter.
 	Patience time.Duration
 
 	// UploadLimit limits the bytes per second of files and packages that the launcher sends.

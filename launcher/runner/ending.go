@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -119,7 +120,7 @@ func (j *jobRun) putInPlace() error {
 	failed := make(map[string]bool)
 	if s := j.sweep; s != nil {
 		if s.dir.Count(tasks.Waiting) > 0 {
-			j.events.Emit(record.Warned{Text: fmt.Sprintf("files are put in place when all tasks have ended: zorilla rerun %s", j.name)})
+			j.events.Emit(record.Warned{Text: hint.Add("result files are moved into place only after all tasks have ended", fmt.Sprintf("run zorilla rerun %s", j.name))})
 			return nil
 		}
 		for i := range s.tasks.Count() {
@@ -137,14 +138,14 @@ func (j *jobRun) putInPlace() error {
 		}
 	})
 	if err != nil && !j.job.Unlisted {
-		return fmt.Errorf("%w; when that is mended: zorilla rerun %s", err, j.name)
+		return hint.Errorf(err, "fix the problem, then run zorilla rerun %s", j.name)
 	}
 	return err
 }
 
-// PutRest moves into place the results that a run could not move, because it was killed or the disk was
+// FinishInPlace moves into place the results that a run could not move, because it was killed or the disk was
 // full. It reports false, and does nothing, if no such results remain or some tasks still have to run.
-func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
+func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
 	if run.Status.Discarded() {
 		return false, nil
 	}
@@ -171,5 +172,5 @@ func PutRest(run record.RunInfo, tell func(inplace.Line)) (bool, error) {
 	} else if !errors.Is(err, workload.ErrNoSweep) {
 		return false, err
 	}
-	return true, r.Put(nil, tell)
+	return true, r.Put(nil, report)
 }

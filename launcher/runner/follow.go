@@ -31,12 +31,12 @@ import (
 // followed is a job's state for the live files and checkpoints that pilots send while the job's programs
 // run.
 type followed struct {
-	live        *results.Mirrors     // nil without --live and --checkpoint
-	checkpoints *checkpoints.Tracker // nil without --checkpoint
-	preview     *inplace.Preview     // nil without --live and --out .
-	layout      checkpoints.Layout
-	toldOfFiles format.Once
-	secret      wire.Secret // see [checkpoints.Config]
+	live         *results.Mirrors     // nil without --live and --checkpoint
+	checkpoints  *checkpoints.Tracker // nil without --checkpoint
+	preview      *inplace.Preview     // nil without --live and --out .
+	layout       checkpoints.Layout
+	fileWarnings format.Once
+	secret       wire.Secret // see [checkpoints.Config]
 
 	// carried is the set of [wire.Attempt] values for which the previous attempt's files have been dealt
 	// with: they were either passed on complete or moved aside.
@@ -114,10 +114,10 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 		Name:   j.dirOf,
 		Globs:  globs,
 		Node:   j.replicas,
-		Peers:  func(ctx context.Context) []wire.Peer { return askNode(ctx, j.agent, (*core.Node).Peers) },
+		Peers:  func(ctx context.Context) []wire.Peer { return queryNode(ctx, j.agent, (*core.Node).Peers) },
 		Lease:  j.depotLease,
 		Emit:   j.events.Emit,
-		Warn:   j.warnOfFiles,
+		Warn:   j.warnAboutFiles,
 	}
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
@@ -141,9 +141,9 @@ func (j *jobRun) depotLease(name string) time.Duration {
 	return 0
 }
 
-// askNode runs question on the loop of the launcher's node and returns the result. It returns the zero
+// queryNode runs question on the loop of the launcher's node and returns the result. It returns the zero
 // value if the node has stopped or ctx is done.
-func askNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Node) T) (none T) {
+func queryNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Node) T) (none T) {
 	var answer T
 	if a.Call(ctx, func(_ time.Duration, n *core.Node) { answer = question(n) }) != nil {
 		return none
@@ -159,10 +159,10 @@ func (j *jobRun) dirOf(rank uint32) string {
 	return record.WorkerName(int(rank))
 }
 
-// warnOfFiles emits a warning about the files of a worker or task. Each distinct text is emitted once,
+// warnAboutFiles emits a warning about the files of a worker or task. Each distinct text is emitted once,
 // however many workers report it.
-func (j *jobRun) warnOfFiles(rank uint32, text string) {
-	if j.toldOfFiles.First(text) {
+func (j *jobRun) warnAboutFiles(rank uint32, text string) {
+	if j.fileWarnings.First(text) {
 		j.events.Emit(record.Warned{Text: strings.Replace(j.dirOf(rank), "-", " ", 1) + ": " + text})
 	}
 }
@@ -171,7 +171,7 @@ func (j *jobRun) warnOfFiles(rank uint32, text string) {
 func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
 	pilot := wire.Peer{ID: from.ID, Site: from.Site}
 	running := func(id wire.JobID, a wire.Attempt) bool {
-		return askNode(ctx, r.agent, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
+		return queryNode(ctx, r.agent, func(n *core.Node) bool { return n.Runs(id, from.ID, a) })
 	}
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
@@ -192,7 +192,7 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 			break
 		}
 		if m.Warning != "" {
-			j.warnOfFiles(m.Of.Rank, m.Warning)
+			j.warnAboutFiles(m.Of.Rank, m.Warning)
 		}
 		switch {
 		case m.Version.Root.IsZero():
@@ -201,7 +201,7 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 		case m.Checkpoint == 0 && j.live != nil:
 			reply.Wait, err = j.live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
 			if results.IsMirrorFault(err) {
-				j.warnOfFiles(m.Of.Rank, "--live: files cannot be written here: "+results.DiskReason(err))
+				j.warnAboutFiles(m.Of.Rank, "cannot write the --live files on this machine: "+results.DiskReason(err))
 			}
 		}
 		return reply, err
@@ -219,21 +219,21 @@ func (j *jobRun) endFollowing() {
 		j.checkpoints.Release(ctx)
 	}
 	if dirs := j.live.Close(); len(dirs) > 0 {
-		j.events.Emit(record.Warned{Text: "these have live files only, and no result: " + format.Shortened(strings.Join(dirs, ", "), maxTold)})
+		j.events.Emit(record.Warned{Text: "these directories have only --live files, and no final result: " + format.Shortened(strings.Join(dirs, ", "), maxEventText)})
 	}
 	if j.job.Again != "" {
 		if err := results.TidyMirrors(j.out.Root, j.sweep.isDoneDir); err != nil {
-			j.log.Warn("live files of an earlier launcher not removed", "error", err)
+			j.log.Warn("cannot remove the live files of an earlier launcher", "error", err)
 		}
 	}
 	if err := j.preview.Close(); err != nil {
-		j.log.Warn("state of the run", "error", err)
+		j.log.Warn("cannot close the preview of the live files", "error", err)
 	}
 }
 
 // tidyFinished removes the checkpoints and temporary directories that a killed launcher has left
 // in the output directory of a sweep whose tasks are all done.
 func tidyFinished(out *record.Out) {
-	disk.Remove(filepath.Join(out.Path, checkpoints.DirName))        //nolint:errcheck // it only takes room
+	disk.Remove(filepath.Join(out.Path, checkpoints.DirName))        //nolint:errcheck // a leftover only wastes disk space
 	results.TidyMirrors(out.Root, func(string) bool { return true }) //nolint:errcheck // likewise
 }

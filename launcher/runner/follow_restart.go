@@ -34,7 +34,7 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 		return j.sweep == nil && (stream == "stdout" || stream == "stderr")
 	})
 	if moved || err != nil {
-		j.keptEarlierStart(a.Rank, dir, err)
+		j.reportEarlierStart(a.Rank, dir, err)
 	}
 }
 
@@ -42,7 +42,7 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 // site.
 func (j *jobRun) keepSavedFiles(rank uint32) {
 	dir := j.earlierStartDir(rank, j.saves.Attempt(rank))
-	j.saves.Export(rank, dir, func(err error) { j.keptEarlierStart(rank, dir, err) })
+	j.saves.Export(rank, dir, func(err error) { j.reportEarlierStart(rank, dir, err) })
 }
 
 // earlierStartDir returns an unused path in the output directory for the files of an attempt. Each run of
@@ -56,13 +56,13 @@ func (j *jobRun) earlierStartDir(rank, attempt uint32) string {
 	}
 }
 
-// keptEarlierStart emits a warning with the location of an earlier start's files, or with the reason why
+// reportEarlierStart emits a warning with the location of an earlier start's files, or with the reason why
 // they could not be kept.
-func (j *jobRun) keptEarlierStart(rank uint32, dir string, err error) {
+func (j *jobRun) reportEarlierStart(rank uint32, dir string, err error) {
 	if err != nil {
-		j.warnOfFiles(rank, "the files of its earlier start cannot be kept: "+results.DiskReason(err))
+		j.warnAboutFiles(rank, "cannot save the files of the previous attempt: "+results.DiskReason(err))
 	} else if j.dropState(dir) {
-		j.warnOfFiles(rank, "a start from a checkpoint has only the files that --checkpoint names; the logs and results of the start before are in "+filepath.Join(j.out.Path, earlierDir))
+		j.warnAboutFiles(rank, "a restart from a checkpoint gets only the files that --checkpoint names; the logs and results of the previous attempt are in "+filepath.Join(j.out.Path, earlierDir))
 	}
 }
 
@@ -72,7 +72,7 @@ func (j *jobRun) dropState(dir string) (left bool) {
 	state, _ := glob.ParseList(j.job.Checkpoint) // both were checked
 	outputs, _ := glob.ParseList(j.job.Outputs)
 	dirs := []string{earlierDir}
-	fs.WalkDir(j.out.Root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // what cannot be listed stays
+	fs.WalkDir(j.out.Root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // files that cannot be listed are kept
 		name := strings.TrimPrefix(at, dir+"/")
 		switch {
 		case err != nil:

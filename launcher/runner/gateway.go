@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,9 +21,9 @@ import (
 )
 
 const (
-	maxClients      = 1024 // connections of forward and shell
-	maxReverseConns = 2048 // connections to shared ports; half of a node's streams, to leave some for results
-	lookEvery       = 200 * time.Millisecond
+	maxClients       = 1024 // connections of forward and shell
+	maxReverseConns  = 2048 // connections to shared ports; half of a node's streams, to leave some for results
+	portPollInterval = 200 * time.Millisecond
 )
 
 // A gateway is the launcher's end of the connections into and out of a job's workers: forward, shell
@@ -42,8 +43,8 @@ type gateway struct {
 	workers map[uint32]worker
 	pilots  map[wire.NodeID]bool // pilots ever granted a worker; one may still serve its host after its own workers end
 
-	looking sync.Mutex
-	closed  map[uint16]time.Time // when a port was last found closed
+	pollMu sync.Mutex
+	closed map[uint16]time.Time // when a port was last found closed
 }
 
 // worker describes the newest attempt of a rank.
@@ -64,11 +65,11 @@ func newGateway(size int, shared []uint16) *gateway {
 }
 
 // reversePorts returns the list of shared ports for pilots, or nil if there are none.
-func (g *gateway) reversePorts(home wire.NodeID) *wire.ReversePorts {
+func (g *gateway) reversePorts(launcher wire.NodeID) *wire.ReversePorts {
 	if len(g.reverse) == 0 {
 		return nil
 	}
-	return &wire.ReversePorts{Ports: g.reverse, Launcher: home, Localhost: access.Localhost()}
+	return &wire.ReversePorts{Ports: g.reverse, Launcher: launcher, Localhost: access.Localhost()}
 }
 
 // changed handles a change of a worker's state.
@@ -86,7 +87,7 @@ func (g *gateway) changed(e core.WorkerChanged) {
 func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
 	l, err := control.Listen(filepath.Join(dir, record.AccessSocket))
 	if err != nil {
-		return fmt.Errorf("zorilla forward and shell will not reach this run: %w", err)
+		return fmt.Errorf("zorilla forward and zorilla shell cannot connect to this run: %w", err)
 	}
 	g.listener = l
 	go access.Serve(l, maxClients, func(c net.Conn) {
@@ -94,7 +95,7 @@ func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (ne
 		switch r, err := access.Read(c); {
 		case err != nil:
 		case int64(r.Worker.Rank) >= int64(g.size):
-			access.Answer(c, fmt.Errorf("there is no worker %d; the last is %d", r.Worker.Rank, g.size-1))
+			access.Answer(c, fmt.Errorf("there is no worker %d: the highest rank is %d", r.Worker.Rank, g.size-1))
 		case r.Op == access.Watch:
 			access.Answer(c, nil)
 			c.Read(make([]byte, 1)) //nolint:errcheck // it waits for either end
@@ -119,7 +120,8 @@ func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID
 	}
 	c, err := open(g.life, w.node)
 	if err != nil {
-		return nil, fmt.Errorf("worker %d at site %s cannot be reached (%w); if the site is detached, zorilla attach logs in again", r.Worker.Rank, w.site, err)
+		return nil, hint.Errorf(fmt.Errorf("cannot reach worker %d at site %s: %w", r.Worker.Rank, w.site, err),
+			"if the site is detached, run zorilla attach to log in again")
 	}
 	r.Worker = w.key
 	return c, access.Ask(g.life, c, r)
@@ -164,7 +166,7 @@ func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 	case access.Await:
 		access.Answer(c, g.await(ctx, r.Port))
 	default:
-		access.Answer(c, errors.New("home runs nothing for a pilot"))
+		access.Answer(c, errors.New("the launcher does not run commands for a pilot"))
 	}
 }
 
@@ -174,14 +176,14 @@ func (g *gateway) granted(node wire.NodeID) bool {
 	return g.pilots[node]
 }
 
-var errClosed = errors.New("nothing listens there")
+var errClosed = errors.New("no program listens on the port")
 
 // listens returns nil if a program listens on the local port, and errClosed otherwise. Every host polls
-// the port, so a negative result is cached for the duration while.
-func (g *gateway) listens(port uint16, while time.Duration) error {
-	g.looking.Lock()
-	defer g.looking.Unlock()
-	if time.Since(g.closed[port]) < while {
+// the port, so a negative result is cached for the duration maxAge.
+func (g *gateway) listens(port uint16, maxAge time.Duration) error {
+	g.pollMu.Lock()
+	defer g.pollMu.Unlock()
+	if time.Since(g.closed[port]) < maxAge {
 		return errClosed
 	}
 	if access.SeenListening(port) {
@@ -197,8 +199,8 @@ func (g *gateway) listens(port uint16, while time.Duration) error {
 func (g *gateway) await(ctx context.Context, port uint16) error {
 	ctx, cancel := context.WithTimeout(ctx, access.RequestTimeout/2)
 	defer cancel()
-	for g.listens(port, lookEvery) != nil {
-		if !backoff.Sleep(ctx, lookEvery) {
+	for g.listens(port, portPollInterval) != nil {
+		if !backoff.Sleep(ctx, portPollInterval) {
 			return errClosed
 		}
 	}

@@ -31,17 +31,17 @@ func TestServePilot(t *testing.T) {
 	defer g.Close()
 	g.changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
 	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {
-		c, home := net.Pipe()
+		c, launcher := net.Pipe()
 		go func() {
-			defer home.Close()
-			servePilot(context.Background(), home, from, func(of wire.JobID) *gateway { return map[wire.JobID]*gateway{id: g}[of] })
+			defer launcher.Close()
+			servePilot(context.Background(), launcher, from, func(of wire.JobID) *gateway { return map[wire.JobID]*gateway{id: g}[of] })
 		}()
 		err := access.Ask(t.Context(), c, access.Request{Op: op, Worker: wire.Key{Job: of}, Port: port})
 		text, _ := io.ReadAll(c)
 		return string(text), err
 	}
 	if text, err := ask(pilot, access.DialLauncher, id, shared); text != "hello" {
-		t.Errorf("the shared port says %q, %v", text, err)
+		t.Errorf("read %q, %v from the shared port, want hello", text, err)
 	}
 	if _, err := ask(pilot, access.Await, id, shared); err != nil {
 		t.Error(err)
@@ -63,6 +63,6 @@ func TestServePilot(t *testing.T) {
 		g.semaphore <- struct{}{}
 	}
 	if _, err := ask(pilot, access.DialLauncher, id, shared); !errors.Is(err, access.ErrBusy) {
-		t.Errorf("a connection too many: %v", err)
+		t.Errorf("connection beyond the limit: %v, want ErrBusy", err)
 	}
 }

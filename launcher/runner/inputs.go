@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -67,7 +68,7 @@ func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 		return nil, err
 	}
 	if rest.Files > 0 {
-		j.events.Emit(record.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is read in place and must stay as it is while the run goes on: a worker that starts after a change is lost",
+		j.events.Emit(record.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is too large to copy and must not change during the run: a worker that starts after a change fails",
 			rest.First, bytesize.Format(rest.Bytes), rest.Files, format.Plural(rest.Files, "file"))})
 	}
 	return set, nil
@@ -80,14 +81,14 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	if j.job.Same { // the other inputs come from the earlier run
 		inputs = slices.DeleteFunc(inputs, func(in staging.Input) bool { return in.Dst != stdinName })
 	}
-	if j.words.Size() > 0 {
+	if j.largeArgs.Size() > 0 {
 		// The file can be removed on return, because Build copies it into the snapshot.
 		file := filepath.Join(j.dir, "words")
 		defer os.Remove(file)
-		if err := os.WriteFile(file, j.words.Encode(), 0o600); err != nil {
+		if err := os.WriteFile(file, j.largeArgs.Encode(), 0o600); err != nil {
 			return nil, err
 		}
-		inputs = append(inputs, staging.Input{Src: file, Dst: wordsName})
+		inputs = append(inputs, staging.Input{Src: file, Dst: argumentsName})
 	}
 	if j.sweep != nil {
 		if err := j.sweep.writeTable(); err != nil {
@@ -95,7 +96,7 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 		}
 		inputs = append(inputs, staging.Input{Src: j.sweep.tablePath(), Dst: tableName})
 	}
-	mended, err := j.mended()
+	fixed, err := j.fixedScripts()
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +107,8 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 		Snapshot:     j.snapshot,
 		Group:        j.sweep == nil,
 		HardLinks:    true,
-		Exclude:      j.leaveOut(),
-		Replacements: mended,
+		Exclude:      j.excludeFunc(),
+		Replacements: fixed,
 		Digests:      j.digests(),
 		Progress:     step.Add,
 	})
@@ -119,7 +120,7 @@ func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 		j.events.Emit(record.Warned{Text: text})
 	}
 	if err := j.inPlace.NoteInputs(set.Sources()); err != nil {
-		return nil, fmt.Errorf("state of the run: %w", err)
+		return nil, fmt.Errorf("save the state of the run: %w", err)
 	}
 	return set, nil
 }
@@ -129,10 +130,10 @@ func (j *jobRun) digests() *staging.DigestCache {
 	return staging.OpenDigestCache(filepath.Join(j.runsDir, "..", "digests"), time.Now())
 }
 
-// mended writes a fixed copy of the job's script (see [command.FixEncoding]) and returns a map from the
+// fixedScripts writes a fixed copy of the job's script (see [command.FixEncoding]) and returns a map from the
 // original's path to the copy's path. It returns nil if no script needs fixing. The file set is served
 // from the copy, which exists for the duration of the run.
-func (j *jobRun) mended() (map[string]string, error) {
+func (j *jobRun) fixedScripts() (map[string]string, error) {
 	if j.job.Mend == "" {
 		return nil, nil
 	}
@@ -154,9 +155,9 @@ func (j *jobRun) mended() (map[string]string, error) {
 // scriptCopy returns the path of the fixed copy of the job's script.
 func (j *jobRun) scriptCopy() string { return filepath.Join(j.dir, "script") }
 
-// leaveOut returns a function that reports whether a directory inside an input must not be sent. That
+// excludeFunc returns a function that reports whether a directory inside an input must not be sent. That
 // applies to the results of runs, and to the state directory of all runs, which contains their keys.
-func (j *jobRun) leaveOut() func(dir string) bool {
+func (j *jobRun) excludeFunc() func(dir string) bool {
 	var ours []os.FileInfo // compared by identity, not by path
 	for _, path := range []string{j.out.Path, j.runsDir} {
 		if fi, err := os.Stat(path); err == nil {
@@ -169,14 +170,14 @@ func (j *jobRun) leaveOut() func(dir string) bool {
 	}
 }
 
-// takes returns a phrase that describes the files and packages sent with the program, or "" if there are
+// describeInputs returns a phrase that describes the files and packages sent with the program, or "" if there are
 // none.
-func (j *jobRun) takes() string {
+func (j *jobRun) describeInputs() string {
 	if j.job.Project == nil || j.job.Submitted() || j.opts.Saved != nil {
 		return ""
 	}
 	text := j.job.Project.String()
-	if packages := j.takesPackages(); text != "" && packages != "" {
+	if packages := j.describePackages(); text != "" && packages != "" {
 		text += "; " + packages
 	}
 	if text != "" && j.leftOut != "" {
@@ -207,8 +208,8 @@ func (j *jobRun) scanProject() error {
 		j.leftOut = line
 	}
 	if names := j.missingVariables(); len(names) > 0 {
-		j.job.Warnings = append(j.job.Warnings, fmt.Sprintf("the program may read %s, which is set here but not sent to the workers; --env %s sends it",
-			strings.Join(names, ", "), strings.Join(names, " --env ")))
+		j.job.Warnings = append(j.job.Warnings, hint.Add(fmt.Sprintf("the program may read %s, which is set here but not sent to the workers", strings.Join(names, ", ")),
+			fmt.Sprintf("add --env %s", strings.Join(names, " --env "))))
 	}
 	return nil
 }
@@ -240,18 +241,19 @@ func hasRemoteSite(list []*sites.Site) bool {
 // targets are not sent.
 func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 	if len(set.Skipped) > 0 {
-		list = append(list, fmt.Sprintf("inputs that cannot be sent are left out: %s", some(set.Skipped)))
+		list = append(list, fmt.Sprintf("inputs that cannot be sent are left out: %s", formatFirstFew(set.Skipped)))
 	}
 	if hasRemoteSite(j.cfg.Sites) && len(set.Outside) > 0 {
-		list = append(list, fmt.Sprintf("inputs are links to places that are not sent, and must be there at each site: %s; to send what a link leads to, name that with --input", some(set.Outside)))
+		list = append(list, hint.Add(fmt.Sprintf("these inputs are symbolic links whose targets are not sent and must exist at each site: %s", formatFirstFew(set.Outside)),
+			"to send a target, add --input TARGET"))
 	}
 	return list
 }
 
-// tellSent emits an event with the transfer progress of the job's inputs, if one is due.
-func (j *jobRun) tellSent(last bool) {
+// reportTransfer emits an event with the transfer progress of the job's inputs, if one is due.
+func (j *jobRun) reportTransfer(last bool) {
 	now, state := time.Now(), j.exports.With(j.agent.Swarms().Progress(j.jobID))
-	if e, due := j.sent.Look(now, state, last); due {
+	if e, due := j.sent.Sample(now, state, last); due {
 		j.events.Emit(e)
 	}
 	if update, due := j.sending.Sample(now, state, last); due {
@@ -259,8 +261,8 @@ func (j *jobRun) tellSent(last bool) {
 	}
 }
 
-// some formats the first three items of list, followed by the number of remaining items.
-func some(list []string) string {
+// formatFirstFew formats the first three items of list, followed by the number of remaining items.
+func formatFirstFew(list []string) string {
 	if n := len(list) - 3; n > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(list[:3], ", "), n)
 	}

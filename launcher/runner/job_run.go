@@ -45,10 +45,10 @@ type jobRun struct {
 	began     time.Time
 
 	// Set by check.
-	app     runtimes.App
-	words   wire.Arguments // the arguments and environment, if they are sent with the inputs
-	leftOut string         // describes the files that are not sent, unless a warning does
-	sweep   *sweepRun      // nil if every worker runs the program once
+	app       runtimes.App
+	largeArgs wire.Arguments // the arguments and environment, if they are sent with the inputs
+	leftOut   string         // describes the files that are not sent, unless a warning does
+	sweep     *sweepRun      // nil if every worker runs the program once
 
 	jobFiles   // set by open
 	attachment // set by [Runner.enter]
@@ -140,13 +140,13 @@ func (j *jobRun) sharesRecord() bool { return j.name == j.sessionID }
 // over reports whether the job has ended.
 func (j *jobRun) over() bool { return j.isOver.Load() || j.session.Closing() }
 
-// leastThreads is the minimum number of threads that the launcher needs while a session runs.
-const leastThreads = 24
+// minThreads is the minimum number of threads that the launcher needs while a session runs.
+const minThreads = 24
 
 // checkWithLimits is check for a job whose session has yet to start. It also checks that the limits
 // of this process leave room for a session.
 func (j *jobRun) checkWithLimits() error {
-	if err := errors.Join(process.CheckProcessLimit(leastThreads), process.CheckAddressSpace()); err != nil {
+	if err := errors.Join(process.CheckProcessLimit(minThreads), process.CheckAddressSpace()); err != nil {
 		return err
 	}
 	return j.check()
@@ -161,18 +161,18 @@ func (j *jobRun) check() (err error) {
 		}
 	}
 	if want.Workers < 1 {
-		return fmt.Errorf("%d workers wanted: give a number of 1 or more", want.Workers)
+		return fmt.Errorf("the number of workers is %d, but must be at least 1", want.Workers)
 	}
 	if want.Min == 0 {
 		want.Min = want.Workers
 	}
 	if want.Min < 1 || want.Min > want.Workers {
-		return fmt.Errorf("at least %d of %d workers wanted: give a number from 1 to %d", want.Min, want.Workers, want.Workers)
+		return fmt.Errorf("--min is %d, but must be from 1 to the number of workers, %d", want.Min, want.Workers)
 	}
 	if len(j.cfg.Sites) == 0 {
-		return errors.New("no sites")
+		return errors.New("the job has no sites")
 	}
-	if err := j.checkAway(); err != nil {
+	if err := j.checkSiteInputs(); err != nil {
 		return err
 	}
 	if err := checkNetwork(want); err != nil {
@@ -189,7 +189,7 @@ func (j *jobRun) check() (err error) {
 	if j.app, err = runtimes.InspectAs(want.App, kind); err != nil {
 		return err
 	}
-	if j.words, err = largeWords(want); err != nil {
+	if j.largeArgs, err = largeArguments(want); err != nil {
 		return err
 	}
 	if want.Project != nil && !want.Submitted() {
@@ -234,7 +234,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	}
 	// Only a sweep depends on its saved request.
 	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.sweep != nil {
-		j.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla rerun will not know this sweep: %v", err)})
+		j.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sweep for zorilla rerun: %v", err)})
 	}
 	return nil
 }
@@ -274,7 +274,7 @@ func (j *jobRun) release() {
 	j.out.Close()
 	j.record.Close()
 	if j.job.Unlisted {
-		disk.Remove(j.dir) //nolint:errcheck // it goes with the session's directory
+		disk.Remove(j.dir) //nolint:errcheck // a leftover is removed with the session's directory
 	}
 }
 
@@ -287,7 +287,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Cores:   j.job.Cores,
 		Out:     j.out.Path,
 		Sites:   sites.Names(j.cfg.Sites),
-		Inputs:  j.takes(),
+		Inputs:  j.describeInputs(),
 	}
 	if j.sweep != nil {
 		began.Sweep = j.sweep.started()
@@ -374,21 +374,21 @@ func (j *jobRun) checkOutDir() {
 		return
 	}
 	j.outGone = true
-	j.events.Emit(record.Warned{Text: fmt.Sprintf("the output directory %s was removed: there is no place for results; the run ends, and what the workers have left stays where it is", j.out.Path)})
+	j.events.Emit(record.Warned{Text: fmt.Sprintf("the output directory %s was removed, so the run is stopping; results that were not downloaded remain at the sites", j.out.Path)})
 	j.cancel(false)
 }
 
 // close stops serving the job's inputs and writes its last results. The job has left the session.
 func (j *jobRun) close() {
 	j.exports.End(context.Background())
-	j.tellSent(true)
+	j.reportTransfer(true)
 	j.agent.Swarms().Withdraw(j.jobID)
 	j.agent.Library().Drop(j.jobID)
 	j.closeSweep()
 	j.saving.Wait()
 	if j.snapshot != nil {
 		if err := j.snapshot.Close(); err != nil {
-			j.log.Warn("copy of the inputs not removed", "error", err)
+			j.log.Warn("cannot remove the input snapshot", "error", err)
 		}
 		if j.sweep != nil {
 			j.sweep.removeSnapshot()

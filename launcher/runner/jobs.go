@@ -148,7 +148,7 @@ func (t *jobTable) Tick() {
 		t.with(context.Background(), j.jobID, func(context.Context, *jobRun) {
 			j.checkOutDir()
 			j.countTasks()
-			j.tellSent(false)
+			j.reportTransfer(false)
 		})
 	}
 }
@@ -165,7 +165,7 @@ func (t *jobTable) Event(e core.Event) {
 		}
 	case core.PilotShunned:
 		if j := t.get(e.Job); j != nil {
-			j.shunned(e)
+			j.pilotExcluded(e)
 		}
 	case core.SlotsBorrowed:
 		if j := t.get(e.Job); j != nil {
@@ -173,7 +173,7 @@ func (t *jobTable) Event(e core.Event) {
 		}
 	case core.GangDispersed:
 		if j := t.get(e.Job); j != nil {
-			j.dispersed(e)
+			j.gangReleased(e)
 		}
 	case core.WorkerChanged:
 		if j := t.get(e.Key.Job); j != nil {

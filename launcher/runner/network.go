@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -15,9 +16,10 @@ import (
 func checkNetwork(job *workload.Job) error {
 	switch {
 	case job.Network != "" && job.Network != wire.NetworkHost && job.Network != wire.NetworkJob:
-		return fmt.Errorf("--network %q: want host or job", job.Network)
+		return hint.Errorf(fmt.Errorf("invalid --network %q", job.Network), "write --network host or --network job")
 	case job.Network == wire.NetworkJob && job.Sweep != nil:
-		return errors.New("--network job: the tasks of a sweep always have the network of their host; leave it out")
+		return hint.Errorf(errors.New("--network job cannot be used with a sweep, whose tasks always use the network of their host"),
+			"remove --network job")
 	}
 	return nil
 }
@@ -49,12 +51,12 @@ func describeNetwork(job *workload.Job, n wire.Network) string {
 	case wire.NetworkJob:
 		return fmt.Sprintf("network: job; the workers reach each other as worker-0 to worker-%d", job.Workers-1)
 	}
-	return "network: host if all workers get their slots at one site, else job"
+	return "network: host if all workers run at one site, otherwise job"
 }
 
-// tellNetwork emits a note when the workers get a different network. It also emits one when a worker is
+// reportNetwork emits a note when the workers get a different network. It also emits one when a worker is
 // lost and the network restricts its replacement to the same site.
-func tellNetwork(j *jobRun, e core.WorkerChanged) {
+func reportNetwork(j *jobRun, e core.WorkerChanged) {
 	switch {
 	case e.Change == job.Granted:
 		if n := e.Placement.Network; n != j.history.placement.Network {
@@ -63,6 +65,6 @@ func tellNetwork(j *jobRun, e core.WorkerChanged) {
 		j.history.placement = e.Placement
 	case e.Change == job.Lost && j.history.placement.Bound && len(j.cfg.Sites) > 1:
 		j.history.placement.Bound = false // emit the note only once
-		j.events.Emit(record.Noted{Site: e.Peer.Site, Text: "while a worker lives here, replacements come from this site too; with --network job they come from any"})
+		j.events.Emit(record.Noted{Site: e.Peer.Site, Text: hint.Add("lost workers restart only at this site while other workers run there", "to let them restart at any site, add --network job")})
 	}
 }

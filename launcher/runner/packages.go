@@ -24,14 +24,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// usualWheels is the platform assumed for a remote site until its pilots report theirs.
-const usualWheels = "manylinux_2_28_x86_64"
+// defaultWheelPlatform is the platform assumed for a remote site until its pilots report theirs.
+const defaultWheelPlatform = "manylinux_2_28_x86_64"
 
 // packageSets holds a job's packages as file sets for pilots to fetch, one set for each platform.
 type packageSets struct {
-	mu   sync.Mutex // held while a set is built
-	sets map[string]staging.Name
-	told bool
+	mu       sync.Mutex // held while a set is built
+	sets     map[string]staging.Name
+	reported bool
 }
 
 // preparePackages prepares the job's packages for the expected platforms, so that errors appear early and
@@ -47,12 +47,12 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 	}
 	var errs []error
 	for _, platform := range slices.Sorted(maps.Keys(wanted)) {
-		set, err := j.job.Packages.Prepare(ctx, platform, nil, j.tellOfPackages)
+		set, err := j.job.Packages.Prepare(ctx, platform, nil, j.reportPackageStep)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("packages: %w", err))
 			continue
 		}
-		j.tellPackages(set)
+		j.reportPackages(set)
 	}
 	if len(errs) == len(wanted) {
 		return &usageError{errors.Join(errs...)}
@@ -63,30 +63,30 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 	return nil
 }
 
-// takesPackages returns a phrase that describes the job's packages. If they are already on this machine,
-// the phrase includes their size, and tellPackages emits nothing later.
-func (j *jobRun) takesPackages() string {
+// describePackages returns a phrase that describes the job's packages. If they are already on this machine,
+// the phrase includes their size, and reportPackages emits nothing later.
+func (j *jobRun) describePackages() string {
 	if j.job.Packages == nil {
 		return ""
 	}
 	text := j.job.Packages.String()
 	if set := j.job.Packages.Ready(platformOf(j.cfg.Sites[0])); set != nil {
-		j.packed.told = true
+		j.packed.reported = true
 		text += ", " + bytesize.Format(set.Bytes)
 	}
 	return text
 }
 
-func (j *jobRun) tellOfPackages(doing string) {
+func (j *jobRun) reportPackageStep(doing string) {
 	j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Step: doing})
 }
 
-// tellPackages emits an event with the source and size of the packages, at most once for the job.
-func (j *jobRun) tellPackages(set *packages.Set) {
+// reportPackages emits an event with the source and size of the packages, at most once for the job.
+func (j *jobRun) reportPackages(set *packages.Set) {
 	j.packed.mu.Lock()
 	defer j.packed.mu.Unlock()
-	if !j.packed.told {
-		j.packed.told = true
+	if !j.packed.reported {
+		j.packed.reported = true
 		j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Bytes: set.Bytes})
 	}
 }
@@ -100,7 +100,7 @@ func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (sta
 	if name, ok := j.packed.sets[key]; ok {
 		return name, nil
 	}
-	made, err := j.job.Packages.Prepare(ctx, want.Platform, want.Lacks, j.tellOfPackages)
+	made, err := j.job.Packages.Prepare(ctx, want.Platform, want.Lacks, j.reportPackageStep)
 	if err != nil {
 		return staging.Name{}, err
 	}
@@ -191,5 +191,5 @@ func platformOf(site *sites.Site) string {
 	if !provision.IsRemote(site) {
 		return packages.LocalPlatform()
 	}
-	return usualWheels
+	return defaultWheelPlatform
 }

@@ -36,12 +36,12 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if err := j.checkWithLimits(); err != nil {
 		return nil, err
 	}
-	pilots := j.pilotsOfItsOwn()
+	pilots := j.dedicatedPilots()
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{Exclude: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}
-	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.takes(),
+	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.describeInputs(),
 		InPlace: job.InPlace, OnEnd: job.OnEnd != "",
 		Capacity: sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs))}
 	if j.sweep != nil {
@@ -55,7 +55,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		p.Notes = append(p.Notes, "the command runs once, in worker 0, and starts processes in the others")
 	}
 	for _, port := range job.ReversePorts {
-		p.Notes = append(p.Notes, fmt.Sprintf("port %d of this machine is at localhost of each worker", port))
+		p.Notes = append(p.Notes, fmt.Sprintf("each worker can reach port %d of this machine at localhost", port))
 	}
 	for _, in := range job.Inputs {
 		if in.IsRemote() {

@@ -21,22 +21,21 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// A fakeQueue is a queueing system that does as the test says. Its head node and its
-// compute nodes are this machine; what it starts are real pilots. As a backend it
-// serves "NAME+local:".
+// A fakeQueue is a scheduler that the test controls. It starts real pilots on this machine, which is both
+// its head node and its compute nodes. It is the backend for "NAME+local:".
 type fakeQueue struct {
 	name   string
 	t      testing.TB
 	temp   string // the nodes' TMPDIR; empty: this machine's
-	claims int    // cores that a pilot says to have been given; 0: 1
-	cores  int    // of the largest node, by the queue's word; 0: it does not tell
+	claims int    // cores that each pilot claims to have; 0 means 1
+	cores  int    // cores of the largest node, as the queue reports them; 0 means unknown
 
 	mu      sync.Mutex
 	jobs    map[gat.JobID]*fakeJob
 	order   []gat.JobID
 	changed chan struct{}           // closed and replaced
-	refuse  func(gat.JobSpec) error // nil takes all
-	arrive  func(*fakeJob)          // what becomes of a new job; nil leaves it queued
+	refuse  func(gat.JobSpec) error // rejects submissions; nil accepts all
+	arrive  func(*fakeJob)          // is called for each new job; nil leaves the job queued
 	submits int
 	cancels int
 }
@@ -48,7 +47,7 @@ type fakeJob struct {
 	name  string
 	procs []*exec.Cmd
 	dirs  []string
-	left  int // processes that run
+	left  int // number of running processes
 	gat.JobStatus
 }
 
@@ -79,7 +78,7 @@ func (q *fakeQueue) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return &fakeLogin{shell, shell.(gat.Runner), shell.(gat.Files), q, t}, nil
 }
 
-// site is a site with this queue.
+// site returns a site that uses this queue.
 func (q *fakeQueue) site(pilots int) *sites.Site {
 	return &sites.Site{Name: q.name, URLs: []*url.URL{{Scheme: q.name + "+local"}}, Kind: q.Kind(), Pilots: pilots, Slots: 1, Cores: 1, Shared: "none"}
 }
@@ -185,13 +184,13 @@ func (l *fakeLogin) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	return nil
 }
 
-// wake tells those that wait. The lock is held.
+// wake wakes the callers of await. The caller must hold q.mu.
 func (q *fakeQueue) wake() {
 	close(q.changed)
 	q.changed = make(chan struct{})
 }
 
-// await waits until something is so of the queue.
+// await waits until ok, which is called with q.mu held, reports true.
 func (q *fakeQueue) await(what string, ok func() bool) {
 	q.t.Helper()
 	late := time.After(30 * time.Second)
@@ -205,12 +204,12 @@ func (q *fakeQueue) await(what string, ok func() bool) {
 		select {
 		case <-changed:
 		case <-late:
-			q.t.Fatalf("queue %s: %s: not so within 30s", q.name, what)
+			q.t.Fatalf("queue %s: timed out after 30s waiting until %s", q.name, what)
 		}
 	}
 }
 
-// do does something to the queue.
+// do calls f with q.mu held.
 func (q *fakeQueue) do(f func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -218,10 +217,10 @@ func (q *fakeQueue) do(f func()) {
 	q.wake()
 }
 
-// job is the nth job ever submitted. The lock is held.
+// job returns the nth submitted job. The caller must hold q.mu.
 func (q *fakeQueue) job(n int) *fakeJob { return q.jobs[q.order[n]] }
 
-// in counts the jobs in a state. The lock is held.
+// in returns the number of jobs in a state. The caller must hold q.mu.
 func (q *fakeQueue) in(s gat.State) (n int) {
 	for _, j := range q.jobs {
 		if j.State == s {
@@ -231,7 +230,7 @@ func (q *fakeQueue) in(s gat.State) (n int) {
 	return n
 }
 
-// start runs the job's command, on each of its nodes. The lock is held.
+// start runs the job's command on each of its nodes. The caller must hold q.mu.
 func (j *fakeJob) start() {
 	j.State, j.Reason = gat.Running, ""
 	for node := range max(1, j.spec.Resources.Nodes) {
@@ -253,7 +252,8 @@ func (j *fakeJob) run(node int) error {
 		}
 		j.dirs = append(j.dirs, dir)
 		for _, f := range j.spec.Files {
-			// A process that is just being started would hold the file open: it could not be run.
+			// A concurrent fork would inherit the open file, and executing the file would then fail with
+			// ETXTBSY.
 			syscall.ForkLock.RLock()
 			err := os.WriteFile(filepath.Join(dir, f.Name), f.Data, f.Mode)
 			syscall.ForkLock.RUnlock()
@@ -308,7 +308,7 @@ func (j *fakeJob) run(node int) error {
 	return nil
 }
 
-// kill signals what the job runs. The lock is held.
+// kill sends a signal to the job's processes. The caller must hold q.mu.
 func (j *fakeJob) kill(sig syscall.Signal) {
 	for _, p := range j.procs {
 		if p.ProcessState == nil {

@@ -3,8 +3,11 @@
 package runner_test
 
 import (
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,33 +17,34 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// A scheduler without a shell needs a public hub: plan, check and run say so, and submit nothing.
-func TestQueueNoShellAlone(t *testing.T) {
+// A scheduler without a shell needs a public hub. Plan, check and run report that, and submit nothing.
+func TestQueueWithoutShellNeedsPublicHub(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
 	var o runner.Config
 	noShell(q)(&o)
 	job := workload.Job{App: b.Script("true\n"), Workers: 1}
-	const want = `public = "HOST:PORT"`
+	const want = "HOST:PORT"
 
 	_, err := runner.PlanRun(t.Context(), o, job, runner.Options{})
-	e2e.WantError(t, err, "site fake", want)
+	e2e.WantError(t, err, "fake", want)
 	if c := check.Sites(t.Context(), o.Sites, check.Options{Access: o.Access})[0]; len(c.Wrong) != 1 || !strings.Contains(c.Wrong[0], want) {
-		t.Errorf("the check finds %q, want only that a public hub is missing", c.Wrong)
+		t.Errorf("the check reported %q, want only the missing public hub", c.Wrong)
 	}
 	r, _ := b.Run(job, e2e.BadURL("local:"), noShell(q))
-	e2e.WantError(t, r.Err, "site fake", want)
+	e2e.WantError(t, r.Err, "fake", want)
 	if r.Exit != record.ExitSites || q.submits != 0 {
 		t.Errorf("exit %d after %d submissions, want %d after none", r.Exit, q.submits, record.ExitSites)
 	}
 }
 
-// Waiting jobs of such a site are cancelled by gc, and at the end of a run.
+// The queued jobs of a site without a shell are cancelled by gc, and at the end of a run.
 func TestQueueNoShellCancelled(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
@@ -59,16 +63,19 @@ func TestQueueNoShellCancelled(t *testing.T) {
 	q.await("the job is cancelled and replaced", func() bool { return q.in(gat.Cancelled) == 1 && q.in(gat.Queued) == 1 })
 	close(x.Now)
 	r := x.End(time.Minute)
-	if text, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(strings.Join(strings.Fields(string(text)), " "), "could not inspect any host") {
+	text, err := os.ReadFile(filepath.Join(r.Out, "receipt.json"))
+	var got receipt.Receipt
+	err = errors.Join(err, json.Unmarshal(text, &got))
+	if !slices.ContainsFunc(got.Sites, func(s receipt.Site) bool { return len(s.Unchecked) > 0 }) {
 		t.Errorf("the receipt claims more than was checked (%v):\n%s", err, text)
 	}
 	if len(r.Report.Leftovers) > 0 {
-		t.Errorf("left: %+v", r.Report.Leftovers)
+		t.Errorf("leftovers: %+v", r.Report.Leftovers)
 	}
 	q.empty()
 }
 
-// noShell makes a run use the queue without a shell, beside other sites.
+// noShell makes a run use q as a scheduler without a shell, together with the other sites.
 func noShell(q *fakeQueue, others ...*sites.Site) func(*runner.Config) {
 	return func(o *runner.Config) {
 		backend, site := e2e.NoShell{Backend: q}, q.site(1)

@@ -35,13 +35,13 @@ func startWith(b *e2e.Bench, queues []*fakeQueue, job workload.Job, sites ...*si
 	})
 }
 
-// localBench is a bench without a network.
+// localBench returns a bench without a network, and marks the test as parallel.
 func localBench(t *testing.T) *e2e.Bench {
 	t.Parallel()
 	return e2e.NewBenchIn(t, nil)
 }
 
-// empty fails the test if a queue holds anything.
+// empty fails the test if the queue has a job that has not ended.
 func (q *fakeQueue) empty() {
 	q.t.Helper()
 	q.mu.Lock()
@@ -53,8 +53,8 @@ func (q *fakeQueue) empty() {
 	}
 }
 
-// TestQueue is a whole run through a queue, with the pilot carried and with it in a
-// shared directory.
+// TestQueue runs a job through a queue, once with the pilot binary inside the batch job and once with it
+// in a shared directory.
 func TestQueue(t *testing.T) {
 	t.Parallel()
 	for _, shared := range []bool{false, true} {
@@ -87,8 +87,8 @@ func TestQueue(t *testing.T) {
 	}
 }
 
-// TestQueueRemains: what a pilot cannot remove on its node, where nobody else looks, is told.
-func TestQueueRemains(t *testing.T) {
+// Files that a pilot cannot remove from its compute node are reported as leftovers.
+func TestQueueReportsLeftoversOnNode(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
 	q.temp = t.TempDir()
@@ -97,7 +97,7 @@ func TestQueueRemains(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("chattr", "+i", probe).CombinedOutput(); err != nil {
-		t.Skipf("no file can be made here that resists its owner: %v: %s", err, out)
+		t.Skipf("cannot create an immutable file: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
 		if out, err := exec.Command("chattr", "-R", "-i", q.temp).CombinedOutput(); err != nil {
@@ -110,13 +110,13 @@ func TestQueueRemains(t *testing.T) {
 		t.Errorf("%s: left %+v; want the directory on the node, for d/fast", r.Outcome, r.Report.Leftovers)
 	}
 	if s := x.Site("fake", record.SiteUnclean, time.Second); !strings.Contains(s.Error, "d/fast") {
-		t.Errorf("the site is told %q", s.Error)
+		t.Errorf("the site's error is %q, want it to name d/fast", s.Error)
 	}
 	q.empty()
 }
 
-// TestQueueClaims: pilots of a queue that was asked for nothing get no more workers than its
-// nodes have cores, whatever they offer.
+// If the site requests no size, a pilot gets no more workers than the queue's nodes have cores, even if it
+// offers more.
 func TestQueueClaims(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		t.Skip("a pilot on a machine of one core cannot offer more")
@@ -126,7 +126,7 @@ func TestQueueClaims(t *testing.T) {
 	q.claims, q.cores = 2, 1
 	site := q.site(1)
 	site.Slots, site.Cores = 0, 0
-	// A worker that finds another one fails.
+	// A worker fails if another one runs at the same time.
 	alone := filepath.Join(b.Dir, "alone")
 	app := b.Script("mkdir " + alone + " || exit 9\nsleep 1\nrmdir " + alone + "\n")
 	r := startWith(b, []*fakeQueue{q}, workload.Job{App: app, Workers: 2, Min: 1}, site).End(2 * time.Minute)
@@ -134,7 +134,7 @@ func TestQueueClaims(t *testing.T) {
 	q.empty()
 }
 
-// gateHere is a script's wait for a file, and what makes the file.
+// gateHere returns a shell command that waits for a file, and a function that creates the file.
 func gateHere(b *e2e.Bench) (wait string, open func()) {
 	path := filepath.Join(b.Dir, "gate")
 	return "while [ ! -e " + path + " ]; do sleep 0.05; done\n", func() {
@@ -144,9 +144,8 @@ func gateHere(b *e2e.Bench) (wait string, open func()) {
 	}
 }
 
-// TestQueueRefused: a scheduler that does not take pilots has the last word, and the job goes
-// elsewhere if it can.
-func TestQueueRefused(t *testing.T) {
+// A rejected submission is not retried, and the job runs at another site if there is one.
+func TestQueueRejectsSubmission(t *testing.T) {
 	b := localBench(t)
 	q, other := newFakeQueue(t, "fake"), newFakeQueue(t, "other")
 	q.refuse = func(gat.JobSpec) error {
@@ -155,27 +154,26 @@ func TestQueueRefused(t *testing.T) {
 	x := startWith(b, []*fakeQueue{q, other}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1), other.site(1))
 	s := x.Site("fake", record.SiteFailed, time.Minute)
 	if !strings.Contains(s.Error, "invalid partition specified: fast") {
-		t.Errorf("failed with %q, want the scheduler's words", s.Error)
+		t.Errorf("the site failed with %q, want the scheduler's message", s.Error)
 	}
 	e2e.WantOK(t, x.End(2*time.Minute))
 	if q.submits != 1 {
-		t.Errorf("%d submissions of what is wrong, want 1", q.submits)
+		t.Errorf("the invalid job was submitted %d times, want 1", q.submits)
 	}
 
 	b = e2e.NewBenchIn(t, nil)
 	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n"), Workers: 1}, q.site(1))
 	r := x.End(2 * time.Minute)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || !strings.Contains(fmt.Sprint(r.Err), "invalid partition") {
-		t.Errorf("outcome %s, exit %d, error %v; want sites, the scheduler's words", r.Outcome, r.Exit, r.Err)
+		t.Errorf("outcome %s, exit %d, error %v; want outcome sites with the scheduler's message", r.Outcome, r.Exit, r.Err)
 	}
 	if len(r.Report.Leftovers) > 0 {
 		t.Errorf("leftovers %v", r.Report.Leftovers)
 	}
 }
 
-// TestQueueInside: where no hub may run pilots are called through the scheduler. Two of them
-// share a node, and what they are told.
-func TestQueueInside(t *testing.T) {
+// Without a hub, the launcher reaches pilots through the scheduler. The two pilots share one node.
+func TestQueueWithoutHub(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
 	site := q.site(2)
@@ -198,13 +196,13 @@ func TestQueueInside(t *testing.T) {
 		w, ok := e.Data.(record.Warned)
 		return ok && strings.Contains(w.Text, ".hub=auto")
 	}); n != 1 {
-		t.Errorf("the run said %d times beforehand that results can be lost, want once", n)
+		t.Errorf("got %d warnings that results can be lost without a hub, want 1", n)
 	}
 	q.empty()
 	e2e.NothingHere(t, r.Run)
 }
 
-// stateNow returns a state directory with what a launcher would leave if it died now.
+// stateNow returns a copy of the state directory as it would be if the launcher died now.
 func stateNow(b *e2e.Bench, x *e2e.Live) string {
 	t, state := b.T, filepath.Join(b.Dir, "state")
 	t.Helper()
@@ -224,8 +222,9 @@ func stateNow(b *e2e.Bench, x *e2e.Live) string {
 	return filepath.Dir(kept)
 }
 
-// refused starts a run in a queue whose results home cannot take. Mend lets home take them.
-func refused(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, mend func()) {
+// startUnwritable starts a run in a queue, and makes the worker's result directory unwritable. The fix
+// function makes it writable again.
+func startUnwritable(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, fix func()) {
 	b.T.Helper()
 	wait, open := gateHere(b)
 	x = startWith(b, []*fakeQueue{q}, workload.Job{App: b.Script("echo here\n" + wait + "seq 100000 >result\n"), Workers: 1}, q.site(1))
@@ -236,7 +235,7 @@ func refused(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, mend func()) 
 		b.T.Fatal(err)
 	}
 	open()
-	awaitWarning(x, "cannot write results to")
+	awaitWarning(x, out)
 	return x, dir, func() {
 		b.T.Helper()
 		if err := errors.Join(e2e.Exchange(dir, aside), os.Remove(aside)); err != nil {
@@ -252,15 +251,18 @@ func awaitWarning(x *e2e.Live, text string) {
 	})
 }
 
-// takeBack has the scheduler take the only node back: the head node has the results then.
-func takeBack(x *e2e.Live, q *fakeQueue) {
+// preempt makes the scheduler end the only pilot, which hands its results to the hub on the head node.
+func preempt(x *e2e.Live, q *fakeQueue) {
 	q.do(func() { q.job(0).kill(syscall.SIGTERM) })
-	awaitWarning(x, "waits on the head node")
+	x.Await("the warning that the hub has the results", time.Minute, func(e record.Event) bool {
+		w, ok := e.Data.(record.Warned)
+		return ok && w.Site == q.name && strings.HasPrefix(w.Text, record.WorkerWarning(q.name, 0, "").Text)
+	})
 	q.do(func() { q.job(0).kill(syscall.SIGKILL) })
 	q.await("the pilot is gone", func() bool { return q.job(0).State.Final() })
 }
 
-// wantResult checks what refused's worker left in a directory.
+// wantResult checks the result file that the worker of startUnwritable writes.
 func wantResult(t *testing.T, dir string) {
 	t.Helper()
 	result, err := os.ReadFile(filepath.Join(dir, "result"))
@@ -269,45 +271,45 @@ func wantResult(t *testing.T, dir string) {
 	}
 }
 
-// TestQueueTakenBack: results that were not home when a node was taken back come from the head
-// node, and the program does not run again.
-func TestQueueTakenBack(t *testing.T) {
+// Results that were not downloaded before a preemption are fetched from the head node, and the program
+// does not run again.
+func TestQueueResultsSurvivePreemption(t *testing.T) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
-	x, dir, mend := refused(b, q)
-	takeBack(x, q)
-	mend()
+	x, dir, fix := startUnwritable(b, q)
+	preempt(x, q)
+	fix()
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	wantResult(t, dir)
 	if got := b.Stdout(r, 0); got != "here\n" || x.Again() > 0 {
-		t.Errorf("the worker printed %q and was started %d times again", got, x.Again())
+		t.Errorf("the worker printed %q and was restarted %d times", got, x.Again())
 	}
 	q.empty()
 	e2e.NothingHere(t, r.Run)
 }
 
-// TestQueueResultsStay: when home never can take results they stay on the head node for the lease,
-// whether their node was taken back or not. The report says where, and gc removes them.
-func TestQueueResultsStay(t *testing.T) {
-	for name, back := range map[string]bool{"taken back": true, "at work": false} {
-		t.Run(name, func(t *testing.T) { queueRefused(t, back) })
+// If the launcher can never write the results, the head node retains them for the lease, with or without a
+// preemption. The report has their location, and gc removes them.
+func TestQueueRetainsUndeliveredResults(t *testing.T) {
+	for name, preempted := range map[string]bool{"preempted": true, "not preempted": false} {
+		t.Run(name, func(t *testing.T) { testRetainedResults(t, preempted) })
 	}
 }
 
-func queueRefused(t *testing.T, back bool) {
+func testRetainedResults(t *testing.T, preempted bool) {
 	b := localBench(t)
 	q := newFakeQueue(t, "fake")
-	x, _, _ := refused(b, q)
-	if back {
-		takeBack(x, q)
+	x, _, _ := startUnwritable(b, q)
+	if preempted {
+		preempt(x, q)
 	}
 	close(x.Graceful)
 	r := x.End(2 * time.Minute)
-	away := r.Report.Workers[0].Undelivered
-	if r.Exit == 0 || away == nil || away.Path == "" || !strings.HasPrefix(away.Fetch, "cp -a "+away.Path) {
-		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, away)
+	undelivered := r.Report.Workers[0].Undelivered
+	if r.Exit == 0 || undelivered == nil || undelivered.Path == "" || !strings.HasPrefix(undelivered.Fetch, "cp -a "+undelivered.Path) {
+		t.Fatalf("exit %d, away %+v; want a directory of the head node that has the results", r.Exit, undelivered)
 	}
-	wantResult(t, away.Path)
-	collect(b, x, q, filepath.Dir(filepath.Dir(away.Path)))
+	wantResult(t, undelivered.Path)
+	collect(b, x, q, filepath.Dir(filepath.Dir(undelivered.Path)))
 }

@@ -52,7 +52,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	if err := j.checkWithLimits(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	pilots := j.pilotsOfItsOwn()
+	pilots := j.dedicatedPilots()
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
 	if err := sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
@@ -84,9 +84,9 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	return r.downAfter(j, end, err)
 }
 
-// pilotsOfItsOwn describes the pilots of a session that is opened for this job only. They have no idle
+// dedicatedPilots describes the pilots of a session that is opened for this job only. They have no idle
 // time, so they exit when the job ends.
-func (j *jobRun) pilotsOfItsOwn() session.Pilots {
+func (j *jobRun) dedicatedPilots() session.Pilots {
 	pilots := session.Pilots{
 		Needs:      j.job.Needs(),
 		Programs:   j.programs(),

@@ -114,7 +114,7 @@ func (r *Runner) streams() session.Streams {
 		wire.StreamOutput:       transport.HandleStream(r.serveOutput),
 		wire.StreamPackages:     transport.HandleStream(r.servePackages),
 		wire.StreamAccess:       r.serveReversePort,
-		wire.StreamManagerFiles: transport.Handle(r.serveStock),
+		wire.StreamManagerFiles: transport.Handle(r.serveManagerFiles),
 	}
 	r.replicas.Handle(streams, r.answerVersions)
 	return streams
@@ -123,7 +123,7 @@ func (r *Runner) streams() session.Streams {
 // serveOutput receives the stdout or stderr of one worker.
 func (r *Runner) serveOutput(ctx context.Context, st *transport.Stream, out *wire.Output) {
 	if !r.jobs.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.sink.Serve(ctx, st, *out) }) {
-		r.log.Warn("output of no job refused", "peer", st.Peer().ID.Short())
+		r.log.Warn("refused output for an unknown job", "peer", st.Peer().ID.Short())
 		st.Reset()
 	}
 }
@@ -163,7 +163,7 @@ func (r *Runner) AddSite(site *sites.Site) error {
 		r.events.Emit(record.Noted{Site: site.Name, Text: note})
 	}
 	if err := r.keys.AddSite(site); err != nil {
-		r.events.Emit(record.Warned{Site: site.Name, Text: fmt.Sprintf("zorilla attach will not know this site: %v", err)})
+		r.events.Emit(record.Warned{Site: site.Name, Text: fmt.Sprintf("cannot save this site for zorilla attach: %v", err)})
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (r *Runner) disconnect(closeSession func()) {
 // forgetSweep records that no other launcher may take over a run.
 func (r *Runner) forgetSweep(run string) {
 	if err := r.keys.Forget(run); err != nil {
-		r.log.Warn("keys not removed", "error", err)
+		r.log.Warn("cannot remove the keys of the sweep", "error", err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -26,7 +27,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	cfg.Sites = slices.DeleteFunc(r.Sites(), func(s *sites.Site) bool { return !job.AllowsSite(s.Name) })
 	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
 	if !r.beginCall() {
-		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s goes down and takes no more jobs", r.name()))
+		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s is shutting down and accepts no more jobs", r.name()))
 	}
 	defer r.endCall()
 	if err := stop.During(ctx, r.admit); err != nil {
@@ -45,7 +46,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	}
 	defer j.release()
 	if paths := j.remotePaths(); len(paths) > 0 {
-		j.job.Warnings = append(slices.Clip(job.Warnings), fmt.Sprintf("every host of the session must have %s; with --new only those are used that do", some(paths)))
+		j.job.Warnings = append(slices.Clip(job.Warnings), hint.Add(fmt.Sprintf("every host of the session must have %s", formatFirstFew(paths)), "to use only the hosts that do, add --new"))
 	}
 	j.announce(nil)
 
@@ -100,7 +101,8 @@ func (r *Runner) addHint(err error) error {
 	if r.cfg.Name == "" {
 		return err
 	}
-	return fmt.Errorf("%w\nthat is in session %s; --new takes other machines for one run, \"zorilla down %[2]s\" ends the session", err, r.cfg.Name)
+	return hint.Errorf(err,
+		"the job was submitted in session %s; add --new to start new machines, or end the session with zorilla down %s", r.cfg.Name, r.cfg.Name)
 }
 
 // createJobRecord creates a separate record for a job, so that ps, logs, attach, cancel and rerun can find
@@ -162,7 +164,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		}
 	}
 	if j.sweep != nil {
-		j.sweep.wg.Go(j.sweep.tell)
+		j.sweep.wg.Go(j.sweep.processEvents)
 	}
 	r.jobs.add(j, r.Sites())
 	if closed(r.stopping) { // a concurrent Stop may have missed this job
@@ -180,7 +182,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	}
 	err = j.interruptible(ctx, stop, func(ctx context.Context) error {
 		if err := j.prepareEnd(); err != nil {
-			return fmt.Errorf("state of the run: %w", err)
+			return fmt.Errorf("save the state of the run: %w", err)
 		}
 		if err := r.moveStdin(j); err != nil {
 			return err

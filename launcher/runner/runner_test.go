@@ -31,9 +31,9 @@ func (c counted) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	return c.Backend.Open(ctx, t)
 }
 
-// TestSessionOfJobs runs a job in a session, and then two at the same time on the same
-// pilot: the site is logged in to once, each job has its own files and results, and the
-// pilot serves no file of one as a file of the other.
+// TestSessionOfJobs runs one job in a session, and then two concurrent jobs on the same pilot. The session
+// logs in once, each job has its own files and results, and the pilot does not serve one job's files to
+// the other.
 func TestSessionOfJobs(t *testing.T) {
 	dir := t.TempDir()
 	var logins atomic.Int32
@@ -80,7 +80,7 @@ func TestSessionOfJobs(t *testing.T) {
 
 	end("first", begin("first", "cat input"))
 
-	// Each of the two ends when the other has begun and the test lets them.
+	// Each job ends after the other has started and the test has created the file "free".
 	free := filepath.Join(dir, "free")
 	script := func(own, other string) string {
 		return fmt.Sprintf("cat input; : >%s/%s; while ! [ -e %s/%s ] || ! [ -e %s ]; do sleep 0.02; done", dir, own, dir, other, free)
@@ -90,9 +90,9 @@ func TestSessionOfJobs(t *testing.T) {
 		for _, err := os.Stat(filepath.Join(dir, name)); err != nil; _, err = os.Stat(filepath.Join(dir, name)) {
 			select {
 			case over := <-a.ended:
-				t.Fatalf("job a has ended: %+v, %v", over, a.demand.Why(over))
+				t.Fatalf("job a has ended: %+v, %v", over, a.demand.Cause(over))
 			case over := <-b.ended:
-				t.Fatalf("job b has ended: %+v, %v", over, b.demand.Why(over))
+				t.Fatalf("job b has ended: %+v, %v", over, b.demand.Cause(over))
 			case <-time.After(10 * time.Millisecond):
 			}
 		}
@@ -117,8 +117,8 @@ func TestSessionOfJobs(t *testing.T) {
 	}
 }
 
-// fetchAs asks the session's pilot for a set of files as one of a job's.
-func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience time.Duration) error {
+// fetchAs downloads a file set from the session's pilot on behalf of a job.
+func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, timeout time.Duration) error {
 	t.Helper()
 	pilots := s.Info().Pilots
 	if len(pilots) == 0 {
@@ -130,18 +130,18 @@ func fetchAs(t *testing.T, job wire.JobID, set staging.Name, s *Runner, patience
 		t.Fatal(err)
 	}
 	defer store.Close()
-	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Timeout: patience,
+	return store.Fetch(t.Context(), staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot.ID}, Timeout: timeout,
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return s.session.Endpoint.OpenStream(ctx, id, wire.StreamFetch)
 		}})
 }
 
-// A field that encoding/gob leaves out would be lost, without an error, for jobs of a session in the background.
+// Jobs are sent to a background session with encoding/gob, which silently omits some kinds of field.
 func TestJobIsPlainData(t *testing.T) {
 	var walk func(path string, of reflect.Type)
 	walk = func(path string, of reflect.Type) {
 		if _, ok := reflect.PointerTo(of).MethodByName("GobEncode"); ok || path == "Job.StdinFrom" || strings.HasSuffix(path, ".Script.Directives") {
-			return // it encodes itself, or only the command reads it
+			return // the type encodes itself, or only the command reads the field
 		}
 		switch of.Kind() {
 		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:

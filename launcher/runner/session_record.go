@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -85,7 +86,8 @@ func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec
 	case rec.keys.Sweeps[sweep].Job == wire.JobID{}:
 		err = fmt.Errorf("another launcher has finished run %s", sweep)
 	case !slices.Equal(rec.keys.Sites, names):
-		err = fmt.Errorf("run %s had the sites %q, its command now gives %q: restore the sites file", id, rec.keys.Sites, names)
+		err = hint.Errorf(fmt.Errorf("run %s started with the sites %q, but its command now selects %q", id, rec.keys.Sites, names),
+			"restore the sites file")
 	default:
 		added, err = rec.keys.AddedSites()
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// silent is a backend that logs in to a host on which no command ever begins.
+// silent is a backend whose logins succeed but whose commands never start.
 type silent struct{ local.Backend }
 
 func (silent) Schemes() []string { return []string{"silent"} }
@@ -37,20 +37,20 @@ func (silentLogin) Run(ctx context.Context, _ gat.Command) (gat.Process, error) 
 var silentSite = sites.Site{Name: "silent", URLs: []*url.URL{{Scheme: "silent", Host: "h"}}, Pilots: 1, Slots: 1, Lease: 7 * time.Minute}
 
 // A check of sites reports a working site without waiting for an unresponsive site's login to time out.
-func TestSilentSiteChecked(t *testing.T) {
+func TestCheckDoesNotWaitForSilentSite(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	site, here := silentSite, sites.Site{Name: "here", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Pilots: 1, Slots: 1}
-	var told []string
+	var order []string
 	check.Sites(ctx, []*sites.Site{&site, &here}, check.Options{
 		Access: sites.Access{Backends: []gat.Backend{local.Backend{}, silent{}}},
 		Found: func(c check.SiteCheck) {
-			told = append(told, c.Site)
-			cancel() // or it would be some seconds more
+			order = append(order, c.Site)
+			cancel() // do not wait for the timeout of the silent site
 		},
 	})
-	if strings.Join(told, " ") != "here silent" {
-		t.Errorf("told of %q, want the site that answers first", told)
+	if strings.Join(order, " ") != "here silent" {
+		t.Errorf("results arrived in the order %q, want the responsive site first", order)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
@@ -39,9 +40,9 @@ func (j *jobRun) inputs() []staging.Input {
 	return list
 }
 
-// largeWords returns the arguments and the environment if they are too large for a message. They
+// largeArguments returns the arguments and the environment if they are too large for a message. They
 // are then sent with the input files.
-func largeWords(job *workload.Job) (w wire.Arguments, err error) {
+func largeArguments(job *workload.Job) (w wire.Arguments, err error) {
 	all := wire.Arguments{Args: job.Args, Env: job.Env}
 	for i, list := range [][]string{all.Args, all.Env} {
 		for _, text := range list {
@@ -51,13 +52,15 @@ func largeWords(job *workload.Job) (w wire.Arguments, err error) {
 					name, _, _ := strings.Cut(text, "=")
 					what = "the variable " + name
 				}
-				return w, fmt.Errorf("%s has %d bytes, no system takes more than %d: put it into a file, and name that with --input", what, len(text), wire.MaxExecString)
+				return w, hint.Errorf(fmt.Errorf("%s has %d bytes, but the system limit is %d", what, len(text), wire.MaxExecString),
+					"put the text in a file, and add --input FILE")
 			}
 		}
 	}
 	switch size := all.Size(); {
 	case size > wire.MaxExecTotal:
-		return w, fmt.Errorf("arguments and environment have %d bytes, no system takes more than %d: put them into a file, and name that with --input", size, wire.MaxExecTotal)
+		return w, hint.Errorf(fmt.Errorf("the arguments and the environment have %d bytes, but the system limit is %d", size, wire.MaxExecTotal),
+			"put the text in a file, and add --input FILE")
 	case size > wire.MaxProgram/2 || len(all.Args) > wire.MaxArgs/2 || len(all.Env) > wire.MaxArgs/2:
 		return all, nil
 	}
@@ -93,9 +96,9 @@ func (j *jobRun) readOnlyInputs() (list []string) {
 	return list
 }
 
-// wordsName is the name of the input file that holds large arguments and environment variables (see
-// [largeWords]). The pilot removes it before the program starts.
-const wordsName = ".zorilla-words"
+// argumentsName is the name of the input file that holds large arguments and environment variables (see
+// [largeArguments]). The pilot removes it before the program starts.
+const argumentsName = ".zorilla-words"
 
 // stdinName is the name of the standard input's file in a worker's directory.
 const stdinName = ".zorilla-stdin"
@@ -126,8 +129,8 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	if want.Packages != nil {
 		p.Packages = want.Packages.Name()
 	}
-	if j.words.Size() > 0 {
-		p.Argv, p.Env, p.ArgumentsFile = p.Argv[:1], nil, wordsName
+	if j.largeArgs.Size() > 0 {
+		p.Argv, p.Env, p.ArgumentsFile = p.Argv[:1], nil, argumentsName
 	}
 	if want.Project != nil {
 		p.Dir = want.Project.Dir

@@ -43,7 +43,7 @@ type sweepRun struct {
 	snapshot *snapshotIndex
 	stale    string // why no task can run with the sweep's original inputs; usually empty
 
-	// These belong to the goroutine that runs [sweepRun.tell].
+	// These belong to the goroutine that runs [sweepRun.processEvents].
 	parked   []*parkedTasks
 	tableErr error // error from the final write of the task table
 
@@ -53,7 +53,7 @@ type sweepRun struct {
 	wake   chan struct{}                 // signals that queue is not empty; capacity 1
 	over   chan struct{}
 	closed chan struct{}  // closed after over, when the table has every task that has ended
-	wg     sync.WaitGroup // waits for the goroutine that runs tell
+	wg     sync.WaitGroup // waits for the goroutine that runs processEvents
 }
 
 // tableName is the path, within the job's file set, of the table of task arguments.
@@ -123,7 +123,7 @@ func (s *sweepRun) open() (err error) {
 		return nil
 	}
 	if len(s.run) == 0 {
-		return fmt.Errorf("all %d tasks are done; there is nothing to run again", s.tasks.Count())
+		return fmt.Errorf("all %d tasks are done, so there is nothing to run again", s.tasks.Count())
 	}
 	return nil
 }
@@ -131,11 +131,11 @@ func (s *sweepRun) open() (err error) {
 // first returns the command of a task as the user would have typed it.
 func (s *sweepRun) first(index int) string {
 	typed := s.j.job.TypedCommand()
-	words := s.tasks.Command(typed).Args(index)
+	args := s.tasks.Command(typed).Args(index)
 	if len(typed) == 1 { // a single argument may be a shell command line
-		return strings.Join(words, " ")
+		return strings.Join(args, " ")
 	}
-	return command.Text(words)
+	return command.Text(args)
 }
 
 // started returns the summary of the sweep for the run's first event.
@@ -200,7 +200,7 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 	}
 }
 
-// event queues a [core.TasksDone] or [core.TasksAgain] event for [sweepRun.tell]. It does not block.
+// event queues a [core.TasksDone] or [core.TasksAgain] event for [sweepRun.processEvents]. It does not block.
 func (s *sweepRun) event(e core.Event) {
 	s.mu.Lock()
 	s.queue = append(s.queue, e)
@@ -214,9 +214,9 @@ func (s *sweepRun) event(e core.Event) {
 // saveEvery is the interval between checks of whether the task table is due to be written.
 const saveEvery = time.Second
 
-// tell applies the queued task events to the task table and emits them to the user. It runs until s.over
+// processEvents applies the queued task events to the task table and emits them to the user. It runs until s.over
 // is closed.
-func (s *sweepRun) tell() {
+func (s *sweepRun) processEvents() {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
 	for {
@@ -243,7 +243,7 @@ func (s *sweepRun) tell() {
 			}
 			s.commit(done)
 			if len(list) > 0 {
-				s.again(list[0].(core.TasksAgain))
+				s.requeue(list[0].(core.TasksAgain))
 				list = list[1:]
 			}
 		}
@@ -257,7 +257,7 @@ func (s *sweepRun) tell() {
 // again, and only the final write must succeed.
 func (s *sweepRun) logTable(err error) {
 	if err != nil {
-		s.j.log.Warn("table of tasks not written", "error", err)
+		s.j.log.Warn("cannot write the task table", "error", err)
 	}
 }
 
@@ -292,7 +292,7 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 			}
 		}
 		s.j.events.Emit(events[i])
-		if !s.j.job.Unseen && bundles[i].away == nil {
+		if !s.j.job.Unseen && bundles[i].undelivered == nil {
 			s.print(e.Bundle.Ended, bundles[i])
 		}
 	}
@@ -304,26 +304,26 @@ func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	if len(rows) == 0 {
 		return
 	}
-	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, atHome(s.dir.Set(rows)) }))
+	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, destinationError(s.dir.Set(rows)) }))
 }
 
 // ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. If the bundle
 // is parked on another host, the rows of its tasks are left unchanged.
 func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) record.TasksEnded {
-	told := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []record.TaskEnded{}}
+	event := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []record.TaskEnded{}}
 	if e.Peer.Role == wire.RoleHub { // the hub only held the results; the tasks ran elsewhere
-		told.Host = e.Bundle.Host
+		event.Host = e.Bundle.Host
 	}
-	if b.away != nil {
-		s.noteParked(e.Peer.Site, *b.away, s.numbers(e.Bundle.Ended))
-		told.Undelivered = len(e.Bundle.Ended)
-		return told
+	if b.undelivered != nil {
+		s.noteParked(e.Peer.Site, *b.undelivered, s.numbers(e.Bundle.Ended))
+		event.Undelivered = len(e.Bundle.Ended)
+		return event
 	}
 	for i := range e.Bundle.Ended {
 		t := &e.Bundle.Ended[i]
-		index, text := int(t.Index), b.said[t.Index]
-		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: told.Site, Host: told.Host, Result: text.result}
-		one := record.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: format.Shortened(text.result, maxTold)}
+		index, text := int(t.Index), b.outputs[t.Index]
+		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: event.Site, Host: event.Host, Result: text.result}
+		one := record.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: format.Shortened(text.result, maxEventText)}
 		for _, text := range t.Warnings {
 			s.j.warnings.add(s.j.events, warning{aboutTask, text}, one.Task, e.Peer.Site)
 		}
@@ -331,10 +331,10 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		case !t.Exit.OK():
 			row.State = tasks.Failed
 			if script := s.j.job.Script; script != nil && script.Join {
-				text.complaint = cmp.Or(text.complaint, text.result)
+				text.lastError = cmp.Or(text.lastError, text.result)
 			}
-			one.Reason = format.Shortened(cmp.Or(format.Reason(t.Exit.Why), text.complaint), maxTold)
-			one.FromStderr = t.Exit.Why.IsZero() && text.complaint != "" && s.j.job.Script == nil
+			one.Reason = format.Shortened(cmp.Or(format.Reason(t.Exit.Why), text.lastError), maxEventText)
+			one.FromStderr = t.Exit.Why.IsZero() && text.lastError != "" && s.j.job.Script == nil
 			if one.Reason == "" && t.Exit.Signal != 0 {
 				one.Reason = "killed by " + signalName(int(t.Exit.Signal))
 			}
@@ -347,29 +347,29 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 			s.noteParked(e.Peer.Site, *b.incomplete, s.numbers(e.Bundle.Ended[i:i+1]))
 		}
 		rows[index] = row
-		told.Tasks = append(told.Tasks, one)
+		event.Tasks = append(event.Tasks, one)
 	}
-	return told
+	return event
 }
 
-// maxTold is the length limit for a task's last line of output, and similar text, in an event.
-const maxTold = 200
+// maxEventText is the length limit for a task's last line of output, and similar text, in an event.
+const maxEventText = 200
 
-func (s *sweepRun) again(e core.TasksAgain) {
-	told := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
+func (s *sweepRun) requeue(e core.TasksAgain) {
+	event := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {
 		index := int(e.Ended[i].Index)
 		switch s.dir.Row(index).State {
 		case tasks.Done:
-			told.Done++
+			event.Done++
 		case tasks.Failed:
-			told.Failed++
+			event.Failed++
 		}
 		rows[index] = tasks.Row{State: tasks.Waiting}
 	}
 	s.setRows(rows)
-	s.j.events.Emit(told)
+	s.j.events.Emit(event)
 }
 
 // exitOf returns the exit status of a task, following the conventions of a shell.

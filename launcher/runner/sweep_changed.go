@@ -24,18 +24,18 @@ import (
 // has the digest of a file's content and the file's quoted name.
 const listName = "files.list"
 
-// ours lists the files that Zorilla itself adds to a job's inputs.
-var ours = []string{tableName, wordsName, stdinName}
+// internalFiles lists the files that Zorilla itself adds to a job's inputs.
+var internalFiles = []string{tableName, argumentsName, stdinName}
 
 // maxChanged is the maximum number of changed files that an event names.
 const maxChanged = 100
 
 // contents returns the digest of each file in set, keyed by path. It omits directories and the files in
-// ours.
+// internalFiles.
 func contents(set *staging.Set) map[string]string {
 	all := make(map[string]string)
 	for f := range set.All() {
-		if f.Mode&wire.ModeDir != 0 || slices.Contains(ours, f.Path) {
+		if f.Mode&wire.ModeDir != 0 || slices.Contains(internalFiles, f.Path) {
 			continue
 		}
 		h := blake3.New()
@@ -64,18 +64,18 @@ func (s *sweepRun) compare(set *staging.Set) error {
 	if err != nil {
 		return err
 	}
-	told := record.FilesChanged{Since: s.j.job.Again}
+	event := record.FilesChanged{Since: s.j.job.Again}
 	for path, digest := range now {
 		if before[path] != digest {
-			told.Files = append(told.Files, path)
+			event.Files = append(event.Files, path)
 		}
 		delete(before, path)
 	}
-	told.Files = slices.Sorted(slices.Values(slices.AppendSeq(told.Files, maps.Keys(before))))
-	told.Count = len(told.Files)
-	told.Files = told.Files[:min(maxChanged, told.Count)]
-	if told.Count > 0 || !s.j.job.Resume {
-		s.j.events.Emit(told)
+	event.Files = slices.Sorted(slices.Values(slices.AppendSeq(event.Files, maps.Keys(before))))
+	event.Count = len(event.Files)
+	event.Files = event.Files[:min(maxChanged, event.Count)]
+	if event.Count > 0 || !s.j.job.Resume {
+		s.j.events.Emit(event)
 	}
 	return nil
 }

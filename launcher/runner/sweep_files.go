@@ -13,9 +13,9 @@ import (
 
 // An ownFile is a file or directory that is sent only to the tasks whose --each value names it.
 type ownFile struct {
-	src  string // path on this machine
-	word string // argument that refers to the file in the worker's command
-	at   string // path in the worker's working directory
+	src string // path on this machine
+	arg string // argument that refers to the file in the worker's command
+	at  string // path in the worker's working directory
 }
 
 // findFiles determines which values of --each name a local file or directory.
@@ -42,13 +42,13 @@ func (s *sweepRun) findFiles() error {
 // its relative path. Any other file is placed next to the program.
 func (s *sweepRun) ownFile(value string) ownFile {
 	if p := s.j.job.Project; p != nil {
-		word, at := p.AddPerTask(value)
-		return ownFile{src: s.j.job.Path(value), word: word, at: at}
+		arg, at := p.AddPerTask(value)
+		return ownFile{src: s.j.job.Path(value), arg: arg, at: at}
 	}
-	f := ownFile{src: s.j.job.Path(value), word: value, at: path.Clean(filepath.ToSlash(value))}
+	f := ownFile{src: s.j.job.Path(value), arg: value, at: path.Clean(filepath.ToSlash(value))}
 	if !filepath.IsLocal(value) {
-		f.word = filepath.Base(value)
-		f.at = f.word
+		f.arg = filepath.Base(value)
+		f.at = f.arg
 	}
 	return f
 }
@@ -59,16 +59,16 @@ func (s *sweepRun) dropShared() {
 	s.shared = make(map[string]string)
 	for value, f := range s.files {
 		if s.j.job.Project.Shared(f.at) {
-			s.shared[value] = f.word
+			s.shared[value] = f.arg
 			delete(s.files, value)
 		}
 	}
 }
 
 // own implements [tasks.Command.Own].
-func (s *sweepRun) own(value string) (word, at string) {
+func (s *sweepRun) own(value string) (arg, at string) {
 	if f, ok := s.files[value]; ok {
-		return f.word, f.at
+		return f.arg, f.at
 	}
 	return s.shared[value], ""
 }

@@ -60,7 +60,7 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 		})
 	}
 	if keys.Sweeps[j.name].Packages != spec.Program.Packages {
-		j.events.Emit(record.Warned{Text: "the packages have changed since the run began: pilots that start from now on get the new ones"})
+		j.events.Emit(record.Warned{Text: "the packages have changed since the run began, and new pilots will get the new versions"})
 	}
 	return nil
 }
@@ -83,11 +83,11 @@ func (m *managers) served(site string, p hub.Packages) {
 	}
 }
 
-// serveStock answers a hub's query for the file sets that the hub must cache to manage a sweep.
-func (r *Runner) serveStock(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
+// serveManagerFiles answers a hub's query for the file sets that the hub must cache to manage a sweep.
+func (r *Runner) serveManagerFiles(ctx context.Context, from transport.Peer, q *hub.Query) *hub.Answer {
 	var answer hub.Answer
-	err := errors.New("this node is no manager of the job")
-	if askNode(ctx, r.agent, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
+	err := errors.New("this node is not a manager of the job")
+	if queryNode(ctx, r.agent, func(n *core.Node) bool { return n.MayRead(q.Job, from.ID) }) {
 		r.jobs.with(ctx, q.Job, func(ctx context.Context, j *jobRun) {
 			if j.sweep != nil {
 				answer, err = j.sweep.answerHub(ctx, from.Site, q)
@@ -107,7 +107,7 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 		var p core.InputRequest
 		for _, i := range q.Tasks {
 			if int(i) >= s.tasks.Count() || !s.hasOwnInputs() {
-				return a, fmt.Errorf("task %d has no files", i)
+				return a, fmt.Errorf("task %d has no input files", i)
 			}
 			p.Batch.Ranges = append(p.Batch.Ranges, wire.Range{First: i, Count: 1})
 		}
@@ -122,28 +122,28 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 			a.Packages = append(a.Packages, p)
 		}
 	default:
-		s.tellOfManager(site, wire.Text(q.Trouble))
+		s.reportManagerState(site, wire.Text(q.Trouble))
 	}
 	return a, err
 }
 
-// tellOfManager emits an event when a site becomes able or unable to continue without this machine. An
-// empty trouble means that the site is able to continue.
-func (s *sweepRun) tellOfManager(site, trouble string) {
+// reportManagerState emits an event when a site becomes able or unable to continue without this machine. An
+// empty problem means that the site is able to continue.
+func (s *sweepRun) reportManagerState(site, problem string) {
 	j := s.j
 	m := &j.managers
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if was, told := m.ready[site]; told && was == (trouble == "") || j.over() {
+	if was, reported := m.ready[site]; reported && was == (problem == "") || j.over() {
 		return
 	}
 	if m.ready == nil {
 		m.ready = make(map[string]bool)
 	}
-	m.ready[site] = trouble == ""
+	m.ready[site] = problem == ""
 	if m.ready[site] {
-		j.events.Emit(record.Noted{Site: site, Text: fmt.Sprintf("it can now go on for %s without this machine", format.FormatDuration(j.session.Terms(site, j.demand).Lease))})
+		j.events.Emit(record.Noted{Site: site, Text: fmt.Sprintf("the site can now continue for %s without this machine", format.FormatDuration(j.session.Terms(site, j.demand).Lease))})
 	} else {
-		j.events.Emit(record.Warned{Site: site, Text: "without this machine it cannot do all of its share, for its hub lacks files: " + trouble})
+		j.events.Emit(record.Warned{Site: site, Text: "the site cannot run all its tasks while this machine is offline, because its hub lacks files: " + problem})
 	}
 }

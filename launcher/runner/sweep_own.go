@@ -91,7 +91,7 @@ func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error
 		return nil, nil
 	}
 	own, sizes := make(map[string]*ownCopy), make(map[string]ownSize)
-	each, leaveOut := s.tasks.Each(), s.j.leaveOut()
+	each, leaveOut := s.tasks.Each(), s.j.excludeFunc()
 	for _, r := range s.run {
 		for index := r.First; index < r.First+r.Count && ctx.Err() == nil; index++ {
 			value := s.tasks.Values(int(index))[each]
@@ -133,7 +133,7 @@ func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error
 }
 
 func (s *sweepRun) warnOfUncopied(values []string) {
-	s.j.events.Emit(record.Noted{Text: fmt.Sprintf("--each: %d %s, such as %s, did not fit into the copy of the inputs: a task fails if its file changes before it is sent",
+	s.j.events.Emit(record.Noted{Text: fmt.Sprintf("--each: %d %s, such as %s, did not fit into the input snapshot, so a task fails if its file changes before it is sent",
 		len(values), format.Plural(len(values), "file"), values[0])})
 }
 
@@ -220,9 +220,9 @@ func (s *sweepRun) prepare(ctx context.Context, p core.InputRequest) (staging.Na
 // ownEntries returns the --each files of a task as they were when the sweep began, or the reason why the
 // task cannot run.
 func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging.Entry, refusal string) {
-	const hint = `; "zorilla rerun" takes it as it is now`
+	const advice = "; zorilla rerun uses the current version"
 	if s.stale != "" {
-		return nil, s.stale + hint
+		return nil, s.stale + advice
 	}
 	value := s.tasks.Values(index)[s.tasks.Each()]
 	c := s.snapshot.Own[value]
@@ -232,11 +232,11 @@ func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging
 	if c.Entries != nil {
 		return c.Entries, ""
 	}
-	leaveOut := s.j.leaveOut()
+	leaveOut := s.j.excludeFunc()
 	lists, err := readOwn(ctx, []*ownCopy{c}, staging.BuildOptions{Exclude: leaveOut, Digests: s.j.digests()})
 	// Compare the stamp after reading the files. The digests of the chunks detect any later change.
 	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
-		return nil, value + " has changed since the run began, and there was no room for a copy" + hint
+		return nil, value + " has changed since the run began, and was too large to copy" + advice
 	}
 	if err != nil {
 		return nil, err.Error()

@@ -36,25 +36,25 @@ type receivedBundle struct {
 	set     results.ResultSet
 	part    string // temporary directory of the bundle; empty if there is none
 	fetched staging.Gathered
-	said    map[uint32]said // by the index of the task
-	placed  []string        // the bundle's files and directories in the output directory
+	outputs map[uint32]taskOutput // by the index of the task
+	placed  []string              // the bundle's files and directories in the output directory
 
-	away       *record.Undelivered // where the bundle is parked; nil if it is on this machine
-	incomplete *record.Undelivered // where the tasks that have unsendable files are parked
+	undelivered *record.Undelivered // where the bundle is parked; nil if it is on this machine
+	incomplete  *record.Undelivered // where the tasks that have unsendable files are parked
 }
 
-// said describes the stdout and stderr of a task.
-type said struct {
+// taskOutput describes the stdout and stderr of a task.
+type taskOutput struct {
 	result       string // the last line of its standard output
-	complaint    string // the last line of its standard error
+	lastError    string // the last line of its standard error
 	printed      bool   // the task wrote to stdout or stderr
 	hasDir       bool   // the task has a directory in the bundle
 	sweep.Output        // its packed outputs; Attempt is 0 if the bundle has none
 }
 
-// atHome wraps an error from this machine's disk so that it matches [staging.ErrDestination]. It returns
+// destinationError wraps an error from this machine's disk so that it matches [staging.ErrDestination]. It returns
 // nil if err is nil.
-func atHome(err error) error {
+func destinationError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 // again.
 func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	if !g.Bundle.Of.IsZero() {
-		s.j.log.Info("results of tasks come from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
+		s.j.log.Info("receiving task results from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
 	}
 	for _, t := range g.Bundle.Ended {
 		s.j.live.Ended(t.Index)
@@ -94,15 +94,15 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 		if !ok || parked.Undelivered.Path == "" {
 			return err
 		}
-		b.away = &parked.Undelivered
+		b.undelivered = &parked.Undelivered
 	}
 	incomplete := slices.DeleteFunc(slices.Clone(g.Bundle.Ended), func(t wire.TaskEnd) bool { return t.Missing == 0 })
 	if err == nil && len(incomplete) > 0 {
 		set := b.set
 		set.Tasks = s.numbers(incomplete)
 		set.Incomplete = true
-		away := s.j.sink.Park(ctx, &set, errors.New("some files cannot be sent"))
-		b.incomplete = &away
+		location := s.j.sink.Park(ctx, &set, errors.New("some files cannot be sent"))
+		b.incomplete = &location
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +132,7 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 	s.j.sink.WarnSkipped(files, func(name string) string {
 		return strings.TrimPrefix(s.placeOf(name), s.j.out.Path+string(filepath.Separator))
 	})
-	b.said, err = readOutputs(b)
+	b.outputs, err = readOutputs(b)
 	return err
 }
 
@@ -145,10 +145,10 @@ func (b *receivedBundle) taskDir(index uint32) string {
 }
 
 // readOutputs reads the packed outputs of a bundle's tasks, and the last lines of all outputs.
-func readOutputs(b *receivedBundle) (map[uint32]said, error) {
-	all := make(map[uint32]said, len(b.set.Tasks))
+func readOutputs(b *receivedBundle) (map[uint32]taskOutput, error) {
+	all := make(map[uint32]taskOutput, len(b.set.Tasks))
 	for _, t := range b.set.Tasks {
-		all[t.Index] = said{}
+		all[t.Index] = taskOutput{}
 	}
 	entries, err := os.ReadDir(b.part)
 	if err != nil {
@@ -178,7 +178,7 @@ func readOutputs(b *receivedBundle) (map[uint32]said, error) {
 			one.result, one.printed = line, true
 		}
 		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stderr")); ok {
-			one.complaint, one.printed = line, true
+			one.lastError, one.printed = line, true
 		}
 		all[index] = one
 	}
@@ -186,7 +186,7 @@ func readOutputs(b *receivedBundle) (map[uint32]said, error) {
 }
 
 // readPack reads the packed outputs of the tasks that are keys of all, and removes their file.
-func readPack(path string, all map[uint32]said) error {
+func readPack(path string, all map[uint32]taskOutput) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return staging.DestinationError(err)
@@ -203,9 +203,9 @@ func readPack(path string, all map[uint32]said) error {
 			return fmt.Errorf("%w: more than %d bytes of packed outputs", wire.ErrInvalid, sweep.MaxPackSize)
 		}
 		if _, ok := all[o.Index]; ok {
-			all[o.Index] = said{
+			all[o.Index] = taskOutput{
 				result:    tasks.LastLine(o.Stdout),
-				complaint: tasks.LastLine(o.Stderr),
+				lastError: tasks.LastLine(o.Stderr),
 				printed:   len(o.Stdout)+len(o.Stderr) > 0,
 				Output:    sweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: bytes.Clone(o.Stderr)},
 			}
@@ -217,7 +217,7 @@ func readPack(path string, all map[uint32]said) error {
 // placeTask moves or creates a task's directory in the output directory, and reports whether the task has
 // a directory. It may be called again after an error.
 func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error) {
-	one, dir, umask := b.said[t.Index], b.taskDir(t.Index), s.j.job.Umask
+	one, dir, umask := b.outputs[t.Index], b.taskDir(t.Index), s.j.job.Umask
 	if s.packs() || one.Attempt == 0 { // a task that did not start has no packed outputs
 		return one.hasDir, s.dir.Place(int(t.Index), dir)
 	}
@@ -290,7 +290,7 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	if b == nil {
 		return new(receivedBundle) // the tasks have no results
 	}
-	if b.away != nil {
+	if b.undelivered != nil {
 		return b
 	}
 	defer s.removePart(b)
@@ -314,12 +314,12 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 		}
 		var packed []byte
 		for _, t := range e.Bundle.Ended { // empty outputs too: they replace those of an earlier run
-			one := b.said[t.Index].Output
+			one := b.outputs[t.Index].Output
 			one.Index, one.Attempt = t.Index, t.Attempt
 			packed = one.Append(packed)
 		}
 		b.placed = append(b.placed, sweep.PackName)
-		return int64(len(packed)), atHome(s.dir.AddOutputs(packed))
+		return int64(len(packed)), destinationError(s.dir.AddOutputs(packed))
 	})
 	if err != nil {
 		s.park(b, results.NotWritten(err))
@@ -332,15 +332,15 @@ func (s *sweepRun) removePart(b *receivedBundle) {
 		return
 	}
 	if err := disk.Remove(b.part); err != nil {
-		s.j.log.Warn("directory of a bundle not removed", "error", err)
+		s.j.log.Warn("cannot remove the temporary directory of a bundle", "error", err)
 	}
 }
 
 // park parks a bundle that has arrived but cannot be stored on this machine. Its holder still has a copy.
 func (s *sweepRun) park(b *receivedBundle, why error) {
-	if b.away == nil && len(b.set.Tasks) > 0 {
-		away := s.j.sink.Park(s.j.work, &b.set, why)
-		b.away = &away
+	if b.undelivered == nil && len(b.set.Tasks) > 0 {
+		location := s.j.sink.Park(s.j.work, &b.set, why)
+		b.undelivered = &location
 	}
 }
 
@@ -351,11 +351,11 @@ type parkedTasks struct {
 	numbers []int
 }
 
-func (s *sweepRun) noteParked(site string, away record.Undelivered, list []wire.TaskNumber) {
-	i := slices.IndexFunc(s.parked, func(p *parkedTasks) bool { return p.site == site && p.Undelivered == away })
+func (s *sweepRun) noteParked(site string, location record.Undelivered, list []wire.TaskNumber) {
+	i := slices.IndexFunc(s.parked, func(p *parkedTasks) bool { return p.site == site && p.Undelivered == location })
 	if i < 0 {
 		i = len(s.parked)
-		s.parked = append(s.parked, &parkedTasks{Undelivered: away, site: site})
+		s.parked = append(s.parked, &parkedTasks{Undelivered: location, site: site})
 	}
 	for _, t := range list {
 		s.parked[i].numbers = append(s.parked[i].numbers, int(t.Number))
@@ -369,7 +369,7 @@ func (s *sweepRun) reportParked() (list []record.Undelivered) {
 		n := len(p.numbers)
 		p.Tasks = tasks.Ranges(p.numbers)
 		list = append(list, p.Undelivered)
-		s.j.events.Emit(record.Warned{Site: p.site, Text: fmt.Sprintf("the results of %d %s are not all here: %v", n, format.Plural(n, "task"), &p.Undelivered)})
+		s.j.events.Emit(record.Warned{Site: p.site, Text: fmt.Sprintf("the results of %d %s were not completely downloaded: %v", n, format.Plural(n, "task"), &p.Undelivered)})
 	}
 	return list
 }
@@ -396,7 +396,7 @@ func lastLine(path string) (line string, any bool) {
 // print emits the stdout and stderr of the tasks, one complete task after another.
 func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
 	for i := range ended {
-		one := b.said[ended[i].Index]
+		one := b.outputs[ended[i].Index]
 		if !one.printed {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -48,7 +49,7 @@ func (s *sweepRun) openSnapshot() (*staging.InputSnapshot, error) {
 	case j.opts.Saved != nil:
 		s.earlier = j.opts.Saved.inputs
 	case j.job.Resume: // the launcher was killed before it saved a snapshot, or its disk was full
-		j.events.Emit(record.Warned{Text: "the run has no copy of its inputs, so tasks that start from now on get the files as they are now"})
+		j.events.Emit(record.Warned{Text: "the run has no copy of its inputs, so the remaining tasks get the current files"})
 		os.Remove(data)
 	case j.job.Same:
 		earlier := filepath.Join(filepath.Dir(j.dir), j.job.Again)
@@ -57,7 +58,8 @@ func (s *sweepRun) openSnapshot() (*staging.InputSnapshot, error) {
 			err = linkOrMove(filepath.Join(earlier, snapshotDataName), data)
 		}
 		if err != nil {
-			return nil, &usageError{fmt.Errorf("--same: run %s has kept no copy of its files; without --same the tasks get them as they are now", j.job.Again)}
+			return nil, &usageError{hint.Errorf(fmt.Errorf("--same: run %s has no saved copy of its input files", j.job.Again),
+				"remove --same to use the current files")}
 		}
 	}
 	if s.earlier != nil {
@@ -88,41 +90,41 @@ func readSnapshotIndex(path string) (*snapshotIndex, error) {
 		return nil, err
 	}
 	defer f.Close()
-	kept := new(snapshotIndex)
-	if err := gob.NewDecoder(f).Decode(kept); err != nil {
+	saved := new(snapshotIndex)
+	if err := gob.NewDecoder(f).Decode(saved); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	return kept, nil
+	return saved, nil
 }
 
 // freeze takes the snapshot of the inputs of all tasks, and returns the file set that every task gets. The
 // built argument holds the files that this run has read. That is normally all files, with --same only the
 // files that Zorilla adds, and nil in a take-over.
 func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *staging.Set, err error) {
-	kept := new(snapshotIndex)
+	saved := new(snapshotIndex)
 	if built != nil {
 		set = built.Set
-		if kept.Common, err = built.Entries(); err != nil {
+		if saved.Common, err = built.Entries(); err != nil {
 			return nil, err
 		}
 	}
 	if s.earlier == nil {
-		kept.Own, err = s.copyOwnFiles(ctx)
+		saved.Own, err = s.copyOwnFiles(ctx)
 	} else {
 		for _, e := range s.earlier.Common {
-			if built == nil || !slices.Contains(ours, e.File.Path) {
-				kept.Common = append(kept.Common, e)
+			if built == nil || !slices.Contains(internalFiles, e.File.Path) {
+				saved.Common = append(saved.Common, e)
 			}
 		}
-		kept.Own = s.earlier.Own
-		set, err = staging.Assemble(ctx, s.j.snapshot, kept.Common)
+		saved.Own = s.earlier.Own
+		set, err = staging.Assemble(ctx, s.j.snapshot, saved.Common)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.snapshot = kept
+	s.snapshot = saved
 	if err := s.compare(set); err != nil {
-		s.j.log.Warn("which files have changed is not known", "error", err)
+		s.j.log.Warn("cannot determine which input files have changed", "error", err)
 	}
 	return set, nil
 }
@@ -166,7 +168,7 @@ func (s *sweepRun) saveState() {
 		err = disk.WriteFile(filepath.Join(s.j.dir, snapshotIndexName), index.Bytes(), 0o600)
 	}
 	if err := errors.Join(err, disk.SyncTrees(s.j.dir)); err != nil {
-		s.j.log.Warn("state of the sweep not saved", "error", err)
+		s.j.log.Warn("cannot save the state of the sweep", "error", err)
 	}
 }
 
@@ -185,7 +187,7 @@ func (s *sweepRun) removeSnapshot() {
 	for _, dir := range dirs {
 		for _, name := range []string{snapshotIndexName, snapshotDataName} {
 			if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				s.j.log.Warn("copy of the files not removed", "error", err)
+				s.j.log.Warn("cannot remove the input snapshot", "error", err)
 			}
 		}
 	}

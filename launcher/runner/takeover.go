@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -34,7 +35,7 @@ func (j *jobRun) encodeSaved() ([]byte, error) {
 	saved.Job.OnEnd = "" // may hold a token, and is saved in a separate file
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
-		return nil, fmt.Errorf("state of the run: %w", err)
+		return nil, fmt.Errorf("save the state of the run: %w", err)
 	}
 	return b.Bytes(), nil
 }
@@ -62,7 +63,8 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 		return saved
 	}
 	job.Packages.Delegate(func(_ context.Context, platform string, _ []string) error { // the cache has the packages for the platforms seen so far
-		return fmt.Errorf("the packages have changed since the run began, and the earlier ones are not here for %s; restore the file that names them", platform)
+		return hint.Errorf(fmt.Errorf("the packages have changed since the run began, and the original ones are not cached for %s", platform),
+			"restore the file that lists the packages")
 	})
 	return saved
 }
@@ -74,7 +76,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	if err := j.checkWithLimits(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	pilots := j.pilotsOfItsOwn()
+	pilots := j.dedicatedPilots()
 	if !j.sharesRecord() {
 		pilots.Needs = cfg.Size.Needs() // the size that the previous launcher requested from the queues
 	}
@@ -144,7 +146,7 @@ func (j *jobRun) reopenRecords() (*sessionRecord, error) {
 	j.job.Env = saved.Env
 	j.job.Stdin, j.job.StdinFrom = j.job.Path(saved.Stdin), nil
 	j.record, j.events = rec.dir, rec.events
-	j.words, err = largeWords(&j.job)
+	j.largeArgs, err = largeArguments(&j.job)
 	if err == nil && !j.sharesRecord() {
 		j.record, err = rec.state.TakeOver(j.name)
 		if err == nil {
@@ -176,7 +178,7 @@ func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded, err error) Result {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	deadline := time.Now().Add(haltTimeout)
-	for j.atNode() && time.Now().Before(deadline) {
+	for j.knownToNode() && time.Now().Before(deadline) {
 		<-ticker.C
 	}
 	r.leave()

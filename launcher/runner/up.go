@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -30,7 +31,7 @@ const (
 // When ctx ends, the session goes down at once.
 func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	if len(cfg.Sites) == 0 {
-		return nil, errors.New("no sites")
+		return nil, errors.New("the session has no sites")
 	}
 	id := string(session.NewID())
 	begun := record.Header{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
@@ -50,13 +51,13 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	}
 	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, Sites: sites.Names(cfg.Sites)})
 	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil && keys != nil {
-		rec.events.Emit(record.Warned{Text: fmt.Sprintf("zorilla attach will not know the sites of this session: %v", err)})
+		rec.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sites of this session for zorilla attach: %v", err)})
 	}
 	for _, n := range notes {
 		rec.events.Emit(n)
 	}
 	if cfg.Size.Walltime == 0 && slices.ContainsFunc(cfg.Sites, getsDefaultWalltime) {
-		rec.events.Emit(record.Noted{Text: "queues are asked for an hour at a time; give --walltime to a run that must not be cut off, or here"})
+		rec.events.Emit(record.Noted{Text: hint.Add("pilots in queues request one hour at a time", "for longer jobs, add --walltime to zorilla up or zorilla run")})
 	}
 
 	r, err := newRunner(ctx, cfg, pilots, rec, jobs)

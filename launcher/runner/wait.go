@@ -36,7 +36,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	for {
 		select {
 		case over := <-j.ended:
-			return over, j.demand.Why(over)
+			return over, j.demand.Cause(over)
 		case <-graceful:
 			graceful = nil
 			end()
@@ -63,7 +63,7 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 
 // interrupt cancels the job if it is still running, and waits briefly for its end.
 func (j *jobRun) interrupt() {
-	if j.over() || !j.atNode() {
+	if j.over() || !j.knownToNode() {
 		return
 	}
 	j.stop(job.Interrupted, false)
@@ -73,10 +73,10 @@ func (j *jobRun) interrupt() {
 	}
 }
 
-// atNode reports whether the launcher's node still has the job. That is true from the submission until all
+// knownToNode reports whether the launcher's node still has the job. That is true from the submission until all
 // pilots know that the job has ended.
-func (j *jobRun) atNode() bool {
-	return askNode(context.Background(), j.agent, func(n *core.Node) bool {
+func (j *jobRun) knownToNode() bool {
+	return queryNode(context.Background(), j.agent, func(n *core.Node) bool {
 		_, ok := n.Job(j.jobID)
 		return ok
 	})

@@ -34,10 +34,10 @@ func newWorkerHistory() workerHistory {
 	return workerHistory{lost: make(map[uint32]wire.ExitReason), pilots: make(map[wire.NodeID]wire.Peer)}
 }
 
-// shunned records and reports a pilot that gets no more workers of the job, because they fail to start
+// pilotExcluded records and reports a pilot that gets no more workers of the job, because they fail to start
 // there.
-func (j *jobRun) shunned(e core.PilotShunned) {
-	j.demand.Shun(e.Peer, e.Reason)
+func (j *jobRun) pilotExcluded(e core.PilotShunned) {
+	j.demand.Exclude(e.Peer, e.Reason)
 	j.events.Emit(record.Warned{
 		Site: e.Peer.Site,
 		Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, format.Reason(e.Reason)),
@@ -45,9 +45,9 @@ func (j *jobRun) shunned(e core.PilotShunned) {
 	})
 }
 
-// dispersed warns that a gang released its slots because it did not get the remaining ones in time.
-func (j *jobRun) dispersed(e core.GangDispersed) {
-	j.events.Emit(record.Warned{Text: fmt.Sprintf("%d of %d workers had slots for %v and the others had none (--gang-wait): the slots are free for others for %v",
+// gangReleased warns that a gang released its slots because it did not get the remaining ones in time.
+func (j *jobRun) gangReleased(e core.GangDispersed) {
+	j.events.Emit(record.Warned{Text: fmt.Sprintf("%d of %d workers held slots for %v (--gang-wait) while the others got none, so the slots are released for %v",
 		e.Held, e.Held+e.Missing, e.Waited.Round(time.Second), e.Pause.Round(time.Second))})
 }
 
@@ -70,13 +70,13 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	} else if known, ok := j.history.pilots[e.Peer.ID]; ok { // the pilot is gone, and the overlay no longer knows it
 		e.Peer = known
 	}
-	tellNetwork(j, e)
+	reportNetwork(j, e)
 	j.meter.Worker(time.Now(), e, j.job.Cores)
 	j.gateway.changed(e)
 	switch e.Change {
 	case job.HeldByHub:
 		j.sink.HeldByHub(e.Key, e.Peer)
-		j.warned(e.Key.Rank, e.Peer.Site, "its pilot had to leave before everything was home: the rest waits on the head node, and comes from there")
+		j.warned(e.Key.Rank, e.Peer.Site, "the pilot exited before all results were downloaded; the rest will be downloaded from the head node")
 		return
 	case job.Running:
 		if e.Key.Rank == 0 {
@@ -84,16 +84,16 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		}
 	case job.Granted:
 		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site, e.Peer.Name) {
-			j.warnOfFiles(e.Key.Rank, checkpoints.LayoutChanged)
+			j.warnAboutFiles(e.Key.Rank, checkpoints.LayoutChanged)
 		}
 		if !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.checkpoints.Has(e.Key.Rank) {
 			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
-				j.log.Warn("output of an earlier start", "rank", e.Key.Rank, "error", err)
+				j.log.Warn("cannot move aside the output of an earlier attempt", "rank", e.Key.Rank, "error", err)
 			}
 		}
 		j.sink.Grant(e.Key, e.Peer)
 		if e.Key.Attempt > 1 {
-			j.again(e)
+			j.workerRestarted(e)
 		}
 		j.demand.Granted()
 	case job.Lost:
@@ -109,16 +109,16 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		}
 	}
 	j.demand.Worker(e.Key.Rank, e.Change)
-	var away *record.Undelivered
+	var undelivered *record.Undelivered
 	if e.Change.Final() {
-		away = j.sink.Undelivered(e.Key)
+		undelivered = j.sink.Undelivered(e.Key)
 	}
-	if away != nil {
-		j.events.Emit(record.WorkerWarning(e.Peer.Site, int(e.Key.Rank), "not all that it left is here: "+away.String()))
+	if undelivered != nil {
+		j.events.Emit(record.WorkerWarning(e.Peer.Site, int(e.Key.Rank), "some results were not downloaded: "+undelivered.String()))
 	}
 	w := record.WorkerChanged{
 		Resumes:     !e.From.Root.IsZero(),
-		Undelivered: away,
+		Undelivered: undelivered,
 		Rank:        int(e.Key.Rank),
 		Attempt:     int(e.Key.Attempt),
 		Site:        e.Peer.Site,
@@ -152,9 +152,9 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	j.events.Emit(w)
 }
 
-// again handles a restart of a worker. If the previous attempt was asked to stop, or was lost, it emits a
+// workerRestarted handles a restart of a worker. If the previous attempt was asked to stop, or was lost, it emits a
 // warning that says whether the new attempt continues from saved files or starts from the beginning.
-func (j *jobRun) again(e core.WorkerChanged) {
+func (j *jobRun) workerRestarted(e core.WorkerChanged) {
 	if j.sweep != nil {
 		return // a sweep's workers have no state; lost tasks run again
 	}
@@ -169,9 +169,9 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	why := ""
 	switch j.history.lost[e.Key.Rank] {
 	case wire.ExitDrained:
-		why = "it had saved nothing when it was told to stop"
+		why = "the previous attempt saved no files when it was stopped"
 	case wire.ExitLost:
-		why = "the start before was lost with all that it had changed"
+		why = "the previous attempt was lost with its files"
 	default:
 		if savedAt == "" || savedAt == e.Peer.Site {
 			return
@@ -184,17 +184,18 @@ func (j *jobRun) again(e core.WorkerChanged) {
 	switch {
 	case savedAt == "" || savedAt == e.Peer.Site:
 	case j.keepsData(savedAt):
-		why = fmt.Sprintf(`what it had saved must not go from site %s to %s (keep_data = "here")`, savedAt, e.Peer.Site)
+		why = fmt.Sprintf(`the saved files must not move from site %s to site %s (keep_data = "here")`, savedAt, e.Peer.Site)
 	default:
-		why = fmt.Sprintf("the files that it saved at site %s are not restored at site %s; name its state files with --checkpoint to let them move", savedAt, e.Peer.Site)
+		why = hint.Add(fmt.Sprintf("the files saved at site %s are not restored at site %s", savedAt, e.Peer.Site),
+			"to let the state files move between sites, name them with --checkpoint")
 	}
-	text := fmt.Sprintf("start %d: it begins anew, for %s", e.Key.Attempt, why)
+	text := fmt.Sprintf("attempt %d starts from the beginning, because %s", e.Key.Attempt, why)
 	if files > 0 {
 		names := strings.Join(first, ", ")
 		if n := files - len(first); n > 0 {
 			names += fmt.Sprintf(" and %d more", n)
 		}
-		text = fmt.Sprintf("start %d: it goes on from what it had changed when it was told to stop: %s", e.Key.Attempt, names)
+		text = fmt.Sprintf("attempt %d continues with the files that the previous attempt saved: %s", e.Key.Attempt, names)
 	}
 	j.warned(e.Key.Rank, "", text)
 }
@@ -215,10 +216,10 @@ func (j *jobRun) reportLowPriority(pilot wire.Peer) {
 	if !j.lowPriority.First(pilot.Site) {
 		return
 	}
-	who := "one worker runs"
+	subject := "one worker runs"
 	if needs.Gang > 0 {
-		who = fmt.Sprintf("the job needs %d workers at once, so its workers run", needs.Gang)
+		subject = fmt.Sprintf("the job needs %d workers at once, so its workers run", needs.Gang)
 	}
-	text := fmt.Sprintf("too few cores are free on %s: %s there at the lowest priority", pilot.Name, who)
+	text := fmt.Sprintf("too few cores are free on %s: %s there at the lowest priority", pilot.Name, subject)
 	j.events.Emit(record.Noted{Site: pilot.Site, Text: hint.Add(text, provision.UseAllHint(pilot.Site))})
 }

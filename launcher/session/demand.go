@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
@@ -25,20 +26,20 @@ type Demand struct {
 	job   sites.Wanted
 	needs wire.Requirements
 
-	shunned map[wire.NodeID]string // pilots whose claims the job rejects, with the reasons
-	opened  bool                   // the job was submitted
-	began   bool                   // the job was granted its first workers
-	over    bool                   // the job has ended
-	ranks   map[uint32]job.Change  // state of the newest attempt of each rank
-	failed  error                  // why the job was ended for lack of pilots
+	excluded map[wire.NodeID]string // pilots whose claims the job rejects, with the reasons
+	opened   bool                   // the job was submitted
+	began    bool                   // the job was granted its first workers
+	over     bool                   // the job has ended
+	ranks    map[uint32]job.Change  // state of the newest attempt of each rank
+	failed   error                  // why the job was ended for lack of pilots
 
-	tasks, left int       // a sweep's number of tasks at its start, and now
-	content     time.Time // when the job last had all the workers that it wanted
+	tasks, left   int       // a sweep's number of tasks at its start, and now
+	lastSatisfied time.Time // when the job last had all the workers that it wanted
 }
 
 // Demand registers a job that is about to be submitted. The caller must finally call [Demand.Forget].
 func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) *Demand {
-	d := &Demand{u: u, id: id, job: j, needs: needs, shunned: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
+	d := &Demand{u: u, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.demands = append(u.demands, d)
@@ -91,10 +92,10 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 	d.u.nudge()
 }
 
-// Shun records that workers of the job fail to start on a pilot.
-func (d *Demand) Shun(p wire.Peer, reason wire.Reason) {
+// Exclude records that workers of the job fail to start on a pilot.
+func (d *Demand) Exclude(p wire.Peer, reason wire.Reason) {
 	d.u.update(func() {
-		d.shunned[p.ID] = fmt.Sprintf("site %s: workers do not start on %s: %s", p.Site, p.Name, format.Reason(reason))
+		d.excluded[p.ID] = fmt.Sprintf("site %s: workers fail to start on %s: %s", p.Site, p.Name, format.Reason(reason))
 	})
 }
 
@@ -108,9 +109,9 @@ func (d *Demand) count(changes ...job.Change) (n int) {
 	return n
 }
 
-// judge ends the job if the running pilots have no room for it. It is called only when no site can start
+// failIfNoRoom ends the job if the running pilots have no room for it. It is called only when no site can start
 // further pilots on which a worker may fit.
-func (d *Demand) judge() {
+func (d *Demand) failIfNoRoom() {
 	if d.count(job.Exited, job.Done) >= d.job.Workers {
 		return // all programs have exited; their results may still be on a head node
 	}
@@ -132,7 +133,7 @@ func (d *Demand) judge() {
 func (d *Demand) room() (n int) {
 	sites := make(map[string]int)
 	for id, p := range d.u.peers {
-		if d.shunned[id] == "" {
+		if d.excluded[id] == "" {
 			sites[p.Site] += d.fit(p)
 		}
 	}
@@ -164,19 +165,19 @@ func (d *Demand) fit(p wire.Peer) int {
 
 // explain returns an error that describes why there is no room for the job.
 func (d *Demand) explain(room, need int) error {
-	text := fmt.Sprintf("the sites gave room for %d of the %d %s needed", room, need, format.Plural(need, "worker"))
+	text := fmt.Sprintf("the sites have room for only %d of the %d required %s", room, need, format.Plural(need, "worker"))
 	if room > 0 {
-		text += "; " + sites.Fewer(room, d.job.Whole)
+		text = hint.Add(text, sites.FewerWorkersHint(room, d.job.Whole))
 	}
 	errs := []error{errors.New(text)}
-	told := make(map[string]bool)
+	reported := make(map[string]bool)
 	pilots := slices.SortedFunc(maps.Values(d.u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 	for _, r := range d.u.sites {
 		pilots = append(pilots, d.u.seen[r.Name()].kinds...)
 	}
 	for _, p := range pilots {
-		if text := d.lacks(p); text != "" && !told[text] && len(told) < maxLacks {
-			told[text] = true
+		if text := d.shortfall(p); text != "" && !reported[text] && len(reported) < maxShortfalls {
+			reported[text] = true
 			errs = append(errs, errors.New(text))
 		}
 	}
@@ -185,18 +186,18 @@ func (d *Demand) explain(room, need int) error {
 			errs = append(errs, err)
 		}
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(d.shunned), wire.NodeID.Compare) {
-		errs = append(errs, errors.New(d.shunned[id]))
+	for _, id := range slices.SortedFunc(maps.Keys(d.excluded), wire.NodeID.Compare) {
+		errs = append(errs, errors.New(d.excluded[id]))
 	}
 	return errors.Join(errs...)
 }
 
-// maxLacks is the maximum number of reasons that explain lists for pilots on which no worker fits.
-const maxLacks = 10
+// maxShortfalls is the maximum number of reasons that explain lists for pilots on which no worker fits.
+const maxShortfalls = 10
 
-// lacks returns the reason why no worker fits on a pilot even when all its slots are free. It returns ""
+// shortfall returns the reason why no worker fits on a pilot even when all its slots are free. It returns ""
 // if a worker fits.
-func (d *Demand) lacks(p wire.Peer) string {
+func (d *Demand) shortfall(p wire.Peer) string {
 	if d.fit(p) > 0 || !d.needs.AllowsSite(p.Site) {
 		return ""
 	}
@@ -204,26 +205,30 @@ func (d *Demand) lacks(p wire.Peer) string {
 	text := "site " + p.Site + ": "
 	switch {
 	case len(needs.Platforms) > 0 && !slices.Contains(needs.Platforms, p.Platform):
-		return text + fmt.Sprintf("its pilots run on %s, the application on %s", p.Platform, strings.Join(needs.Platforms, ", "))
+		return text + fmt.Sprintf("the pilots run on %s, but the program needs %s", p.Platform, strings.Join(needs.Platforms, ", "))
 	case d.outlasts(p.Site):
-		return text + fmt.Sprintf("its pilots last %v at most; --walltime asks for less", d.u.seen[p.Site].longest)
+		return text + hint.Add(fmt.Sprintf("the pilots run for at most %v", d.u.seen[p.Site].longest), "request less time with --walltime")
 	case needs.GPUs > has.GPUs && has.GPUs == 0:
-		return text + fmt.Sprintf("no GPU was found there, a worker needs %d; --gpus 0 asks for none", needs.GPUs)
+		return text + hint.Add(fmt.Sprintf("no GPU was found, but a worker needs %d", needs.GPUs), "to run without GPUs, add --gpus 0")
 	case needs.GPUs > has.GPUs:
-		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d; --gpus %[1]d asks for what there is", has.GPUs, format.Plural(int(has.GPUs), "GPU"), needs.GPUs)
+		return text + hint.Add(fmt.Sprintf("a pilot has %d %s, but a worker needs %d", has.GPUs, format.Plural(int(has.GPUs), "GPU"), needs.GPUs),
+			fmt.Sprintf("add --gpus %d", has.GPUs))
 	case needs.Cores > has.Cores:
-		return text + fmt.Sprintf("a pilot has %d %s, a worker needs %d; --cores %[1]d asks for what there is", has.Cores, format.Plural(int(has.Cores), "core"), needs.Cores)
+		return text + hint.Add(fmt.Sprintf("a pilot has %d %s, but a worker needs %d", has.Cores, format.Plural(int(has.Cores), "core"), needs.Cores),
+			fmt.Sprintf("add --cores %d", has.Cores))
 	case needs.Memory > has.Memory:
-		return text + fmt.Sprintf("a pilot has %s of memory, a worker needs %s; --memory asks for less", bytesize.Format(has.Memory), bytesize.Format(needs.Memory))
+		return text + hint.Add(fmt.Sprintf("a pilot has %s of memory, but a worker needs %s", bytesize.Format(has.Memory), bytesize.Format(needs.Memory)),
+			"request less with --memory")
 	case needs.Disk > has.Disk:
-		return text + fmt.Sprintf("a pilot has %s of scratch, a worker needs %s; --disk asks for less", bytesize.Format(has.Disk), bytesize.Format(needs.Disk))
+		return text + hint.Add(fmt.Sprintf("a pilot has %s of scratch space, but a worker needs %s", bytesize.Format(has.Disk), bytesize.Format(needs.Disk)),
+			"request less with --disk")
 	}
 	return ""
 }
 
-// Why returns the cause of a job's end if the supply ended the job for lack of pilots. Otherwise it
+// Cause returns the cause of a job's end if the supply ended the job for lack of pilots. Otherwise it
 // returns nil.
-func (d *Demand) Why(end core.JobEnded) error {
+func (d *Demand) Cause(end core.JobEnded) error {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	if end.Outcome == job.Sites && d.failed != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -32,11 +33,12 @@ func CheckSource(list []*sites.Site, name string) error {
 	i := slices.IndexFunc(list, func(s *sites.Site) bool { return s.Name == name })
 	switch {
 	case i < 0:
-		return fmt.Errorf("there is no such file, and the run has no site %s; add it with --site", name)
+		return hint.Errorf(fmt.Errorf("the file does not exist, and the run has no site %s", name), "add --site %s", name)
 	case !provision.IsRemote(list[i]):
-		return fmt.Errorf("site %s is this machine; write the path alone", name)
+		return hint.Errorf(fmt.Errorf("site %s is this machine", name), "write the path without %s:", name)
 	case !provision.TraitsOf(list[i]).HubFromStart:
-		return fmt.Errorf("a site's hub sends its files, and site %s has none when the run begins; copy them here", name)
+		return hint.Errorf(fmt.Errorf("site %s cannot send its files, because it has no hub when the run begins", name),
+			"copy the files to this machine first")
 	}
 	return nil
 }
@@ -77,19 +79,19 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 			e.end(ctx)
 		}
 	}()
-	for heard := time.Now(); ; {
+	for lastReply := time.Now(); ; {
 		if e.hub, err = h.await(ctx, site); err == nil {
 			e.last, err = e.ask(ctx)
 		}
 		switch {
 		case err != nil:
-			if failed := h.failure(site); failed != nil || time.Since(heard) > hubPatience {
+			if failed := h.failure(site); failed != nil || time.Since(lastReply) > hubTimeout {
 				return "", fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
 			}
 		case e.last.Error != "":
 			return "", &Refusal{site, e.last.Error}
 		case e.last.Root.IsZero():
-			heard = time.Now()
+			lastReply = time.Now()
 		default:
 			outside = e.last.Outside
 			x.add(ctx, e)
@@ -122,7 +124,7 @@ func (e *export) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	e.request.End = true
-	e.ask(ctx) //nolint:errcheck // then it does so when it leaves
+	e.ask(ctx) //nolint:errcheck // the export also ends when the hub exits
 }
 
 // End fetches the final transfer statistics from the hubs, and asks them to stop exporting the inputs. A
@@ -155,14 +157,14 @@ func (x *Exports) Inputs() (list []wire.SiteInput) {
 
 // follow polls the hubs for their transfer progress until ctx is done.
 func (x *Exports) follow(ctx context.Context) {
-	for backoff.Sleep(ctx, tellEvery) {
+	for backoff.Sleep(ctx, reportInterval) {
 		x.update(ctx)
 	}
 }
 
 // update polls each hub once. If a hub does not answer in time, its previous answer is kept.
 func (x *Exports) update(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, tellEvery)
+	ctx, cancel := context.WithTimeout(ctx, reportInterval)
 	defer cancel()
 	x.mu.Lock()
 	list := x.list

@@ -18,7 +18,7 @@ import (
 
 // Bounds on waiting for a hub.
 const (
-	hubPatience = 10 * time.Minute // timeout for a hub's answer; long, because a login may wait for the user
+	hubTimeout  = 10 * time.Minute // timeout for a hub's answer; long, because a login may wait for the user
 	callTimeout = 10 * time.Second
 	retryEvery  = 50 * time.Millisecond
 )
@@ -32,7 +32,7 @@ type Hubs struct {
 
 // await waits until the hub of a site is up, and returns its ID.
 func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err error) {
-	for began := time.Now(); time.Since(began) < hubPatience; {
+	for began := time.Now(); time.Since(began) < hubTimeout; {
 		var known []wire.Peer
 		if err := errors.Join(h.failure(site), h.agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
 			return hub, err
@@ -46,7 +46,7 @@ func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err erro
 			return hub, ctx.Err()
 		}
 	}
-	return hub, errors.New("the site's hub has not come up")
+	return hub, errors.New("timed out waiting for the site's hub to start")
 }
 
 // Download downloads url and returns the path of the local file. If this machine cannot reach the server,

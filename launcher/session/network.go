@@ -66,7 +66,7 @@ func (s *Session) listen() error {
 	s.listening = true
 	s.wg.Go(func() {
 		if err := s.Endpoint.Serve(s.life, l, transport.Local); err != nil && s.life.Err() == nil {
-			s.log.Error("listening ended", "error", err)
+			s.log.Error("the listener for local pilots has stopped", "error", err)
 		}
 		os.Remove(s.socketPath())
 	})

@@ -13,7 +13,7 @@ func (s *Session) Redial(ctx context.Context, ask gat.Asker) error {
 	s.mu.Lock()
 	if s.redialer != nil {
 		s.mu.Unlock()
-		return errors.New("somebody else is logging in again")
+		return errors.New("another command is already logging in to the sites again")
 	}
 	s.redialer = ask
 	s.mu.Unlock()
@@ -35,7 +35,7 @@ func (s *Session) ask(ctx context.Context, site, question string, secret bool) (
 		ask = s.cfg.Ask
 	}
 	if ask == nil {
-		return "", errors.New("nobody can be asked")
+		return "", errors.New("the login needs an answer, but no user can be prompted")
 	}
 	return ask(ctx, site, question, secret)
 }

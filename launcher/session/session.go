@@ -180,7 +180,7 @@ func (s *Session) Close() {
 	for _, id := range s.Supply.jobs() {
 		err := s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Interrupted, false) })
 		if err != nil {
-			s.log.Warn("job not canceled", "job", id.Short(), "error", err)
+			s.log.Warn("cannot cancel the job", "job", id.Short(), "error", err)
 		}
 	}
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())

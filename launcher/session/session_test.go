@@ -281,7 +281,7 @@ func TestCanceledContextKeepsTheNetwork(t *testing.T) {
 	})
 }
 
-// When the last site can provide no more pilots, only the jobs that do not fit are given up.
+// When the last site can provide no more pilots, only the jobs that do not fit are ended.
 func TestSeveralJobs(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.cfg.Pilots.Idle = time.Minute
@@ -294,7 +294,7 @@ func TestSeveralJobs(t *testing.T) {
 		refuse()
 		w.wantOutcome(small, "")
 		w.wantOutcome(large, job.Sites)
-		if err := large.Why(core.JobEnded{Outcome: job.Sites}); !errors.Is(err, s.Site("lab").Failure()) {
+		if err := large.Cause(core.JobEnded{Outcome: job.Sites}); !errors.Is(err, s.Site("lab").Failure()) {
 			t.Errorf("the reason %q does not include the failure of the site", err)
 		}
 		large.End()

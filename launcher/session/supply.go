@@ -23,15 +23,15 @@ type Supply struct {
 	giveUp   func(wire.JobID)
 	over     atomic.Bool
 
-	mu       sync.Mutex
-	sites    []source
-	looks    int                       // the number of sites whose kind is not known yet
-	peers    map[wire.NodeID]wire.Peer // the pilots that are up
-	demands  []*Demand                 // includes jobs that have ended, until Forget
-	draining bool                      // no more jobs will come
-	changed  chan struct{}             // closed and replaced after each change
-	seen     map[string]history        // by site
-	lives    map[wire.NodeID]life
+	mu         sync.Mutex
+	sites      []source
+	undetected int                       // the number of sites whose kind is not known yet
+	peers      map[wire.NodeID]wire.Peer // the pilots that are up
+	demands    []*Demand                 // includes jobs that have ended, until Forget
+	draining   bool                      // no more jobs will come
+	changed    chan struct{}             // closed and replaced after each change
+	seen       map[string]history        // by site
+	lifetimes  map[wire.NodeID]lifetime
 }
 
 // A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
@@ -50,14 +50,14 @@ type source interface {
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
 func newSupply(pilots Pilots, giveUp func(wire.JobID)) *Supply {
 	return &Supply{
-		idle:     pilots.Idle,
-		walltime: pilots.Walltime,
-		required: pilots.RequiredWalltime,
-		giveUp:   giveUp,
-		peers:    make(map[wire.NodeID]wire.Peer),
-		changed:  make(chan struct{}),
-		seen:     make(map[string]history),
-		lives:    make(map[wire.NodeID]life),
+		idle:      pilots.Idle,
+		walltime:  pilots.Walltime,
+		required:  pilots.RequiredWalltime,
+		giveUp:    giveUp,
+		peers:     make(map[wire.NodeID]wire.Peer),
+		changed:   make(chan struct{}),
+		seen:      make(map[string]history),
+		lifetimes: make(map[wire.NodeID]lifetime),
 	}
 }
 
@@ -93,8 +93,8 @@ func (u *Supply) jobs() (ids []wire.JobID) {
 
 // Expect implements [provision.Observer]. No job is ended for lack of pilots until added is called.
 func (u *Supply) Expect() (added func()) {
-	u.update(func() { u.looks++ })
-	return func() { u.update(func() { u.looks-- }) }
+	u.update(func() { u.undetected++ })
+	return func() { u.update(func() { u.undetected-- }) }
 }
 
 // add adds a site.
@@ -119,15 +119,15 @@ func (u *Supply) Workload() provision.Workload {
 	}
 	return provision.Workload{
 		Jobs:         len(u.demands),
-		Cores:        u.leastCores(),
+		Cores:        u.minCores(),
 		Walltime:     u.longestWalltime(),
 		SoftWalltime: u.walltime > 0,
 		Required:     required,
 	}
 }
 
-// every returns the sites.
-func (u *Supply) every() []source {
+// allSites returns the sites.
+func (u *Supply) allSites() []source {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.sites[:len(u.sites):len(u.sites)]
@@ -170,7 +170,7 @@ func (u *Supply) Short() (bool, <-chan struct{}) {
 func (u *Supply) Unpaid() (b budget.Demand) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	b.More = u.looks > 0 || slices.ContainsFunc(u.sites, func(r source) bool { return !r.Paid() && r.MayGrow() })
+	b.More = u.undetected > 0 || slices.ContainsFunc(u.sites, func(r source) bool { return !r.Paid() && r.MayGrow() })
 	for _, d := range u.demands {
 		if d.over {
 			continue
@@ -181,7 +181,7 @@ func (u *Supply) Unpaid() (b budget.Demand) {
 		}
 		room := 0
 		for id, p := range u.peers {
-			if r := named(u.sites, p.Site); r != nil && !r.Paid() && d.shunned[id] == "" && p.Offer.Slots > p.Offer.Busy {
+			if r := named(u.sites, p.Site); r != nil && !r.Paid() && d.excluded[id] == "" && p.Offer.Slots > p.Offer.Busy {
 				room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
 			}
 		}
@@ -190,9 +190,9 @@ func (u *Supply) Unpaid() (b budget.Demand) {
 	return b
 }
 
-// leastCores returns the number of cores that the smallest worker needs, where 0 means one slot. The
+// minCores returns the number of cores that the smallest worker needs, where 0 means one slot. The
 // caller must hold u.mu.
-func (u *Supply) leastCores() int {
+func (u *Supply) minCores() int {
 	least := -1
 	for _, d := range u.demands {
 		if !d.over && (least < 0 || d.job.Cores < least) {
@@ -229,7 +229,7 @@ func (u *Supply) gaveUp() bool {
 
 // nudge makes the sites check whether more pilots are wanted.
 func (u *Supply) nudge() {
-	for _, r := range u.every() {
+	for _, r := range u.allSites() {
 		r.Nudge()
 	}
 }
@@ -257,7 +257,7 @@ func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 		return
 	}
 	u.mu.Lock()
-	delete(u.lives, p.ID) // otherwise the site would request an extra replacement
+	delete(u.lifetimes, p.ID) // otherwise the site would request an extra replacement
 	u.mu.Unlock()
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
@@ -268,7 +268,7 @@ func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 	})
 }
 
-func (u *Supply) site(name string) source { return named(u.every(), name) }
+func (u *Supply) site(name string) source { return named(u.allSites(), name) }
 
 func named(sites []source, name string) source {
 	for _, r := range sites {
@@ -290,13 +290,13 @@ func (u *Supply) update(f func()) {
 	close(u.changed)
 	u.changed = make(chan struct{})
 	waiting := func(d *Demand) bool { return d.opened && !d.over && d.failed == nil }
-	if u.looks > 0 || !slices.ContainsFunc(u.demands, waiting) {
+	if u.undetected > 0 || !slices.ContainsFunc(u.demands, waiting) {
 		return
 	}
 	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r source) bool { return !r.MayGrow() })
 	for _, d := range u.demands {
 		if waiting(d) && !slices.ContainsFunc(growing, func(r source) bool { return d.mayFit(r.Name()) }) {
-			d.judge()
+			d.failIfNoRoom()
 		}
 	}
 }
@@ -320,10 +320,10 @@ func (u *Supply) Pilots() []wire.Peer {
 func (u *Supply) Exhausted() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.looks > 0 || len(u.peers) > 0 || slices.ContainsFunc(u.sites, source.MayGrow) {
+	if u.undetected > 0 || len(u.peers) > 0 || slices.ContainsFunc(u.sites, source.MayGrow) {
 		return nil
 	}
-	errs := []error{errors.New("no site gave a pilot")}
+	errs := []error{errors.New("no pilot could be started at any site")}
 	for _, r := range u.sites {
 		errs = append(errs, r.Failure())
 	}

@@ -19,13 +19,13 @@ const (
 
 // history describes the pilots that a site has had.
 type history struct {
-	kinds   []wire.Peer   // one pilot for each combination of offer and platform
-	rested  bool          // a pilot has exited for lack of work, so all kinds have had time to join
-	longest time.Duration // the longest wall time that the site allows; 0 if unknown
+	kinds    []wire.Peer   // one pilot for each combination of offer and platform
+	idledOut bool          // a pilot has exited for lack of work, so all kinds have had time to join
+	longest  time.Duration // the longest wall time that the site allows; 0 if unknown
 }
 
-// life holds the end of a pilot's wall time, and the time at which its successor should be requested.
-type life struct{ end, renew time.Time }
+// lifetime holds the end of a pilot's wall time, and the time at which its successor should be requested.
+type lifetime struct{ end, renew time.Time }
 
 // renews reports whether pilots outlive jobs. Such pilots exit after their idle time or at the end of
 // their wall time. A site starts new ones only for work that they could do and the running pilots cannot.
@@ -40,7 +40,7 @@ func (u *Supply) tick() {
 }
 
 // remember adds a pilot that joins or leaves to the history of its site. The caller must hold u.mu.
-func (u *Supply) remember(p wire.Peer, rested bool) {
+func (u *Supply) remember(p wire.Peer, idledOut bool) {
 	if !u.renews() || p.Offer.Slots == 0 {
 		return
 	}
@@ -52,7 +52,7 @@ func (u *Supply) remember(p wire.Peer, rested bool) {
 	if len(h.kinds) < maxKinds && !slices.ContainsFunc(h.kinds, alike) {
 		h.kinds = append(h.kinds, p)
 	}
-	h.rested = h.rested || rested
+	h.idledOut = h.idledOut || idledOut
 	u.seen[p.Site] = h
 }
 
@@ -68,7 +68,7 @@ func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Durati
 	h.longest = longest
 	u.seen[p.Site] = h
 	if end := now.Round(0).Add(walltime); walltime > 0 {
-		u.lives[p.ID] = life{end, end.Add(-min(renewAhead, walltime*2/3))}
+		u.lifetimes[p.ID] = lifetime{end, end.Add(-min(renewAhead, walltime*2/3))}
 	}
 }
 
@@ -93,7 +93,7 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 		room, late := 0, 0
 		safe := d.job.Walltime > 0 && placed >= work // all remaining work runs on pilots with enough time left
 		for id, p := range u.peers {
-			l, ends := u.lives[id]
+			l, ends := u.lifetimes[id]
 			if safe || !ends || now.Before(l.renew) && now.Add(d.needs.Walltime).Before(l.end) {
 				room += d.fit(p)
 			} else if p.Site == site {
@@ -101,12 +101,12 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 			}
 		}
 		part += float64(want) / float64(room)
-		if placed >= want || d.content.IsZero() {
-			d.content = now
+		if placed >= want || d.lastSatisfied.IsZero() {
+			d.lastSatisfied = now
 		}
 		if min(placed, room) < want && d.mayFit(site) {
 			lacking, ending = true, max(ending, late)
-			wanted = wanted || now.Sub(d.content) >= longWait
+			wanted = wanted || now.Sub(d.lastSatisfied) >= longWait
 		}
 	}
 	return wanted || lacking && part > 1+1e-9, ending
@@ -159,7 +159,7 @@ func (d *Demand) fitsAt(site string) (now, later bool) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	for id, p := range d.u.peers {
-		now = now || p.Site == site && d.shunned[id] == "" && d.fit(p) > 0
+		now = now || p.Site == site && d.excluded[id] == "" && d.fit(p) > 0
 	}
 	return now, d.mayFit(site)
 }
@@ -170,7 +170,7 @@ func (d *Demand) mayFit(site string) bool {
 		return false
 	}
 	h := d.u.seen[site]
-	return !d.outlasts(site) && (!h.rested || slices.ContainsFunc(h.kinds, func(p wire.Peer) bool { return d.fit(p) > 0 }))
+	return !d.outlasts(site) && (!h.idledOut || slices.ContainsFunc(h.kinds, func(p wire.Peer) bool { return d.fit(p) > 0 }))
 }
 
 // outlasts reports whether a worker needs more time than any pilot of a site has.

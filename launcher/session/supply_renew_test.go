@@ -14,7 +14,7 @@ func TestWants(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name             string
-		after            time.Duration // since a pilot of two slots came for an hour
+		after            time.Duration // time since a pilot with two slots and a wall time of one hour joined
 		rested           bool
 		workers, running int
 		tasks            int
@@ -22,16 +22,16 @@ func TestWants(t *testing.T) {
 		want             string
 	}{
 		{name: "no job", rested: true, want: "false 0"},
-		{name: "it fits", workers: 2, want: "false 0"},
-		{name: "too many", workers: 3, want: "true 0"},
-		{name: "work again", rested: true, workers: 1, want: "true 0"},
-		{name: "work for others", rested: true, workers: 1, needs: wire.Requirements{GPUs: 1}, want: "false 0"},
+		{name: "job fits", workers: 2, want: "false 0"},
+		{name: "too many workers", workers: 3, want: "true 0"},
+		{name: "new job after the pilot exited", rested: true, workers: 1, want: "true 0"},
+		{name: "new job that does not fit the site", rested: true, workers: 1, needs: wire.Requirements{GPUs: 1}, want: "false 0"},
 		{name: "the last task of a sweep", workers: 100, tasks: 1, running: 1, want: "false 0"},
-		{name: "the end is near, no work", after: 55 * time.Minute, want: "false 0"},
-		{name: "the end is near", after: 55 * time.Minute, workers: 2, tasks: 9, running: 2, want: "true 1"},
-		{name: "it ends in time", after: 55 * time.Minute, workers: 1, running: 1, needs: wire.Requirements{Walltime: time.Minute}, want: "false 0"},
-		{name: "it would not end in time", workers: 1, needs: wire.Requirements{Walltime: 2 * time.Hour}, want: "true 1"},
-		{name: "no pilot has that time", workers: 1, needs: wire.Requirements{Walltime: 5 * time.Hour}, want: "false 0"},
+		{name: "wall time ends soon, no job", after: 55 * time.Minute, want: "false 0"},
+		{name: "wall time ends soon", after: 55 * time.Minute, workers: 2, tasks: 9, running: 2, want: "true 1"},
+		{name: "job ends in time", after: 55 * time.Minute, workers: 1, running: 1, needs: wire.Requirements{Walltime: time.Minute}, want: "false 0"},
+		{name: "job would not end in time", workers: 1, needs: wire.Requirements{Walltime: 2 * time.Hour}, want: "true 1"},
+		{name: "job exceeds the site's wall time", workers: 1, needs: wire.Requirements{Walltime: 5 * time.Hour}, want: "false 0"},
 	} {
 		u := newSupply(Pilots{Idle: time.Minute, Walltime: time.Hour}, func(wire.JobID) {})
 		now, p := time.Now(), wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 2}}

@@ -8,9 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestPilotComes has others look at what a site gives in the very moment in which its
-// last pilot comes up: at no time there is neither a pilot nor one to come.
-func TestPilotComes(t *testing.T) {
+// While a site's last pilot joins, the supply must always count it as either expected or running.
+// Otherwise the job would be ended for lack of pilots.
+func TestJoiningPilotIsAlwaysCounted(t *testing.T) {
 	t.Parallel()
 	u := newSupply(Pilots{}, func(wire.JobID) {})
 	r := &slowSource{counting: make(chan struct{}), more: true}
@@ -30,18 +30,18 @@ func TestPilotComes(t *testing.T) {
 	}
 	for late := time.Now().Add(10 * time.Second); room() == 0; <-time.After(time.Millisecond) {
 		if time.Now().After(late) {
-			t.Error("a pilot that is about to be counted as up gives no room")
+			t.Error("the supply does not count the pilot before it notifies the site")
 			break
 		}
 	}
 	close(r.counting)
 	<-counted
 	if u.gaveUp() {
-		t.Error("the job was given up")
+		t.Error("the job was ended for lack of pilots")
 	}
 }
 
-// slowSource is a site whose one pilot is counted when the test says so.
+// slowSource is a site whose PilotUp blocks until the test closes counting.
 type slowSource struct {
 	source
 	counting chan struct{}

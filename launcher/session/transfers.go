@@ -15,10 +15,10 @@ import (
 )
 
 // A swarm takes about ten round trips to start. It is worthwhile if the launcher would otherwise send more
-// than homeBytes in total, and the file set is at least leastSet bytes, which covers the cost of joining.
+// than minSwarmTotal in total, and the file set is at least minSwarmSet bytes, which covers the cost of joining.
 const (
-	homeBytes = 16 << 20
-	leastSet  = 64 << 10
+	minSwarmTotal = 16 << 20
+	minSwarmSet   = 64 << 10
 )
 
 // SwarmFrom returns the minimum size in bytes of a file set that the pilots of a job fetch from each
@@ -39,7 +39,7 @@ func SwarmFrom(requests []sites.PilotRequest, workers int) int64 {
 	if pilots < 2 {
 		return 0
 	}
-	return max(homeBytes/int64(pilots), leastSet)
+	return max(minSwarmTotal/int64(pilots), minSwarmSet)
 }
 
 // bandwidths returns the bandwidth limits of the remote sites in list.
@@ -53,9 +53,9 @@ func bandwidths(list []*sites.Site) (rates []wire.SiteRate) {
 	return rates
 }
 
-// tellEvery is the minimum interval between two events about a transfer. A shorter transfer is reported
+// reportInterval is the minimum interval between two events about a transfer. A shorter transfer is reported
 // only at its end.
-const tellEvery = 5 * time.Second
+const reportInterval = 5 * time.Second
 
 // A Watch turns the transfer progress of a job's files into events. The zero value is ready to use, and is
 // safe for concurrent use.
@@ -66,9 +66,9 @@ type Watch struct {
 	links   []record.LinkBytes
 }
 
-// Look takes a sample of the progress, and returns an event if one is due. If last is true, any unreported
+// Sample takes a sample of the progress, and returns an event if one is due. If last is true, any unreported
 // progress is due at once.
-func (w *Watch) Look(now time.Time, p swarm.Progress, last bool) (e record.FilesSent, due bool) {
+func (w *Watch) Sample(now time.Time, p swarm.Progress, last bool) (e record.FilesSent, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e.Size = p.Size
@@ -82,7 +82,7 @@ func (w *Watch) Look(now time.Time, p swarm.Progress, last bool) (e record.Files
 		w.since, w.missing = now, p.Missing
 	}
 	passed := now.Sub(w.since)
-	if passed < tellEvery && !last {
+	if passed < reportInterval && !last {
 		return e, false
 	}
 	if !last && p.Waiting > 0 {

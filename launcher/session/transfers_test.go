@@ -11,16 +11,16 @@ import (
 
 func TestWatch(t *testing.T) {
 	var w session.Watch
-	look := func(second int64, last bool) (record.FilesSent, bool) {
-		return w.Look(time.Unix(second, 0), sentAfter(second), last)
+	sample := func(second int64, last bool) (record.FilesSent, bool) {
+		return w.Sample(time.Unix(second, 0), sentAfter(second), last)
 	}
-	if e, due := look(1, false); due {
+	if e, due := sample(1, false); due {
 		t.Errorf("a transfer is reported at once: %+v", e)
 	}
-	if e, due := look(10, false); !due || e.Waiting != 3 || e.Missing != 80e6 || e.Rate != 2e6 {
+	if e, due := sample(10, false); !due || e.Waiting != 3 || e.Missing != 80e6 || e.Rate != 2e6 {
 		t.Errorf("event = %+v, %v; want 3 pilots that lack 80 MB at 2 MB/s", e, due)
 	}
-	if e, _ := look(11, true); e.Links[0].Copies != 0.22 {
+	if e, _ := sample(11, true); e.Links[0].Copies != 0.22 {
 		t.Errorf("%v copies at the end, want 0.22", e.Links[0].Copies)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -46,6 +47,8 @@ type SiteCapacity struct {
 	Workers int    // the maximum number of workers that fit; valid only if Known is set
 	Known   bool   // the capacity is known without contacting the site
 	Why     string // why fewer workers fit than there are slots; may be empty
+
+	hint string // how to make a worker fit; may be empty
 }
 
 // CapacityOf returns how many workers of a job fit on the requested pilots. A resource whose size
@@ -70,23 +73,28 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	// In these cases no worker fits, regardless of the number of slots.
 	switch {
 	case r.Cores > 0 && job.Cores > r.Cores:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --cores %[3]d asks for that", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
+		c.hint = fmt.Sprintf("to use site %s, add --cores %d", s.Name, r.Cores)
 	case r.Memory > 0 && job.Memory > r.Memory:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s; --memory asks for less", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
+		c.hint = fmt.Sprintf("to use site %s, request less with --memory", s.Name)
 	case s.Disk > 0 && job.Disk > s.Disk:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
-		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot leaves after %v; --walltime asks for less", job.Walltime, s.Walltime)
+		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot exits after %v", job.Walltime, s.Walltime)
+		c.hint = fmt.Sprintf("to use site %s, request less time with --walltime", s.Name)
 	case r.GPUs > 0 && job.GPUs > r.GPUs:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d; --gpus %[3]d asks for that", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
+		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
+		c.hint = fmt.Sprintf("to use site %s, add --gpus %d", s.Name, r.GPUs)
 	case job.GPUs > 0 && r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0:
-		c.Known, c.Why = true, fmt.Sprintf("no GPUs are requested from the scheduler; --set %s.gpus=%d requests them", s.Name, job.GPUs)
+		c.Known, c.Why = true, "no GPUs are requested from the scheduler"
+		c.hint = fmt.Sprintf("add --set %s.gpus=%d", s.Name, job.GPUs)
 	}
 	if c.Known || c.Slots == 0 {
 		return c
 	}
 	if job.GPUs > 0 && r.GPUs == 0 {
-		c.Why = "which GPUs a pilot finds is seen there"
+		c.Why = "the number of GPUs is not known until a pilot starts"
 		return c
 	}
 	c.Known = true
@@ -127,19 +135,22 @@ func (c Capacity) Err() error {
 	if !all || n >= c.Min {
 		return nil
 	}
-	text := fmt.Sprintf("the sites have room for %d %s, the job needs %d:\n%s", n, format.Plural(n, "worker"), c.Min, c.Table())
+	text := fmt.Sprintf("the sites have room for %d %s, but the job needs %d:\n%s", n, format.Plural(n, "worker"), c.Min, c.Table())
+	for _, s := range c.Sites {
+		text = hint.Add(text, s.hint)
+	}
 	if n > 0 {
-		text = strings.TrimRight(text, "\n") + "\n" + Fewer(n, c.whole)
+		text = hint.Add(text, FewerWorkersHint(n, c.whole))
 	}
 	return errors.New(text)
 }
 
-// Fewer returns a hint on how to run a job when there is room for only n of its workers.
-func Fewer(n int, whole bool) string {
+// FewerWorkersHint returns a hint on how to run a job when there is room for only n of its workers.
+func FewerWorkersHint(n int, whole bool) string {
 	if whole {
-		return fmt.Sprintf("a command that runs once needs all its workers: ask for %d, or add a site", n)
+		return fmt.Sprintf("a command that runs once needs all its workers at the same time: request %d, or add a site with --site", n)
 	}
-	return fmt.Sprintf("--min %d starts %d, and each other one when a worker has ended", n, n)
+	return fmt.Sprintf("add --min %d to start %d now, and the other workers as slots become free", n, n)
 }
 
 // Table formats the capacity as a table for the user, without a trailing newline.
@@ -153,7 +164,7 @@ func (c Capacity) Table() string {
 		case s.Slots == 0 && s.Granted:
 			slots = "as granted"
 		case s.Slots == 0:
-			slots = "asked there"
+			slots = "not set"
 		}
 		if !s.Known {
 			workers = "1 or more"

@@ -1,11 +1,11 @@
 package sites_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -29,29 +29,28 @@ func TestCapacity(t *testing.T) {
 		name  string
 		job   sites.Wanted
 		sites []*sites.Site
-		want  int // workers that fit on what is known
+		want  int // workers that fit on the sites whose capacity is known
 		all   bool
-		err   string
+		fails bool
 	}{
-		{"fits", sites.Wanted{Workers: 8}, []*sites.Site{declared}, 8, true, ""},
-		{"too many", sites.Wanted{Workers: 9}, []*sites.Site{declared}, 8, true, "the sites have room for 8 workers, the job needs 9:\nSITE"},
-		{"fewer to begin with", sites.Wanted{Workers: 9}, []*sites.Site{declared}, 8, true, "\n--min 8 starts 8, and each other one when a worker has ended"},
-		{"min is enough", sites.Wanted{Workers: 9, Min: 8}, []*sites.Site{declared}, 8, true, ""},
-		{"somebody may have more", sites.Wanted{Workers: 900}, []*sites.Site{declared, asked}, 8, false, ""},
-		{"two slots each", sites.Wanted{Workers: 5, Cores: 3}, []*sites.Site{declared}, 4, true, "a worker takes 2 slots"},
-		{"memory of three slots", sites.Wanted{Workers: 1, Memory: 9e9}, []*sites.Site{declared}, 2, true, ""},
-		{"too many cores", sites.Wanted{Workers: 1, Cores: 9}, []*sites.Site{declared}, 0, true, "a worker needs 9 cores, a pilot has 8"},
-		{"too much memory", sites.Wanted{Workers: 1, Memory: 17e9}, []*sites.Site{declared}, 0, true, "a worker needs 17 GB of memory, a pilot has 16 GB"},
-		{"too long", sites.Wanted{Workers: 1, Walltime: 2 * time.Hour}, []*sites.Site{declared}, 0, true, "the job may take 2h0m0s, a pilot leaves after 1h0m0s"},
-		{"gpus", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{asked}, 0, false, ""},
-		{"gpus are seen there", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{declared}, 0, false, ""},
-		{"a GPU each", sites.Wanted{Workers: 9, GPUs: 1}, []*sites.Site{gpus}, 8, true, "a worker takes 3 slots"},
-		{"two GPUs each", sites.Wanted{Workers: 4, GPUs: 2}, []*sites.Site{gpus}, 4, true, ""},
-		{"too many GPUs", sites.Wanted{Workers: 1, GPUs: 5}, []*sites.Site{gpus}, 0, true, "a worker needs 5 GPUs, a pilot has 4"},
-		{"more cores than GPUs", sites.Wanted{Workers: 9, GPUs: 1, Cores: 6}, []*sites.Site{gpus}, 4, true, "a worker takes 6 slots"},
-		{"no GPUs asked for", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{queue}, 0, true, "--set big.gpus=1"},
-		{"pilots times cores", sites.Wanted{Workers: 640}, []*sites.Site{queue}, 640, true, ""},
-		{"what the queue gives", sites.Wanted{Workers: 640}, []*sites.Site{granted}, 0, false, ""},
+		{"fits", sites.Wanted{Workers: 8}, []*sites.Site{declared}, 8, true, false},
+		{"too many", sites.Wanted{Workers: 9}, []*sites.Site{declared}, 8, true, true},
+		{"min is enough", sites.Wanted{Workers: 9, Min: 8}, []*sites.Site{declared}, 8, true, false},
+		{"site of unknown size", sites.Wanted{Workers: 900}, []*sites.Site{declared, asked}, 8, false, false},
+		{"two slots each", sites.Wanted{Workers: 5, Cores: 3}, []*sites.Site{declared}, 4, true, true},
+		{"memory of three slots", sites.Wanted{Workers: 1, Memory: 9e9}, []*sites.Site{declared}, 2, true, false},
+		{"too many cores", sites.Wanted{Workers: 1, Cores: 9}, []*sites.Site{declared}, 0, true, true},
+		{"too much memory", sites.Wanted{Workers: 1, Memory: 17e9}, []*sites.Site{declared}, 0, true, true},
+		{"too long", sites.Wanted{Workers: 1, Walltime: 2 * time.Hour}, []*sites.Site{declared}, 0, true, true},
+		{"gpus", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{asked}, 0, false, false},
+		{"number of GPUs unknown", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{declared}, 0, false, false},
+		{"a GPU each", sites.Wanted{Workers: 9, GPUs: 1}, []*sites.Site{gpus}, 8, true, true},
+		{"two GPUs each", sites.Wanted{Workers: 4, GPUs: 2}, []*sites.Site{gpus}, 4, true, false},
+		{"too many GPUs", sites.Wanted{Workers: 1, GPUs: 5}, []*sites.Site{gpus}, 0, true, true},
+		{"more cores than GPUs", sites.Wanted{Workers: 9, GPUs: 1, Cores: 6}, []*sites.Site{gpus}, 4, true, true},
+		{"no GPUs requested", sites.Wanted{Workers: 1, GPUs: 1}, []*sites.Site{queue}, 0, true, true},
+		{"pilots times cores", sites.Wanted{Workers: 640}, []*sites.Site{queue}, 640, true, false},
+		{"size chosen by the queue", sites.Wanted{Workers: 640}, []*sites.Site{granted}, 0, false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := sites.CapacityOf(tt.job, requests(tt.sites...))
@@ -59,8 +58,11 @@ func TestCapacity(t *testing.T) {
 				t.Errorf("Workers() = %d, %v; want %d, %v\n%s", got, all, tt.want, tt.all, c.Table())
 			}
 			err := c.Err()
-			if (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
-				t.Errorf("Err() = %v, want %q", err, tt.err)
+			if (err != nil) != tt.fails {
+				t.Errorf("Err() = %v, want an error: %v", err, tt.fails)
+			}
+			if err != nil {
+				golden.Check(t, "", err)
 			}
 		})
 	}
@@ -71,11 +73,5 @@ func TestCapacityTable(t *testing.T) {
 		{Name: "das", Pilots: 2, Slots: 4, Cores: 8}, {Name: "lab"},
 		{Name: "big", Pilots: 40, Kind: gat.Kind{Queue: "sge"}},
 	}...))
-	want := `SITE  PILOTS  SLOTS EACH   WORKERS
-das   2       4            4          a worker takes 2 slots
-lab   1       asked there  1 or more
-big   40      as granted   1 or more`
-	if got := c.Table(); got != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
-	}
+	golden.Check(t, "", c.Table())
 }

@@ -10,26 +10,26 @@ import (
 
 // Choose returns the sites that the user has selected, for a command run in directory dir.
 //
-// Each element of words is the name of a site in the sites file, a URL, or an ssh host name. If words is
+// Each element of args is the name of a site in the sites file, a URL, or an ssh host name. If args is
 // empty, the result is all sites in the file, or this machine if there is no file. [Find] locates the
 // file.
 //
 // Each setting has the form KEY=VALUE or SITE.KEY=VALUE, and replaces a key of the sites file; see [Keys].
 // A setting without a site applies to every chosen site that accepts the key. If a setting applies to no
 // site, the error matches [ErrNotApplicable].
-func Choose(rules Rules, dir, file string, words []string, settings ...string) ([]*Site, error) {
+func Choose(rules Rules, dir, file string, args []string, settings ...string) ([]*Site, error) {
 	parsed, err := parseSettings(settings)
 	if err != nil {
 		return nil, err
 	}
 	// The file may have a site of that name, or describe the queueing system of a URL.
-	needsFile := func(word string) bool {
-		scheme, _, _ := strings.Cut(word, ":")
-		return !IsURL(word) || !rules.Serves(scheme)
+	needsFile := func(arg string) bool {
+		scheme, _, _ := strings.Cut(arg, ":")
+		return !IsURL(arg) || !rules.Serves(scheme)
 	}
 	f := &File{List: []*Site{LocalSite()}}
 	var path string
-	if file != "" || len(words) == 0 || slices.ContainsFunc(words, needsFile) {
+	if file != "" || len(args) == 0 || slices.ContainsFunc(args, needsFile) {
 		if path, err = Find(dir, file); err != nil {
 			return nil, err
 		}
@@ -40,40 +40,40 @@ func Choose(rules Rules, dir, file string, words []string, settings ...string) (
 			return nil, err
 		}
 	}
-	chosen, err := resolve(rules, path, f.List, words)
+	chosen, err := resolve(rules, path, f.List, args)
 	if err != nil {
 		return nil, err
 	}
 	return applySettings(chosen, parsed, f.defined, rules)
 }
 
-// resolve returns the sites that words select. The listed sites are those of the file at path.
-func resolve(rules Rules, path string, listed []*Site, words []string) ([]*Site, error) {
-	if len(words) == 0 {
+// resolve returns the sites that args select. The listed sites are those of the file at path.
+func resolve(rules Rules, path string, listed []*Site, args []string) ([]*Site, error) {
+	if len(args) == 0 {
 		return listed, nil
 	}
 	var err error
 	var names []string
 	var typed []*Site
-	for i, word := range words {
-		if slices.Contains(words[:i], word) {
+	for i, arg := range args {
+		if slices.Contains(args[:i], arg) {
 			continue
 		}
-		isListed := slices.ContainsFunc(listed, func(s *Site) bool { return s.Name == word })
+		isListed := slices.ContainsFunc(listed, func(s *Site) bool { return s.Name == arg })
 		var site *Site
 		switch {
-		case !isListed && isSiteList(word):
-			return nil, hint.Errorf(fmt.Errorf("--site %s: the flag takes one site, not a list", word),
-				"repeat the flag: --site %s", strings.ReplaceAll(word, ",", " --site "))
-		case strings.HasPrefix(word, "docker://") && !rules.Serves("docker"):
-			return nil, hint.Errorf(fmt.Errorf("--site %s: a container image is not a site", word),
-				"where the sites have Apptainer, write zorilla run apptainer exec %s COMMAND", word)
-		case IsURL(word):
-			site, err = FromURL(word, rules)
-		case !isListed && (strings.ContainsAny(word, ".@:") || rules.IsHost(word)):
-			site, err = FromHost(word, rules)
+		case !isListed && isSiteList(arg):
+			return nil, hint.Errorf(fmt.Errorf("--site %s: the flag takes one site, not a list", arg),
+				"repeat the flag: --site %s", strings.ReplaceAll(arg, ",", " --site "))
+		case strings.HasPrefix(arg, "docker://") && !rules.Serves("docker"):
+			return nil, hint.Errorf(fmt.Errorf("--site %s: a container image is not a site", arg),
+				"where the sites have Apptainer, write zorilla run apptainer exec %s COMMAND", arg)
+		case IsURL(arg):
+			site, err = FromURL(arg, rules)
+		case !isListed && (strings.ContainsAny(arg, ".@:") || rules.IsHost(arg)):
+			site, err = FromHost(arg, rules)
 		default:
-			names = append(names, word)
+			names = append(names, arg)
 			continue
 		}
 		if err != nil {
@@ -89,7 +89,7 @@ func resolve(rules Rules, path string, listed []*Site, words []string) ([]*Site,
 		if path != "" {
 			err = fmt.Errorf("%s: %w", path, err)
 		}
-		return nil, fmt.Errorf("%w; a host that is not in ~/.ssh/config is written as a URL, such as ssh://me@host", err)
+		return nil, hint.Errorf(err, "write a host that is not in ~/.ssh/config as a URL, such as ssh://me@host")
 	}
 	NameTyped(typed, named)
 	return append(named, typed...), nil
@@ -97,6 +97,6 @@ func resolve(rules Rules, path string, listed []*Site, words []string) ([]*Site,
 
 // isSiteList reports whether the value of --site is several sites with commas between them. A comma in
 // the query of a URL or in a range of hosts does not count.
-func isSiteList(word string) bool {
-	return strings.Contains(word, ",") && !strings.ContainsAny(word, "?[") && !slices.Contains(strings.Split(word, ","), "")
+func isSiteList(arg string) bool {
+	return strings.Contains(arg, ",") && !strings.ContainsAny(arg, "?[") && !slices.Contains(strings.Split(arg, ","), "")
 }

@@ -33,24 +33,24 @@ type Cloud struct {
 
 const maxLifetime = 30 * 24 * time.Hour
 
-// notForClouds maps the keys that are invalid for clouds to the reason.
+// notForClouds maps the keys that are invalid for clouds to a hint.
 var notForClouds = map[string]string{
-	"urls":     "make a site of each region",
-	"hosts":    "pilots says how many instances there may be",
-	"walltime": "lifetime says how long an instance lives",
-	"keep":     "nothing outlives an instance",
-	"cache":    "nothing outlives an instance",
-	"scratch":  "disk says how much room an instance has",
-	"hub":      "the first instance has the hub",
-	"public":   "instances have no address before they start; write public_hub = true",
-	"use":      "nobody else uses its instances",
+	"urls":     "define one site for each region",
+	"hosts":    `use "pilots" to limit the number of instances`,
+	"walltime": `use "lifetime" to limit how long an instance runs`,
+	"keep":     "remove the key, because files are deleted with their instance",
+	"cache":    "remove the key, because files are deleted with their instance",
+	"scratch":  `use "disk" to set the size of an instance's disk`,
+	"hub":      "remove the key, because the hub always runs on the first instance",
+	"public":   "write public_hub = true",
+	"use":      "remove the key, because instances have no other users",
 }
 
 func (f *siteField) money() iaas.Money {
 	n := f.amount()
 	m, err := iaas.ParseMoney(strconv.FormatFloat(n, 'f', -1, 64))
 	if err != nil && n > 0 {
-		f.wrong("%v", err)
+		f.errorf("%v", err)
 	}
 	return m
 }
@@ -62,9 +62,10 @@ func (f *siteField) networks() (list []netip.Prefix) {
 		}
 		switch p, err := netip.ParsePrefix(text); {
 		case err != nil || !p.Addr().Is4():
-			f.wrong(`%q is no IPv4 address or network; write for example "203.0.113.0/24"`, text)
+			f.errorf("%q is not an IPv4 address or network", text)
+			f.hintf(`write, for example, "203.0.113.0/24"`)
 		case slices.ContainsFunc(list, p.Overlaps):
-			f.wrong("%s overlaps with an earlier one", text)
+			f.errorf("%s overlaps an earlier network in the list", text)
 		default:
 			list = append(list, p.Masked())
 		}
@@ -79,9 +80,10 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 	for _, key := range slices.Sorted(maps.Keys(t)) {
 		known, _ := LookupKey(key)
 		if s.Kind.MakesHosts && notForClouds[key] != "" {
-			r.misplacedf(append(path, key), s.Name, "%q is not for a cloud: %s", key, notForClouds[key])
+			r.misplacedf(append(path, key), s.Name, "%q does not apply to a cloud", key)
+			r.hintf("%s", notForClouds[key])
 		} else if !s.Kind.MakesHosts && known.For == ForCloud {
-			r.misplacedf(append(path, key), s.Name, "%q is for sites that cost money, such as ec2://eu-west-1", key)
+			r.misplacedf(append(path, key), s.Name, "%q applies only to clouds, such as ec2://eu-west-1", key)
 		}
 	}
 	c := s.Cloud
@@ -90,11 +92,13 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 		s.Cloud = Cloud{}
 		return
 	case c.Price > 0 && len(c.Types) == 0:
-		r.errorf(append(path, "price"), s.Name, `"price" needs "type", which says what costs that much`)
+		r.errorf(append(path, "price"), s.Name, `"price" requires "type"`)
+		r.hintf(`add, for example, type = "c7i.large"`)
 	case c.Lifetime > maxLifetime:
-		r.errorf(append(path, "lifetime"), s.Name, "lifetime: want at most 30 days")
+		r.errorf(append(path, "lifetime"), s.Name, "lifetime: must be at most 30 days")
 	case c.Endpoint != "" && len(c.Allow) == 0:
-		r.errorf(append(path, "endpoint"), s.Name, `"endpoint" needs "allow", the addresses that you log in from; write for example allow = "203.0.113.0/24"`)
+		r.errorf(append(path, "endpoint"), s.Name, `"endpoint" requires "allow", the addresses that you log in from`)
+		r.hintf(`add, for example, allow = "203.0.113.0/24"`)
 	}
 	s.Walltime, s.Cache, s.Keep, s.Scratch, s.NoHub = 0, 0, false, "", false
 	options := s.URLs[0].Query()

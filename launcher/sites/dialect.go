@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // dialectKeys maps the keys of a [dialect.NAME] table to the functions that parse them.
@@ -37,10 +36,11 @@ func (r *sitesReader) dialects(v any) map[string]gat.CustomDialect {
 	case v == nil:
 		return nil
 	case !ok:
-		r.errorf([]string{"dialect"}, "", `"dialect" is a table of dialects; write [dialect.NAME]`)
+		r.errorf([]string{"dialect"}, "", `"dialect" must be a table of dialects`)
+		r.hintf("write [dialect.NAME]")
 		return nil
 	case len(tables) > maxDialects:
-		r.errorf([]string{"dialect"}, "", "%d dialects, at most %d are possible", len(tables), maxDialects)
+		r.errorf([]string{"dialect"}, "", "the file has %d dialects, but the limit is %d", len(tables), maxDialects)
 		return nil
 	}
 	all := make(map[string]gat.CustomDialect)
@@ -49,9 +49,10 @@ func (r *sitesReader) dialects(v any) map[string]gat.CustomDialect {
 		t, ok := tables[name].(map[string]any)
 		switch {
 		case !ok:
-			r.errorf(path, "", "%q is not a table; write [dialect.NAME] above the keys of a dialect", name)
+			r.errorf(path, "", "%q is not a table", name)
+			r.hintf("write [dialect.NAME] above the keys of a dialect")
 		case !validDialectName(name):
-			r.errorf(path, "", "dialect name %q: want 1 to 32 of a-z, 0-9 and -, a letter first; it becomes part of URLs", name)
+			r.errorf(path, "", "invalid dialect name %q: a name has at most 32 lower-case letters, digits and hyphens, and starts with a letter", name)
 		default:
 			all[name] = r.dialect(path, name, t)
 		}
@@ -67,18 +68,15 @@ func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.
 		f := &siteField{r: r, path: append(slices.Clone(path), key), key: key, value: t[key]}
 		read, ok := dialectKeys[key]
 		if !ok {
-			hint := format.DidYouMean(key, known)
-			if hint == "" {
-				hint = "; known are " + strings.Join(known, ", ")
-			}
-			r.errorf(f.path, "", "dialect %q: unknown key %q%s", name, key, hint)
+			r.errorf(f.path, "", "dialect %q: unknown key %q", name, key)
+			r.hintf("%s", suggest(key, "keys", known))
 			continue
 		}
 		read(f, &d)
 	}
 	for _, key := range neededDialectKeys {
 		if _, ok := t[key]; !ok {
-			r.errorf(path, "", "dialect %q: no %q", name, key)
+			r.errorf(path, "", "dialect %q: the key %q is missing", name, key)
 		}
 	}
 	if len(r.errs) > before || r.rules.Dialect == nil {
@@ -110,23 +108,23 @@ func (f *siteField) template(example string) string {
 func (f *siteField) checkTemplate(s string) {
 	switch {
 	case strings.TrimSpace(s) == "":
-		f.wrong("is empty")
+		f.errorf("the value is empty")
 	case len(s) > maxTemplate:
-		f.wrong("is longer than %d bytes", maxTemplate)
+		f.errorf("the value is longer than %d bytes", maxTemplate)
 	case strings.ContainsRune(s, 0):
-		f.wrong("holds a NUL")
+		f.errorf("the value contains a NUL byte")
 	}
 }
 
 func (f *siteField) templates(example string) []string {
 	out := f.texts(example, false)
 	if len(out) > 100 {
-		f.wrong("is more than 100 lines")
+		f.errorf("the list has more than 100 lines")
 		return nil
 	}
 	for _, s := range out {
 		if strings.ContainsAny(s, "\n\r") {
-			f.wrong("%q: want one line in each text", s)
+			f.errorf("the item %q has more than one line", s)
 		}
 		f.checkTemplate(s)
 	}
@@ -137,22 +135,24 @@ func (f *siteField) templates(example string) []string {
 func (f *siteField) pairs(key, value string) map[string]string {
 	t, ok := f.value.(map[string]any)
 	if !ok {
-		f.wrong("is %s, want a table of texts; write %s = {%s = %q}", is(f.value), f.key, key, value)
+		f.errorf("expected a table of strings, found %s", describeType(f.value))
+		f.hintf("write %s = {%s = %q}", f.key, key, value)
 		return nil
 	}
 	if len(t) > 100 {
-		f.wrong("has more than 100 entries")
+		f.errorf("the table has more than 100 entries")
 		return nil
 	}
 	out := make(map[string]string)
 	for _, k := range slices.Sorted(maps.Keys(t)) {
 		s, ok := t[k].(string)
 		if !ok {
-			f.r.errorf(append(slices.Clone(f.path), k), f.site, "%s: %s is %s, want text in quotes; write %s = %q", f.key, k, is(t[k]), key, value)
+			f.r.errorf(append(slices.Clone(f.path), k), f.site, "%s.%s: expected a string, found %s", f.key, k, describeType(t[k]))
+			f.hintf("write, for example, %s = %q", key, value)
 			continue
 		}
 		if len(k) > 255 || len(s) > maxTemplate || strings.ContainsRune(k+s, 0) {
-			f.r.errorf(append(slices.Clone(f.path), k), f.site, "%s: %s is too long or holds a NUL", f.key, fmt.Sprintf("%.40q", k))
+			f.r.errorf(append(slices.Clone(f.path), k), f.site, "%s: the entry %s is too long or contains a NUL byte", f.key, fmt.Sprintf("%.40q", k))
 			continue
 		}
 		out[k] = s

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 )
 
@@ -42,7 +43,7 @@ func parseHost(s string) (string, error) {
 	}
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		if n, err := strconv.Atoi(host[i+1:]); err != nil || n < 1 || n > 65535 {
-			return "", fmt.Errorf("%q has the port %q, want 1 to 65535", s, host[i+1:])
+			return "", fmt.Errorf("%q has the port %q, but a port must be from 1 to 65535", s, host[i+1:])
 		}
 		host, port = host[:i], host[i:]
 	}
@@ -50,14 +51,14 @@ func parseHost(s string) (string, error) {
 	if inside, ok := strings.CutPrefix(host, "["); ok {
 		inside = strings.TrimSuffix(inside, "]")
 		if ip, err := netip.ParseAddr(inside); err != nil || !ip.Is6() {
-			return "", fmt.Errorf(`%q is not an address; write for example "[2001:db8::7]:22"`, host)
+			return "", hint.Errorf(fmt.Errorf("%q is not an IPv6 address", host), "write, for example, [2001:db8::7]:22")
 		}
 		name = "address"
 	}
 	if name == "" || name[0] == '-' || len(s) > 255 || strings.ContainsFunc(user+name, func(c rune) bool {
 		return c <= ' ' || c >= 0x7f || strings.ContainsRune(`/\]"'$;&|<>*?(){}:`+"`", c)
 	}) {
-		return "", fmt.Errorf(`%q is not a host; write "name", "user@name" or "name:port"`, s)
+		return "", hint.Errorf(fmt.Errorf("%q is not a host", s), "write NAME, USER@NAME or NAME:PORT")
 	}
 	return user + host + port, nil
 }

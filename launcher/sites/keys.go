@@ -23,18 +23,18 @@ import (
 // hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
 var hubKeys = []string{"hub_cpu", "hub_bandwidth", "public"}
 
-// queueKeys maps the keys that are valid only for sites with a queueing system to the reason why they are
-// invalid elsewhere.
+// queueKeys maps the keys that are valid only for sites with a scheduler to an alternative for other
+// sites, if there is one.
 var queueKeys = map[string]string{
-	"queue":          "there is no queue to choose",
-	"account":        "nobody keeps accounts there",
-	"constraint":     "nobody chooses nodes there; name those you want as hosts",
-	"shape":          "there are no jobs to shape",
-	"exclusive":      "nobody can keep others away there",
-	"native":         "there is no scheduler to pass it to",
-	"shared":         "a pilot runs where its files are put; name another place with scratch",
-	"queue_timeout":  "nobody holds pilots back there",
-	"max_core_hours": "nobody counts core hours there; walltime bounds how long pilots stay",
+	"queue":          "",
+	"account":        "",
+	"constraint":     `list the hosts in "hosts"`,
+	"shape":          "",
+	"exclusive":      "",
+	"native":         "",
+	"shared":         `choose the directory with "scratch"`,
+	"queue_timeout":  "",
+	"max_core_hours": `limit the time of pilots with "walltime"`,
 }
 
 // MinLease is the shortest allowed lease. With a shorter one, a brief network outage would end pilots.
@@ -49,9 +49,12 @@ type siteField struct {
 	value any
 }
 
-func (f *siteField) wrong(format string, args ...any) {
+func (f *siteField) errorf(format string, args ...any) {
 	f.r.errorf(f.path, f.site, "%s: "+format, append([]any{f.key}, args...)...)
 }
+
+// hintf adds a hint to the latest error.
+func (f *siteField) hintf(format string, args ...any) { f.r.hintf(format, args...) }
 
 // at returns the position of the key as "file:line", or the flag that set it, for messages.
 func (f *siteField) at() string {
@@ -72,16 +75,14 @@ func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site,
 		key, known := LookupKey(name)
 		switch {
 		case defaults && key.PerSite:
-			r.errorf(f.path, site, "%q belongs to a site; write it under [site.NAME]", name)
+			r.errorf(f.path, site, "%q cannot be in [defaults]", name)
+			r.hintf("move it under [site.NAME]")
 		case known:
 			key.read(f, s)
 			lines[name] = r.lineOf(f.path)
 		default:
-			hint := format.DidYouMean(name, keyNames())
-			if hint == "" {
-				hint = "; known are " + strings.Join(keyNames(), ", ")
-			}
-			r.errorf(f.path, site, "unknown key %q%s", name, hint)
+			r.errorf(f.path, site, "unknown key %q", name)
+			r.hintf("%s", suggest(name, "keys", keyNames()))
 		}
 	}
 }
@@ -103,17 +104,17 @@ func (r *sitesReader) renameKeys(at []string, site string, t map[string]any) {
 	}
 }
 
-// is describes the TOML type of v for error messages.
-func is(v any) string {
+// describeType describes the TOML type of v for error messages.
+func describeType(v any) string {
 	switch v.(type) {
 	case string:
-		return "text"
+		return "a string"
 	case int64:
-		return "a number"
+		return "an integer"
 	case float64:
-		return "a fraction"
+		return "a decimal number"
 	case bool:
-		return "true or false"
+		return "a boolean"
 	case []any:
 		return "a list"
 	case map[string]any:
@@ -125,18 +126,20 @@ func is(v any) string {
 func (f *siteField) text(example string) (string, bool) {
 	s, ok := f.value.(string)
 	if !ok {
-		f.wrong("is %s, want text in quotes; write %s = %q", is(f.value), f.key, example)
+		f.errorf("expected a string, found %s", describeType(f.value))
+		f.hintf("write, for example, %s = %q", f.key, example)
 	}
 	return s, ok
 }
 
-func (f *siteField) count(most int) int {
+func (f *siteField) count(limit int) int {
 	n, ok := f.value.(int64)
 	switch {
 	case !ok:
-		f.wrong("is %s, want a whole number without quotes; write %s = 4", is(f.value), f.key)
-	case n < 1 || n > int64(most):
-		f.wrong("%d is out of range; want 1 to %d", n, most)
+		f.errorf("expected an integer, found %s", describeType(f.value))
+		f.hintf("write, for example, %s = 4", f.key)
+	case n < 1 || n > int64(limit):
+		f.errorf("must be from 1 to %d, not %d", limit, n)
 	default:
 		return int(n)
 	}
@@ -151,14 +154,14 @@ func (f *siteField) size() int64 {
 	n, err := bytesize.Parse(s)
 	switch {
 	case err != nil:
-		f.wrong("%v", err)
+		f.errorf("%v", err)
 	case n < 1<<20:
-		f.wrong("%q is less than 1 MiB", s)
+		f.errorf("%q is less than 1 MiB", s)
 	}
 	return n
 }
 
-func (f *siteField) time(least time.Duration) time.Duration {
+func (f *siteField) time(minimum time.Duration) time.Duration {
 	s, ok := f.text("1h30m")
 	if !ok {
 		return 0
@@ -166,9 +169,9 @@ func (f *siteField) time(least time.Duration) time.Duration {
 	d, err := format.ParseDuration(s)
 	switch {
 	case err != nil:
-		f.wrong("%v", err)
-	case d < least:
-		f.wrong("%q is too short; want at least %v", s, least)
+		f.errorf("%v", err)
+	case d < minimum:
+		f.errorf("must be at least %v, not %q", minimum, s)
 	}
 	return d
 }
@@ -176,7 +179,8 @@ func (f *siteField) time(least time.Duration) time.Duration {
 func (f *siteField) boolean() bool {
 	b, ok := f.value.(bool)
 	if !ok {
-		f.wrong("is %s; write %s = true or %s = false", is(f.value), f.key, f.key)
+		f.errorf("expected a boolean, found %s", describeType(f.value))
+		f.hintf("write %s = true or %s = false", f.key, f.key)
 	}
 	return b
 }
@@ -184,7 +188,8 @@ func (f *siteField) boolean() bool {
 func (f *siteField) use() bool {
 	s, ok := f.text("all")
 	if ok && s != "all" && s != "free" {
-		f.wrong(`%q is unknown; write use = "free" (the default: what nobody else uses there) or use = "all"`, s)
+		f.errorf("unknown value %q", s)
+		f.hintf(`write use = "free" (the default: only idle resources) or use = "all"`)
 	}
 	return s == "all"
 }
@@ -192,7 +197,8 @@ func (f *siteField) use() bool {
 func (f *siteField) dataStaysAtSite() bool {
 	s, ok := f.text("here")
 	if ok && s != "here" && s != "anywhere" {
-		f.wrong(`%q is unknown; write keep_data = "anywhere" (the default) or keep_data = "here"`, s)
+		f.errorf("unknown value %q", s)
+		f.hintf(`write keep_data = "anywhere" (the default) or keep_data = "here"`)
 	}
 	return s == "here"
 }
@@ -200,7 +206,8 @@ func (f *siteField) dataStaysAtSite() bool {
 func (f *siteField) hub() bool {
 	s, ok := f.text("none")
 	if ok && s != "none" && s != "auto" {
-		f.wrong(`%q is unknown; write hub = "auto" (the default) or hub = "none"`, s)
+		f.errorf("unknown value %q", s)
+		f.hintf(`write hub = "auto" (the default) or hub = "none"`)
 	}
 	return s == "none"
 }
@@ -216,11 +223,13 @@ func (f *siteField) address() string {
 	ip, ierr := netip.ParseAddr(host)
 	switch {
 	case err != nil || perr != nil || n == 0:
-		f.wrong("%q: want the host's name, or its address, and a port; write %s = \"head.example.org:7420\"", s, f.key)
+		f.errorf("%q is not of the form HOST:PORT", s)
+		f.hintf(`write, for example, %s = "head.example.org:7420"`, f.key)
 	case n < 1024:
-		f.wrong("only root can listen on port %d; choose one from 1024 to 65535", n)
+		f.errorf("only root can listen on port %d", n)
+		f.hintf("choose a port from 1024 to 65535")
 	case host == "" || len(host) > 255 || ierr == nil && ip.IsUnspecified() || ierr != nil && strings.ContainsFunc(host, notInName):
-		f.wrong("%q is not a host that others can call", host)
+		f.errorf("%q is not a host that other sites can connect to", host)
 	}
 	return s
 }
@@ -238,7 +247,7 @@ func bounded[N int | int64](f *siteField, example string, parse func(string) (N,
 	}
 	n, err := parse(s)
 	if err != nil {
-		f.wrong("%v", err)
+		f.errorf("%v", err)
 	}
 	return n
 }
@@ -246,7 +255,8 @@ func bounded[N int | int64](f *siteField, example string, parse func(string) (N,
 func (f *siteField) absolute() string {
 	s, ok := f.text("/scratch/me")
 	if ok && !usablePath(s) {
-		f.wrong("%q: want an absolute path other than /; variables are not expanded, leave the key out for the site's $TMPDIR", s)
+		f.errorf("%q must be an absolute path other than /, and variables are not expanded", s)
+		f.hintf("to use the site's $TMPDIR, remove the key")
 	}
 	return path.Clean(s)
 }
@@ -263,7 +273,8 @@ func (f *siteField) shared() string {
 	case !ok || s == "none":
 		return s
 	case !usablePath(s):
-		f.wrong(`%q: want the absolute path of a directory that head node and compute nodes share, or "none"; leave the key out to have it found out`, s)
+		f.errorf(`%q must be the absolute path of a directory that the head node and the compute nodes share, or "none"`, s)
+		f.hintf("to detect the directory automatically, remove the key")
 	}
 	return path.Clean(s)
 }
@@ -272,36 +283,39 @@ func (f *siteField) shape() gat.Shape {
 	s, ok := f.text(gat.Array.String())
 	shape, known := gat.ParseShape(s)
 	if ok && (!known || s == "") {
-		f.wrong(`%q is unknown; write shape = "array" (one array of single-node jobs, the default), "single" (a job for each pilot) or "multi" (one job of many nodes)`, s)
+		f.errorf("unknown value %q", s)
+		f.hintf(`write shape = "array" (one job array, the default), "single" (one job for each pilot) or "multi" (one job of many nodes)`)
 	}
 	return shape
 }
 
-// word reads a name without white space, such as that of a scheduler's queue.
-func (f *siteField) word(example string) string {
+// name reads a name without white space, such as that of a scheduler's queue.
+func (f *siteField) name(example string) string {
 	s, ok := f.text(example)
 	switch {
 	case !ok:
 	case s == "":
-		f.wrong("is empty; write %s = %q, or leave it out", f.key, example)
+		f.errorf("the value is empty")
+		f.hintf("write, for example, %s = %q, or remove the key", f.key, example)
 	case s[0] == '-':
-		f.wrong(`%q begins with "-"; write the name alone, and flags under "native"`, s)
+		f.errorf(`%q begins with "-"`, s)
+		f.hintf(`write only the name, and put flags in "native"`)
 	case len(s) > 255 || strings.ContainsFunc(s, func(c rune) bool { return unicode.IsSpace(c) || !unicode.IsPrint(c) }):
-		f.wrong("%q: want at most 255 characters, none of them white space", s)
+		f.errorf("%q must have at most 255 characters and no white space", s)
 	}
 	return s
 }
 
-// words reads the flags that are passed to a scheduler unchanged.
-func (f *siteField) words() []string {
+// flags reads the flags that are passed to a scheduler unchanged.
+func (f *siteField) flags() []string {
 	out := f.texts("--qos=low", true)
 	for _, s := range out {
 		if strings.TrimSpace(s) == "" || strings.ContainsFunc(s, unicode.IsControl) {
-			f.wrong("%q is empty or holds control characters", s)
+			f.errorf("%q is empty or contains control characters", s)
 		}
 	}
 	if len(out) > 64 || len(strings.Join(out, "")) > 4<<10 {
-		f.wrong("is more than 64 flags or 4 KiB")
+		f.errorf("the list has more than 64 flags or 4 KiB")
 		return nil
 	}
 	return out
@@ -316,11 +330,12 @@ func (f *siteField) amount() float64 {
 	case float64:
 		n = v
 	default:
-		f.wrong("is %s, want a number without quotes; write %s = 100", is(f.value), f.key)
+		f.errorf("expected a number, found %s", describeType(f.value))
+		f.hintf("write, for example, %s = 100", f.key)
 		return 0
 	}
 	if !(n > 0 && n <= 1e9) { // also rejects NaN
-		f.wrong("%v is out of range; want more than 0 and at most a thousand million", n)
+		f.errorf("must be greater than 0 and at most 1e9, not %v", n)
 		return 0
 	}
 	return n
@@ -333,17 +348,19 @@ func (f *siteField) texts(example string, single bool) []string {
 	}
 	list, ok := f.value.([]any)
 	if !ok {
-		f.wrong("is %s, want a list of texts; write %s = [%q]", is(f.value), f.key, example)
+		f.errorf("expected a list of strings, found %s", describeType(f.value))
+		f.hintf("write, for example, %s = [%q]", f.key, example)
 		return nil
 	}
 	if len(list) == 0 {
-		f.wrong("is empty; write %s = [%q], or leave it out", f.key, example)
+		f.errorf("the list is empty")
+		f.hintf("write, for example, %s = [%q], or remove the key", f.key, example)
 	}
 	var out []string
 	for i, v := range list {
 		s, ok := v.(string)
 		if !ok {
-			f.r.errorf(append(slices.Clone(f.path), fmt.Sprint(i)), f.site, "%s: item %d is %s, want text in quotes", f.key, i+1, is(v))
+			f.r.errorf(append(slices.Clone(f.path), fmt.Sprint(i)), f.site, "%s: item %d: expected a string, found %s", f.key, i+1, describeType(v))
 			continue
 		}
 		out = append(out, s)
@@ -359,7 +376,8 @@ func (f *siteField) lines() []string {
 		}
 	}
 	if len(out) > 100 || len(strings.Join(out, "\n")) > 16<<10 || strings.ContainsRune(strings.Join(out, ""), 0) {
-		f.wrong("is more than 100 lines or 16 KiB, or holds a NUL; put it in a script at the site and run that")
+		f.errorf("the value has more than 100 lines or 16 KiB, or contains a NUL byte")
+		f.hintf("put the lines in a script at the site, and source that script")
 		return nil
 	}
 	return out
@@ -371,12 +389,12 @@ func (f *siteField) hosts() []string {
 	for _, p := range f.texts("inner[1-16]", true) {
 		hosts, err := parseHosts(p, MaxHosts-len(out))
 		if err != nil {
-			f.wrong("%v", err)
+			f.errorf("%v", err)
 			continue
 		}
 		for _, h := range hosts {
 			if seen[h] {
-				f.wrong("%q comes twice", h)
+				f.errorf("%q is listed twice", h)
 				return nil
 			}
 			seen[h] = true
@@ -394,12 +412,12 @@ func (f *siteField) urls(many bool) []*url.URL {
 		texts = []string{s}
 	}
 	if len(texts) > maxURLs {
-		f.wrong("%d URLs, at most %d are possible", len(texts), maxURLs)
+		f.errorf("the list has %d URLs, but the limit is %d", len(texts), maxURLs)
 		return nil
 	}
 	var out []*url.URL
 	for i, s := range texts {
-		wrong := func(format string, args ...any) {
+		errorf := func(format string, args ...any) {
 			p := f.path
 			if many {
 				p = append(slices.Clone(p), fmt.Sprint(i))
@@ -410,15 +428,17 @@ func (f *siteField) urls(many bool) []*url.URL {
 		switch {
 		case err != nil:
 			// Do not show the parser's error. It repeats the URL, which may contain a password.
-			wrong("not a URL; write for example ssh://me@head.example.org")
+			errorf("the value is not a URL")
+			f.hintf("write, for example, ssh://me@head.example.org")
 			continue
 		case u.Scheme == "":
-			wrong("%q has no scheme; write for example %q", u.Redacted(), "ssh://"+cmp.Or(strings.TrimLeft(u.Redacted(), "/"), "me@head.example.org"))
+			errorf("%q has no scheme", u.Redacted())
+			f.hintf("write, for example, %q", "ssh://"+cmp.Or(strings.TrimLeft(u.Redacted(), "/"), "me@head.example.org"))
 			continue
 		}
 		if f.r.rules.URL != nil {
 			if err := f.r.rules.URL(u); err != nil {
-				wrong("%v", err)
+				errorf("%v", err)
 				continue
 			}
 		}

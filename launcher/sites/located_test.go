@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// The place of a key replaces the general advice to look it up, also after errors.Join with nil.
+// The position of a key replaces the general hint, even if errors.Join has wrapped the error.
 func TestLocatedJoinedError(t *testing.T) {
 	t.Parallel()
 	request := sites.PilotRequest{Site: &sites.Site{File: "sites.toml", Keys: map[string]int{"account": 9}}}

@@ -27,15 +27,15 @@ func CheckOwnership(path string) error {
 		if err != nil {
 			return err
 		}
-		if why := foreign(file); why != "" {
+		if why := untrustedReason(file); why != "" {
 			return fmt.Errorf("%s %s", p, why)
 		}
 		dir, err := os.Stat(filepath.Dir(p))
 		if err != nil {
 			return err
 		}
-		if why := foreign(dir); why != "" {
-			return fmt.Errorf("its directory %s %s", filepath.Dir(p), why)
+		if why := untrustedReason(dir); why != "" {
+			return fmt.Errorf("the directory %s %s", filepath.Dir(p), why)
 		}
 	}
 	return nil

@@ -4,5 +4,5 @@ package sites
 
 import "io/fs"
 
-// foreign accepts every file, because on this platform the file mode does not show who may write to it.
-func foreign(fs.FileInfo) string { return "" }
+// untrustedReason accepts every file, because on this platform the file mode does not show who may write to it.
+func untrustedReason(fs.FileInfo) string { return "" }

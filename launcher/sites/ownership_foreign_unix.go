@@ -13,9 +13,9 @@ import (
 	"syscall"
 )
 
-// foreign returns the reason why another user may have created or changed a file or directory, or "" if
+// untrustedReason returns the reason why another user may have created or changed a file or directory, or "" if
 // none can have.
-func foreign(info fs.FileInfo) string {
+func untrustedReason(info fs.FileInfo) string {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return ""
@@ -27,9 +27,9 @@ func foreign(info fs.FileInfo) string {
 	switch {
 	case mode&fs.ModeSymlink != 0: // the permissions of a symbolic link are not used
 	case mode.Perm()&0o002 != 0:
-		return fmt.Sprintf("can be changed by everybody (mode %04o)", mode.Perm())
+		return fmt.Sprintf("is writable by all users (mode %04o)", mode.Perm())
 	case mode.Perm()&0o020 != 0 && !ownGroup(st.Gid):
-		return fmt.Sprintf("can be changed by its group %s (mode %04o)", groupName(st.Gid), mode.Perm())
+		return fmt.Sprintf("is writable by the group %s (mode %04o)", groupName(st.Gid), mode.Perm())
 	}
 	return ""
 }

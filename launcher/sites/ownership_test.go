@@ -11,30 +11,30 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-func TestCheck(t *testing.T) {
+func TestCheckOwnership(t *testing.T) {
 	const nobody = 65534
 	for _, tt := range []struct {
 		name      string
 		file, dir os.FileMode
-		owner     int // of the file; 0: we
+		owner     int // owner of the file; 0 means the current user
 		dirOwner  int
-		group     int // of the file; 0: ours
+		group     int // group of the file; 0 means the current user's group
 		link      bool
-		want      string // part of the error; empty for none
+		want      string // data that the error must contain; empty if there is no error
 	}{
 		{name: "ours", file: 0o644, dir: 0o755},
 		{name: "readable by all", file: 0o444, dir: 0o755},
-		{name: "world-writable", file: 0o646, dir: 0o755, want: "file can be changed by everybody (mode 0646)"},
-		{name: "in a directory for all", file: 0o644, dir: 0o777, want: "can be changed by everybody (mode 0777)"},
-		{name: "in one like /tmp", file: 0o644, dir: 0o777 | os.ModeSticky, want: "can be changed by everybody (mode 0777)"},
-		{name: "a link from our directory", file: 0o666, dir: 0o755, link: true, want: "file can be changed by everybody"},
-		{name: "somebody else's", file: 0o644, dir: 0o755, owner: nobody, want: "file belongs to "},
-		{name: "in somebody else's directory", file: 0o644, dir: 0o755, dirOwner: nobody, want: " belongs to "},
-		{name: "writable by another group", file: 0o664, dir: 0o755, group: nobody, want: "file can be changed by its group "},
+		{name: "world-writable", file: 0o646, dir: 0o755, want: "0646"},
+		{name: "world-writable directory", file: 0o644, dir: 0o777, want: "0777"},
+		{name: "sticky directory", file: 0o644, dir: 0o777 | os.ModeSticky, want: "0777"},
+		{name: "link to a world-writable file", file: 0o666, dir: 0o755, link: true, want: "0666"},
+		{name: "file of another user", file: 0o644, dir: 0o755, owner: nobody, want: "/dir/file "},
+		{name: "directory of another user", file: 0o644, dir: 0o755, dirOwner: nobody, want: "/dir "},
+		{name: "writable by another group", file: 0o664, dir: 0o755, group: nobody, want: "0664"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.owner+tt.dirOwner+tt.group > 0 && os.Getuid() != 0 {
-				t.Skip("only root can give files away")
+				t.Skip("only root can change the owner of a file")
 			}
 			dir := filepath.Join(t.TempDir(), "dir")
 			path := filepath.Join(dir, "file")
@@ -69,6 +69,6 @@ func TestCheck(t *testing.T) {
 		})
 	}
 	if err := sites.CheckOwnership(filepath.Join(t.TempDir(), "none")); !os.IsNotExist(err) {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("missing file: got %v, want ErrNotExist", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -25,7 +26,7 @@ type FileError struct {
 	Line int    // starts at 1; 0 if the error is about the whole file
 	Col  int    // starts at 1; 0 if unknown
 	Site string // name of the affected site; may be empty
-	Text string // description of the error and of its fix
+	Text string // description of the error, followed by any hints
 }
 
 func (e *FileError) Error() string {
@@ -74,24 +75,24 @@ func Read(path string, rules Rules) (*File, error) {
 
 // readFile returns the content of a sites file, or a [*FileError].
 func readFile(path string) ([]byte, error) {
-	whole := func(text string) error { return &FileError{File: path, Text: text} }
+	fileError := func(text string) error { return &FileError{File: path, Text: text} }
 	f, err := os.Open(path)
 	if err != nil {
 		if errors.Is(err, os.ErrNotExist) {
-			return nil, whole("no such sites file")
+			return nil, fileError("no such sites file")
 		}
-		return nil, whole(cmp.Or(errors.Unwrap(err), err).Error())
+		return nil, fileError(cmp.Or(errors.Unwrap(err), err).Error())
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err == nil && info.IsDir() {
-		return nil, whole("is a directory, want a sites file such as " + filepath.Join(path, "sites.toml"))
+		return nil, fileError(hint.Add("is a directory, not a sites file", "name a file, such as "+filepath.Join(path, "sites.toml")))
 	}
 	data, err := io.ReadAll(io.LimitReader(f, MaxSitesFile+1))
 	if err != nil {
-		return nil, whole(cmp.Or(errors.Unwrap(err), err).Error())
+		return nil, fileError(cmp.Or(errors.Unwrap(err), err).Error())
 	}
 	if len(data) > MaxSitesFile {
-		return nil, whole(fmt.Sprintf("is larger than %d bytes", MaxSitesFile))
+		return nil, fileError(fmt.Sprintf("is larger than %d bytes", MaxSitesFile))
 	}
 	return data, nil
 }
@@ -228,6 +229,21 @@ func (r *sitesReader) errorf(path []string, site, format string, args ...any) {
 	r.errs = append(r.errs, &FileError{File: source, Line: r.lineOf(path), Site: site, Text: fmt.Sprintf(format, args...)})
 }
 
+// hintf adds a hint to the latest error.
+func (r *sitesReader) hintf(format string, args ...any) {
+	last := r.errs[len(r.errs)-1]
+	last.Text = hint.Add(last.Text, fmt.Sprintf(format, args...))
+}
+
+// suggest returns a hint for an unknown name: the most similar known name, or else all of them. The
+// plural argument describes the names, such as "keys".
+func suggest(name, plural string, known []string) string {
+	if near := format.Nearest(name, known); near != "" {
+		return fmt.Sprintf("did you mean %q?", near)
+	}
+	return fmt.Sprintf("use one of the %s %s", plural, strings.Join(known, ", "))
+}
+
 // misplacedf is like errorf, for a key that does not apply to its site.
 func (r *sitesReader) misplacedf(path []string, site, format string, args ...any) {
 	r.misplaced = append(r.misplaced, path[len(path)-1])
@@ -248,11 +264,12 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	top := []string{"site", "defaults", "dialect"}
 	for _, key := range slices.Sorted(maps.Keys(tree)) {
 		if !slices.Contains(top, key) {
-			hint := format.DidYouMean(key, top)
-			if hint == "" {
-				hint = "; want [defaults], [site.NAME] and [dialect.NAME] tables"
+			r.errorf([]string{key}, "", "unknown key %q", key)
+			if near := format.Nearest(key, top); near != "" {
+				r.hintf("did you mean %q?", near)
+			} else {
+				r.hintf("put each key under [defaults], [site.NAME] or [dialect.NAME]")
 			}
-			r.errorf([]string{key}, "", "unknown key %q%s", key, hint)
 		}
 	}
 	dialects := r.dialects(tree["dialect"])
@@ -262,13 +279,15 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 		if t, ok := v.(map[string]any); ok {
 			r.table([]string{"defaults"}, "", t, &defaults, true)
 		} else {
-			r.errorf([]string{"defaults"}, "", `"defaults" is a table; write [defaults]`)
+			r.errorf([]string{"defaults"}, "", `"defaults" must be a table`)
+			r.hintf("write [defaults]")
 		}
 	}
 
 	for _, key := range hubKeys {
 		if d, _ := tree["defaults"].(map[string]any); d != nil && d[key] != nil && defaults.NoHub {
-			r.errorf([]string{"defaults", key}, "", `%q is about a hub, and hub = "none" says that there is none; keep one of them`, key)
+			r.errorf([]string{"defaults", key}, "", `%q configures a hub, but hub = "none" disables the hub`, key)
+			r.hintf("remove one of the two keys")
 		}
 	}
 	var sites []*Site
@@ -276,25 +295,27 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	tables, ok := tree["site"].(map[string]any)
 	switch {
 	case tree["site"] != nil && !ok:
-		r.errorf([]string{"site"}, "", `"site" is a table of sites; write [site.NAME]`)
+		r.errorf([]string{"site"}, "", `"site" must be a table of sites`)
+		r.hintf("write [site.NAME]")
 	case len(tables) == 0:
-		r.errorf(nil, "", "no site; write for example\n\n    [site.cluster]\n    url = \"ssh://me@head.example.org\"\n")
+		r.errorf(nil, "", "the file defines no site")
+		r.hintf(`run zorilla sites add HOST, or write [site.NAME] with url = "ssh://me@head.example.org" below it`)
 	case len(tables) > MaxSites:
-		r.errorf([]string{"site"}, "", "%d sites, at most %d are possible", len(tables), MaxSites)
+		r.errorf([]string{"site"}, "", "the file has %d sites, but the limit is %d", len(tables), MaxSites)
 	}
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		path := []string{"site", name}
 		if !validSiteName(name) {
-			hint := ""
+			r.errorf(path, "", "invalid site name %q: a name has at most %d lower-case letters, digits and inner hyphens", name, maxSiteName)
 			if _, isTable := tables[name].(map[string]any); !isTable {
-				hint = "; write [site.NAME] above the keys of a site"
+				r.hintf("write [site.NAME] above the keys of a site")
 			}
-			r.errorf(path, "", "site name %q: want 1 to 32 of a-z, 0-9 and -, with - inside only%s", name, hint)
 			continue
 		}
 		t, ok := tables[name].(map[string]any)
 		if !ok {
-			r.errorf(path, "", "%q is not a table; write [site.NAME] above the keys of a site", name)
+			r.errorf(path, "", "%q is not a table", name)
+			r.hintf("write [site.NAME] above the keys of a site")
 			continue
 		}
 		base := defaults
@@ -316,7 +337,7 @@ func (r *sitesReader) site(s Site, t map[string]any) *Site {
 	s.Setup, s.Native = slices.Clone(s.Setup), slices.Clone(s.Native)
 	before := len(r.errs)
 	r.table(path, s.Name, t, &s, false)
-	r.whole(path, t, &s)
+	r.checkCombination(path, t, &s)
 	if r.rules.Site != nil && len(r.errs) == before {
 		if err := r.rules.Site(&s); err != nil {
 			r.errorf(path, s.Name, "%v", err)
@@ -325,15 +346,17 @@ func (r *sitesReader) site(s Site, t map[string]any) *Site {
 	return &s
 }
 
-// whole runs the checks that involve several keys of a site.
-func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
+// checkCombination runs the checks that involve several keys of a site.
+func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site) {
 	_, one := t["url"]
 	_, many := t["urls"]
 	switch {
 	case one && many:
-		r.errorf(append(path, "urls"), s.Name, `both "url" and "urls"; keep one of them`)
+		r.errorf(append(path, "urls"), s.Name, `both "url" and "urls" are set`)
+		r.hintf("remove one of the two keys")
 	case !one && !many:
-		r.errorf(path, s.Name, `no "url"; write for example url = "ssh://me@head.example.org"`)
+		r.errorf(path, s.Name, `the key "url" is missing`)
+		r.hintf(`add, for example, url = "ssh://me@head.example.org"`)
 	}
 	if len(s.URLs) == 0 {
 		return
@@ -347,15 +370,18 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 			other.Kind = r.rules.Kind(u)
 		}
 		if other.isLocal() != s.isLocal() {
-			r.errorf(append(path, "urls"), s.Name, "%q is this machine and the others are not; make two sites of them", "local:")
+			r.errorf(append(path, "urls"), s.Name, "%q is this machine, but the other URLs are remote", "local:")
+			r.hintf("define two sites")
 			break
 		}
 		if other.Kind.MakesHosts && !s.Kind.MakesHosts {
-			r.errorf(append(path, "urls"), s.Name, "%q is a cloud; make a site of its own of it", u.Redacted())
+			r.errorf(append(path, "urls"), s.Name, "%q is a cloud, but the first URL is not", u.Redacted())
+			r.hintf("define a separate site for the cloud")
 			break
 		}
 		if other.Kind.Queue != s.Kind.Queue {
-			r.errorf(append(path, "urls"), s.Name, "%q and %q lead to different queueing systems; make two sites of them", s.URLs[0].Redacted(), u.Redacted())
+			r.errorf(append(path, "urls"), s.Name, "%q and %q have different schedulers", s.URLs[0].Redacted(), u.Redacted())
+			r.hintf("define two sites")
 			break
 		}
 	}
@@ -370,19 +396,23 @@ func (r *sitesReader) whole(path []string, t map[string]any, s *Site) {
 		r.notBatch(path, t, s)
 	}
 	if _, here := t["use"]; here && (s.isLocal() || s.hasQueue()) {
-		r.misplacedf(append(path, "use"), s.Name, `"use" is for hosts that others use too: a queueing system gives what nobody else has, and this machine what is asked`)
+		r.misplacedf(append(path, "use"), s.Name, `"use" applies only to remote hosts without a scheduler`)
+		r.hintf("remove the key")
 	}
 	if _, here := t["cache"]; here && (s.isLocal() || s.hasQueue()) && !s.KeepsFiles() {
-		r.misplacedf(append(path, "cache"), s.Name, `"cache" is for hosts that you log in to, and for a queue whose "scratch" and "shared" name the same directory; remove it, or set these`)
+		r.misplacedf(append(path, "cache"), s.Name, `"cache" applies only to remote hosts, and to clusters where "scratch" and "shared" are the same directory`)
+		r.hintf("remove the key, or set those two keys")
 	}
 	if s.isLocal() && len(s.Hosts) > 0 {
-		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" are reached through a site's host; a "local:" site has none, give those hosts sites of their own`)
+		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" does not apply to a "local:" site`)
+		r.hintf("define a separate site for each host")
 	}
 	if len(s.Hosts) > 0 && s.Pilots > 0 && s.Pilots < len(s.Hosts) {
-		r.errorf(append(path, "pilots"), s.Name, "%d %s for %d hosts; leave out \"pilots\" for one on each host", s.Pilots, format.Plural(s.Pilots, "pilot"), len(s.Hosts))
+		r.errorf(append(path, "pilots"), s.Name, "the site has only %d %s for %d hosts", s.Pilots, format.Plural(s.Pilots, "pilot"), len(s.Hosts))
+		r.hintf(`remove "pilots" to get one on each host`)
 	}
 	if s.Slots > 0 && s.Cores > 0 && s.Slots > s.Cores {
-		r.errorf(append(path, "slots"), s.Name, "%d slots on %d cores; want at most a slot per core", s.Slots, s.Cores)
+		r.errorf(append(path, "slots"), s.Name, "the site has %d slots on %d cores, but the limit is one slot per core", s.Slots, s.Cores)
 	}
 }
 
@@ -398,11 +428,13 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 		switch at := append(path, key); {
 		case !here:
 		case s.isLocal():
-			r.misplacedf(at, s.Name, `%q is about a hub, and a "local:" site has none`, key)
+			r.misplacedf(at, s.Name, `%q configures a hub, but a "local:" site has no hub`, key)
 		case none:
-			r.misplacedf(at, s.Name, `%q is about a hub, and hub = "none" says that there is none; keep one of them`, key)
+			r.misplacedf(at, s.Name, `%q configures a hub, but hub = "none" disables the hub`, key)
+			r.hintf("remove one of the two keys")
 		default:
-			r.misplacedf(at, s.Name, `%q is about a hub, and [defaults] say hub = "none"; write hub = "auto" here to have one`, key)
+			r.misplacedf(at, s.Name, `%q configures a hub, but hub = "none" in [defaults] disables the hub`, key)
+			r.hintf(`add hub = "auto" to this site`)
 		}
 	}
 	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
@@ -413,7 +445,8 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 	for _, key := range append([]string{"hub", "keep", "shared"}, hubKeys...) {
 		if _, ok := t[key]; ok {
-			r.misplacedf(append(path, key), s.Name, "%q needs a head node, and %s: sites have none; remove it", key, s.URLs[0].Scheme)
+			r.misplacedf(append(path, key), s.Name, "%q needs a head node, but %s: sites have none", key, s.URLs[0].Scheme)
+			r.hintf("remove the key")
 		}
 	}
 	s.NoHub, s.Keep, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, false, "", 0, 0, ""
@@ -422,7 +455,8 @@ func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 // batch checks a site that has a queueing system.
 func (r *sitesReader) batch(path []string, s *Site) {
 	if len(s.Hosts) > 0 {
-		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" cannot be chosen where a queueing system does; write pilots = %d, and "constraint" for what they must have`, len(s.Hosts))
+		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" does not apply to a site with a scheduler, which chooses the nodes`)
+		r.hintf(`write pilots = %d, and select the kind of node with "constraint"`, len(s.Hosts))
 	}
 }
 
@@ -431,7 +465,8 @@ func (r *sitesReader) batch(path []string, s *Site) {
 func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 	for _, key := range slices.Sorted(maps.Keys(queueKeys)) {
 		if _, ok := t[key]; ok {
-			r.misplacedf(append(path, key), s.Name, "%q is for sites with a queueing system, such as slurm+%s://: %s", key, s.URLs[0].Scheme, queueKeys[key])
+			r.misplacedf(append(path, key), s.Name, "%q applies only to sites with a scheduler, such as slurm+%s://", key, s.URLs[0].Scheme)
+			r.hintf("%s", cmp.Or(queueKeys[key], "remove the key, or add the scheduler to the URL"))
 		}
 	}
 	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", gat.Array, ""
@@ -442,7 +477,7 @@ func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
 func tomlProblem(err error) string {
 	text := strings.TrimPrefix(err.Error(), "toml: ")
 	if strings.Contains(text, "already exists") || strings.Contains(text, "already defined") {
-		return text + "; every site needs a name of its own, every key comes once"
+		return hint.Add(text, "give each site a unique name, and set each key only once")
 	}
-	return "not TOML: " + text
+	return "invalid TOML: " + text
 }

@@ -329,7 +329,7 @@ var keys = []Key{
 		Default: "the scheduler's default queue",
 		For:     forQueues,
 		Doc:     "The queue (in Slurm, the partition) to which pilots are submitted.",
-		read:    func(f *siteField, s *Site) { s.Queue = f.word("short") },
+		read:    func(f *siteField, s *Site) { s.Queue = f.name("short") },
 	},
 	{
 		Name:    "account",
@@ -338,7 +338,7 @@ var keys = []Key{
 		Default: "your default account",
 		For:     forQueues,
 		Doc:     "The account or project that the scheduler charges.",
-		read:    func(f *siteField, s *Site) { s.Account = f.word("physics") },
+		read:    func(f *siteField, s *Site) { s.Account = f.name("physics") },
 	},
 	{
 		Name:    "constraint",
@@ -347,7 +347,7 @@ var keys = []Key{
 		Default: "any node",
 		For:     forQueues,
 		Doc:     "The features that nodes must have, in the scheduler's syntax.",
-		read:    func(f *siteField, s *Site) { s.Constraint = f.word("haswell") },
+		read:    func(f *siteField, s *Site) { s.Constraint = f.name("haswell") },
 	},
 	{
 		Name:    "shape",
@@ -375,7 +375,7 @@ var keys = []Key{
 		Default: "none",
 		For:     forQueues,
 		Doc:     "Extra flags for the scheduler's submit command, which follow Zorilla's own. For Globus GRAM these are RSL attributes.",
-		read:    func(f *siteField, s *Site) { s.Native = f.words() },
+		read:    func(f *siteField, s *Site) { s.Native = f.flags() },
 	},
 	{
 		Name:    "shared",
@@ -474,7 +474,7 @@ var keys = []Key{
 		Default: "the newest Debian image",
 		For:     ForCloud,
 		Doc:     "The machine image. It must be Linux with cloud-init, and free of charge.",
-		read:    func(f *siteField, s *Site) { s.Cloud.Image = f.word("ami-0123456789abcdef0") },
+		read:    func(f *siteField, s *Site) { s.Cloud.Image = f.name("ami-0123456789abcdef0") },
 	},
 	{
 		Name:    "subnet",
@@ -510,7 +510,7 @@ var keys = []Key{
 		Default: "the default profile",
 		For:     ForCloud,
 		Doc:     "The profile in ~/.aws whose credentials are used.",
-		read:    func(f *siteField, s *Site) { s.Cloud.Profile = f.word("lab") },
+		read:    func(f *siteField, s *Site) { s.Cloud.Profile = f.name("lab") },
 	},
 	{
 		Name:    "endpoint",
@@ -519,6 +519,6 @@ var keys = []Key{
 		Default: "Amazon's endpoint for the region",
 		For:     ForCloud,
 		Doc:     "The address of another provider's EC2 API. It requires allow, type, price and image.",
-		read:    func(f *siteField, s *Site) { s.Cloud.Endpoint = f.word("https://cloud.example.org") },
+		read:    func(f *siteField, s *Site) { s.Cloud.Endpoint = f.name("https://cloud.example.org") },
 	},
 }

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -177,7 +177,8 @@ func Find(dir, flag string) (path string, err error) {
 	here := format.PathIn(dir, fileName)
 	if _, err := os.Lstat(here); err == nil {
 		if err := CheckOwnership(here); err != nil {
-			return "", fmt.Errorf("%s was not read, because it has commands that would run as you: %w; if you trust it, write --sites %s", here, err, here)
+			return "", hint.Errorf(fmt.Errorf("%s was not read, because it is not safe to run its commands: %w", here, err),
+				"if you trust the file, add --sites %s", here)
 		}
 		return here, nil
 	}
@@ -212,7 +213,7 @@ func Select(sites []*Site, names []string) ([]*Site, error) {
 	}
 	for _, n := range names {
 		if !slices.Contains(known, n) {
-			return nil, fmt.Errorf("no site %q%s; there is %s", n, format.DidYouMean(n, known), strings.Join(known, ", "))
+			return nil, hint.Errorf(fmt.Errorf("no site %q", n), "%s", suggest(n, "sites", known))
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(sites), func(s *Site) bool { return !slices.Contains(names, s.Name) }), nil

@@ -18,11 +18,11 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// rules know some schemes and refuse ports, as a backend might, and dialects
-// whose patterns are wrong.
+// rules imitate the backends: they reject unknown schemes, port 0, and dialects with invalid patterns.
 var rules = sites.Rules{
 	URL: func(u *url.URL) error {
 		switch {
@@ -45,7 +45,7 @@ var rules = sites.Rules{
 			return &gat.DialectError{Key: "job", Err: err}
 		}
 		if d.Name == "slurm" {
-			return errors.New("there is one already")
+			return errors.New("the name is taken")
 		}
 		return nil
 	},
@@ -128,133 +128,121 @@ func TestParseSitesErrors(t *testing.T) {
 		dialect = "[dialect.lsf]\nsubmit = \"bsub < {script}\"\nstatus = \"bjobs {ids}\"\ncancel = \"bkill {ids}\"\n" +
 			"id = \"<([0-9]+)>\"\njob = \"(?P<id>.*)\"\nstates = {PEND = \"queued\"}\n"
 	)
-	for _, tt := range []struct{ name, file, want string }{
-		{"empty", "", `sites.toml: no site; write for example`},
-		{"not TOML", "[site.a\n", `sites.toml:1:8: not TOML: expected`},
-		{"binary", "\x7fELF\x02", `sites.toml:1:1: not TOML: `},
-		{"duplicate site", ok + "\n" + ok, `sites.toml:4:2: table a already exists; every site needs a name of its own, every key comes once`},
-		{"duplicate key", ok + "slots = 1\nslots = 2\n", `sites.toml:4:1: key slots is already defined; every site needs a name of its own, every key comes once`},
-		{"unknown key", ok + "slts = 4\n", `sites.toml:3: site "a": unknown key "slts"; did you mean "slots"?`},
-		{"swapped letters", ok + "mmeory = \"1GB\"\n", `sites.toml:3: site "a": unknown key "mmeory"; did you mean "memory"?`},
-		{"key like no other", ok + "wibble = 4\n", `sites.toml:3: site "a": unknown key "wibble"; known are account, after, `},
-		{"unknown table", ok + "[sites.b]\n", `sites.toml:3: unknown key "sites"; did you mean "site"?`},
-		{"stray key", "url = \"local:\"\n" + ok, `sites.toml:1: unknown key "url"; want [defaults], [site.NAME] and [dialect.NAME] tables`},
-		{"key of a cloud", ok + "idle = \"5m\"\n", `sites.toml:3: site "a": "idle" is for sites that cost money`},
-		{"key of a queue", ok + "queue = \"short\"\n", `sites.toml:3: site "a": "queue" is for sites with a queueing system, such as slurm+local://: there is no queue to choose`},
-		{"core hours elsewhere", "[site.a]\nurl = \"ssh://h\"\nmax_core_hours = 3\n", `sites.toml:3: site "a": "max_core_hours" is for sites with a queueing system, such as slurm+ssh://: nobody counts core hours there; walltime bounds`},
-		{"shared elsewhere", "[site.a]\nurl = \"ssh://h\"\nshared = \"none\"\n", `sites.toml:3: site "a": "shared" is for sites with a queueing system`},
-		{"gpus", ok + "gpus = 65\n", `sites.toml:3: site "a": gpus: 65 is out of range; want 1 to 64`},
-		{"name with space", "[site.\"a b\"]\nurl = \"local:\"\n", `sites.toml:1: site name "a b": want 1 to 32 of a-z, 0-9 and -`},
-		{"upper case", "[site.DAS]\nurl = \"local:\"\n", `sites.toml:1: site name "DAS": want`},
-		{"long name", "[site." + strings.Repeat("a", 33) + "]\nurl = \"local:\"\n", `want 1 to 32`},
-		{"site without name", "[site]\nurl = \"local:\"\n", `sites.toml:2: "url" is not a table; write [site.NAME] above the keys of a site`},
-		{"no url", "[site.a]\nslots = 1\n", `sites.toml:1: site "a": no "url"; write for example url = "ssh://me@head.example.org"`},
-		{"both urls", ok + "urls = [\"local:\"]\n", `sites.toml:3: site "a": both "url" and "urls"; keep one of them`},
-		{"unknown scheme", "[site.a]\nurl = \"shh://me@h\"\n", `sites.toml:2: site "a": url: "shh://me@h" has the unknown scheme "shh"; known are local, ssh`},
-		{"backend's complaint", "[site.a]\nurls = [\n\"ssh://me@h\",\n\"ssh://me@h:0\"]\n", `sites.toml:4: site "a": urls: port 0: want 1 to 65535`},
-		{"no scheme", "[site.a]\nurl = \"me@h\"\n", `sites.toml:2: site "a": url: "me@h" has no scheme; write for example "ssh://me@h"`},
-		{"not a URL", "[site.a]\nurl = \"ssh://me:secret@h:x\"\n", `sites.toml:2: site "a": url: not a URL; write for example ssh://me@head.example.org`},
-		{"url not text", "[site.a]\nurl = 3\n", `sites.toml:2: site "a": url: is a number, want text in quotes; write url = "ssh://me@head.example.org"`},
-		{"list item", "[site.a]\nurls = [\"local:\",\n 7]\n", `sites.toml:3: site "a": urls: item 2 is a number, want text in quotes`},
-		{"no unit", ok + "memory = \"4\"\n", `sites.toml:3: site "a": memory: "4" has no unit`},
-		{"size without quotes", ok + "memory = 4\n", `sites.toml:3: site "a": memory: is a number, want text in quotes; write memory = "4GB"`},
-		{"unknown unit", ok + "disk = \"4gigs\"\n", `disk: "4gigs" has the unknown unit "gigs"`},
-		{"tiny memory", ok + "memory = \"4kB\"\n", `memory: "4kB" is less than 1 MiB`},
-		{"time without unit", ok + "walltime = \"90\"\n", `"90m"`},
-		{"bad time", ok + "walltime = \"1:30\"\n", `"1m30s"`},
-		{"negative time", ok + "after = \"-2m\"\n", `"-2m"`},
-		{"short lease", ok + "lease = \"1s\"\n", `lease: "1s" is too short; want at least 10s`},
-		{"zero slots", ok + "slots = 0\n", `slots: 0 is out of range; want 1 to 4096`},
-		{"many slots", ok + "slots = 4097\n", `slots: 4097 is out of range`},
-		{"fraction", ok + "pilots = 1.5\n", `pilots: is a fraction, want a whole number without quotes; write pilots = 4`},
-		{"more slots than cores", ok + "slots = 4\ncores = 2\n", `sites.toml:3: site "a": 4 slots on 2 cores`},
-		{"keep in quotes", ok + "keep = \"yes\"\n", `keep: is text; write keep = true or keep = false`},
-		{"hub", ok + "hub = \"maybe\"\n", `hub: "maybe" is unknown; write hub = "auto" (the default) or hub = "none"`},
-		{"use", ok + "use = \"some\"\n", `use: "some" is unknown; write use = "free" (the default`},
-		{"use of a queue", queue + "use = \"all\"\n", `sites.toml:3: site "a": "use" is for hosts that others use too`},
-		{"relative scratch", ok + "scratch = \"$TMPDIR\"\n", `scratch: "$TMPDIR": want an absolute path other than /; variables are not expanded`},
-		{"root as scratch", ok + "scratch = \"//\"\n", `scratch: "//": want an absolute path other than /`},
-		{"local with hosts", ok + "hosts = [\"x\"]\n", `sites.toml:3: site "a": "hosts" are reached through a site's host; a "local:" site has none`},
-		{"open range", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[1-4\"]\n", `"]"`},
-		{"backward range", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[4-1]\"]\n", `"4-1"`},
-		{"giant range", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[1-4000]\", \"m[1-999999999]\"]\n", " 96 "},
-		{"many ranges", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[1-99]m[1-99]\"]\n", `m[1-99]"`},
-		{"same host", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n1\", \"n[1-2]\"]\n", `hosts: "n1" comes twice`},
-		{"bad host", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"-oProxyCommand=x\"]\n", `hosts: "-oProxyCommand=x" is not a host`},
-		{"host port", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n:99999\"]\n", `hosts: "n:99999" has the port "99999", want 1 to 65535`},
-		{"fewer pilots than hosts", "[site.a]\nurl = \"ssh://h\"\npilots = 1\nhosts = [\"n[1-2]\"]\n", `1 pilot for 2 hosts`},
-		{"local among others", "[site.a]\nurls = [\"ssh://h\", \"local:\"]\n", `"local:" is this machine and the others are not; make two sites of them`},
-		{"url in defaults", "[defaults]\nurl = \"local:\"\n" + ok, `sites.toml:2: "url" belongs to a site; write it under [site.NAME]`},
-		{"defaults not a table", "defaults = 1\n" + ok, `sites.toml:1: "defaults" is a table; write [defaults]`},
-		{"hosts of a queue", queue + "hosts = [\"n[1-3]\"]\n", `sites.toml:3: site "a": "hosts" cannot be chosen where a queueing system does; write pilots = 3, and "constraint" for what they must have`},
-		{"what a backend cannot", "[site.a]\nurl = \"sge+ssh://h\"\nshape = \"multi\"\n", `sites.toml:1: site "a": no jobs of several nodes`},
-		{"two queueing systems", "[site.a]\nurls = [\"slurm+ssh://h\", \"sge+ssh://h\"]\n", `sites.toml:2: site "a": "slurm+ssh://h" and "sge+ssh://h" lead to different queueing systems; make two sites of them`},
-		{"queue or not", "[site.a]\nurls = [\"slurm+ssh://h\", \"ssh://h\"]\n", `"slurm+ssh://h" and "ssh://h" lead to different queueing systems`},
-		{"shape", queue + "shape = \"round\"\n", `sites.toml:3: site "a": shape: "round" is unknown; write shape = "array" (`},
-		{"shape not text", queue + "shape = 3\n", `sites.toml:3: site "a": shape: is a number, want text in quotes; write shape = "array"`},
-		{"empty queue", queue + "queue = \"\"\n", `sites.toml:3: site "a": queue: is empty; write queue = "short", or leave it out`},
-		{"flag as queue", queue + "queue = \"--hold\"\n", `queue: "--hold" begins with "-"; write the name alone, and flags under "native"`},
-		{"two accounts", queue + "account = \"a b\"\n", `account: "a b": want at most 255 characters, none of them white space`},
-		{"line in constraint", queue + "constraint = \"a\\nb\"\n", `constraint: "a\nb": want at most 255 characters, none of them white space`},
-		{"line in native", queue + "native = [\"a\\nb\"]\n", `native: "a\nb" is empty or holds control characters`},
-		{"native number", queue + "native = [\"-p\",\n4]\n", `sites.toml:4: site "a": native: item 2 is a number, want text in quotes`},
-		{"much native", queue + "native = [" + strings.Repeat("\"--x\",", 65) + "]\n", `native: is more than 64 flags or 4 KiB`},
-		{"relative shared", queue + "shared = \"~/zorilla\"\n", `shared: "~/zorilla": want the absolute path of a directory that head node and compute nodes share, or "none"`},
-		{"no core hours", queue + "max_core_hours = 0\n", `max_core_hours: 0 is out of range; want more than 0`},
-		{"odd core hours", queue + "max_core_hours = nan\n", `max_core_hours: NaN is out of range`},
-		{"core hours as text", queue + "max_core_hours = \"5h\"\n", `max_core_hours: is text, want a number without quotes; write max_core_hours = 100`},
-		{"short queue timeout", queue + "queue_timeout = \"1s\"\n", `queue_timeout: "1s" is too short; want at least 10s`},
-		{"exclusive", queue + "exclusive = 1\n", `exclusive: is a number; write exclusive = true or exclusive = false`},
+	for _, tt := range []struct{ name, file string }{
+		{"empty", ""},
+		{"not TOML", "[site.a\n"},
+		{"binary", "\x7fELF\x02"},
+		{"duplicate site", ok + "\n" + ok},
+		{"duplicate key", ok + "slots = 1\nslots = 2\n"},
+		{"unknown key", ok + "slts = 4\n"},
+		{"swapped letters", ok + "mmeory = \"1GB\"\n"},
+		{"key without a near match", ok + "wibble = 4\n"},
+		{"unknown table", ok + "[sites.b]\n"},
+		{"stray key", "url = \"local:\"\n" + ok},
+		{"key of a cloud", ok + "idle = \"5m\"\n"},
+		{"key of a queue", ok + "queue = \"short\"\n"},
+		{"core hours elsewhere", "[site.a]\nurl = \"ssh://h\"\nmax_core_hours = 3\n"},
+		{"shared elsewhere", "[site.a]\nurl = \"ssh://h\"\nshared = \"none\"\n"},
+		{"gpus", ok + "gpus = 65\n"},
+		{"name with space", "[site.\"a b\"]\nurl = \"local:\"\n"},
+		{"upper case", "[site.DAS]\nurl = \"local:\"\n"},
+		{"long name", "[site." + strings.Repeat("a", 33) + "]\nurl = \"local:\"\n"},
+		{"site without name", "[site]\nurl = \"local:\"\n"},
+		{"no url", "[site.a]\nslots = 1\n"},
+		{"both urls", ok + "urls = [\"local:\"]\n"},
+		{"unknown scheme", "[site.a]\nurl = \"shh://me@h\"\n"},
+		{"error from the backend", "[site.a]\nurls = [\n\"ssh://me@h\",\n\"ssh://me@h:0\"]\n"},
+		{"no scheme", "[site.a]\nurl = \"me@h\"\n"},
+		{"not a URL", "[site.a]\nurl = \"ssh://me:secret@h:x\"\n"},
+		{"url not text", "[site.a]\nurl = 3\n"},
+		{"list item", "[site.a]\nurls = [\"local:\",\n 7]\n"},
+		{"no unit", ok + "memory = \"4\"\n"},
+		{"size without quotes", ok + "memory = 4\n"},
+		{"unknown unit", ok + "disk = \"4gigs\"\n"},
+		{"tiny memory", ok + "memory = \"4kB\"\n"},
+		{"time without unit", ok + "walltime = \"90\"\n"},
+		{"bad time", ok + "walltime = \"1:30\"\n"},
+		{"negative time", ok + "after = \"-2m\"\n"},
+		{"short lease", ok + "lease = \"1s\"\n"},
+		{"zero slots", ok + "slots = 0\n"},
+		{"many slots", ok + "slots = 4097\n"},
+		{"fraction", ok + "pilots = 1.5\n"},
+		{"more slots than cores", ok + "slots = 4\ncores = 2\n"},
+		{"keep in quotes", ok + "keep = \"yes\"\n"},
+		{"hub", ok + "hub = \"maybe\"\n"},
+		{"use", ok + "use = \"some\"\n"},
+		{"use of a queue", queue + "use = \"all\"\n"},
+		{"relative scratch", ok + "scratch = \"$TMPDIR\"\n"},
+		{"root as scratch", ok + "scratch = \"//\"\n"},
+		{"local with hosts", ok + "hosts = [\"x\"]\n"},
+		{"open range", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[1-4\"]\n"},
+		{"backward range", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[4-1]\"]\n"},
+		{"giant range", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[1-4000]\", \"m[1-999999999]\"]\n"},
+		{"many ranges", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n[1-99]m[1-99]\"]\n"},
+		{"same host", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n1\", \"n[1-2]\"]\n"},
+		{"bad host", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"-oProxyCommand=x\"]\n"},
+		{"host port", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n:99999\"]\n"},
+		{"fewer pilots than hosts", "[site.a]\nurl = \"ssh://h\"\npilots = 1\nhosts = [\"n[1-2]\"]\n"},
+		{"local among others", "[site.a]\nurls = [\"ssh://h\", \"local:\"]\n"},
+		{"url in defaults", "[defaults]\nurl = \"local:\"\n" + ok},
+		{"defaults not a table", "defaults = 1\n" + ok},
+		{"hosts of a queue", queue + "hosts = [\"n[1-3]\"]\n"},
+		{"unsupported shape", "[site.a]\nurl = \"sge+ssh://h\"\nshape = \"multi\"\n"},
+		{"two queueing systems", "[site.a]\nurls = [\"slurm+ssh://h\", \"sge+ssh://h\"]\n"},
+		{"queue or not", "[site.a]\nurls = [\"slurm+ssh://h\", \"ssh://h\"]\n"},
+		{"shape", queue + "shape = \"round\"\n"},
+		{"shape not text", queue + "shape = 3\n"},
+		{"empty queue", queue + "queue = \"\"\n"},
+		{"flag as queue", queue + "queue = \"--hold\"\n"},
+		{"two accounts", queue + "account = \"a b\"\n"},
+		{"line in constraint", queue + "constraint = \"a\\nb\"\n"},
+		{"line in native", queue + "native = [\"a\\nb\"]\n"},
+		{"native number", queue + "native = [\"-p\",\n4]\n"},
+		{"too many native flags", queue + "native = [" + strings.Repeat("\"--x\",", 65) + "]\n"},
+		{"relative shared", queue + "shared = \"~/zorilla\"\n"},
+		{"no core hours", queue + "max_core_hours = 0\n"},
+		{"odd core hours", queue + "max_core_hours = nan\n"},
+		{"core hours as text", queue + "max_core_hours = \"5h\"\n"},
+		{"short queue timeout", queue + "queue_timeout = \"1s\"\n"},
+		{"exclusive", queue + "exclusive = 1\n"},
 
-		{"dialects not tables", "dialect = 1\n" + ok, `sites.toml:1: "dialect" is a table of dialects; write [dialect.NAME]`},
-		{"dialect not a table", "[dialect]\nlsf = 1\n" + ok, `sites.toml:2: "lsf" is not a table; write [dialect.NAME] above the keys of a dialect`},
-		{"dialect's name", "[dialect.\"l+f\"]\n" + ok, `sites.toml:1: dialect name "l+f": want 1 to 32 of a-z, 0-9 and -, a letter first; it becomes part of URLs`},
-		{"dialect with digit", "[dialect.9pm]\n" + ok, `dialect name "9pm": want`},
-		{"dialect's key", dialect + "cancle = \"x\"\n" + ok, `sites.toml:8: dialect "lsf": unknown key "cancle"; did you mean "cancel"?`},
-		{"half a dialect", "[dialect.lsf]\nsubmit = \"bsub\"\n" + ok, `sites.toml:1: dialect "lsf": no "job"`},
-		{"dialect's pattern", strings.Replace(dialect, "(?P<id>.*)", "(", 1) + ok, `sites.toml:6: dialect "lsf": job: error parsing regexp`},
-		{"known dialect", strings.Replace(dialect, "lsf", "slurm", 1) + ok, `sites.toml:1: dialect "slurm": there is one already`},
-		{"dialect's states", strings.Replace(dialect, "{PEND = \"queued\"}", "\"PEND\"", 1) + ok, `sites.toml:7: states: is text, want a table of texts; write states = {PEND = "queued"}`},
-		{"dialect's state", dialect + "[dialect.lsf.env]\nGAT_JOB = \"x\"\nGAT_CORES = 4\n" + ok, `sites.toml:10: env: GAT_CORES is a number, want text in quotes; write GAT_JOB = "$LSB_JOBID"`},
-		{"empty template", strings.Replace(dialect, "\"bkill {ids}\"", "\" \"", 1) + ok, `sites.toml:4: cancel: is empty`},
-		{"directive of two lines", dialect + "directives = [\"a\\nb\"]\n" + ok, `sites.toml:8: directives: "a\nb": want one line in each text`},
-		{"inline", "site.a = {url = \"local:\", slots = \"x\"}\n", `sites.toml:1: site "a": slots: is text, want a whole number`},
+		{"dialects not tables", "dialect = 1\n" + ok},
+		{"dialect not a table", "[dialect]\nlsf = 1\n" + ok},
+		{"dialect's name", "[dialect.\"l+f\"]\n" + ok},
+		{"dialect with digit", "[dialect.9pm]\n" + ok},
+		{"dialect's key", dialect + "cancle = \"x\"\n" + ok},
+		{"incomplete dialect", "[dialect.lsf]\nsubmit = \"bsub\"\n" + ok},
+		{"dialect's pattern", strings.Replace(dialect, "(?P<id>.*)", "(", 1) + ok},
+		{"known dialect", strings.Replace(dialect, "lsf", "slurm", 1) + ok},
+		{"dialect's states", strings.Replace(dialect, "{PEND = \"queued\"}", "\"PEND\"", 1) + ok},
+		{"dialect's state", dialect + "[dialect.lsf.env]\nGAT_JOB = \"x\"\nGAT_CORES = 4\n" + ok},
+		{"empty template", strings.Replace(dialect, "\"bkill {ids}\"", "\" \"", 1) + ok},
+		{"directive of two lines", dialect + "directives = [\"a\\nb\"]\n" + ok},
+		{"inline", "site.a = {url = \"local:\", slots = \"x\"}\n"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			parsed, err := sites.Parse("sites.toml", []byte(tt.file), rules)
 			if err == nil {
 				t.Fatalf("no error but %d sites from:\n%s", len(parsed.List), tt.file)
 			}
-			if !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("got\n  %v\nwant\n  %s\nfrom:\n%s", err, tt.want, tt.file)
-			}
+			golden.Check(t, "", err)
 			if strings.Contains(err.Error(), "secret") {
-				t.Errorf("the error tells a password: %v", err)
+				t.Errorf("the error reveals a password: %v", err)
 			}
 			if _, ok := errors.AsType[*sites.FileError](err); !ok {
-				t.Errorf("error %T is no FileError", err)
+				t.Errorf("error %T is not a FileError", err)
 			}
 		})
 	}
 }
 
-// All that is wrong is reported at once, in the order of the lines.
+// Parse reports all errors at once, in line order.
 func TestParseSitesReportsAll(t *testing.T) {
 	_, err := sites.Parse("f", []byte("[site.b]\nslts = 1\nmemory = \"x\"\n[site.a]\nurl = \"local:\"\nkeep = 1\n"), rules)
-	want := strings.Join([]string{
-		`f:1: site "b": no "url"; write for example url = "ssh://me@head.example.org"`,
-		`f:2: site "b": unknown key "slts"; did you mean "slots"?`,
-		`f:3: site "b": memory: "x" is not a size`,
-		"hint: write a number and a unit, such as 512MiB or 4GB",
-		`f:6: site "a": keep: is a number; write keep = true or keep = false`,
-	}, "\n")
-	if err == nil || err.Error() != want {
-		t.Errorf("got\n%v\nwant\n%s", err, want)
-	}
+	golden.Check(t, "", err)
 }
 
-// What concerns queueing systems only is read where there is one, and
-// what [defaults] say of it does not concern others.
+// Scheduler keys in [defaults] apply only to the sites that have a scheduler.
 func TestParseSitesQueues(t *testing.T) {
 	got, err := sites.Parse("sites.toml", []byte(`
 [defaults]
@@ -346,7 +334,7 @@ func FuzzParseSites(f *testing.F) {
 		}
 		for _, s := range parsed.List {
 			if s.Kind.Queue == "" && (s.Queue+s.Shared != "" || len(s.Native) > 0) || s.MaxCoreHours < 0 || s.QueueTimeout < 0 {
-				t.Errorf("what is a queueing system's is at another site: %+v", s)
+				t.Errorf("a site without a scheduler has scheduler settings: %+v", s)
 			}
 			if len(s.URLs) == 0 || len(s.Hosts) > sites.MaxHosts || s.Lease < 0 || s.Memory < 0 {
 				t.Errorf("invalid site accepted: %+v", s)
@@ -357,25 +345,17 @@ func FuzzParseSites(f *testing.F) {
 
 func TestReadSites(t *testing.T) {
 	dir := t.TempDir()
-	for _, tt := range []struct{ path, want string }{
-		{filepath.Join(dir, "none.toml"), "none.toml: no such sites file"},
-		{dir, dir + ": is a directory, want a sites file such as"},
-	} {
-		_, err := sites.Read(tt.path, sites.Rules{})
-		if err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("Read(%q) = %v, want %s", tt.path, err, tt.want)
-		}
-	}
 	big := filepath.Join(dir, "big.toml")
 	if err := os.WriteFile(big, make([]byte, sites.MaxSitesFile+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sites.Read(big, sites.Rules{}); err == nil || !strings.Contains(err.Error(), "is larger than") {
-		t.Errorf("too large a file: %v", err)
+	for name, path := range map[string]string{"missing": filepath.Join(dir, "none.toml"), "directory": dir, "too large": big} {
+		_, err := sites.Read(path, sites.Rules{})
+		golden.Check(t, name, err)
 	}
 }
 
-// Hosts behind a site's own take every form of address that its url takes.
+// The key hosts accepts every form of address that url accepts.
 func TestHostForms(t *testing.T) {
 	for in, want := range map[string]string{
 		"n1": "n1", "me@n1": "me@n1", "n1:2222": "n1:2222", "me@n1:2222": "me@n1:2222", "10.0.0.7": "10.0.0.7",
@@ -386,7 +366,7 @@ func TestHostForms(t *testing.T) {
 		got, err := sites.Parse("sites.toml", []byte(fmt.Sprintf("[site.a]\nurl = \"ssh://h\"\nhosts = [%q]\n", in)), rules)
 		switch {
 		case want == "" && err == nil:
-			t.Errorf("%q was taken, as %q", in, got.List[0].Hosts)
+			t.Errorf("%q was accepted as %q", in, got.List[0].Hosts)
 		case want != "" && err != nil:
 			t.Errorf("%q: %v", in, err)
 		case want != "" && got.List[0].Hosts[0] != want:
@@ -404,7 +384,7 @@ func TestFindSites(t *testing.T) {
 		t.Errorf("found %q, %v where there is none", p, err)
 	}
 	if p, err := sites.Find("", "x.toml"); err != nil || p != "x.toml" {
-		t.Errorf("the flag was not taken: %q, %v", p, err)
+		t.Errorf("the flag was ignored: %q, %v", p, err)
 	}
 	user, err := os.UserConfigDir()
 	if err != nil {
@@ -434,11 +414,11 @@ func TestFindSites(t *testing.T) {
 	if err := os.Chmod("sites.toml", 0o666); err != nil {
 		t.Fatal(err)
 	}
-	if p, err := sites.Find("", ""); err == nil || !strings.Contains(err.Error(), "write --sites sites.toml") {
-		t.Errorf("got %q, %v; want a file that all may write refused", p, err)
+	if p, err := sites.Find("", ""); err == nil || !strings.Contains(err.Error(), "--sites sites.toml") {
+		t.Errorf("got %q, %v; want an error for a world-writable file", p, err)
 	}
 	if p, err := sites.Find("", "sites.toml"); err != nil || p != "sites.toml" {
-		t.Errorf("got %q, %v; want what is named", p, err)
+		t.Errorf("got %q, %v; want the file from the flag", p, err)
 	}
 }
 
@@ -448,9 +428,8 @@ func TestSelectSites(t *testing.T) {
 	if err != nil || len(got) != 2 || got[0].Name != "a" || got[1].Name != "c" {
 		t.Errorf("selected %v, %v", got, err)
 	}
-	if _, err := sites.Select(list, []string{"bea"}); err == nil || err.Error() != `no site "bea"; did you mean "bee"?; there is a, bee, c` {
-		t.Errorf("unknown site: %v", err)
-	}
+	_, err = sites.Select(list, []string{"bea"})
+	golden.Check(t, "", err)
 }
 
 func TestByteOrderMark(t *testing.T) {

@@ -9,21 +9,22 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// schemed matches arguments that are URLs. It does not match "host:22".
-var schemed = lazyregexp.New(`^[A-Za-z][A-Za-z0-9+.-]*:(//|$)`)
+// urlPattern matches arguments that are URLs. It does not match "host:22".
+var urlPattern = lazyregexp.New(`^[A-Za-z][A-Za-z0-9+.-]*:(//|$)`)
 
 // IsURL reports whether a command-line argument is a URL rather than a name.
-func IsURL(word string) bool { return schemed.MatchString(word) }
+func IsURL(arg string) bool { return urlPattern.MatchString(arg) }
 
 // FromURL returns the site that a URL describes, like a table in the sites file with no key other than
 // url. The site has no name yet; see [NameTyped].
 func FromURL(text string, rules Rules) (*Site, error) {
 	u, err := url.Parse(text)
 	if err != nil { // the parser's error repeats the URL, which may contain a password
-		return nil, errors.New("not a URL; write for example ssh://me@head.example.org")
+		return nil, hint.Errorf(errors.New("the value is not a URL"), "write, for example, ssh://me@head.example.org")
 	}
 	if rules.URL != nil {
 		if err := rules.URL(u); err != nil {
@@ -118,6 +119,6 @@ func siteName(host string) string {
 	return name
 }
 
-func cut(name string, most int) string {
-	return strings.TrimRight(name[:min(len(name), most)], "-")
+func cut(name string, limit int) string {
+	return strings.TrimRight(name[:min(len(name), limit)], "-")
 }

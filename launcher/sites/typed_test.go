@@ -17,7 +17,7 @@ func TestIsURL(t *testing.T) {
 	}
 }
 
-// Sites that were typed have names of their own, that nodes can have.
+// Sites from the command line get unique, valid names.
 func TestNameTyped(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ urls, want []string }{
@@ -42,7 +42,7 @@ func TestNameTyped(t *testing.T) {
 			got = append(got, s.Name)
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%q are called %q, want %q", c.urls, got, c.want)
+			t.Errorf("names of %q = %q, want %q", c.urls, got, c.want)
 		}
 	}
 }

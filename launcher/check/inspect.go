@@ -17,25 +17,26 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// surroundings records the host's memory, clock offset and network properties.
-func (c *SiteCheck) surroundings(s surroundings) {
+// recordProperties records the host's memory, clock offset and network properties.
+func (c *SiteCheck) recordProperties(s hostProperties) {
 	c.Memory, c.Outbound = s.memory, s.outbound
 	c.ClockOffset = s.offset.Round(100 * time.Millisecond).Seconds()
-	if off := s.offset.Round(time.Second); off.Abs() > clockSlack {
-		c.note("its clock is %v off; runs do not mind", off)
+	if off := s.offset.Round(time.Second); off.Abs() > maxClockOffset {
+		c.note("the host's clock is off by %v, which does not affect runs", off)
 	}
-	way, why, _ := strings.Cut(s.network, " ")
-	c.Network = way
+	method, why, _ := strings.Cut(s.network, " ")
+	c.Network = method
 	if why != "" {
-		c.note("a job cannot have a network of its own there: %s; with several sites, -n needs --network host", why)
+		c.note("%s", hint.Add(fmt.Sprintf("jobs cannot have a private network on this host: %s", why),
+			"add --network host to a run with -n that uses several sites"))
 	}
 	if s.outbound == "none" {
-		c.note("it has no route to everywhere: programs there reach other sites through zorilla only")
+		c.note("the host has no default route, so its programs can reach other sites only through zorilla")
 	}
 }
 
 // inUse records the cores and GPUs that are already in use. By default, runs do not use them.
-func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
+func (c *SiteCheck) inUse(site *sites.Site, s hostProperties) {
 	c.Busy = float64(s.busy) / 1000
 	traits := provision.TraitsOf(site)
 	if !traits.Remote || !traits.LoginRunsPilots {
@@ -60,13 +61,13 @@ func (c *SiteCheck) inUse(site *sites.Site, s surroundings) {
 	}
 }
 
-// surroundings holds the properties of a host other than its scratch space.
-type surroundings struct {
+// hostProperties holds the properties of a host other than its scratch space.
+type hostProperties struct {
 	memory   int64
 	home     string
 	homeFS   string          // file system type of the home directory
 	missing  bool            // the configured shared directory does not exist
-	locked   bool            // the configured shared directory is not writable
+	readOnly bool            // the configured shared directory is not writable
 	offset   time.Duration   // how far the host's clock is ahead of the local one
 	outbound string          // see [SiteCheck]
 	network  string          // the private network method, or "none" and a reason
@@ -74,9 +75,9 @@ type surroundings struct {
 	gpus     map[string]bool // whether each GPU is in use, by index
 }
 
-// parseSurroundings parses the output of check.sh. The argument asked is the local time at which the
+// parseProperties parses the output of check.sh. The argument asked is the local time at which the
 // script was started.
-func parseSurroundings(out []byte, asked time.Time) (s surroundings) {
+func parseProperties(out []byte, asked time.Time) (s hostProperties) {
 	for line := range strings.Lines(string(out)) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
 		switch key {
@@ -105,7 +106,7 @@ func parseSurroundings(out []byte, asked time.Time) (s surroundings) {
 		case "missing":
 			s.missing = true
 		case "readonly":
-			s.locked = true
+			s.readOnly = true
 		}
 	}
 	return s
@@ -114,8 +115,8 @@ func parseSurroundings(out []byte, asked time.Time) (s surroundings) {
 // parseClock parses seconds since 1970. The fraction is optional, because not every date command prints
 // one.
 func parseClock(text string) (time.Time, bool) {
-	whole, fraction, _ := strings.Cut(text, ".")
-	sec, err := strconv.ParseInt(whole, 10, 64)
+	seconds, fraction, _ := strings.Cut(text, ".")
+	sec, err := strconv.ParseInt(seconds, 10, 64)
 	if err != nil {
 		return time.Time{}, false
 	}
@@ -126,38 +127,38 @@ func parseClock(text string) (time.Time, bool) {
 	return time.Unix(sec, ns), true
 }
 
-// glance is the parsed output of glanceScript.
-type glance struct {
-	facts    host.Facts
-	factsErr error // why no pilot can run on the host
-	around   surroundings
-	python   string
-	javas    []JavaCheck
-	modules  []string
-	javaErr  error
+// inspection is the parsed output of inspectScript.
+type inspection struct {
+	facts      host.Facts
+	factsErr   error // why no pilot can run on the host
+	properties hostProperties
+	python     string
+	javas      []JavaCheck
+	modules    []string
+	javaErr    error
 }
 
-// look inspects a host with a single command. Results that arrived before an error remain valid.
-func look(ctx context.Context, h *host.Host, site *sites.Site) (g glance, err error) {
+// inspect inspects a host with a single command. Results that arrived before an error remain valid.
+func inspect(ctx context.Context, h *host.Host, site *sites.Site) (g inspection, err error) {
 	shared := ""
 	if site.Shared != "none" {
 		shared = site.Shared
 	}
 	began := time.Now()
-	out, err := h.Script(ctx, glanceScript(), nil, site.Scratch, shared, strings.Join(site.Setup, "\n"))
+	out, err := h.Script(ctx, inspectScript(), nil, site.Scratch, shared, strings.Join(site.Setup, "\n"))
 	_, rest, _ := strings.Cut("\n"+string(out), "\n== around\n")
 	around, rest, _ := strings.Cut(rest, "\n== host\n")
 	about, java, asked := strings.Cut(rest, "\n== java\n")
 	// The script reads the clock first, so the offset is accurate to one round trip.
-	g.around = parseSurroundings([]byte(around+"\n"), began)
+	g.properties = parseProperties([]byte(around+"\n"), began)
 	if about == "" && err != nil {
-		return g, fmt.Errorf("look at the host: %w", err)
+		return g, fmt.Errorf("inspect the host: %w", err)
 	}
 	if g.facts, g.factsErr = host.ParseFacts([]byte(about + "\n")); g.factsErr == nil {
 		g.factsErr = g.facts.ScratchError(h.Name)
 	}
 	if g.factsErr != nil {
-		g.factsErr = fmt.Errorf("look at the host: %w", g.factsErr)
+		g.factsErr = fmt.Errorf("inspect the host: %w", g.factsErr)
 	}
 	g.python = parsePython(java)
 	g.javas, g.modules, g.javaErr = parseJava(java, asked, err)
@@ -187,11 +188,11 @@ func parseJava(out string, asked bool, err error) (found []JavaCheck, modules []
 		case "module":
 			modules = append(modules, value)
 		case "setup":
-			return found, modules, &setupError{cmp.Or(err, errors.New("the shell ended"))}
+			return found, modules, &setupError{cmp.Or(err, errors.New("the shell exited"))}
 		}
 	}
 	if !asked && err == nil {
-		err = errors.New("the answer is cut off")
+		err = errors.New("the output of the check is incomplete")
 	}
 	return found, modules, err
 }
@@ -200,7 +201,7 @@ func parseJava(out string, asked bool, err error) (found []JavaCheck, modules []
 type setupError struct{ err error }
 
 func (e *setupError) Error() string {
-	return "a line of setup failed: " + e.err.Error() + " (try the lines there by hand, and mend setup in the sites file)"
+	return hint.Add("a line of setup failed: "+e.err.Error(), "run the setup lines on the host by hand, and correct the one that fails")
 }
 func (e *setupError) Unwrap() error { return e.err }
 
@@ -210,21 +211,21 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 	_, failed := errors.AsType[*setupError](err)
 	switch {
 	case failed && provision.TraitsOf(site).LoginRunsPilots:
-		c.wrong("%v", err)
+		c.fail("%v", err)
 	case failed:
-		c.warn("%v; where the pilots run it may work", err)
+		c.warn("on the login host, which may differ from the compute nodes: %v", err)
 	case err != nil:
-		c.warn("look for java: %v", err)
+		c.warn("search for java: %v", err)
 	case len(c.Java) > 0:
 	default:
-		text := "java: none in JAVA_HOME, PATH and /usr/lib/jvm, and no module that brings it"
+		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm"
 		if len(c.JavaModules) > 0 {
-			text = fmt.Sprintf(`java: none in JAVA_HOME, PATH and /usr/lib/jvm; setup = ["module load %s"] brings it`, c.JavaModules[0])
+			text = hint.Add(text, fmt.Sprintf("add --set '%s.setup=module load %s'", site.Name, c.JavaModules[0]))
 		}
 		// The check does not run shell startup files, because they may start an agent that only a pilot
 		// would clean up.
 		if provision.IsRemote(site) {
-			text += "; workers also have what your start files there (~/.bashrc) add, which sites check --deep sees"
+			text = hint.Add(text, "to include the programs that ~/.bashrc adds, run zorilla sites check --deep")
 		}
 		c.note("%s", text)
 	}

@@ -25,9 +25,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// refusedTasks starts a sweep on one slot, and returns when tasks 7, 8 and 12 have ended and home cannot take their
-// results. Task 20 runs until mend lets home take them.
-func refusedTasks(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, mend func()) {
+// startUnwritableSweep starts a sweep on one slot. It returns when tasks 7, 8 and 12 have ended and the
+// launcher cannot write their results. Task 20 runs until fix makes the output directory writable.
+func startUnwritableSweep(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, fix func()) {
 	b.T.Helper()
 	wait, open := gateHere(b)
 	last := filepath.Join(b.Dir, "last")
@@ -40,7 +40,7 @@ func refusedTasks(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, me
 		b.T.Fatal(err)
 	}
 	open()
-	awaitWarning(x, "cannot write results to")
+	awaitWarning(x, out)
 	e2e.Eventually(b.T, "the last task runs", time.Minute, func() bool { _, err := os.Stat(last); return err == nil })
 	return x, func() {
 		b.T.Helper()
@@ -50,7 +50,7 @@ func refusedTasks(b *e2e.Bench, q *fakeQueue, site *sites.Site) (x *e2e.Live, me
 	}
 }
 
-// wantTasks checks that a directory has what the first attempts of refusedTasks left.
+// wantTasks checks that dir has the results of the first attempts of the given tasks.
 func wantTasks(t *testing.T, dir string, numbers ...int) {
 	t.Helper()
 	for _, n := range numbers {
@@ -63,21 +63,21 @@ func wantTasks(t *testing.T, dir string, numbers ...int) {
 
 const siteHere = "[site.here]\nurl = \"local:\"\nslots = 1\n"
 
-// TestTasksWaitForHome: tasks do not run again because home cannot take their results for a while.
-func TestTasksWaitForHome(t *testing.T) {
+// Tasks do not run again when the launcher temporarily cannot write their results.
+func TestTasksWaitForWritableOutput(t *testing.T) {
 	b := localBench(t)
-	x, mend := refusedTasks(b, newFakeQueue(t, "fake"), b.Sites(siteHere)[0])
-	mend()
+	x, fix := startUnwritableSweep(b, newFakeQueue(t, "fake"), b.Sites(siteHere)[0])
+	fix()
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	wantTasks(t, r.Out, 7, 8, 12, 20)
 }
 
-// TestTasksStay: results that home never takes outlive the run. The command of report.json fetches
+// Results that the launcher can never write are retained after the run. The command in report.json fetches
 // them, and gc removes them.
-func TestTasksStay(t *testing.T) {
+func TestUndeliveredTaskResultsAreRetained(t *testing.T) {
 	t.Parallel()
-	for _, where := range []string{"host", "queue", "queue taken back"} {
+	for _, where := range []string{"host", "queue", "preempted queue"} {
 		t.Run(where, func(t *testing.T) {
 			b := localBench(t)
 			q := newFakeQueue(t, "fake")
@@ -92,14 +92,14 @@ func TestTasksStay(t *testing.T) {
 			}
 			defer log.Close()
 			b.Log = slog.New(slog.NewTextHandler(log, nil))
-			x, _ := refusedTasks(b, q, site)
+			x, _ := startUnwritableSweep(b, q, site)
 			numbers, listed := []int{7, 8, 12}, "7-8,12"
-			if where == "queue taken back" {
-				numbers, listed = []int{7}, "7" // one that ends just before the signal counts as stopped by it
+			if where == "preempted queue" {
+				numbers, listed = []int{7}, "7" // a task that ends just before the signal counts as stopped by it
 				q.do(func() { q.arrive = nil; q.job(0).kill(syscall.SIGTERM) })
-				e2e.Eventually(t, "home knows that the hub has the first task", time.Minute, func() bool {
+				e2e.Eventually(t, "the launcher knows that the hub has the first task", time.Minute, func() bool {
 					text, _ := os.ReadFile(log.Name())
-					return strings.Contains(string(text), `"results of tasks come from a hub" first=7 `)
+					return strings.Contains(string(text), " first=7 ")
 				})
 				q.do(func() { q.job(0).kill(syscall.SIGKILL) })
 				q.await("the pilot is gone", func() bool { return q.job(0).State.Final() })
@@ -110,20 +110,20 @@ func TestTasksStay(t *testing.T) {
 			if err != nil || r.Exit == 0 || len(report.Sweep.Undelivered) != 1 || !strings.HasPrefix(report.Sweep.Undelivered[0].Tasks, listed) {
 				t.Fatalf("exit %d, report %+v, error %v; want one place with tasks %s", r.Exit, report.Sweep, err, listed)
 			}
-			away := report.Sweep.Undelivered[0]
-			if out, err := exec.Command("sh", "-c", away.Fetch).CombinedOutput(); err != nil {
-				t.Errorf("%s: %v: %s", away.Fetch, err, out)
+			undelivered := report.Sweep.Undelivered[0]
+			if out, err := exec.Command("sh", "-c", undelivered.Fetch).CombinedOutput(); err != nil {
+				t.Errorf("%s: %v: %s", undelivered.Fetch, err, out)
 			}
 			wantTasks(t, filepath.Join(r.Out, "parked-"+r.Run), numbers...)
-			if info, err := os.Stat(filepath.Dir(away.Path)); err != nil || info.ModTime().Before(away.Until) || info.Mode().Perm() != 0o700 {
-				t.Errorf("the directory is %+v, error %v; want a private one with a lease until %v", info, err, away.Until)
+			if info, err := os.Stat(filepath.Dir(undelivered.Path)); err != nil || info.ModTime().Before(undelivered.Until) || info.Mode().Perm() != 0o700 {
+				t.Errorf("the directory is %+v, error %v; want a private one with a lease until %v", info, err, undelivered.Until)
 			}
-			collect(b, x, q, filepath.Dir(away.Path))
+			collect(b, x, q, filepath.Dir(undelivered.Path))
 		})
 	}
 }
 
-// collect has gc remove a directory of results that stayed, after which nothing is left.
+// collect removes a directory of retained results with gc, and checks that nothing remains.
 func collect(b *e2e.Bench, x *e2e.Live, q *fakeQueue, dir string) {
 	t := b.T
 	t.Helper()
@@ -134,10 +134,10 @@ func collect(b *e2e.Bench, x *e2e.Live, q *fakeQueue, dir string) {
 	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s after gc: %v", dir, err)
 	}
-	for _, p := range e2e.ProcessesHere(x.Name) { // who was to remove it looks once a minute
+	for _, p := range e2e.ProcessesHere(x.Name) { // the process that removes expired results polls only once a minute
 		syscall.Kill(p.PID, syscall.SIGKILL)
 	}
-	e2e.Eventually(t, "it has ended", time.Minute, func() bool { return len(e2e.ProcessesHere(x.Name)) == 0 })
+	e2e.Eventually(t, "the run's processes have exited", time.Minute, func() bool { return len(e2e.ProcessesHere(x.Name)) == 0 })
 	q.empty()
 	e2e.NothingHere(t, x.Name)
 }

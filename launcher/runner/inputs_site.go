@@ -7,14 +7,15 @@ import (
 	"path"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// checkAway validates the inputs that are stored at sites.
-func (j *jobRun) checkAway() error {
+// checkSiteInputs validates the inputs that are stored at sites.
+func (j *jobRun) checkSiteInputs() error {
 	n := 0
 	for _, in := range j.job.Inputs {
 		if in.Site == "" {
@@ -25,7 +26,7 @@ func (j *jobRun) checkAway() error {
 		}
 		n++
 		if n > wire.MaxSiteInputs {
-			return fmt.Errorf("more than %d inputs lie at sites; name the directories that they are in", wire.MaxSiteInputs)
+			return hint.Errorf(fmt.Errorf("more than %d inputs are stored at sites", wire.MaxSiteInputs), "pass their parent directories to --input")
 		}
 	}
 	return nil
@@ -64,7 +65,8 @@ func (j *jobRun) export(ctx context.Context, in workload.Input) error {
 	j.events.Emit(record.Noted{Site: in.Site, Text: "reading " + in.Src})
 	outside, err := j.exports.Add(ctx, j.session.Hubs(), in.Site, in.Src, path.Clean(in.Dst))
 	if outside != "" && len(j.cfg.Sites) > 1 {
-		j.events.Emit(record.Warned{Site: in.Site, Text: fmt.Sprintf("workers at other sites do not get the links that lead out of %s: %s; name their targets with --input", in.Src, outside)})
+		j.events.Emit(record.Warned{Site: in.Site, Text: hint.Add(fmt.Sprintf("workers at other sites do not get the symbolic links that point outside %s: %s", in.Src, outside),
+			"add --input for each target")})
 	}
 	if _, ok := errors.AsType[*session.Refusal](err); ok {
 		return &usageError{err}
