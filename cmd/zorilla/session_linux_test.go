@@ -187,7 +187,7 @@ func TestSessionInAQueue(t *testing.T) {
 	u.does("zorilla down", "is down")
 	das.NoLeftovers(t)
 
-	u.does("echo 'max_core_hours = 0.005' >>sites.toml && zorilla up", "an hour at a time")
+	u.does("echo 'max_core_hours = 0.005' >>sites.toml && zorilla up", "one hour at a time")
 	u.does("while zorilla run -q sleep 2; do echo ran; done", "(?s)ran.*max_core_hours")
 	u.does("zorilla down", "is down")
 	das.NoLeftovers(t)
