@@ -78,19 +78,19 @@ func printCheck(out io.Writer, s check.SiteCheck, verbose bool) {
 	if verbose {
 		notes = s.Notes
 	}
-	if !verbose && len(s.Wrong)+len(notes)+len(s.Behind) == 0 && s.Queue == nil && s.Probe == nil {
+	if !verbose && len(s.Problems)+len(notes)+len(s.InnerHosts) == 0 && s.Queue == nil && s.Probe == nil {
 		return
 	}
 	fmt.Fprintln(out)
 	printWrapped(out, "", headingOf(s))
-	for _, text := range s.Wrong {
+	for _, text := range s.Problems {
 		printWrapped(out, "  ", "not usable: "+text)
 	}
 	if s.Queue != nil && len(s.Queue.Queues) > 0 {
 		printQueues(out, s.Queue.Queues)
 	}
-	if n := len(s.Behind); n > 0 {
-		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.Behind), n, format.Plural(n, "host"))
+	if n := len(s.InnerHosts); n > 0 {
+		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.InnerHosts), n, format.Plural(n, "host"))
 	}
 	if verbose {
 		printDetails(out, s)

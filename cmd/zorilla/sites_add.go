@@ -132,7 +132,7 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 	if err != nil {
 		return nil, &usageError{err: err}
 	}
-	if entry.Look && c.Bool("no-check") {
+	if entry.Detect && c.Bool("no-check") {
 		err := fmt.Errorf("--no-check needs a URL, because only a login shows whether %s has a scheduler", address)
 		return nil, &usageError{err: hint.Errorf(err, "write %s or slurm+%[1]s", entry.URL)}
 	}
@@ -172,12 +172,12 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 			return exitStatus(record.ExitInterrupted)
 		}
 		if !found.Usable {
-			return &failure{fmt.Errorf("site %s was not added: %s", entry.Name, strings.Join(found.Wrong, "\n")), exitUnusable}
+			return &failure{fmt.Errorf("site %s was not added: %s", entry.Name, strings.Join(found.Problems, "\n")), exitUnusable}
 		}
 		for _, text := range found.Warnings {
 			screen.Printf("warning: %s", text)
 		}
-		entry.Look, entry.Comments = false, factsOf(found, time.Now())
+		entry.Detect, entry.Comments = false, factsOf(found, time.Now())
 		printWrapped(out, "", "found "+summaryOf(found))
 	}
 
@@ -199,8 +199,8 @@ type interview struct {
 // complete implements [check.Options.Complete]. It records the scheduler in the entry, and chooses the
 // queue and the account unless they are set.
 func (v *interview) complete(ctx context.Context, site *sites.Site, q *check.QueueCheck) (*sites.Site, error) {
-	if v.entry.Look {
-		v.entry.URL, v.entry.Look = site.URLs[0].String(), false
+	if v.entry.Detect {
+		v.entry.URL, v.entry.Detect = site.URLs[0].String(), false
 	}
 	if len(q.Queues) > 0 {
 		printWrapped(v.out, "", schedulerOf(q)+" has these queues:")

@@ -57,10 +57,10 @@ const (
 
 // SiteCheck is the result of checking one site. The check leaves nothing behind there.
 type SiteCheck struct {
-	Site   string   `json:"site"`
-	Usable bool     `json:"usable"`
-	Wrong  []string `json:"wrong,omitempty"` // reasons why the site is not usable
-	Notes  []string `json:"notes,omitempty"` // further information for the user, one sentence each
+	Site     string   `json:"site"`
+	Usable   bool     `json:"usable"`
+	Problems []string `json:"wrong,omitempty"` // reasons why the site is not usable
+	Notes    []string `json:"notes,omitempty"` // further information for the user, one sentence each
 
 	// Warnings are those Notes that the user may have to act on. The other notes are details.
 	Warnings []string `json:"warnings,omitempty"`
@@ -105,9 +105,9 @@ type SiteCheck struct {
 	Java        []JavaCheck `json:"java,omitempty"`
 	JavaModules []string    `json:"java_modules,omitempty"` // environment modules that provide Java
 
-	Behind []HostCheck `json:"hosts,omitempty"` // inner hosts, reached through the login host
-	Queue  *QueueCheck `json:"queue,omitempty"` // nil if the site has no queueing system
-	Probe  *ProbeCheck `json:"probe,omitempty"` // report of the probe worker, if one was sent
+	InnerHosts []HostCheck `json:"hosts,omitempty"` // inner hosts, reached through the login host
+	Queue      *QueueCheck `json:"queue,omitempty"` // nil if the site has no queueing system
+	Probe      *ProbeCheck `json:"probe,omitempty"` // report of the probe worker, if one was sent
 }
 
 // JavaCheck is one Java runtime.
@@ -218,7 +218,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 // fail marks the site as unusable and records the reason.
 func (c *SiteCheck) fail(format string, args ...any) {
 	c.Usable = false
-	c.Wrong = append(c.Wrong, flatten(fmt.Sprintf(format, args...)))
+	c.Problems = append(c.Problems, flatten(fmt.Sprintf(format, args...)))
 }
 
 // note records a detail.
@@ -254,7 +254,7 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 		return
 	}
 	needed := []string{cmp.Or(c.Platform, host.UsualPlatform)}
-	for _, h := range c.Behind {
+	for _, h := range c.InnerHosts {
 		needed = append(needed, h.Platform)
 	}
 	for _, platform := range pilotPlatforms {
@@ -307,7 +307,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	c.URL, c.By = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
 	if site.Look {
-		if site, err = site.Looked(ctx, g); err != nil {
+		if site, err = site.DetectScheduler(ctx, g); err != nil {
 			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
 			return c
 		}
@@ -348,7 +348,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	if traits.Remote {
 		wg.Go(func() { c.Forwarding = forwarding(ctx, g) })
 	}
-	wg.Go(func() { c.Behind = checkInnerHosts(ctx, g, site) })
+	wg.Go(func() { c.InnerHosts = checkInnerHosts(ctx, g, site) })
 	var public error
 	if site.Public != "" {
 		wg.Go(func() { public = host.DialPublic(ctx, o.Dial, site.Public) })
@@ -500,18 +500,18 @@ func checkInnerHost(ctx context.Context, g *gat.Site, site *sites.Site, name str
 // reportInnerHosts adds notes for the inner hosts that failed. The site is unusable if all of them failed.
 func (c *SiteCheck) reportInnerHosts() {
 	bad := 0
-	for i, h := range c.Behind {
+	for i, h := range c.InnerHosts {
 		if h.Error == "" {
 			continue
 		}
-		c.Behind[i].Error = strings.Join(strings.Fields(h.Error), " ")
+		c.InnerHosts[i].Error = strings.Join(strings.Fields(h.Error), " ")
 		bad++
 		if bad <= 3 {
 			c.warn("host %s: %s", h.Host, h.Error)
 		}
 	}
 	switch {
-	case bad > 0 && bad == len(c.Behind):
+	case bad > 0 && bad == len(c.InnerHosts):
 		c.fail("none of the %d hosts can be used", bad)
 	case bad > 3:
 		c.warn("%d more hosts cannot be used", bad-3)

@@ -55,11 +55,11 @@ func TestMissingPilot(t *testing.T) {
 	c := SiteCheck{Usable: true, URL: "ssh://lab", Platform: "linux/amd64"}
 	c.findPilots(t.Context(), amd64Only{})
 	if !c.Usable {
-		t.Errorf("a site with a pilot is not usable: %q", c.Wrong)
+		t.Errorf("a site with a pilot is not usable: %q", c.Problems)
 	}
-	c.Behind = []HostCheck{{Platform: "linux/arm64"}, {Platform: "linux/arm64"}}
+	c.InnerHosts = []HostCheck{{Platform: "linux/arm64"}, {Platform: "linux/arm64"}}
 	c.findPilots(t.Context(), amd64Only{})
-	if c.Usable || !cmp.Equal(c.Wrong, []string{"linux/arm64"}) {
-		t.Errorf("hosts without a pilot: usable %v, problems %q", c.Usable, c.Wrong)
+	if c.Usable || !cmp.Equal(c.Problems, []string{"linux/arm64"}) {
+		t.Errorf("hosts without a pilot: usable %v, problems %q", c.Usable, c.Problems)
 	}
 }

@@ -56,7 +56,7 @@ func childMain(text string) int {
 	}
 	o := runner.Config{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
 	Impatient(c.Lease)(&o)
-	o.Patience = c.Patience
+	o.AgentLease = c.Patience
 	o.Poll = c.Poll
 	if c.Poll > 0 {
 		o.Backends = all.Registry()

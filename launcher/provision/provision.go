@@ -182,7 +182,7 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	if err := s.login.Login(ctx); err != nil {
 		return err
 	}
-	site, err := s.request.Site.Looked(ctx, s.login.Site)
+	site, err := s.request.Site.DetectScheduler(ctx, s.login.Site)
 	if err != nil {
 		return err
 	}

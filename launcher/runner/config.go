@@ -42,7 +42,7 @@ type Config struct {
 	Lease time.Duration
 	// AgentLease is how long idle pilots and hubs live without contact to the launcher, and how long the
 	// launcher waits for an unreachable site. Zero means 10 minutes, or Lease if that is shorter.
-	Patience time.Duration
+	AgentLease time.Duration
 
 	// UploadLimit limits the bytes per second of files and packages that the launcher sends.
 	// Zero means no limit.
@@ -69,7 +69,7 @@ type Config struct {
 	Events func(record.Event)
 }
 
-func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.Patience) }
+func (cfg *Config) leases() session.Leases { return session.NewLeases(cfg.Lease, cfg.AgentLease) }
 
 // maskedCommand returns a command line without secrets, short enough for records and reports.
 func maskedCommand(argv []string) []string { return record.ShortCommand(record.MaskEnv(argv)) }

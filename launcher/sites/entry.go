@@ -36,7 +36,7 @@ type Entry struct {
 	Path     string   // the sites file, which need not exist yet
 	Name     string   // the name of the site
 	URL      string   // the value of the key url
-	Look     bool     // the host may have a scheduler that URL does not name yet; see [Site.Look]
+	Detect   bool     // the host may have a scheduler that URL does not name yet; see [Site.Look]
 	Settings []string // the other keys, in the form that [Choose] takes
 	Comments []string // facts about the site, which may contain untrusted text
 }
@@ -60,7 +60,7 @@ func NewEntry(path, name, address string) (*Entry, error) {
 		err := fmt.Errorf("invalid site name %q: a name has at most %d lower-case letters, digits and hyphens", name, maxSiteName)
 		return nil, hint.Errorf(err, "use the name %s", siteName(strings.ToLower(name)))
 	}
-	return &Entry{Path: path, Name: name, URL: site.URLs[0].String(), Look: site.Look}, nil
+	return &Entry{Path: path, Name: name, URL: site.URLs[0].String(), Detect: site.Look}, nil
 }
 
 // Site returns the site that the entry will be once it is in its file, with that file's [defaults]. The
@@ -99,7 +99,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 		return nil, err
 	}
 	for _, s := range settings {
-		if s.key.Name == "url" || s.isURL() && e.Look {
+		if s.key.Name == "url" || s.isURL() && e.Detect {
 			return nil, hint.Errorf(fmt.Errorf("%s cannot replace the address of a new site", s), "run zorilla sites add NAME URL")
 		}
 	}
@@ -111,7 +111,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 		return nil, err
 	}
 	site := f.List[len(f.List)-1]
-	site.Look = e.Look
+	site.Look = e.Detect
 	list, err := applySettings([]*Site{site}, settings, f.defined, rules)
 	if err != nil {
 		return nil, err

@@ -351,7 +351,7 @@ func applyToSite(site *Site, settings []*setting, d *definition) (*Site, []*sett
 }
 
 // deferredSettings are the settings of a host that may have a scheduler. Which of them apply is known
-// only after the login; see [Site.Looked].
+// only after the login; see [Site.DetectScheduler].
 type deferredSettings struct {
 	definition *definition
 	settings   []*setting

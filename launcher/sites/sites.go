@@ -117,7 +117,7 @@ type Site struct {
 	Line int
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]; 0 for a key from --set
 
-	// Skipped has a message for each setting that [Site.Looked] found not to apply to this site.
+	// Skipped has a message for each setting that [Site.DetectScheduler] found not to apply to this site.
 	Skipped []string
 
 	deferred *deferredSettings // nil unless Look is set and the site has settings

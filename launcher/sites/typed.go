@@ -61,11 +61,11 @@ func FromHost(text string, rules Rules) (*Site, error) {
 	return s, err
 }
 
-// Looked probes the host of a site for a queueing system (see [Site.Look]), and returns a copy of the site
+// DetectScheduler probes the host of a site for a queueing system (see [Site.Look]), and returns a copy of the site
 // with the URLs and kind that it found. The argument g must be logged in to the host. If there is a
 // queueing system, g uses it from then on. The error matches [ErrNotApplicable] if a setting turns out to
 // apply to no site.
-func (s *Site) Looked(ctx context.Context, g *gat.Site) (*Site, error) {
+func (s *Site) DetectScheduler(ctx context.Context, g *gat.Site) (*Site, error) {
 	found := *s
 	found.Look = false
 	name, err := g.FindQueue(ctx)

@@ -67,8 +67,8 @@ func (g gramGrid) runOn(sites string, hosts ...string) runner.Result {
 func TestGRAMWithOtherSites(t *testing.T) {
 	t.Parallel()
 	g := newGramGrid(t, testbed.Slurm, testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 1})
-	if c := check.Sites(t.Context(), g.Sites(g.sites("slurm"))[1:], check.Options{Access: g.Access()})[0]; len(c.Wrong) != 1 ||
-		!strings.Contains(c.Wrong[0], "public hub") || !strings.Contains(c.By, gatekeeper.User) {
+	if c := check.Sites(t.Context(), g.Sites(g.sites("slurm"))[1:], check.Options{Access: g.Access()})[0]; len(c.Problems) != 1 ||
+		!strings.Contains(c.Problems[0], "public hub") || !strings.Contains(c.By, gatekeeper.User) {
 		t.Errorf("the check of the site alone finds %+v, want only that a public hub is missing", c)
 	}
 	here, _ := os.Hostname()

@@ -41,10 +41,10 @@ func TestCheckSSH(t *testing.T) {
 			t.Errorf("site %s: %+v", name, c)
 		}
 	}
-	if c := found["cluster"]; len(c.Behind) != 2 || c.Behind[0].Error != "" || c.Behind[1].Scratch == "" {
-		t.Errorf("hosts behind: %+v", c.Behind)
+	if c := found["cluster"]; len(c.InnerHosts) != 2 || c.InnerHosts[0].Error != "" || c.InnerHosts[1].Scratch == "" {
+		t.Errorf("hosts behind: %+v", c.InnerHosts)
 	}
-	if c := found["closed"]; len(c.Behind) != 1 || c.Behind[0].Error != "" || !strings.Contains(strings.Join(c.Notes, "\n"), "does not forward") {
+	if c := found["closed"]; len(c.InnerHosts) != 1 || c.InnerHosts[0].Error != "" || !strings.Contains(strings.Join(c.Notes, "\n"), "does not forward") {
 		t.Errorf("a server that does not forward: %+v", c)
 	}
 	for name, want := range map[string][4]string{
@@ -57,7 +57,7 @@ func TestCheckSSH(t *testing.T) {
 			t.Errorf("site %s: by %q, forwarding %q, outbound %q, file system %q, clock off by %v s; want %q", name, c.By, c.Forwarding, c.Outbound, c.Kind, c.ClockOffset, want)
 		}
 	}
-	if c := found["gone"]; c.Usable || !strings.Contains(strings.Join(c.Wrong, "\n"), "log in") {
+	if c := found["gone"]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), "log in") {
 		t.Errorf("somebody unknown: %+v", c)
 	}
 	farm.NoLeftovers(t)
@@ -98,8 +98,8 @@ shared = "/nosuch"
 				t.Errorf("the probe saw %+v", p)
 			}
 			for name, want := range map[string]string{"typo": `there is no queue "nosuch"`, "lost": "/nosuch: no such directory"} {
-				if c := found[name]; c.Usable || !strings.Contains(strings.Join(c.Wrong, "\n"), want) {
-					t.Errorf("site %s: usable %v, wrong %q; want %q", name, c.Usable, c.Wrong, want)
+				if c := found[name]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), want) {
+					t.Errorf("site %s: usable %v, wrong %q; want %q", name, c.Usable, c.Problems, want)
 				}
 			}
 			for _, q := range good.Queue.Queues {
@@ -139,7 +139,7 @@ func TestCheckPolicies(t *testing.T) {
 		t.Errorf("%d logins for a look, want 1", n)
 	}
 	for name, want := range map[string]string{"none": "use the nodes of cluster2", "odd": "policy.toml"} {
-		if c := found[name]; c.Usable || c.Policy != "denied" || !strings.Contains(strings.Join(c.Wrong, "\n"), want) {
+		if c := found[name]; c.Usable || c.Policy != "denied" || !strings.Contains(strings.Join(c.Problems, "\n"), want) {
 			t.Errorf("site %s: %+v", name, c)
 		}
 	}

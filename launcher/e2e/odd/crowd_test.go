@@ -146,7 +146,7 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 		if c.Usable {
 			checked++
 		} else {
-			t.Errorf("site %s: %q", c.Site, c.Wrong)
+			t.Errorf("site %s: %q", c.Site, c.Problems)
 		}
 	}
 	wantNoneRefused(t, farm.Plain, checked)

@@ -56,7 +56,7 @@ func (w world) python(workers int, script, file string, args ...string) workload
 
 func (w world) start(j workload.Job, patience time.Duration) *e2e.Live {
 	return w.Start(j, w.sites, func(o *runner.Config) {
-		o.Patience = patience
+		o.AgentLease = patience
 		e2e.Also(o, func(e record.Event) {
 			if out, ok := e.Data.(record.OutputWritten); ok && out.Stream == record.Stderr {
 				w.T.Logf("[%d] %s", out.Rank, out.Data)
