@@ -14,9 +14,8 @@ import (
 func versionCommand(stdout *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "version",
-		Usage: "show the version of this program",
-		Description: `It is that of the source it was built from, with the platform and the version of
-Go.
+		Usage: "show the version",
+		Description: `Prints the version of Zorilla, the platform, and the version of Go.
 
 Exit status: 0.`,
 		Action: func(c *cli.Context) error {
@@ -65,8 +64,9 @@ func manCommand(stdout *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "man",
 		Usage: "print the manual page",
-		Description: `It holds what --help of all commands tells, for man(1):
+		Description: `Prints the --help text of all commands in the format of man(1).
 
+Examples:
    zorilla man | man -l -
    zorilla man > ~/.local/share/man/man1/zorilla.1
 

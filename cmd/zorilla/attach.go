@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -18,40 +19,38 @@ import (
 func attachCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "attach",
-		Usage:     "follow a run until it ends, and log in again to sites it lost",
+		Usage:     "follow a run, or take over a sweep that was killed",
 		UsageText: "[flags] [RUN]",
-		Description: `It shows what has happened and what happens, with what the workers write from now
-on, and ends with the run's exit status. Sites whose login broke are logged in
-to again; questions, such as for a code, are asked here. Ctrl-C ends only
-the following: the run goes on. Without RUN it is the newest.
+		Description: `Shows the progress of a run and its new output, until the run ends. RUN defaults to the
+newest run. Ctrl-C stops only the display. If a site's connection broke, attach logs in
+again, and asks for a password or code if necessary.
 
-When the launcher of a sweep was killed, its sites have gone on. Then attach becomes the
-launcher: it logs in, brings home what was done, runs what is missing or had failed, and
-cleans up. It rents nothing at clouds. The sweeps of a session that was killed are taken
-over one at a time, and the session ends with the last one.
+If the launcher of a sweep was killed, attach replaces it. It downloads the finished
+results, runs the missing and failed tasks, and cleans up. It starts no cloud instances.
+For details, run "zorilla help laptop".
 
 Examples:
-   zorilla attach ab12cd34
+   zorilla attach
    zorilla attach --json ab12cd34 | jq .
 
-Exit status: that of the run; 2 when there is no such run, 3 when its launcher is
-dead and none can take over, 130 for Ctrl-C.`,
+Exit status: that of the run; 2 if there is no such run; 3 if its launcher was killed and
+the run cannot be taken over; 130 if interrupted.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "write events to standard output, one JSON object per line"},
-			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "write [RANK] before the workers' lines even if nobody watches"},
-			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, DisableDefaultText: true, Usage: "tell about problems only"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "tell about every worker and pilot"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print events as JSON lines on standard output"},
+			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line of output with [RANK]"},
+			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, DisableDefaultText: true, Usage: "report only problems"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "report every pilot and worker"},
 		},
 		Action: func(c *cli.Context) error { return attach(c, stdout, stderr) },
 	}
 }
 
-// launcherStart is how long a launcher may take from locking its run to answering.
+// launcherStart is the maximum time from when a launcher locks its run until it answers requests.
 const launcherStart = 10 * time.Second
 
 func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "want at most one RUN; zorilla ps lists them")
+		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
 	state, err := openState()
 	if err != nil {
@@ -59,8 +58,8 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	info, err := chosenRun(c, state, anyRun)
 	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
-		if of, err := state.Run(info.Session); err == nil && record.Resumable(of) { // the newest run had ended before its session was killed
-			info = of
+		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) { // the newest run had ended before its session was killed
+			info = session
 		}
 	}
 	if err != nil {
@@ -83,7 +82,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
 	asker := terminal.NewAsker(screen)
-	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s goes on", info.Header.Run))
+	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s continues", info.Header.Run))
 	defer stop()
 	st, err := launcher.Status(ctx)
 	// A launcher that has just taken the run over may not answer yet.
@@ -94,7 +93,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	if errors.Is(err, record.ErrNotRunning) {
-		return tellEnded(stderr, info, true)
+		return reportEnded(stderr, info, true)
 	}
 	if err != nil {
 		return err
@@ -103,12 +102,12 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
-		Workers: st.Workers,
-		JSON:    c.Bool("json"),
-		Prefix:  c.Bool("prefix"),
-		Quiet:   c.Bool("quiet"),
-		Verbose: c.Bool("verbose"),
-		Gone:    cancel,
+		Workers:      st.Workers,
+		JSON:         c.Bool("json"),
+		Prefix:       c.Bool("prefix"),
+		Quiet:        c.Bool("quiet"),
+		Verbose:      c.Bool("verbose"),
+		OnBrokenPipe: cancel,
 	})
 	screen.Start()
 	redialled := make(chan struct{})
@@ -122,8 +121,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Printf("logging in again to %s", strings.Join(lost, ", "))
 		}
 		if err := launcher.Redial(ctx, asker.Ask); err != nil && ctx.Err() == nil {
-			screen.Printf("%v", err)
-			screen.Printf("the run goes on; \"zorilla attach %s\" tries again", info.Header.Run)
+			screen.Printf("%v", hint.Errorf(err, "the run continues; try again with zorilla attach %s", info.Header.Run))
 		}
 	}()
 	var end *record.RunEnded
@@ -133,7 +131,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		printer.Event(e)
 	}, func(pieces int64) {
-		screen.Printf("%d pieces of output were not shown: too slow; they are in %s", pieces, terminal.ShortPath(info.Header.Out))
+		screen.Printf("skipped %d pieces of output because the display was too slow; the full output is in %s", pieces, terminal.ShortPath(info.Header.Out))
 	})
 	interrupted := ctx.Err() != nil
 	cancel()
@@ -148,7 +146,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		return statusOf(end.Exit)
 	case interrupted:
-		screen.Printf("run %s goes on", info.Header.Run)
+		screen.Printf("run %s continues", info.Header.Run)
 		return exitStatus(record.ExitInterrupted)
 	case errors.Is(err, record.ErrNotRunning):
 		// The launcher died, or the run ended just now.
@@ -157,7 +155,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 				info = now
 			}
 		}
-		return tellEnded(stderr, info, true)
+		return reportEnded(stderr, info, true)
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,14 +17,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// detachedRun is a run that goes on in this process, with a site whose login needs the
-// user. Redial is what attaching does.
+// detachedRun serves a run in this process. Its only site is detached, and attach calls redial to log in
+// again.
 func detachedRun(t *testing.T, redial func(context.Context, gat.Asker) error) (stateHome string, run *record.Dir) {
 	t.Helper()
 	stateHome = t.TempDir()
@@ -42,14 +44,14 @@ func detachedRun(t *testing.T, redial func(context.Context, gat.Asker) error) (s
 	t.Cleanup(func() { server.Close() })
 	for _, d := range []record.EventData{
 		record.RunStarted{App: "app", Workers: 1, Min: 1, Sites: []string{"das"}},
-		record.SiteChanged{Site: "das", State: record.SiteDetached, Wanted: 1, Error: `"zorilla attach abcdefgh" brings it back`},
+		record.SiteChanged{Site: "das", State: record.SiteDetached, Wanted: 1, Error: "LOGIN ERROR"},
 	} {
 		run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: d})
 	}
 	return stateHome, run
 }
 
-// zorilla is a command of this program, as a process.
+// zorilla returns a command that runs this program with the given state directory.
 func zorilla(stateHome string, args ...string) *exec.Cmd {
 	self, _ := os.Executable()
 	cmd := exec.Command(self)
@@ -58,9 +60,13 @@ func zorilla(stateHome string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestAttachAsks attaches to a run from a terminal of its own: the code is asked there,
-// and is seen and kept nowhere.
-func TestAttachAsks(t *testing.T) {
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}
+
+// attach prompts for a login code on its own terminal. The code is neither echoed nor stored.
+func TestAttachPromptsForCode(t *testing.T) {
 	t.Parallel()
 	got := make(chan string, 1)
 	stateHome, run := detachedRun(t, func(ctx context.Context, ask gat.Asker) error {
@@ -68,19 +74,19 @@ func TestAttachAsks(t *testing.T) {
 		got <- code
 		return err
 	})
-	if out, err := zorilla(stateHome, "ps").CombinedOutput(); err != nil || !strings.Contains(string(out), `abcdefgh: site das: detached: "zorilla attach abcdefgh" brings it back`) {
-		t.Errorf("ps says %q, %v", out, err)
+	if out, err := zorilla(stateHome, "ps").CombinedOutput(); err != nil || !regexp.MustCompile(`abcdefgh: .*das.*LOGIN ERROR`).Match(out) {
+		t.Errorf("ps printed %q, %v; want the site's error", out, err)
 	}
 
 	user, name := terminaltest.OpenPTY(t)
-	terminal, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
+	tty, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer terminal.Close()
+	defer tty.Close()
 	var stdout, stderr bytes.Buffer
 	cmd := zorilla(stateHome, "attach", "abcdefgh")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, &stdout, &stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, &stdout, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -98,8 +104,8 @@ func TestAttachAsks(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("attach: %v\n%s", err, &stderr)
 	}
-	if !strings.Contains(stderr.String(), "logging in again to das") {
-		t.Errorf("attach said %q", &stderr)
+	if !strings.Contains(stderr.String(), " das") {
+		t.Errorf("attach printed %q; want the name of the site", &stderr)
 	}
 	for _, text := range []string{stdout.String(), stderr.String(), terminaltest.ReadUntil(t, shown, "\n")} {
 		if strings.Contains(text, "271828") {
@@ -114,8 +120,7 @@ func TestAttachAsks(t *testing.T) {
 	})
 }
 
-// TestAttachInterrupted: Ctrl-C at the question ends the attaching only, and puts the
-// terminal right.
+// Ctrl-C at a prompt ends only attach, and restores the terminal.
 func TestAttachInterrupted(t *testing.T) {
 	t.Parallel()
 	refused := make(chan error, 1)
@@ -125,14 +130,14 @@ func TestAttachInterrupted(t *testing.T) {
 		return err
 	})
 	user, name := terminaltest.OpenPTY(t)
-	terminal, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
+	tty, err := os.OpenFile(name, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer terminal.Close()
+	defer tty.Close()
 	var stderr bytes.Buffer
 	cmd := zorilla(stateHome, "attach", "abcdefgh")
-	cmd.Stdin, cmd.Stderr = terminal, &stderr
+	cmd.Stdin, cmd.Stderr = tty, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -144,13 +149,13 @@ func TestAttachInterrupted(t *testing.T) {
 		t.Error("the launcher got an answer")
 	}
 	err = cmd.Wait()
-	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != record.ExitInterrupted || !strings.Contains(stderr.String(), "goes on") {
-		t.Errorf("attach: %v, %q; want it interrupted, and the run to go on", err, &stderr)
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != record.ExitInterrupted || !strings.Contains(lastLine(stderr.String()), "abcdefgh") {
+		t.Errorf("attach: %v, %q; want an interrupt, and the name of the run that continues", err, &stderr)
 	}
 	terminaltest.WaitEcho(t, user, true)
 }
 
-// TestAttachNoTerminal: without a terminal the launcher is told so at once.
+// Without a terminal, the launcher's prompt fails immediately.
 func TestAttachNoTerminal(t *testing.T) {
 	t.Parallel()
 	stateHome, run := detachedRun(t, func(ctx context.Context, ask gat.Asker) error {
@@ -170,18 +175,17 @@ func TestAttachNoTerminal(t *testing.T) {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		stderr.WriteString(lines.Text() + "\n")
-		if strings.Contains(lines.Text(), "tries again") {
+		if strings.Contains(lines.Text(), "zorilla attach abcdefgh") {
 			run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: record.RunEnded{Outcome: record.OutcomeOK}})
 			run.Journal.Close()
 		}
 	}
-	if err := cmd.Wait(); err != nil || !strings.Contains(stderr.String(), "there is no terminal to ask on") {
+	if err := cmd.Wait(); err != nil || !strings.Contains(stderr.String(), terminal.ErrNoTerminal.Error()) {
 		t.Errorf("attach: %v, %q", err, &stderr)
 	}
 }
 
-// TestTerminalCloses: a run goes on when its terminal is closed, which is told by a signal
-// and by each write that fails; so does what follows it.
+// A run continues after its terminal is closed, although it gets SIGHUP and its writes fail.
 func TestTerminalCloses(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -200,7 +204,7 @@ func TestTerminalCloses(t *testing.T) {
 	if err != nil {
 		t.Skipf("needs a pseudo terminal: %v", err)
 	}
-	terminal, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,12 +212,12 @@ func TestTerminalCloses(t *testing.T) {
 	cmd := zorilla(filepath.Join(dir, "state"), "run", "--out", out, app)
 	cmd.Env = append(cmd.Env, "TERM=xterm", "TMPDIR="+dir)
 	cmd.Dir = dir
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, terminal, terminal
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	terminal.Close()
+	tty.Close()
 	terminaltest.ReadUntil(t, bufio.NewReader(user), "started")
 	user.Close()
 	if err := os.WriteFile(filepath.Join(dir, "closed"), nil, 0o600); err != nil {
@@ -223,6 +227,6 @@ func TestTerminalCloses(t *testing.T) {
 		t.Errorf("the run ended with %v", err)
 	}
 	if got, err := os.ReadFile(filepath.Join(out, "worker-0", "stdout")); !strings.HasSuffix(string(got), "the result\n") {
-		t.Errorf("the result is not there: %v", err)
+		t.Errorf("the worker's stdout file lacks the last line: %v", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -26,8 +27,8 @@ func (f boundFlag) name() string { return f.Names()[0] }
 
 type boundFlags []boundFlag
 
-// apply stores the values of the flags that are given. All other fields keep their values, and lists
-// grow. A rerun can thus apply its flags to the saved request.
+// apply stores the values of the flags that were given, and appends to lists. Other fields are unchanged,
+// so a rerun can apply its flags to the saved request.
 func (flags boundFlags) apply(c *cli.Context) error {
 	for _, f := range flags {
 		if !c.IsSet(f.name()) {
@@ -53,7 +54,7 @@ func (flags boundFlags) only(names ...string) boundFlags {
 	return slices.DeleteFunc(slices.Clone(flags), func(f boundFlag) bool { return !slices.Contains(names, f.name()) })
 }
 
-// without returns the flags with other names.
+// without returns all flags except those with the given names.
 func (flags boundFlags) without(names ...string) boundFlags {
 	return slices.DeleteFunc(slices.Clone(flags), func(f boundFlag) bool { return slices.Contains(names, f.name()) })
 }
@@ -80,7 +81,7 @@ func bindName(field *string, f *cli.StringFlag) boundFlag { return notEmpty(bind
 func notEmpty(f boundFlag) boundFlag {
 	return boundFlag{f.Flag, func(c *cli.Context) error {
 		if c.String(f.name()) == "" {
-			return fmt.Errorf("--%s has no value; is a variable of your shell empty?", f.name())
+			return hint.Errorf(fmt.Errorf("--%s has no value", f.name()), "check whether a shell variable in your command is empty")
 		}
 		return f.store(c)
 	}}
@@ -159,17 +160,17 @@ func bindInputs(s *workload.Spec, f *cli.StringSliceFlag) boundFlag {
 func parseSize(text string) (int64, error) {
 	n, err := bytesize.Parse(text)
 	if err == nil && n <= 0 {
-		err = errors.New("want more than nothing")
+		err = errors.New("the size must be greater than zero")
 	}
 	return n, err
 }
 
 // atLeast returns a parser for durations that are not shorter than least.
-func atLeast(least time.Duration) func(string) (time.Duration, error) {
+func atLeast(shortest time.Duration) func(string) (time.Duration, error) {
 	return func(text string) (time.Duration, error) {
 		d, err := format.ParseDuration(text)
-		if err == nil && d < least {
-			err = fmt.Errorf("%q is too short; want at least %v", text, least)
+		if err == nil && d < shortest {
+			err = fmt.Errorf("%q is too short: the minimum is %v", text, shortest)
 		}
 		return d, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -18,19 +19,20 @@ import (
 func cancelCommand(stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "cancel",
-		Usage:     "end a run",
+		Usage:     "stop a run",
 		UsageText: "[flags] RUN",
-		Description: `It does what Ctrl-C does where the run was started: the workers are stopped, their
-files collected, the sites cleaned up. It does not wait for that.
+		Description: `Has the same effect as Ctrl-C in the run's terminal: the run stops its workers, collects
+their files, and cleans up its sites. cancel returns without waiting for that. Any unique
+prefix of a run's name is accepted.
 
 Examples:
-   zorilla cancel ab12cd34
-   zorilla cancel --now ab        a beginning that no other run has is enough
+   zorilla cancel zorilla-last
+   zorilla cancel --now ab12
 
-Exit status: 0 when the run is being stopped, or has ended; 2 when there is no such
-run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
+Exit status: 0 if the run is stopping or has ended; 2 if there is no such run; 3 if its
+launcher was killed, in which case "zorilla gc" cleans up.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "only clean up"},
+			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "clean up without collecting the workers' files"},
 		},
 		Action: func(c *cli.Context) error {
 			info, launcher, err := controlOf(c)
@@ -41,10 +43,10 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 			defer cancel()
 			err = launcher.Cancel(ctx, c.Bool("now"))
 			if errors.Is(err, record.ErrNotRunning) {
-				return tellEnded(stderr, info, false)
+				return reportEnded(stderr, info, false)
 			}
 			if err == nil {
-				fmt.Fprintf(stderr, "zorilla: run %s is being stopped\n", info.Header.Run)
+				fmt.Fprintf(stderr, "zorilla: stopping run %s\n", info.Header.Run)
 			}
 			return err
 		},
@@ -54,12 +56,12 @@ run; 3 when its launcher is dead: "zorilla gc" removes what it left.`,
 // controlOf returns the run that the single argument names, and a client for its launcher.
 func controlOf(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	if c.NArg() != 1 {
-		return record.RunInfo{}, nil, usage(c.Command.HelpName, "want one RUN; zorilla ps lists them")
+		return record.RunInfo{}, nil, withRunsHint(usage("", "expected one RUN"))
 	}
 	return namedControl(c)
 }
 
-// namedControl is controlOf for a command that has more arguments.
+// namedControl is like controlOf, but allows more arguments after the run.
 func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	var info record.RunInfo
 	state, err := openState()
@@ -73,39 +75,41 @@ func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	return info, launcher, err
 }
 
-// tellEnded prints that a run no longer has a launcher, and returns the error that sets the command's exit
-// status. If own is set and the run has ended, that is the run's own status.
-func tellEnded(stderr *os.File, info record.RunInfo, own bool) error {
+// reportEnded prints that a run no longer has a launcher, and returns the error that sets the command's
+// exit status. If useRunStatus is set and the run has ended, that is the run's own status.
+func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error {
 	name := info.Header.Run
 	status := record.ExitSites
 	switch {
 	case info.Ended:
 		fmt.Fprintf(stderr, "zorilla: run %s has ended: %s, exit %d\n", name, stateOf(info), info.Status.Exit)
 		status = 0
-		if own {
+		if useRunStatus {
 			status = info.Status.Exit
 			if info.Status.Error != "" {
 				fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(info.Status.Error))
 			}
 		}
 	case info.Running && info.Elsewhere():
-		fmt.Fprintf(stderr, "zorilla: run %s: %s\n", name, elsewhere(info))
+		printLine(stderr, "run %s: %s", name, otherMachineText(info))
 		return statusOf(status)
 	default:
-		fmt.Fprintf(stderr, "zorilla: the launcher of run %s is dead\n", name)
+		fmt.Fprintf(stderr, "zorilla: the launcher of run %s was killed\n", name)
 	}
 	if record.Resumable(info) {
-		for _, text := range sweepsAlone(info) {
-			fmt.Fprintf(stderr, "zorilla: %s\n", text)
+		for _, text := range waitingSweepTexts(info) {
+			printLine(stderr, "%s", text)
 		}
 	} else if n := len(info.Leftovers); n > 0 {
-		fmt.Fprintf(stderr, "zorilla: it may have left %d %s behind; remove with: zorilla gc %s\n", n, format.Plural(n, "thing"), name)
+		text := fmt.Sprintf("the run may have left %d %s at its sites", n, format.Plural(n, "resource"))
+		printLine(stderr, "%s", hint.Add(text, "clean up with zorilla gc "+name))
 	}
 	return statusOf(status)
 }
 
-// elsewhere returns a message about a run that was started on another machine.
-func elsewhere(r record.RunInfo) string {
-	return fmt.Sprintf("it was started on %s and may go on there, where \"zorilla ps\", cancel and attach reach it; if not, all that it made elsewhere has ended at %s",
+// otherMachineText returns a message about a run that was started on another machine.
+func otherMachineText(r record.RunInfo) string {
+	text := fmt.Sprintf("the run was started on %s and may still be running there; if it is not, its resources at other sites expire by %s",
 		r.Header.Machine, r.Until.Local().Format("15:04"))
+	return hint.Add(text, "run zorilla ps, cancel or attach on "+r.Header.Machine)
 }

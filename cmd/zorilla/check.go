@@ -18,24 +18,22 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-const checkHelp = `Logs in to all sites at once and prints a row for each: its platform, cores, memory, free scratch
-space, and versions of Python and Java. For a cluster it also lists the queues and accounts. If a
-site is not usable, it prints the reason and a hint. It submits no job and leaves no files at the
-sites. Like zorilla run, it builds the pilot program for a site if that is necessary.
+const checkHelp = `Logs in to all sites at once, and prints each site's platform, cores, memory, free scratch
+space, and versions of Python and Java. For a cluster it also lists the queues and
+accounts. If a site is not usable, it prints the reason and a hint.
 
-The search for Python and Java runs the site's setup commands, but not your shell's startup files
-such as ~/.bashrc. Workers run both.
-
-With --deep it also runs one small worker at each usable site, and reports what that worker finds on
-its compute node.
+The check leaves no files at the sites, and submits no job unless you add --deep. Like
+"zorilla run", it builds a site's pilot if necessary. The search for Python and Java runs
+the site's setup commands. Unlike a worker, it does not read startup files such as
+~/.bashrc.
 
 Examples:
    zorilla sites check
    zorilla sites check -v --site das --set queue=long
    zorilla sites check --deep --site das --wait 30m
 
-Exit status: 0 when every site can be used, 1 when one cannot, 2 for a mistake on
-the command line or in the sites file.`
+Exit status: 0 if all sites are usable; 1 if one is not; 2 for a mistake in the command or
+in the sites file.`
 
 func checkCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
@@ -45,12 +43,12 @@ func checkCommand(stdout, stderr *os.File) *cli.Command {
 		Description: checkHelp,
 		Flags: []cli.Flag{
 			sitesFileFlag(),
-			&cli.StringSliceFlag{Name: "site", Usage: "check only `SITE`: a name from the sites file, an ssh host or a URL; may be repeated"},
-			setFlag(),
-			&cli.BoolFlag{Name: "deep", DisableDefaultText: true, Usage: "also run a small job at each site"},
-			&cli.StringFlag{Name: "wait", Usage: "with --deep: wait for a queue at most `TIME`", DefaultText: "5m"},
-			&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary", DefaultText: "$ZORILLA_PILOT, else found or built"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "also show the login, scratch directory, clock and network of each site"},
+			&cli.StringSliceFlag{Name: "site", Usage: "check only `SITE`: its name, an SSH host or a URL"},
+			ungrouped(setFlag()),
+			&cli.BoolFlag{Name: "deep", DisableDefaultText: true, Usage: "also run a small job, to check a compute node"},
+			&cli.StringFlag{Name: "wait", Usage: "let that job wait at most `TIME` in a queue", DefaultText: "5m"},
+			&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "also show logins, scratch space, clocks and networks"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print all results as one line of JSON"},
 		},
 		Action: func(c *cli.Context) error { return checkSites(c, stdout, stderr) },
@@ -75,7 +73,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return usage("zorilla sites check", "--wait requires --deep")
 	}
 	o.Binaries = binary.New(binary.Options{Pilot: c.String("pilot"), Self: true, Log: o.Notify})
-	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" removes what is left`)
+	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
 	wait := defaultProbeWait
 	if c.IsSet("wait") {
@@ -115,7 +113,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	if ctx.Err() != nil {
 		for _, s := range chosen {
 			if !slices.ContainsFunc(found, func(f check.SiteCheck) bool { return f.Site == s.Name }) {
-				fmt.Fprintf(stderr, "zorilla: site %s has not answered\n", s.Name)
+				fmt.Fprintf(stderr, "zorilla: site %s did not answer before the interrupt\n", s.Name)
 			}
 		}
 		return exitStatus(record.ExitInterrupted)
@@ -141,5 +139,5 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 // exitUnusable is the status when a site cannot be used.
 const exitUnusable = 1
 
-// defaultProbeWait is how long a probe waits for a queue.
+// defaultProbeWait is how long the job of --deep may wait in a queue.
 const defaultProbeWait = 5 * time.Minute

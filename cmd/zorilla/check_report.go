@@ -114,7 +114,7 @@ func headingOf(s check.SiteCheck) string {
 	}
 	text := s.Site + ": " + schedulerOf(q)
 	if q.AccountNeeded {
-		text += ", an account is needed"
+		text += ", requires an account"
 	}
 	if len(q.Accounts) > 0 {
 		text += ", accounts " + strings.Join(q.Accounts, ", ")
@@ -158,7 +158,7 @@ func printDetails(out io.Writer, s check.SiteCheck) {
 
 // printProbe writes what the probe's worker found on its host.
 func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
-	printWrapped(out, "  ", fmt.Sprintf("a worker ran on %s after %s: %d %s offered, %d %s to use",
+	printWrapped(out, "  ", fmt.Sprintf("a worker ran on %s after %s: %d %s offered, %d %s available",
 		p.Host, terminal.Seconds(p.Waited), p.Slots, format.Plural(p.Slots, "slot"), p.Cores, format.Plural(p.Cores, "core")))
 	printWrapped(out, "  ", fmt.Sprintf("that host has Python %s, Java %s, and %s of scratch in %s",
 		cmp.Or(p.Python, "-"), javaVersion(p.Java), size(p.Free), p.Scratch))
@@ -197,7 +197,7 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 
 func limitOf(q check.QueueLimit) string {
 	if q.Walltime <= 0 {
-		return "none known"
+		return "unknown"
 	}
 	return format.FormatDuration(time.Duration(q.Walltime * float64(time.Second)))
 }

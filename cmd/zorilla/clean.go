@@ -21,27 +21,20 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 )
 
-const cleanHelp = `Lists the output directories below ./zorilla-runs with their size and age, asks for
-confirmation, and removes them with all results in them. With RUN arguments it removes
-only the directories of those runs. Without a terminal it removes nothing unless you
-add --yes.
+const cleanHelp = `Lists the output directories in ./zorilla-runs, or only those of the given runs, and asks
+before it removes them with all their results. Without a terminal it removes nothing
+unless you add --yes. To clean up the sites instead, use "zorilla gc".
 
-"zorilla clean" frees space in your project. "zorilla gc" is different: it removes what
-runs left at the sites, and never removes an output directory.
-
-It skips runs that are still running, and runs whose results are still at a site. It
-never removes a directory that you named with --out, and does not follow symbolic links
-or enter mounted file systems. It warns if a directory has checkpoints, or files that
---out . replaced. "zorilla ps" and "zorilla receipt" still know a run afterwards, but
-"zorilla logs" and "zorilla rerun" need its directory.
+clean skips runs that are still running, runs whose results are still at a site, and
+directories that you named with --out. For details, run "zorilla help runs".
 
 Examples:
    zorilla clean
    zorilla clean --older-than 7d --keep 3 --yes
    zorilla clean ab12cd34
 
-Exit status: 0; 1 when a directory could not be removed, or a RUN was skipped; 2 when
-there is no such run.`
+Exit status: 0; 1 if a directory could not be removed, or a RUN was skipped; 2 if there is
+no such run.`
 
 func cleanCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
@@ -50,8 +43,8 @@ func cleanCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText:   "[flags] [RUN...]",
 		Description: cleanHelp,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "older-than", Usage: "remove only directories older than `TIME`, such as 12h or 7d"},
-			&cli.IntFlag{Name: "keep", Usage: "keep the `N` newest directories", DefaultText: "none"},
+			&cli.StringFlag{Name: "older-than", Usage: "remove only directories older than `TIME`, such as 7d"},
+			&cli.IntFlag{Name: "keep", Usage: "keep the `N` newest directories"},
 			&cli.BoolFlag{Name: "dry-run", Aliases: []string{"n"}, DisableDefaultText: true, Usage: "only list the directories"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "do not ask for confirmation"},
 		},
@@ -59,7 +52,7 @@ func cleanCommand(stdout, stderr *os.File) *cli.Command {
 	}
 }
 
-// A retention says which output directories are too new to be removed.
+// A retention selects the output directories that are too new to be removed.
 type retention struct {
 	keep      int // number of newest directories
 	olderThan time.Duration
@@ -113,7 +106,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		if why != "" {
 			screen.Printf("skipped %s: %s", terminal.ShortPath(o.Path), why)
 			if c.Args().Present() {
-				status = exitLeft
+				status = exitLeftovers
 			}
 		}
 		return why != ""
@@ -138,7 +131,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		err := removeUnlessNeeded(o, runs)
 		if err != nil {
 			screen.Printf("cannot remove %s: %v", terminal.ShortPath(o.Path), err)
-			status = exitLeft
+			status = exitLeftovers
 		}
 		return err != nil
 	})
@@ -153,7 +146,7 @@ func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
 	}
 	err := record.RemoveOutput(o.Path)
 	if errors.Is(err, record.ErrOutInUse) {
-		return errors.New("a run is writing to it")
+		return errors.New("a run is writing to the directory")
 	}
 	return err
 }
@@ -190,8 +183,8 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 	return list, nil
 }
 
-// namedOutput returns the output directory that an argument names. That is a run, or the name or path of
-// one of the directories here, whose run may have been forgotten.
+// namedOutput returns the output directory that arg names. The argument is a run, or the name or path of
+// one of the directories in here, whose run may no longer be recorded.
 func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg string) (record.Output, error) {
 	if strings.HasPrefix(arg, "-") {
 		return record.Output{}, usage(c.Command.HelpName, "flag %s must come before the runs", arg)
@@ -343,7 +336,7 @@ func confirmClean(c *cli.Context, screen *terminal.Screen, what string) bool {
 	case c.Bool("yes"):
 		return true
 	case !term.IsTerminal(int(os.Stdin.Fd())):
-		screen.Printf("%s", hint.Add("nothing was removed, because there is no terminal to ask on", "add --yes to remove "+what))
+		screen.Printf("%s", hint.Add("nothing was removed, because there is no terminal for a confirmation", "add --yes to remove "+what))
 		return false
 	}
 	answer, err := terminal.NewAsker(screen).Ask(c.Context, "", "Remove "+what+"? [y/N]", false)

@@ -29,7 +29,7 @@ func TestJobScriptsAtGridEngine(t *testing.T) { atCluster(t, testbed.SGE, "sge")
 
 func TestJobScriptsAtPBS(t *testing.T) { atCluster(t, testbed.PBS, "pbs") }
 
-// TestJobScriptsWithPrograms brings some 3 GB of packages.
+// TestJobScriptsWithPrograms downloads about 3 GB of packages.
 func TestJobScriptsWithPrograms(t *testing.T) {
 	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
@@ -42,8 +42,8 @@ func TestJobScriptsWithPrograms(t *testing.T) {
 		"LIGHTNING="+testbed.Conda(t, "lightning", "pytorch-cpu", "pytorch-lightning"))
 }
 
-// TestNight runs sweeps without their launcher, at the real pace.
-func TestNight(t *testing.T) {
+// TestSweepsWithoutLauncher stops or kills the launcher during sweeps, with the real timeouts.
+func TestSweepsWithoutLauncher(t *testing.T) {
 	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
@@ -51,20 +51,20 @@ func TestNight(t *testing.T) {
 	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.Locked(t))...)
 }
 
-// atCluster runs the scripts of a directory, one at a time, with two sites in their sites file: lab,
-// a host, and das, a cluster. They have these commands:
+// atCluster runs the scripts in testdata/dir, one at a time. Their sites file has the SSH host lab and the
+// cluster das. The scripts have these additional commands:
 //
-//	client PROGRAM...   a program that runs another where the sites can be reached
-//	everywhere LINE     runs a line of sh as the user on all hosts
-//	head LINE           the same on the head node
-//	until LINE          waits until a line of sh succeeds here
-//	untilAll N LINE     waits until it prints N different lines on all hosts together
-//	sbatch SCRIPT ARG   runs a script by Slurm itself, and prints its output
+//	client PROGRAM...   a program that runs PROGRAM in the network that can reach the sites
+//	everywhere LINE     runs a shell command as the user on all hosts
+//	head LINE           runs a shell command as the user on the head node
+//	until LINE          waits until a shell command succeeds on this machine
+//	untilAll N LINE     waits until a shell command prints N distinct lines on all hosts together
+//	sbatch SCRIPT ARG   runs a script under the real Slurm, and prints its output
 func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
 	atNodes(t, system, 1, dir, env...)
 }
 
-// atNodes is atCluster with so many nodes.
+// atNodes is like atCluster, with the given number of compute nodes.
 func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...string) {
 	t.Parallel()
 	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: nodes, Shared: "/shared"})
@@ -105,7 +105,8 @@ func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...
 	runIn(t, grid.Net, p, sites, env)
 }
 
-// runIn runs scripts one at a time, with the program client, a sites file and the keys of a network.
+// runIn runs scripts one at a time. It gives them the program client, a sites file, and the SSH keys of
+// net.
 func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, env []string) {
 	bench := e2e.NewBenchIn(t, net)
 	var one sync.Mutex
@@ -114,7 +115,7 @@ func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, en
 		one.Lock()
 		e.Defer(one.Unlock)
 		e.Defer(func() { net.NoLeftovers(t) })
-		e.Defer(func() { killLeft(e.WorkDir) })
+		e.Defer(func() { killLeftovers(e.WorkDir) })
 		e.Vars = append(e.Vars, env...)
 		e.Setenv("PATH", filepath.Join(e.WorkDir, ".bin")+":"+e.Getenv("PATH"))
 		for name, text := range map[string]string{
@@ -131,23 +132,23 @@ func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, en
 	testscript.Run(t, p)
 }
 
-// killLeft ends what a script that failed has left running here, such as a session.
-func killLeft(work string) {
-	for _, line := range leftProcesses(work) {
+// killLeftovers kills the local processes that a failed script has left running, such as a session.
+func killLeftovers(work string) {
+	for _, line := range leftoverProcesses(work) {
 		if pid, err := strconv.Atoi(strings.Fields(line)[0]); err == nil {
 			syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
 }
 
-// poll waits for a condition, for ten minutes at most.
+// poll waits until met returns true. It fails the script after ten minutes.
 func poll(ts *testscript.TestScript, met func() bool) {
 	tick, late := time.Tick(time.Second), time.After(10*time.Minute)
 	for !met() {
 		select {
 		case <-tick:
 		case <-late:
-			ts.Fatalf("not within ten minutes")
+			ts.Fatalf("the condition was not met within ten minutes")
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 
 // A candidate is a possible completion and its description.
 type candidate struct {
-	word, tells string
+	word, description string
 }
 
 // candidates holds the possible completions at one position of a command line.
@@ -46,7 +46,7 @@ func completeCommand(app func() *cli.App, stdout io.Writer) *cli.Command {
 		Action: func(c *cli.Context) error {
 			found := complete(app().Commands, c.Args().Slice())
 			for _, x := range found.list {
-				fmt.Fprintf(stdout, "%s\t%s\n", x.word, x.tells)
+				fmt.Fprintf(stdout, "%s\t%s\n", x.word, x.description)
 			}
 			if found.files {
 				fmt.Fprintln(stdout, filesLine)
@@ -64,12 +64,12 @@ func complete(commands []*cli.Command, words []string) candidates {
 	typed := words[len(words)-1]
 	var at *cli.Command
 	arguments, values := 0, make(map[string]string)
-	var wants cli.Flag // the flag whose value comes next
+	var pendingFlag cli.Flag // the flag whose value comes next
 	for _, w := range words[:len(words)-1] {
 		switch {
-		case wants != nil:
-			values[wants.Names()[0]] = w
-			wants = nil
+		case pendingFlag != nil:
+			values[pendingFlag.Names()[0]] = w
+			pendingFlag = nil
 		case takesFlag(at, arguments) && strings.HasPrefix(w, "-") && w != "-":
 			name, value, has := strings.Cut(strings.TrimLeft(w, "-"), "=")
 			switch f := flagOf(at, name); {
@@ -77,7 +77,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 			case has:
 				values[f.Names()[0]] = value
 			default:
-				wants = f
+				pendingFlag = f
 			}
 		default:
 			if next := commandOf(commands, w); next != nil && arguments == 0 {
@@ -88,18 +88,18 @@ func complete(commands []*cli.Command, words []string) candidates {
 		}
 	}
 	switch {
-	case wants != nil:
-		return valuesOf(wants, values, typed).begin(typed)
+	case pendingFlag != nil:
+		return valuesOf(pendingFlag, values, typed).withPrefix(typed)
 	case takesFlag(at, arguments) && strings.HasPrefix(typed, "-"):
-		return flagsOf(at).begin(typed)
+		return flagsOf(at).withPrefix(typed)
 	case arguments == 0 && (at == nil || len(commands) > 0):
-		return names(commands).begin(typed)
+		return names(commands).withPrefix(typed)
 	}
 	found := argumentsOf(at, arguments)
 	if at != nil && (at.Name == "run" || at.Name == "plan") && arguments == 0 && typed != "" {
-		found.add("a program of this machine", programs(typed)...)
+		found.add("a program on this machine", programs(typed)...)
 	}
-	return found.begin(typed)
+	return found.withPrefix(typed)
 }
 
 // takesFlag reports whether a command accepts a flag after that many arguments. The command may be nil.
@@ -124,8 +124,8 @@ func programs(typed string) (found []string) {
 	return slices.Compact(found)
 }
 
-// begin returns the candidates that start with typed.
-func (c candidates) begin(typed string) candidates {
+// withPrefix returns the candidates that start with typed.
+func (c candidates) withPrefix(typed string) candidates {
 	kept := candidates{files: c.files}
 	for _, x := range c.list {
 		if strings.HasPrefix(x.word, typed) {
@@ -135,9 +135,9 @@ func (c candidates) begin(typed string) candidates {
 	return kept
 }
 
-func (c *candidates) add(tells string, words ...string) {
+func (c *candidates) add(description string, words ...string) {
 	for _, w := range words {
-		c.list = append(c.list, candidate{w, tells})
+		c.list = append(c.list, candidate{w, description})
 	}
 }
 
@@ -177,14 +177,14 @@ func takesValue(f cli.Flag) bool {
 
 func flagsOf(c *cli.Command) (found candidates) {
 	for _, f := range c.Flags {
-		found.add(flagTells(f), "--"+f.Names()[0])
+		found.add(flagDescription(f), "--"+f.Names()[0])
 	}
-	found.add("explain the command", "--help")
+	found.add("show the help", "--help")
 	return found
 }
 
-// flagTells returns a flag's description.
-func flagTells(f cli.Flag) string {
+// flagDescription returns the description of f, without the quotes around its placeholder.
+func flagDescription(f cli.Flag) string {
 	d, ok := f.(cli.DocGenerationFlag)
 	if !ok {
 		return ""
@@ -206,7 +206,7 @@ func valuesOf(f cli.Flag, given map[string]string, typed string) (found candidat
 		for _, s := range list {
 			found.add(s.URLs[0].Redacted(), s.Name)
 		}
-		found.add("a host of ~/.ssh/config", all.Hosts()...)
+		found.add("a host from ~/.ssh/config", all.Hosts()...)
 	case "set":
 		return settingsLike(typed)
 	case "network":
@@ -266,7 +266,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 		}
 	case "add":
 		if number < 2 {
-			found.add("a host of ~/.ssh/config", all.Hosts()...)
+			found.add("a host from ~/.ssh/config", all.Hosts()...)
 		}
 	case "completion":
 		if number == 0 {
@@ -280,28 +280,25 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 func completionCommand(stdout *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "completion",
-		Usage:     "print what teaches bash, zsh or fish to complete zorilla's command lines",
+		Usage:     "print a completion script for bash, zsh or fish",
 		UsageText: "SHELL",
-		Description: `SHELL is bash, zsh or fish. For one session:
+		Description: `The script completes commands, flags, sites, runs and files. The examples enable it in the
+current shell. To enable it permanently, add that line to ~/.bashrc, or to ~/.zshrc after
+compinit. For fish, save the script as ~/.config/fish/completions/zorilla.fish.
 
+Examples:
    source <(zorilla completion bash)
    source <(zorilla completion zsh)
    zorilla completion fish | source
 
-For all of them put that line into ~/.bashrc or, below compinit, ~/.zshrc; for fish
-
-   zorilla completion fish > ~/.config/fish/completions/zorilla.fish
-
-It completes commands, flags, names of sites and runs, and files.
-
-Exit status: 0; 2 when there is no completion for SHELL.`,
+Exit status: 0; 2 if SHELL is not supported.`,
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 1 {
-				return usage(c.Command.HelpName, "want one SHELL: %s", strings.Join(shells(), ", "))
+				return usage(c.Command.HelpName, "expected one SHELL: %s", strings.Join(shells(), ", "))
 			}
 			text, err := completionScripts.ReadFile("completion/zorilla." + c.Args().First())
 			if err != nil {
-				return usage(c.Command.HelpName, "no completion for %q; there is one for %s", c.Args().First(), strings.Join(shells(), ", "))
+				return usage(c.Command.HelpName, "no completion for %q: the supported shells are %s", c.Args().First(), strings.Join(shells(), ", "))
 			}
 			_, err = stdout.Write(text)
 			return err

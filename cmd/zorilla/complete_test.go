@@ -12,10 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 )
 
-// TestShells lets the shells that are installed here complete command lines.
-func TestShells(t *testing.T) {
+// TestShellCompletion runs the completion scripts in the shells that are installed.
+func TestShellCompletion(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the scripts are tried without -short")
+		t.Skip("starts shells, which -short skips")
 	}
 	bin := t.TempDir()
 	self, err := os.Executable()
@@ -68,13 +68,13 @@ func TestShells(t *testing.T) {
 				}
 			}
 			if stderr.Len() > 0 {
-				t.Errorf("the shell said: %s", stderr.String())
+				t.Errorf("the shell printed to standard error: %s", stderr.String())
 			}
 		})
 	}
 }
 
-// TestManual has the manual page read by the program that will show it.
+// TestManual formats the manual page with groff, and checks that it has every command and flag.
 func TestManual(t *testing.T) {
 	groff, err := exec.LookPath("groff")
 	if err != nil {
@@ -95,17 +95,17 @@ func TestManual(t *testing.T) {
 	for _, c := range app.Commands {
 		if c.Hidden {
 			if strings.Contains(plain, c.Name) {
-				t.Errorf("the page tells of %s, which is hidden", c.Name)
+				t.Errorf("the page mentions the hidden command %s", c.Name)
 			}
 			continue
 		}
 		for _, f := range c.Flags {
 			if name := "--" + f.Names()[0]; !strings.Contains(plain, name) && !slices.Contains(f.Names(), "help") {
-				t.Errorf("the page does not tell of %s %s", c.Name, name)
+				t.Errorf("the page lacks %s %s", c.Name, name)
 			}
 		}
 		if !strings.Contains(plain, "zorilla "+c.Name) {
-			t.Errorf("the page does not tell of %s", c.Name)
+			t.Errorf("the page lacks the command %s", c.Name)
 		}
 	}
 }

@@ -27,8 +27,8 @@ import (
 )
 
 // With --detach, the command starts itself again as a background process, which becomes the launcher of
-// the run. The foreground process shows its events and asks its questions until the run needs the user no
-// more. The two processes talk over a socket, because standard input may hold data for the workers.
+// the run. The foreground process shows the run's events and prompts until the run no longer needs the
+// user. The two processes communicate over a socket, because standard input may hold data for the workers.
 
 const (
 	detachFlagName = "detach"
@@ -116,10 +116,10 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	stop := interrupts(screen, asker)
 	defer stop.close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
-		JSON:    c.Bool("json"),
-		Quiet:   c.Bool("quiet"),
-		Verbose: c.Bool("verbose"),
-		Gone:    stop.gone,
+		JSON:         c.Bool("json"),
+		Quiet:        c.Bool("quiet"),
+		Verbose:      c.Bool("verbose"),
+		OnBrokenPipe: stop.outputClosed,
 	})
 
 	conn, err := spawnBackground(c, dir)
@@ -128,7 +128,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 		screen.Start()
 		end, err = control.FollowPipe[handover](conn, conn, control.Follower{
 			Event: func(e record.Event) {
-				stop.began(e.Run)
+				stop.setRun(e.Run)
 				printer.Event(e)
 			},
 			Ask:     asker.Ask,
@@ -139,14 +139,14 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	screen.Close()
 	log := filepath.Join(dir, detachLogName)
 	if end.Run == "" {
-		_ = show(log, terminal.PlainFile{File: stderr}) // the result below matters more
+		_ = copyOutput(log, terminal.PlainFile{File: stderr}) // the run's result is more important than its log
 	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("start the run in the background: %w", err)
 	case end.Run == "":
 		showNotDetached(end, c.Bool("json"), printer, stdout)
-		tellLeftovers(screen, end.Session, end.Leftovers)
+		reportLeftovers(screen, end.Session, end.Leftovers)
 		return statusOf(end.Exit)
 	}
 	runDir, err := state.RunPath(end.Run)
@@ -158,7 +158,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 		screen.Printf("%s", hint.Add("run "+end.Run+" continues in the background", advice))
 	}
 	if c.Bool("json") {
-		return nil // each event has the name
+		return nil // each event contains the run's name
 	}
 	_, err = fmt.Fprintln(stdout, end.Run)
 	return err
@@ -225,21 +225,21 @@ func spawnBackground(c *cli.Context, dir string) (net.Conn, error) {
 	return conn, nil
 }
 
-// A background is the background process of --detach.
+// A background holds the state of the background process of --detach.
 type background struct {
-	stream    *control.Stream // to the foreground
+	stream    *control.Stream // the connection to the foreground process
 	connected context.Context // ends when the foreground is gone
 
 	mu   sync.Mutex
-	over bool // the handover was sent
+	sent bool // the handover was sent
 }
 
 // handOver sends the last message to the foreground. Only the first call has an effect.
 func (b *background) handOver(h handover) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.over {
-		b.over = true
+	if !b.sent {
+		b.sent = true
 		b.stream.Finish(h, nil)
 	}
 }
@@ -247,7 +247,7 @@ func (b *background) handOver(h handover) {
 func (b *background) handedOver() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.over
+	return b.sent
 }
 
 // run runs a job to its end. It returns an error only if the request is refused.
@@ -289,8 +289,8 @@ func (b *background) run(c *cli.Context, r workload.Request, log io.Writer) erro
 	return nil
 }
 
-// stopRequests returns a context that ends when the run must stop: after a signal, after Ctrl-C in the
-// foreground, or when the foreground dies before the user has got the run's name. The caller must call
+// stopRequests returns a context that is cancelled when the run must stop: after a signal, after Ctrl-C in
+// the foreground, or if the foreground dies before it has printed the run's name. The caller must call
 // release.
 func (b *background) stopRequests(ctx context.Context) (_ context.Context, release func()) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
@@ -21,21 +22,21 @@ import (
 func downCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "down",
-		Usage:     "end a session and give its machines back",
+		Usage:     "end a session and release its machines",
 		UsageText: "[flags] [NAME]",
-		Description: `It returns when all sites are clean. When jobs are running it asks first; they then end
-as by Ctrl-C, and "zorilla rerun" does the rest of a sweep. Without NAME it is the
-session that "zorilla run" would use.
+		Description: `Ends a session, and waits until its sites are cleaned up. NAME defaults to the session that
+"zorilla run" would use. If jobs are running, down asks first, and then stops them as Ctrl-C
+does. "zorilla rerun" continues a sweep that was stopped.
 
 Examples:
    zorilla down
    zorilla down --yes big
 
-Exit status: 0, also when none is up; 1 when something may be left at a site; 2 when
-there is no session of that NAME, or its jobs were not to be ended.`,
+Exit status: 0, also if no session is up; 1 if something may be left at a site; 2 if there
+is no session with that NAME, or you did not agree to stop its jobs.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "end running jobs without asking"},
-			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "only clean up: do not collect what running jobs have made"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "stop running jobs without asking"},
+			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "clean up without collecting the files of running jobs"},
 		},
 		Action: func(c *cli.Context) error { return down(c, stdout, stderr) },
 	}
@@ -43,7 +44,7 @@ there is no session of that NAME, or its jobs were not to be ended.`,
 
 func down(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "want at most one NAME; zorilla ps lists them")
+		return usage(c.Command.HelpName, "expected at most one NAME")
 	}
 	screen := terminal.NewScreen(stdout, stderr, false)
 	screen.Start()
@@ -51,9 +52,10 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	client, err := daemon.Find("", c.Args().First())
 	switch {
 	case errors.Is(err, daemon.ErrDead):
-		screen.Printf("the process of session %s was killed; what it left ends by itself, or now with: zorilla gc", client.Name)
-		tellSweepsAlone(screen, client.Name)
-		return cmp.Or(client.Forget(), statusOf(exitLeft))
+		text := fmt.Sprintf("the process of session %s was killed; its resources at the sites expire by themselves", client.Name)
+		screen.Printf("%s", hint.Add(text, "remove them now with zorilla gc"))
+		printWaitingSweeps(screen, client.Name)
+		return cmp.Or(client.Forget(), statusOf(exitLeftovers))
 	case errors.Is(err, daemon.ErrNone) && c.NArg() == 0:
 		screen.Printf("%v", err)
 		return nil
@@ -62,7 +64,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	ctx, stop := interruptible(c.Context, screen, asker, "zorilla ps tells whether the session has ended")
+	ctx, stop := interruptible(c.Context, screen, asker, hint.Add("exiting without waiting for the session", "check whether it has ended with zorilla ps"))
 	defer stop()
 	info, err := client.Info(ctx)
 	if err != nil {
@@ -73,30 +75,30 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Printf("%s", line)
 		}
 		jobs := fmt.Sprintf("%d running %s", n, format.Plural(n, "job"))
-		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s with its %s? [y/N]", info.Name, jobs), false) // an error counts as "no"
+		answer, _ := asker.Ask(ctx, "", fmt.Sprintf("End session %s and stop its %s? [y/N]", info.Name, jobs), false) // an error counts as "no"
 		answer = strings.ToLower(strings.TrimSpace(answer))
 		if answer != "y" && answer != "yes" {
-			return usage("", "session %s stays up for its %s; --yes ends it all the same", info.Name, jobs)
+			return hint.Errorf(usage("", "session %s was not ended, because it has %s", info.Name, jobs), "add --yes to end it anyway")
 		}
 	}
 	end, err := client.Down(ctx, c.Bool("now"))
 	if ctx.Err() != nil {
-		screen.Printf("session %s goes on cleaning up", info.Name)
+		screen.Printf("session %s continues to clean up in the background", info.Name)
 		return exitStatus(record.ExitInterrupted)
 	} else if err != nil {
 		return err
 	}
 	jobs := info.Ended + len(info.Jobs)
-	screen.Printf("session %s is down after %d %s%s; zorilla receipt %s tells what it did", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
-	tellLeftovers(screen, end.Session, end.Report.Leftovers)
+	screen.Printf("session %s is down after %d %s%s; for details, run zorilla receipt %s", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
+	reportLeftovers(screen, end.Session, end.Report.Leftovers)
 	if len(end.Report.Leftovers) > 0 {
-		return exitStatus(exitLeft)
+		return exitStatus(exitLeftovers)
 	}
 	return nil
 }
 
-// tellSweepsAlone prints the sweeps that have outlived a session with the given name.
-func tellSweepsAlone(screen *terminal.Screen, name string) {
+// printWaitingSweeps prints the sweeps of the killed session name that continue at their sites.
+func printWaitingSweeps(screen *terminal.Screen, name string) {
 	state, err := openState()
 	if err != nil {
 		return
@@ -104,8 +106,8 @@ func tellSweepsAlone(screen *terminal.Screen, name string) {
 	all, _ := state.Runs() // "zorilla ps" reports this error
 	for _, r := range all {
 		if r.Name == name {
-			for _, text := range sweepsAlone(r) {
-				screen.Printf("it had a sweep: %s", text)
+			for _, text := range waitingSweepTexts(r) {
+				screen.Printf("session %s: %s", name, text)
 			}
 		}
 	}
@@ -122,7 +124,7 @@ func costText(run string) string {
 	if err != nil {
 		return ""
 	}
-	text := fmt.Sprintf(", %s taken, %s used", coreTime(r.Total.Allocated), coreTime(r.Total.Used))
+	text := fmt.Sprintf(", %s allocated, %s used", coreTime(r.Total.Allocated), coreTime(r.Total.Used))
 	if r.Total.Cost > 0 {
 		text += fmt.Sprintf(", at most $%.2f", r.Total.Cost)
 	}
@@ -136,15 +138,15 @@ func coreTime(seconds float64) string {
 	return fmt.Sprintf("%.1f core hours", seconds/3600)
 }
 
-// jobLines describes the first running jobs of a session.
+// jobLines returns a line for each running job of a session, up to a limit.
 func jobLines(info launcher.Info) (lines []string) {
-	const most = 10
-	for _, j := range info.Jobs[:min(most, len(info.Jobs))] {
+	const maxLines = 10
+	for _, j := range info.Jobs[:min(maxLines, len(info.Jobs))] {
 		lines = append(lines, fmt.Sprintf("%s: in session %s, %d %s, %s: %s", j.Run, info.Name, j.Workers, format.Plural(j.Workers, "worker"),
 			coreTime(j.CoreSeconds), terminal.CutTo(shellquote.JoinReadable(j.Command), 60)))
 	}
-	if n := len(info.Jobs) - most; n > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more in session %s", n, info.Name))
+	if n := len(info.Jobs) - maxLines; n > 0 {
+		lines = append(lines, fmt.Sprintf("%d more jobs in session %s", n, info.Name))
 	}
 	return lines
 }

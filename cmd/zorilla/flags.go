@@ -44,8 +44,8 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindList(&s.Array, &cli.StringSliceFlag{Name: "array", Category: groupSweep, Usage: "one task for each number in `RANGE`, such as 1-100"}),
 		bindList(&s.Each, &cli.StringSliceFlag{Name: "each", Category: groupSweep, Usage: "one task for each file in `GLOB`, or each line of @FILE"}),
 		bindList(&s.Grid, &cli.StringSliceFlag{Name: "grid", Category: groupSweep, Usage: "one task for each value in `NAME=A,B`; repeat for a grid"}),
-		bindIntOrNone(&s.Jobs, sweepLimit(s, "-j %d: want 1 or more tasks at once"), &cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Category: groupSweep, Usage: "run at most `N` tasks at once"}),
-		bindInt(&s.MaxFails, sweepLimit(s, "--max-fails %d: want 1 or more"), &cli.IntFlag{Name: "max-fails", Category: groupSweep, Usage: "stop starting tasks after `N` have failed"}),
+		bindIntOrNone(&s.Jobs, sweepLimit(s, "-j %d: the value must be at least 1"), &cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Category: groupSweep, Usage: "run at most `N` tasks at once"}),
+		bindInt(&s.MaxFails, sweepLimit(s, "--max-fails %d: the value must be at least 1"), &cli.IntFlag{Name: "max-fails", Category: groupSweep, Usage: "stop starting tasks after `N` have failed"}),
 
 		bindInt(&s.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Category: groupParallel, Usage: "start `N` workers at the same time"}),
 		bindInt(&s.Min, minWorkers(s), &cli.IntFlag{Name: "min", Category: groupParallel, Usage: "start as soon as `N` workers have a slot", DefaultText: "all"}),
@@ -85,6 +85,12 @@ func setFlag() *cli.StringSliceFlag {
 	return &cli.StringSliceFlag{Name: "set", Category: groupSites, Usage: "override a site's `KEY=VALUE`, as in das.queue=long"}
 }
 
+// ungrouped removes the category of f, for a command whose help has a single list of flags.
+func ungrouped(f *cli.StringSliceFlag) *cli.StringSliceFlag {
+	f.Category = ""
+	return f
+}
+
 // viewFlags returns the flags that control how a run is displayed.
 func viewFlags(r *workload.Request) boundFlags {
 	v := &r.Spec.View
@@ -111,7 +117,8 @@ func machineFlags(r *workload.Request) boundFlags {
 	})
 }
 
-// sweepLimit returns the check of a limit of a sweep. In a rerun, 0 removes the earlier limit.
+// sweepLimit returns the check for -j or --max-fails, which must be positive. A rerun also accepts 0,
+// which removes the earlier limit.
 func sweepLimit(s *workload.Spec, message string) func(int) error {
 	return func(n int) error {
 		if n < 1 && s.Earlier == nil {

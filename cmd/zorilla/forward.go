@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -19,25 +20,27 @@ import (
 func forwardCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "forward",
-		Usage:     "reach a worker's port at localhost: a notebook, a dashboard",
+		Usage:     "make a worker's port available on localhost",
 		UsageText: "RUN [RANK:]PORT",
-		Description: `It prints the address here, and stays until Ctrl-C or the end of the run. Without
-RANK it is worker 0. When the port is taken here it uses the next free one. On Linux
-other users of this machine cannot connect.
+		Description: `Forwards a local port to a worker, for example to open a notebook or a dashboard. It prints
+the local address, and runs until you press Ctrl-C or the run ends. RANK defaults to 0.
+
+If the port is in use on this machine, the next free port is used. On Linux, other users
+of this machine cannot connect to it.
 
 Examples:
-   zorilla forward zorilla-last 8787        zorilla-last is the newest run
+   zorilla forward zorilla-last 8787   # worker 0 of the newest run
    zorilla forward ab12cd34 3:6006
 
-Exit status: 0 when the run or Ctrl-C has ended it; 2 when there is no such run; 3
-when the run has ended before, or has no such worker.`,
+Exit status: 0 after Ctrl-C or the end of the run; 2 if there is no such run; 3 if the run
+had already ended, or has no such worker.`,
 		Action: func(c *cli.Context) error { return forward(c, stdout, stderr) },
 	}
 }
 
 func forward(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() != 2 {
-		return usage(c.Command.HelpName, "want RUN and PORT, such as: zorilla forward zorilla-last 8787")
+		return hint.Errorf(usage("", "expected RUN and PORT"), "for example: zorilla forward zorilla-last 8787")
 	}
 	rankText, portText, both := strings.Cut(c.Args().Get(1), ":")
 	if !both {
@@ -54,12 +57,12 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	var told format.Once
+	var reported format.Once
 	err = control.Forward(ctx, rank, port, func(here int) {
-		fmt.Fprintf(stderr, "zorilla: until Ctrl-C, port %d of worker %d of run %s is at\n", port, rank, info.Header.Run)
+		fmt.Fprintf(stderr, "zorilla: forwarding port %d of worker %d of run %s; press Ctrl-C to stop\n", port, rank, info.Header.Run)
 		fmt.Fprintf(stdout, "http://localhost:%d\n", here)
 	}, func(err error) {
-		if told.First(err.Error()) {
+		if reported.First(err.Error()) {
 			fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(err.Error()))
 		}
 	})
@@ -69,19 +72,20 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	return notReached(stderr, info, err)
 }
 
-// notReached returns the error of a command that needs a running worker.
+// notReached returns the error for a command that needs a running worker. If err means that the run has
+// ended, it also prints that.
 func notReached(stderr *os.File, info record.RunInfo, err error) error {
 	if !errors.Is(err, record.ErrNotRunning) {
 		return err
 	}
-	tellEnded(stderr, info, false) //nolint:errcheck // it is a failure however the run has ended
+	reportEnded(stderr, info, false) //nolint:errcheck // this command fails whatever the run's status was
 	return exitStatus(record.ExitSites)
 }
 
 func rankOf(s string) (uint32, error) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(s, "worker-"), 10, 31)
 	if err != nil {
-		return 0, fmt.Errorf("%q is no rank: want the number of a worker, from 0", s)
+		return 0, fmt.Errorf("%q is not a rank: expected a worker's number, starting at 0", s)
 	}
 	return uint32(n), nil
 }
@@ -89,7 +93,7 @@ func rankOf(s string) (uint32, error) {
 func portOf(s string) (uint16, error) {
 	n, err := strconv.ParseUint(s, 10, 16)
 	if err != nil || n == 0 {
-		return 0, fmt.Errorf("%q is no port: want a number from 1 to 65535", s)
+		return 0, fmt.Errorf("%q is not a port: expected a number from 1 to 65535", s)
 	}
 	return uint16(n), nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -25,34 +26,27 @@ import (
 func gcCommand(stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "gc",
-		Usage:     "remove what runs left behind because they could not",
+		Usage:     "clean up what killed or disconnected runs left at the sites",
 		UsageText: "[flags] [RUN...]",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "sites", Usage: "sites `FILE` that describes queueing systems of its own", DefaultText: "as for run"},
-			&cli.BoolFlag{Name: "fetch", DisableDefaultText: true, Usage: "copy results that wait at a site to the run's output directory, then remove them there"},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the results of RUN that wait at a site, without asking"},
-			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "remove the packages, too, that this machine keeps for later runs"},
+			&cli.StringFlag{Name: "sites", Usage: "read clouds and custom schedulers from `FILE`"},
+			&cli.BoolFlag{Name: "fetch", DisableDefaultText: true, Usage: "download results that remain at a site, then remove them"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the remaining results of RUN without asking"},
+			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the package cache of this machine"},
 		},
-		Description: `It logs in again wherever runs without a launcher made something, ends what lives
-there and removes the rest. Without RUN it does so for all runs. Runs that go on
-are not touched, nor those that another machine with the same home directory has
-started, until nothing was heard of them for as long as their lease. If a run that was
-killed has a command of --on-end, that runs now. Without RUN, and when no run goes on,
-it also empties what hosts keep because of "cache" in the sites file.
+		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
+batch jobs, and removes their files. It does not touch running runs. Without RUN, it cleans
+up all runs, and also the sites' caches and expired cloud instances.
 
-Results of which a site has the only copy are listed and kept. --fetch brings them here;
-"zorilla attach" does that for a sweep whose launcher was killed. They are discarded only
-if you name their run and confirm.
-
-Without RUN it also asks each cloud of the sites file for what any run has there, also one
-of another machine. It removes what is past its lifetime, and lists the rest with its owner.
+Results that exist only at a site are listed and kept. They are discarded only if you name
+their run and confirm. For details, run "zorilla help runs".
 
 Examples:
    zorilla gc
    zorilla gc --fetch ab12cd34
 
-Exit status: 0 when nothing is left, 2 when results of a named run were kept, 3 when
-something could not be reached.`,
+Exit status: 0 if nothing is left; 2 if the results of a named run were kept; 3 if a site
+could not be reached.`,
 		Action: func(c *cli.Context) error { return gc(c, stderr) },
 	}
 }
@@ -76,13 +70,13 @@ func gc(c *cli.Context, stderr *os.File) error {
 		screen.Printf("warning: %v", err)
 	}
 	if c.Bool("yes") && (c.Bool("fetch") || !c.Args().Present()) {
-		return usage(c.Command.HelpName, "--yes discards results: name their run, and do not combine it with --fetch")
+		return usage(c.Command.HelpName, "--yes discards results, so it requires a RUN and cannot be combined with --fetch")
 	}
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
 	opts.Ask, opts.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
 	opts.Decide = decideOnResults(c, asker)
-	ctx, stop := interruptible(c.Context, screen, asker, `left at once; "zorilla gc" goes on with the rest`)
+	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
 	if c.Args().Present() {
 		state, err := openState()
@@ -95,7 +89,8 @@ func gc(c *cli.Context, stderr *os.File) error {
 				return err
 			}
 			if info.Session != "" && record.Resumable(info) {
-				return usage("", "run %s shares its sites with the other jobs of its session; \"zorilla gc %s\" discards the results of all", info.Header.Run, info.Session)
+				err := usage("", "run %s shares its sites with the other jobs of its session", info.Header.Run)
+				return hint.Errorf(err, "discard the results of all these jobs with zorilla gc %s", info.Session)
 			}
 			if err := confirmDiscardOfSweeps(ctx, c, asker, info); err != nil {
 				return err
@@ -130,42 +125,44 @@ func gc(c *cli.Context, stderr *os.File) error {
 			screen.Printf("run %s: %s", r.Run, resultsText(results))
 		}
 		if len(r.Results) == 0 || len(r.Removed)+len(r.Left) > 0 {
-			screen.Printf("run %s: removed %d %s, %d left", r.Run, len(r.Removed), format.Plural(len(r.Removed), "thing"), len(r.Left))
+			screen.Printf("run %s: removed %d %s, %d left", r.Run, len(r.Removed), format.Plural(len(r.Removed), "resource"), len(r.Left))
 		}
 		for _, l := range r.Left {
 			left++
-			screen.Printf("  %s", leftText(l, last))
+			screen.Printf("  %s", leftoverText(l, last))
 			last = l.Reason
 		}
 	}
 	for _, r := range report.Alone {
-		for _, text := range sweepsAlone(r) {
-			screen.Printf("run %s is left alone: %s", r.Header.Run, text)
+		for _, text := range waitingSweepTexts(r) {
+			screen.Printf("skipped run %s: %s", r.Header.Run, text)
 		}
 	}
 	for _, r := range report.Elsewhere {
-		screen.Printf("run %s is left alone: %s", r.Header.Run, elsewhere(r))
+		screen.Printf("skipped run %s: %s", r.Header.Run, otherMachineText(r))
 	}
 	for _, m := range report.Emptied {
 		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.Details.Path, ":"))
 	}
 	for _, k := range report.Kept {
-		goes := "when it was not used for 30 days"
+		expiry := "removed after 30 days without use"
 		switch k.Kind {
 		case record.KindPackages:
-			goes = "with the first run there after a week"
+			expiry = "removed by the first run there after a week"
 		case record.KindFiles:
-			goes = "with the first run there after a week without use, and you may remove it at any time"
+			expiry = "safe to delete; removed by the first run there after a week without use"
 		}
-		screen.Printf("site %s keeps %s for later runs; it goes %s", k.Site, k.Details.Path, goes)
+		screen.Printf("site %s caches %s for later runs (%s)", k.Site, k.Details.Path, expiry)
 	}
 	if c.Bool("packages") {
 		if err := packages.Clear(""); err != nil {
-			return fmt.Errorf("packages on this machine: %w", err)
+			return fmt.Errorf("empty the package cache of this machine: %w", err)
 		}
 	}
 	if dir, size := packages.CacheSize(""); size > 0 {
-		screen.Printf("packages of earlier runs are in %s: %s, at most %s; zorilla gc --packages removes them", terminal.ShortPath(dir), bytesize.Format(size), bytesize.Format(packages.MaxCache+packages.MaxInstalled))
+		limit := bytesize.Format(packages.MaxCache + packages.MaxInstalled)
+		text := fmt.Sprintf("the package cache %s uses %s of at most %s", terminal.ShortPath(dir), bytesize.Format(size), limit)
+		screen.Printf("%s", hint.Add(text, "empty it with zorilla gc --packages"))
 	}
 	switch {
 	case errors.Is(err, record.ErrRunning):
@@ -188,7 +185,8 @@ func gc(c *cli.Context, stderr *os.File) error {
 	return nil
 }
 
-// decideOnResults returns the function that decides about results of which a site has the only copy.
+// decideOnResults returns the function that chooses whether to fetch, discard or keep results that exist
+// only at a site.
 func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context, cleanup.Results) cleanup.Action {
 	return func(ctx context.Context, r cleanup.Results) cleanup.Action {
 		switch {
@@ -218,7 +216,7 @@ func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal
 	if len(sweeps) == 0 || c.Bool("yes") {
 		return nil
 	}
-	risk := fmt.Sprintf("the sites of run %s may have the only copy of results; \"zorilla attach %s\" fetches them", run.Header.Run, sweeps[0])
+	risk := fmt.Sprintf("the sites of run %s may have the only copy of results, which zorilla attach %s can download", run.Header.Run, sweeps[0])
 	if !c.Bool("fetch") {
 		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // an error counts as "no"
 		answer = strings.ToLower(strings.TrimSpace(answer))
@@ -226,10 +224,10 @@ func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal
 			return nil
 		}
 	}
-	return usage("", "%s, \"zorilla gc --yes %s\" discards them", risk, run.Header.Run)
+	return hint.Errorf(usage("", "%s", risk), "discard the results with zorilla gc --yes %s", run.Header.Run)
 }
 
-// resultsText describes the action taken on results of which a site had the only copy.
+// resultsText describes the action taken on results that existed only at a site.
 func resultsText(r cleanup.Results) string {
 	switch r.Action {
 	case cleanup.Discard:
@@ -237,7 +235,7 @@ func resultsText(r cleanup.Results) string {
 	case cleanup.Fetch:
 		text := fmt.Sprintf("fetched the results from %s to %s", r.Host, terminal.ShortPath(r.Fetched))
 		if r.Skipped > 0 {
-			text += fmt.Sprintf(", without special files and links that lead outside (%d)", r.Skipped)
+			text += fmt.Sprintf("; skipped special files and links that lead outside the results: %d", r.Skipped)
 		}
 		return text
 	}
@@ -245,12 +243,14 @@ func resultsText(r cleanup.Results) string {
 	if !r.Until.IsZero() {
 		until = " until " + r.Until.Local().Format("Jan 2 15:04")
 	}
-	return fmt.Sprintf(`%s keeps the only copy of results in %s%s; "zorilla gc --fetch %s" fetches them, "zorilla gc --yes %[4]s" discards them`, r.Host, r.Path, until, r.Run)
+	return hint.Add(
+		fmt.Sprintf("%s keeps the only copy of results in %s%s", r.Host, r.Path, until),
+		fmt.Sprintf("download them with zorilla gc --fetch %s, or discard them with zorilla gc --yes %[1]s", r.Run))
 }
 
-// leftText describes one leftover resource and the reason why it remains. It does not repeat the reason if
-// that equals last.
-func leftText(l record.Leftover, last string) string {
+// leftoverText describes one leftover resource and the reason why it remains. It does not repeat the
+// reason if that equals last.
+func leftoverText(l record.Leftover, last string) string {
 	text := "left at site " + l.Site + ": " + l.Name
 	if l.Reason != "" && l.Reason == last {
 		return text + ", for the same reason"

@@ -51,7 +51,10 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 	}
 	page, ok := docs.Page(strings.ReplaceAll(name, " ", "-"))
 	if !ok {
-		err := fmt.Errorf("unknown help topic %q%s", name, format.DidYouMean(name, docs.Topics()))
+		err := fmt.Errorf("unknown help topic %q", name)
+		if topic := format.Nearest(name, docs.Topics()); topic != "" {
+			err = hint.Errorf(err, "did you mean %q?", topic)
+		}
 		return "", hint.Errorf(err, "run zorilla help to list the topics")
 	}
 	if name == docs.Index {

@@ -22,10 +22,10 @@ func TestRunHelpIsShort(t *testing.T) {
 // TestHelp checks that the help of every command fits the terminal and gives the exit statuses, and that it
 // has an example if the command has flags or takes a run.
 func TestHelp(t *testing.T) {
-	var look func(name string, c *cli.Command)
-	look = func(name string, c *cli.Command) {
+	var check func(name string, c *cli.Command)
+	check = func(name string, c *cli.Command) {
 		for _, s := range c.Subcommands {
-			look(name+" "+s.Name, s)
+			check(name+" "+s.Name, s)
 		}
 		if c.Hidden || len(c.Subcommands) > 0 {
 			return
@@ -35,19 +35,19 @@ func TestHelp(t *testing.T) {
 				line = strings.TrimSuffix(line, "\n")
 				verbatim := strings.HasPrefix(line, "   ")
 				if n := utf8.RuneCountInString(line); n > width && (width == 80 || !verbatim && strings.Contains(line, " ")) {
-					t.Errorf("%s: at %d columns a line has %d: %s", name, width, n, line)
+					t.Errorf("%s: at a width of %d, a line has %d columns: %s", name, width, n, line)
 				}
 			}
 		}
 		help := help.Of(name, c, 80)
 		if !strings.Contains(help, "Exit status:") {
-			t.Errorf("%s --help does not tell its exit status", name)
+			t.Errorf("%s --help lacks the exit statuses", name)
 		}
 		if (len(c.Flags) > 0 || strings.Contains(c.UsageText, "RUN")) && !strings.Contains(help, "Examples:\n   "+name) {
 			t.Errorf("%s --help has no example", name)
 		}
 	}
 	for _, c := range newApp(os.Stdout, os.Stderr).Commands {
-		look("zorilla "+c.Name, c)
+		check("zorilla "+c.Name, c)
 	}
 }

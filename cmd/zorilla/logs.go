@@ -23,25 +23,24 @@ import (
 func logsCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
-		Usage:     "show what the workers or tasks of a run wrote so far",
+		Usage:     "show the output of a run's workers or tasks",
 		UsageText: "[flags] [RUN] [RANK | TASK]",
-		Description: `Standard output goes to standard output and standard error to standard error, one
-worker or task after the other. It is read from the run's output directory. To see what
-workers write as they write it: zorilla attach RUN. Without RUN it is the newest.
-A number alone means that task or worker of the newest run.
+		Description: `Prints the standard output and standard error that the run has saved so far, one worker or
+task after another. RUN defaults to the newest run. To follow new output, use "zorilla
+attach".
 
 Examples:
    zorilla logs
-   zorilla logs 7
-   zorilla logs ab12cd34 7 2>/dev/null
+   zorilla logs 7                        # task or worker 7 of the newest run
+   zorilla logs ab12cd34 7 2>/dev/null   # only its standard output
 
-Exit status: 0; 2 when there is no such run, or no such worker.`,
+Exit status: 0; 2 if there is no such run, worker or task.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "write [RANK] before the lines even if nobody watches"},
+			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line with [RANK], also in a file or pipe"},
 		},
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 2 {
-				return usage(c.Command.HelpName, "want RUN and at most one RANK or TASK")
+				return usage(c.Command.HelpName, "expected at most one RUN and one RANK or TASK")
 			}
 			state, err := openState()
 			if err != nil {
@@ -73,7 +72,7 @@ Exit status: 0; 2 when there is no such run, or no such worker.`,
 						}
 						w = spool.NewLines(out.w, opts)
 					}
-					if err := show(filepath.Join(info.Header.Out, record.WorkerName(rank), out.name), w); err != nil {
+					if err := copyOutput(filepath.Join(info.Header.Out, record.WorkerName(rank), out.name), w); err != nil {
 						return err
 					}
 				}
@@ -109,7 +108,7 @@ func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, numbe
 func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 	list, err := os.ReadDir(info.Header.Out)
 	if err != nil {
-		return nil, fmt.Errorf("the output of run %s is not there any more: %w", info.Header.Run, err)
+		return nil, fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
 	}
 	var ranks []int
 	for _, d := range list {
@@ -124,16 +123,16 @@ func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 	}
 	rank, err := strconv.Atoi(arg)
 	if err != nil || rank < 0 {
-		return nil, usage("zorilla logs", "%q is not a rank; want a number from 0", arg)
+		return nil, usage("zorilla logs", "%q is not a rank: expected a worker's number, starting at 0", arg)
 	}
 	if !slices.Contains(ranks, rank) {
-		return nil, usage("", "run %s has no output of worker %d", info.Header.Run, rank)
+		return nil, usage("", "run %s has no output from worker %d", info.Header.Run, rank)
 	}
 	return []int{rank}, nil
 }
 
-// show copies an output file to w. A missing file counts as empty.
-func show(path string, w io.Writer) error {
+// copyOutput copies an output file to w. A missing file counts as empty.
+func copyOutput(path string, w io.Writer) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -151,11 +150,11 @@ func show(path string, w io.Writer) error {
 	return nil
 }
 
-// taskLogs shows what the tasks of a sweep have printed, or only the task in arg if that is not empty.
+// taskLogs shows the output of all tasks of a sweep, or only of the task in arg if that is not empty.
 func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Screen) error {
 	r, err := results.Read(info.Header.Out)
 	if err != nil {
-		return fmt.Errorf("the output of run %s is not there any more: %w", info.Header.Run, err)
+		return fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
 	}
 	defer r.Close()
 	indices := make([]int, 0, len(r.Numbers))
@@ -163,7 +162,8 @@ func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Scree
 		number, err := strconv.Atoi(arg)
 		index := slices.Index(r.Numbers, number)
 		if err != nil || index < 0 {
-			return usage("", "run %s has no task %s; they are in %s", info.Header.Run, arg, terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName)))
+			table := terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName))
+			return hint.Errorf(usage("", "run %s has no task %s", info.Header.Run, arg), "see its tasks in %s", table)
 		}
 		if !r.HasOutput(index) {
 			return usage("", "task %d has not run yet", number)

@@ -1,9 +1,8 @@
-// Command zorilla makes one computer of the machines you can log in to, for as
-// long as an experiment lasts.
+// Command zorilla runs a command on every machine that you can log in to.
 //
-// It binds flags to a [launcher.Spec], prints the events of the run, and exits with
-// the run's status. Package launcher does everything else. Under the name
-// zorilla-pilot this program is a pilot, so the local site needs no other program.
+// It binds flags to a [launcher.Spec], prints the events of the run, and exits with the run's status.
+// Package launcher does everything else. Under the name zorilla-pilot this program is a pilot, so the
+// local site needs no other program.
 package main
 
 import (
@@ -12,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -37,19 +37,24 @@ func runMain(args []string, stdout, stderr *os.File) int {
 		return status
 	}
 	if err := process.CheckStartupLimit(); err != nil {
-		return tell(&usageError{err: err}, stderr)
+		return reportError(&usageError{err: err}, stderr)
 	}
 	slurm.RemoveFromPath()
-	return tell(newApp(stdout, stderr).Run(args), stderr)
+	return reportError(newApp(stdout, stderr).Run(args), stderr)
 }
 
-// tell prints an error for the user and returns the exit status.
-func tell(err error, stderr io.Writer) int {
+// reportError prints an error for the user and returns the exit status.
+func reportError(err error, stderr io.Writer) int {
 	message, status := explain(err)
 	if message != "" {
-		fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(message))
+		printLine(stderr, "%s", message)
 	}
 	return status
+}
+
+// printLine prints a message and its hints, for commands that have no [terminal.Screen].
+func printLine(stderr io.Writer, format string, args ...any) {
+	fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(fmt.Sprintf(format, args...)))
 }
 
 // explain returns the message and the exit status for the error of a command. The message is empty if
@@ -99,7 +104,7 @@ type failure struct {
 func (f *failure) Error() string { return f.err.Error() }
 func (f *failure) Unwrap() error { return f.err }
 
-// usageError is something wrong with the command line or a file it names.
+// usageError is an error in the command line, or in a file that the command line names.
 type usageError struct {
 	err  error
 	help string // the command whose --help is suggested
@@ -108,9 +113,21 @@ type usageError struct {
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-// usage returns a usageError.
+// usage returns a usageError. If help is the name of a command, and the error gets no other hint, the user
+// is referred to that command's --help.
 func usage(help, format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...), help}
+}
+
+// withRunsHint adds a hint to an error about a missing or unknown run.
+func withRunsHint(err error) error { return hint.Errorf(err, "list your runs with zorilla ps") }
+
+// group puts commands under a heading of zorilla --help.
+func group(heading string, commands ...*cli.Command) []*cli.Command {
+	for _, c := range commands {
+		c.Category = heading
+	}
+	return commands
 }
 
 func newApp(stdout, stderr *os.File) *cli.App {
@@ -121,30 +138,40 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		}
 		return usage(name, "%s", help.FlagMistake(c, err))
 	}
-	commands := []*cli.Command{
-		runCommand(stdout, stderr),
-		rerunCommand(stdout, stderr),
-		upCommand(stdout, stderr),
-		downCommand(stdout, stderr),
-		slurmCommand(stdout, stderr),
-		quits(planCommand(stdout)),
-		sitesCommand(stdout, stderr),
-		quits(psCommand(stdout, stderr)),
-		quits(logsCommand(stdout, stderr)),
-		quits(cancelCommand(stderr)),
-		attachCommand(stdout, stderr),
-		quits(forwardCommand(stdout, stderr)),
-		shellCommand(stdout, stderr),
-		quits(cleanCommand(stdout, stderr)),
-		gcCommand(stderr),
-		quits(receiptCommand(stdout)),
-		quits(helpCommand(stdout, stderr)),
-		quits(completionCommand(stdout)),
-		quits(manCommand(stdout)),
-		quits(versionCommand(stdout)),
-		poolCommand(stdout, stderr),
-		completeCommand(func() *cli.App { return newApp(stdout, stderr) }, stdout),
-	}
+	commands := slices.Concat(
+		group("Get started",
+			runCommand(stdout, stderr),
+			sitesCommand(stdout, stderr),
+			exitOnQuit(planCommand(stdout)),
+			exitOnQuit(helpCommand(stdout, stderr)),
+		),
+		group("Manage runs",
+			exitOnQuit(psCommand(stdout, stderr)),
+			exitOnQuit(logsCommand(stdout, stderr)),
+			attachCommand(stdout, stderr),
+			exitOnQuit(cancelCommand(stderr)),
+			rerunCommand(stdout, stderr),
+			shellCommand(stdout, stderr),
+			exitOnQuit(forwardCommand(stdout, stderr)),
+			exitOnQuit(receiptCommand(stdout)),
+		),
+		group("Run many jobs on the same machines",
+			upCommand(stdout, stderr),
+			downCommand(stdout, stderr),
+			slurmCommand(stdout, stderr),
+		),
+		group("Clean up",
+			exitOnQuit(cleanCommand(stdout, stderr)),
+			gcCommand(stderr),
+		),
+		group("Other commands",
+			exitOnQuit(completionCommand(stdout)),
+			exitOnQuit(manCommand(stdout)),
+			exitOnQuit(versionCommand(stdout)),
+			poolCommand(stdout, stderr),
+			completeCommand(func() *cli.App { return newApp(stdout, stderr) }, stdout),
+		),
+	)
 	for _, c := range commands {
 		for _, c := range append(c.Subcommands, c) {
 			c.OnUsageError = onUsage
@@ -164,7 +191,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		Writer:                    stdout,
 		ErrWriter:                 stderr,
 		CustomAppHelpTemplate:     appHelp,
-		Flags:                     []cli.Flag{cli.HelpFlag, &cli.BoolFlag{Name: "version", Usage: "show the version of this program"}},
+		Flags:                     []cli.Flag{cli.HelpFlag, &cli.BoolFlag{Name: "version", Usage: "show the version"}},
 		Action: func(c *cli.Context) error {
 			word := c.Args().First()
 			switch {
@@ -183,15 +210,15 @@ const appHelp = `zorilla - {{.Usage}}
 
 Usage:
    zorilla COMMAND [flags] [arguments]
-
-Commands:{{range .VisibleCommands}}
-   {{printf "%-10s" .Name}} {{.Usage}}{{end}}
-
+{{$group := ""}}{{range .VisibleCommands}}{{if ne .Category $group}}{{$group = .Category}}
+{{$group}}:
+{{end}}   {{printf "%-10s" .Name}} {{.Usage}}
+{{end}}
 "zorilla COMMAND --help" shows the flags of a command, and "zorilla help" lists
 the topics of the guide. If you are new to Zorilla, run "zorilla help tutorial".
 `
 
-// noArguments refuses arguments of a command that takes none.
+// noArguments returns an error if the command was given an argument.
 func noArguments(c *cli.Context) error {
 	if c.Args().Present() {
 		return usage(c.Command.HelpName, "unexpected argument %q", c.Args().First())
@@ -231,7 +258,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	case 1:
 		return found[0], nil
 	case 0:
-		return record.RunInfo{}, usage("", "no run %q; zorilla ps lists them", arg)
+		return record.RunInfo{}, withRunsHint(usage("", "no run %q", arg))
 	}
-	return record.RunInfo{}, usage("", "%d runs begin with %q; write more of the name", len(found), arg)
+	return record.RunInfo{}, hint.Errorf(usage("", "%d runs have a name that starts with %q", len(found), arg), "give more of the name; zorilla ps lists the runs")
 }

@@ -32,8 +32,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot"
 )
 
-// TestMain lets the test binary play the program: as zorilla in the scripts,
-// as zorilla-pilot on the machines of their sites.
+// TestMain lets the test binary act as zorilla in the scripts, and as zorilla-pilot at their sites.
 func TestMain(m *testing.M) {
 	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) || commands.IsCommand(os.Args[0]) {
 		os.Exit(runMain(os.Args, os.Stdout, os.Stderr))
@@ -42,10 +41,11 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"zorilla": func() {}})
 }
 
-// patience bounds each wait of a script.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait in a script.
+const waitTimeout = 2 * time.Minute
 
-// params are those of all scripts. Each runs in directories of its own.
+// params returns the parameters for the scripts in dir. Each script gets its own home, state and temporary
+// directories.
 func params(t *testing.T, dir string) testscript.Params {
 	return testscript.Params{
 		Dir: dir,
@@ -70,12 +70,12 @@ func params(t *testing.T, dir string) testscript.Params {
 			switch cond {
 			case "root":
 				return os.Getuid() == 0, nil
-			case "mount": // in a namespace of its own
+			case "mount": // a file system can be mounted in a new user namespace
 				return exec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "none", os.TempDir()).Run() == nil, nil
 			case "loop": // a file can be mounted as an ext4 file system
 				probe := `truncate -s 8M "$1/disk" && mkfs.ext4 -q "$1/disk" && mount -o loop "$1/disk" "$1" && command -v perl`
 				return os.Getenv("ZORILLA_TESTBED") != "" && exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
-			case "registry": // packages may be fetched
+			case "registry": // packages may be downloaded
 				return os.Getenv("ZORILLA_TESTBED") == "install", nil
 			}
 			return false, fmt.Errorf("unknown condition %q", cond)
@@ -86,15 +86,15 @@ func params(t *testing.T, dir string) testscript.Params {
 
 func TestScripts(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("the scripts run programs for sh")
+		t.Skip("the scripts need a POSIX shell")
 	}
-	if signal.Ignored(syscall.SIGHUP) { // by nohup: programs that we start are to hear of it
+	if signal.Ignored(syscall.SIGHUP) { // under nohup; child processes must not inherit the ignored signal
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	testscript.Run(t, params(t, "testdata"))
 }
 
-// cmdStatus is "status N PROGRAM [ARG...]": the program must end with status N.
+// cmdStatus implements "status N PROGRAM [ARG...]", which requires the program to exit with status N.
 func cmdStatus(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: status N PROGRAM [ARG...]")
@@ -114,8 +114,8 @@ func cmdStatus(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// cmdAwait is "await FILE [PATTERN]": it waits until the file, which may be a
-// glob, is there and has a line that matches.
+// cmdAwait implements "await FILE [PATTERN]", which waits until the file exists and matches the pattern.
+// FILE may be a glob.
 func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 1 || len(args) > 2 {
 		ts.Fatalf("usage: await FILE [PATTERN]")
@@ -126,7 +126,7 @@ func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); ; <-tick.C {
+	for deadline := time.Now().Add(waitTimeout); ; <-tick.C {
 		files, err := filepath.Glob(ts.MkAbs(args[0]))
 		ts.Check(err)
 		for _, f := range files {
@@ -135,26 +135,26 @@ func cmdAwait(ts *testscript.TestScript, neg bool, args []string) {
 			}
 		}
 		if time.Now().After(deadline) {
-			ts.Fatalf("waited %v for %s", patience, strings.Join(args, " to have "))
+			ts.Fatalf("waited %v for %s", waitTimeout, strings.Join(args, " to match "))
 		}
 	}
 }
 
-// cmdQueue is "queue SYSTEM": this machine gets the commands of a queueing system, such as
-// slurm, with a queue in the directory .queue.
+// cmdQueue implements "queue SYSTEM", which puts the commands of a fake scheduler, such as slurm, on the
+// PATH. The scheduler stores its jobs in the directory .queue.
 func cmdQueue(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: queue SYSTEM")
 	}
 	bin, queue := ts.MkAbs(".bin"), ts.MkAbs(".queue")
 	ts.Check(batchtest.Install(args[0], bin, queue))
-	ts.Defer(func() { os.RemoveAll(queue) }) // jobs that are held end
+	ts.Defer(func() { os.RemoveAll(queue) }) // this also ends the jobs that are held
 	ts.Setenv("PATH", bin+string(os.PathListSeparator)+ts.Getenv("PATH"))
 	ts.Setenv("GAT_QUEUE", queue)
 }
 
-// cmdPilot returns "pilot": a pilot binary for other machines is at hand. It is built
-// once, in a directory of the test's.
+// cmdPilot returns the command "pilot", which sets ZORILLA_PILOT to a real pilot binary. The binary is
+// built once, in a temporary directory of t.
 func cmdPilot(t *testing.T) func(*testscript.TestScript, bool, []string) {
 	path := sync.OnceValues(func() (string, error) {
 		f := binary.New(binary.Options{Cache: t.TempDir()})
@@ -175,17 +175,17 @@ func cmdPilot(t *testing.T) func(*testscript.TestScript, bool, []string) {
 	}
 }
 
-// cmdClean checks that nothing of ours is left: nothing in the directory for
-// temporary files, and no process that has the script's environment.
+// cmdClean implements "clean", which waits until the temporary directory is empty and no process has the
+// script's environment.
 func cmdClean(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 0 {
 		ts.Fatalf("usage: clean")
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(patience); ; <-tick.C {
-		left := leftFiles(ts.Getenv("TMPDIR"))
-		left = append(left, leftProcesses(ts.Getenv("WORK"))...)
+	for deadline := time.Now().Add(waitTimeout); ; <-tick.C {
+		left := leftoverFiles(ts.Getenv("TMPDIR"))
+		left = append(left, leftoverProcesses(ts.Getenv("WORK"))...)
 		if len(left) == 0 {
 			return
 		}
@@ -195,8 +195,8 @@ func cmdClean(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// leftFiles lists all that is below a directory.
-func leftFiles(tmp string) (left []string) {
+// leftoverFiles lists all files and directories below tmp.
+func leftoverFiles(tmp string) (left []string) {
 	filepath.WalkDir(tmp, func(path string, d os.DirEntry, err error) error {
 		if err == nil && path != tmp {
 			left = append(left, path)
@@ -206,8 +206,8 @@ func leftFiles(tmp string) (left []string) {
 	return left
 }
 
-// leftProcesses lists the processes that have the environment of the script.
-func leftProcesses(work string) (left []string) {
+// leftoverProcesses lists the processes that have the environment of the script in the directory work.
+func leftoverProcesses(work string) (left []string) {
 	dirs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
 		return nil
@@ -226,7 +226,7 @@ func leftProcesses(work string) (left []string) {
 	return left
 }
 
-// The dialects of the examples are ones, and show what they make of a job.
+// Each example dialect is valid, and produces a job script and shell commands.
 func TestExampleDialects(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("..", "..", "examples", "dialects", "*.toml"))
 	if err != nil || len(files) < 4 {
@@ -249,29 +249,29 @@ func TestExampleDialects(t *testing.T) {
 			}
 			q := p.Sites[0].Queue
 			if len(q.Submit) == 0 || len(q.Status) == 0 || len(q.Cancel) == 0 || !strings.HasPrefix(q.Script, "#!/bin/sh\n") {
-				t.Fatalf("nothing is rendered: %+v", q)
+				t.Fatalf("the plan lacks a command or the script: %+v", q)
 			}
 			if testing.Verbose() {
 				printPlan(os.Stdout, p, false)
 			}
 			for _, text := range append([]string{q.Script}, slices.Concat(q.Submit, q.Status, q.Cancel)...) {
 				if strings.Contains(text, "{native}") || strings.Contains(text, "{name}") || strings.Contains(text, "%s}") {
-					t.Errorf("a place was not filled: %s", text)
+					t.Errorf("a placeholder was not replaced: %s", text)
 				}
 			}
 			sh := exec.CommandContext(t.Context(), "/bin/sh", "-n")
 			sh.Stdin = strings.NewReader(q.Submit[len(q.Submit)-1] + "\n" + q.Status[len(q.Status)-1] + "\n" + q.Cancel[len(q.Cancel)-1])
 			if out, err := sh.CombinedOutput(); err != nil && runtime.GOOS != "windows" {
-				t.Errorf("the commands are not for sh: %v: %s", err, out)
+				t.Errorf("the commands are not valid shell syntax: %v: %s", err, out)
 			}
 		})
 	}
 }
 
-// The examples do what their README says.
+// TestExamples runs the script of each example, which follows that example's README.
 func TestExamples(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("the scripts run programs for sh")
+		t.Skip("the scripts need a POSIX shell")
 	}
 	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "pool", "sites", "sweep", "uv"} {
 		t.Run(name, func(t *testing.T) {
@@ -283,7 +283,7 @@ func TestExamples(t *testing.T) {
 			setup := p.Setup
 			p.Setup = func(env *testscript.Env) error {
 				env.Setenv("EXAMPLE", dir)
-				for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for what fetches packages
+				for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for tools that download packages
 					if value, ok := os.LookupEnv(name); ok {
 						env.Setenv(name, value)
 					}
@@ -296,11 +296,11 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// An error moves no cursor, and no line of it looks like one of ours.
-func TestTellPlain(t *testing.T) {
+// An error cannot contain escape sequences, or a line that looks like a separate message.
+func TestReportErrorEscapesText(t *testing.T) {
 	var b bytes.Buffer
-	tell(errors.New("no \x1b[31m\nzorilla: file"), &b)
+	reportError(errors.New("no \x1b[31m\nzorilla: file"), &b)
 	if got, want := b.String(), "zorilla: no ?[31m\n  zorilla: file\n"; got != want {
-		t.Errorf("told %q, want %q", got, want)
+		t.Errorf("printed %q, want %q", got, want)
 	}
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
-// withMPIs returns the variables by which scripts find four kinds of MPI, and a program for them.
+// withMPIs returns the environment variables through which scripts find the MPI implementations and an
+// example program.
 func withMPIs(t *testing.T) []string {
 	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
@@ -31,13 +32,13 @@ func withMPIs(t *testing.T) []string {
 
 func TestMPIAtSlurm(t *testing.T) { atNodes(t, testbed.Slurm, 2, "hosts", withMPIs(t)...) }
 
-// TestMPIOverSites runs scripts with the hosts b, c and old, whose firewalls let in nothing but logins.
-// Each is a site with two slots; at c the user is another, and old has no seccomp.
-// The scripts have these commands:
+// TestMPIOverSites runs scripts with the hosts b, c and old, whose firewalls allow only SSH. Each host is
+// a site with two slots. Host c has a different user, and old has no seccomp. The scripts have these
+// additional commands:
 //
-//	on HOST USER LINE   runs a line of sh
-//	outage              cuts host c off for 25 s, in which its links end
-//	traffic             prints the bytes and packets that have reached host c from outside, and left it
+//	on HOST USER LINE   runs a shell command
+//	outage              disconnects host c for 25 s, long enough to break its links
+//	traffic             prints the total bytes and packets between host c and the outside
 func TestMPIOverSites(t *testing.T) {
 	env := withMPIs(t)
 	wan := testbed.WideArea(t, testbed.Place{Name: "b"}, testbed.Place{Name: "c"}, testbed.Place{Name: "old"})
@@ -52,7 +53,7 @@ func TestMPIOverSites(t *testing.T) {
 	p.Cmds["on"] = func(ts *testscript.TestScript, neg bool, args []string) {
 		out, err := wan.Host(args[0]).ExecAs(t.Context(), args[1], "sh", "-c", args[2])
 		if ts.Stdout().Write(out); (err != nil) != neg {
-			ts.Fatalf("the line has ended with %v", err)
+			ts.Fatalf("unexpected result of the shell command: %v", err)
 		}
 	}
 	p.Cmds["outage"] = func(*testscript.TestScript, bool, []string) {

@@ -20,7 +20,8 @@ import (
 
 const (
 	onEndFlag = "on-end"
-	// onEndHidden replaces the command wherever a command line is shown or saved. It may hold a token.
+	// onEndHidden replaces the command wherever a command line is shown or saved, because the command may
+	// contain a secret.
 	onEndHidden = "..."
 )
 

@@ -21,10 +21,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// psOverlay shows the network of one run.
+// psOverlay shows the overlay network of one run.
 func psOverlay(c *cli.Context, stdout *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "--overlay shows one RUN")
+		return usage(c.Command.HelpName, "--overlay takes at most one RUN")
 	}
 	state, err := openState()
 	if err != nil {
@@ -66,18 +66,18 @@ func liveRun(c *cli.Context, state *record.State) (string, error) {
 		}
 		return info.Header.Run, nil
 	}
-	going, err := state.Runs()
+	running, err := state.Runs()
 	if err != nil {
 		return "", err
 	}
-	going = slices.DeleteFunc(going, func(r record.RunInfo) bool { return !r.Running })
-	switch len(going) {
+	running = slices.DeleteFunc(running, func(r record.RunInfo) bool { return !r.Running })
+	switch len(running) {
 	case 0:
-		return "", errors.New("no run goes on")
+		return "", errors.New("no run is running")
 	case 1:
-		return going[0].Header.Run, nil
+		return running[0].Header.Run, nil
 	}
-	return "", usage(c.Command.HelpName, "%d runs go on: want one RUN; zorilla ps lists them", len(going))
+	return "", withRunsHint(usage("", "%d runs are running, so --overlay needs a RUN", len(running)))
 }
 
 // writeOverlay writes an overlay as two tables: nodes, by site and role, and
@@ -85,23 +85,23 @@ func liveRun(c *cli.Context, state *record.State) (string, error) {
 func writeOverlay(out io.Writer, o record.Overlay) error {
 	order := make(map[string]int)
 	slices.SortStableFunc(o.Nodes, func(a, b record.OverlayNode) int {
-		return cmp.Or(cmp.Compare(rank(a.Role), rank(b.Role)), cmp.Compare(a.Site, b.Site), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(roleOrder(a.Role), roleOrder(b.Role)), cmp.Compare(a.Site, b.Site), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
 	})
 	for i, n := range o.Nodes {
 		order[n.ID] = i
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NODE\tROLE\tSITE\tHOST\tSLOTS\tHUBS\tPLACE (MS)")
+	fmt.Fprintln(w, "NODE\tROLE\tSITE\tHOST\tSLOTS\tHUBS\tCOORDINATE (MS)")
 	for _, n := range o.Nodes {
 		var hubs []string
 		for _, h := range n.Hubs {
-			hubs = append(hubs, short(h))
+			hubs = append(hubs, shortID(h))
 		}
-		state := place(n.Coordinate)
+		state := coordinateText(n.Coordinate)
 		if n.Lost {
-			state = "cannot be reached"
+			state = "unreachable"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", short(n.ID), n.Role, n.Site, dash(n.Host), dash(number(n.Slots)), dash(strings.Join(hubs, " ")), state)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", shortID(n.ID), n.Role, n.Site, dash(n.Host), dash(blankIfZero(n.Slots)), dash(strings.Join(hubs, " ")), state)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -123,20 +123,20 @@ func writeOverlay(out io.Writer, o record.Overlay) error {
 		if l.RTTMS > 0 {
 			rtt = fmt.Sprintf("%.3g ms", l.RTTMS)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", short(l.A), short(l.B), l.Path, rtt)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", shortID(l.A), shortID(l.B), l.Path, rtt)
 	}
 	return w.Flush()
 }
 
-// rank returns the position of a role in the table of nodes.
-func rank(role wire.Role) int {
+// roleOrder returns the position of a role in the table of nodes.
+func roleOrder(role wire.Role) int {
 	return slices.Index([]wire.Role{wire.RoleLauncher, wire.RoleHub, wire.RolePilot}, role)
 }
 
-// short returns a prefix of a node ID that is long enough to distinguish nodes.
-func short(id string) string { return id[:min(len(id), 8)] }
+// shortID returns a prefix of a node ID that is long enough to distinguish nodes.
+func shortID(id string) string { return id[:min(len(id), 8)] }
 
-func place(c *record.OverlayCoordinate) string {
+func coordinateText(c *record.OverlayCoordinate) string {
 	if c == nil {
 		return "-"
 	}
@@ -147,7 +147,7 @@ func place(c *record.OverlayCoordinate) string {
 	return fmt.Sprintf("%s +%.1f", strings.Join(text, " "), c.HeightMS)
 }
 
-func number(n int) string {
+func blankIfZero(n int) string {
 	if n == 0 {
 		return ""
 	}

@@ -22,32 +22,32 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-const planHelp = `It takes the flags of run and tells what run would do: how many workers fit where,
-what is put on which host and when it goes, which ports are opened for whom, and,
-where a queueing system is asked, the commands, and what it can cost at most. Our own
-scripts are named with the SHA-256 by which a receipt names them; --scripts prints them,
-and those of jobs. It only reads files of this machine: it logs in nowhere.
+const planHelp = `Takes the flags of "zorilla run", and shows how many workers fit at each site, which files
+are copied to which host and when they are removed, and which ports are opened. For a
+cluster it shows the scheduler commands and the maximum cost. plan only reads local files,
+and does not log in.
+
+Zorilla's own scripts are listed with the SHA-256 digests that receipts use. In paths,
+SESSION stands for the name of the run, and UID for your user ID at the site.
 
 Examples:
-   zorilla plan --sites sites.toml -n 40 model.jar
+   zorilla plan --site das --array 1-300 python3 sim.py {}
    zorilla plan --json --site das -n 4 ./simulate | jq .
 
-SESSION stands for the name of the run, UID for your number there.
-
-Exit status: 0; 2 for a mistake on the command line or in the sites file; 3 when the
-sites have no room for the job.`
+Exit status: 0; 2 for a mistake in the command or in the sites file; 3 if the job does not
+fit at the sites.`
 
 func planCommand(stdout *os.File) *cli.Command {
 	var r workload.Request
 	flags := jobFlags(&r)
 	return &cli.Command{
 		Name:        "plan",
-		Usage:       "tell what run would do, and where, without doing any of it",
+		Usage:       "show what a run would do, without doing it",
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: planHelp,
 		Flags: flags.definitions(
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print it as one line of JSON"},
-			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "print the scripts of jobs, and those that are run at hosts, too"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the plan as one line of JSON"},
+			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "also print the batch scripts and Zorilla's own scripts"},
 		),
 		Action: func(c *cli.Context) error {
 			r.Spec.Command = c.Args().Slice()
@@ -88,33 +88,33 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 	return nil
 }
 
-// leastRoom is the size in bytes above which the plan mentions each worker's copy of the inputs.
-const leastRoom = 1_000_000
+// minCopySize is the size in bytes above which the plan mentions each worker's copy of the inputs.
+const minCopySize = 1_000_000
 
 // printPlan writes a plan in human-readable form. If scripts is set, it appends the job scripts, which
 // have hundreds of lines.
 func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
-		fmt.Fprintf(out, "%d %s, the first: %s; at most %d at once", p.Tasks, format.Plural(p.Tasks, "task"), p.First, p.Workers)
+		fmt.Fprintf(out, "%d %s, starting with: %s; at most %d at once", p.Tasks, format.Plural(p.Tasks, "task"), p.First, p.Workers)
 	} else {
 		fmt.Fprintf(out, "%d %s", p.Workers, format.Plural(p.Workers, "worker"))
 	}
 	if p.Tasks == 0 && p.Min < p.Workers {
-		fmt.Fprintf(out, ", from %d on", p.Min)
+		fmt.Fprintf(out, " (at least %d)", p.Min)
 	}
-	fmt.Fprintf(out, "; %s of files for each host that runs some\n", bytesize.Format(p.Inputs))
+	fmt.Fprintf(out, "; %s of input files for each host\n", bytesize.Format(p.Inputs))
 	if p.Takes != "" {
 		fmt.Fprintf(out, "%s\n", p.Takes)
 	}
 	if p.InPlace {
-		fmt.Fprintln(out, "at the end, files go where the program would have put them here")
+		fmt.Fprintln(out, "when the run ends, its files are put where a local run would have written them")
 	}
 	if p.OnEnd {
-		fmt.Fprintln(out, "the command of --on-end runs here when the run has ended")
+		fmt.Fprintln(out, "the --on-end command runs on this machine when the run ends")
 	}
-	if p.Copies > leastRoom {
-		fmt.Fprintf(out, "room at a host: %s, and as much as %s for each worker there, unless its file system shares blocks\n", bytesize.Format(p.Inputs), bytesize.Format(p.Copies))
+	if p.Copies > minCopySize {
+		fmt.Fprintf(out, "disk space on each host: %s, plus up to %s for each worker unless the file system can clone files\n", bytesize.Format(p.Inputs), bytesize.Format(p.Copies))
 	}
 	for _, text := range p.Notes {
 		fmt.Fprintln(out, text)
@@ -149,7 +149,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(shellquote.JoinReadable(c.argv)), "\n", "\n    "))
 			}
 			if !scripts {
-				fmt.Fprintf(out, "  script: %d lines of sh; --scripts shows it\n", strings.Count(q.Script, "\n")+1)
+				fmt.Fprintf(out, "  script: %d lines; add --scripts to print it\n", strings.Count(q.Script, "\n")+1)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 // printDirectives writes a table of a job script's directives and the effect of each.
 func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "LINE\tDIRECTIVE\tEFFECT\tWHAT OR WHY")
+	fmt.Fprintln(table, "LINE\tDIRECTIVE\tEFFECT\tDETAILS")
 	for _, d := range directives {
 		meaning, _ := hint.Split(d.Meaning)
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\n", d.Line, format.Shortened(strings.ReplaceAll(d.Text, "\t", " "), 48), d.Effect, meaning)
@@ -177,21 +177,21 @@ func printDirectives(out io.Writer, directives []jobscript.Directive) {
 	_ = table.Flush()
 }
 
-// printScripts lists the scripts that are run on hosts. If whole is set, it also writes their text.
-func printScripts(out io.Writer, scripts []provision.ScriptPlan, whole bool) {
+// printScripts lists the scripts that are run on hosts. If withText is set, it also prints their text.
+func printScripts(out io.Writer, scripts []provision.ScriptPlan, withText bool) {
 	if len(scripts) == 0 {
 		return
 	}
-	hint := "; --scripts shows them"
-	if whole {
+	hint := "; add --scripts to print them"
+	if withText {
 		hint = ""
 	}
-	fmt.Fprintf(out, "\nscripts that are run at hosts by /bin/sh%s\n", hint)
+	fmt.Fprintf(out, "\nscripts that /bin/sh runs on the hosts%s\n", hint)
 	for _, s := range scripts {
 		fmt.Fprintf(out, "  %s: %s (%d bytes, sha256 %s; %s)\n", s.Name, s.What, s.Bytes, s.Digest, strings.Join(s.Sites, ", "))
 	}
 	for _, s := range scripts {
-		if !whole {
+		if !withText {
 			return
 		}
 		fmt.Fprintf(out, "\n%s\n", s.Name)

@@ -71,22 +71,22 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.Event) {
 	printer := terminal.NewPrinter(terminal.NewScreen(stderr, stderr, false), terminal.PrinterOptions{Quiet: c.Bool("quiet")})
 	var mu sync.Mutex
-	var told format.Once
+	var reported format.Once
 	return func(e record.Event) {
 		mu.Lock()
 		defer mu.Unlock()
 		show := false
 		switch d := e.Data.(type) {
 		case record.RunStarted:
-			e.Data, show = record.Noted{Text: "the pool " + d.Inputs}, d.Inputs != "" && told.First("takes")
+			e.Data, show = record.Noted{Text: "pool: " + d.Inputs}, d.Inputs != "" && reported.First("takes")
 		case record.SiteChanged:
 			show = !ownSession
 		case record.Noted:
-			show = d.Site == "" && told.First(d.Text)
+			show = d.Site == "" && reported.First(d.Text)
 		case record.Warned:
-			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotExcluded) && told.First(d.Text)
+			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotExcluded) && reported.First(d.Text)
 		case record.PackagesFound:
-			show = told.First(fmt.Sprint(d))
+			show = reported.First(fmt.Sprint(d))
 		}
 		if show {
 			printer.Event(e)

@@ -20,10 +20,11 @@ func pythonPath(names ...string) string {
 	return filepath.Join(dir, filepath.Join(names...))
 }
 
-// pythonTests runs a file of Python tests on this machine, in an empty directory, and looks for leftovers.
+// pythonTests runs a file of Python tests on this machine, in an empty directory, and checks for leftover
+// files.
 func pythonTests(t *testing.T, file string, debs ...string) {
 	testbed.Require(t, append(debs, "python3-cloudpickle")...)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
 	defer cancel()
 	home, tmp := t.TempDir(), t.TempDir()
 	cmd := exec.CommandContext(ctx, "/usr/bin/python3", pythonPath("tests", file), "-v")
@@ -34,7 +35,7 @@ func pythonTests(t *testing.T, file string, debs ...string) {
 	if t.Logf("%s", out); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Eventually(t, "no temporary file is left", patience, func() bool { return len(leftFiles(tmp)) == 0 })
+	e2e.Eventually(t, "no temporary file is left", waitTimeout, func() bool { return len(leftoverFiles(tmp)) == 0 })
 }
 
 func TestPythonPool(t *testing.T) {
@@ -42,12 +43,12 @@ func TestPythonPool(t *testing.T) {
 	pythonTests(t, "test_pool.py")
 }
 
-func TestPythonPoolAsCPythonWants(t *testing.T) {
+func TestPythonPoolPassesCPythonTests(t *testing.T) {
 	longTest(t)
 	pythonTests(t, "test_cpython.py", "libpython3.11-testsuite")
 }
 
-// pythonUser has two hosts of one slot, a and b.
+// pythonUser returns a user with the hosts a and b, which have one slot each.
 func pythonUser(t *testing.T) *sessionUser {
 	longTest(t)
 	testbed.Require(t, "python3-cloudpickle")
@@ -57,7 +58,7 @@ func pythonUser(t *testing.T) *sessionUser {
 	return u
 }
 
-// inPool returns a line of sh that runs Python code with a pool.
+// inPool returns a shell command that runs Python code with an Executor in the variable pool.
 func inPool(options, code string) string {
 	return "/usr/bin/python3 - <<'END'\nimport os, socket, time, zorilla_grid\npool = zorilla_grid.Executor(" + options + ")\n" + code + "\nEND"
 }
@@ -69,20 +70,20 @@ while not (hosts and pool._scheduler._unfit):
     hosts.update(pool.map(lambda _: time.sleep(0.2) or socket.gethostname(), range(4)))
 print(hosts)`
 
-	// A host whose login leads to another Python gets no calls.
+	// A host with a different Python version gets no calls.
 	other := testbed.Conda(t, "python39", "python=3.9")
-	u.does(fmt.Sprintf(`(cat sites.toml; echo 'setup = ["mkdir -p /tmp/bin", "ln -sf %s/bin/python3 /tmp/bin/$(readlink /usr/bin/python3)", "PATH=/tmp/bin:%[1]s/bin:$PATH"]') >other.toml`, other), "")
-	u.does(inPool(`sites="other.toml"`, where), `(?s)site b\) has Python 3.9.*virtual environment.*\{'a'\}`)
-	u.does("! "+inPool(`sites="other.toml", site="b"`, where), `BrokenPool: .* has Python 3.9`)
+	u.run(fmt.Sprintf(`(cat sites.toml; echo 'setup = ["mkdir -p /tmp/bin", "ln -sf %s/bin/python3 /tmp/bin/$(readlink /usr/bin/python3)", "PATH=/tmp/bin:%[1]s/bin:$PATH"]') >other.toml`, other), "")
+	u.run(inPool(`sites="other.toml"`, where), `(?s)site b\) has Python 3.9.*virtual environment.*\{'a'\}`)
+	u.run("! "+inPool(`sites="other.toml", site="b"`, where), `BrokenPool: .* has Python 3.9`)
 
-	// A busy pool lets a run of its session have a slot.
-	u.does("zorilla up && zorilla run -n 2 true", "")
-	u.does(inPool("", `calls = [pool.submit(time.sleep, 0.2) for _ in range(10000)]
+	// A busy pool yields a slot to a run in the same session.
+	u.run("zorilla up && zorilla run -n 2 true", "")
+	u.run(inPool("", `calls = [pool.submit(time.sleep, 0.2) for _ in range(10000)]
 calls[20].result()
 assert os.system("zorilla run echo between") == 0
 pool.shutdown(cancel_futures=True)`), "(?m)^between$")
 
-	// The call of a host that dies runs again.
+	// A call is run again if its host dies.
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
@@ -91,20 +92,20 @@ pool.shutdown(cancel_futures=True)`), "(?m)^between$")
 			b.Kill()
 		}
 	})
-	u.does(inPool("", `def call(i):
+	u.run(inPool("", `def call(i):
     if socket.gethostname() == "b":
         open("/tmp/runs", "w"); print("at b"); time.sleep(1000)
     return time.sleep(0.2) or i
 print(sum(pool.map(call, range(50))))`), "(?sm)at b.*^1225$")
 }
 
-// inEnvironment runs a line of sh in a new virtual environment with cloudpickle and other packages.
+// inEnvironment runs a shell command in a new virtual environment with cloudpickle and the given packages.
 func inEnvironment(t *testing.T, dir string, env []string, packages, line string) {
 	testbed.Require(t, "python3-venv")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec",
 		"/usr/bin/python3 -m venv .venv; PATH=$PWD/.venv/bin:$PATH; pip -q install --no-compile cloudpickle "+packages+"\n"+line)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second
-	cmd.Env = append(env, "HOME="+os.Getenv("HOME"), // it names the registries
+	cmd.Env = append(env, "HOME="+os.Getenv("HOME"), // pip's configuration is there
 		"XDG_CACHE_HOME="+t.TempDir(), "PYTHONPATH="+pythonPath(), "PYTHONDONTWRITEBYTECODE=1")
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {
@@ -112,10 +113,11 @@ func inEnvironment(t *testing.T, dir string, env []string, packages, line string
 	}
 }
 
-// The hosts install the packages of the pool's environment, which it fetches for a session in the background.
+// The hosts install the packages of the pool's environment. The pool downloads them for the background
+// session.
 func TestPythonPoolWithPackages(t *testing.T) {
 	u := pythonUser(t)
-	u.does("zorilla up", "is up")
+	u.run("zorilla up", "")
 	inEnvironment(t, u.Dir, u.env, "joblib", `timeout 400 python - <<END
 import joblib, socket, time, zorilla_grid
 hosts = set()

@@ -24,38 +24,43 @@ const psWidth = 110
 func psCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "ps",
-		Usage: "list runs: those that go on, those that ended, and those that left something behind",
-		Description: `STATE is "running", "done", "failed" (the program failed), "failed to start", "site
-failed" (a site was lost, or results are missing), "stopped at limit", "interrupted", or
-"dead" (the launcher was killed). DIRECTORY is the output directory, if it still exists.
+		Usage: "list your runs and sessions",
+		Description: `STATE is one of:
+   running            the run has not ended
+   up                 a session; DONE and RUNNING count its jobs
+   done               all workers or tasks succeeded
+   failed             the program failed
+   failed to start    the run ended before any worker started
+   site failed        a site was lost, or results are missing
+   stopped at limit   one of your limits was reached
+   interrupted        you stopped the run
+   dead               the launcher was killed
+   on MACHINE         started on another machine with this home directory,
+                      where it may still be running
 
-"on MACHINE" is a run that another machine with the same home directory has started,
-and that may go on. LEFT is the number of things that may still be at its sites;
-"zorilla gc" removes them.
-Runs that left nothing are forgotten after 30 days. Below the table are the sites
-that wait for you to attach, and those where pilots wait in a queue, with the
-scheduler's own reason; and of a run with --checkpoint which step is safe, and where.
-A session is "up": its row counts jobs, and below the table is what it and they cost.
+LEFT counts the resources that may still be at the sites; "zorilla gc" removes them. A run
+that left nothing is forgotten after 30 days.
 
-With --overlay it shows the network of a run that goes on: its nodes, where they are
-in the space of round-trip times, and the links between them and how each was made.
+Below the table, ps lists the sites that need "zorilla attach", queued pilots with the
+scheduler's reason, the newest checkpoints, and the costs of sessions. With --overlay, it
+shows a running run's nodes, their network coordinates, and the links between them.
 
 Examples:
    zorilla ps
    zorilla ps --overlay --json ab12cd34 | jq .
 
-Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer.`,
+Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 		UsageText: "[--overlay [--json] [RUN]]",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "overlay", DisableDefaultText: true, Usage: "show the network of the run that goes on, or of RUN"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "with --overlay: print it as one line of JSON"},
+			&cli.BoolFlag{Name: "overlay", DisableDefaultText: true, Usage: "show the overlay network of the running run, or of RUN"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "with --overlay, print one line of JSON"},
 		},
 		Action: func(c *cli.Context) error {
 			if c.Bool("overlay") {
 				return psOverlay(c, stdout)
 			}
 			if c.Bool("json") {
-				return usage(c.Command.HelpName, "--json goes with --overlay")
+				return usage(c.Command.HelpName, "--json requires --overlay")
 			}
 			if err := noArguments(c); err != nil {
 				return err
@@ -75,7 +80,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 				st := r.Status
 				left := len(r.Leftovers)
 				if r.Name == "" && record.Resumable(r) {
-					notes = append(notes, r.Header.Run+": "+goesOnAlone(r.Header.Run, r.Owner()))
+					notes = append(notes, r.Header.Run+": "+waitingSweepText(r.Header.Run, r.Owner()))
 				}
 				if r.Running {
 					left = 0 // the resources are still in use
@@ -86,7 +91,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 						notes = append(notes, r.Header.Run+": "+c.String())
 					}
 					if n := st.MoreCheckpoints; n > 0 {
-						notes = append(notes, fmt.Sprintf("%s: %d more have checkpoints", r.Header.Run, n))
+						notes = append(notes, fmt.Sprintf("%s: %d more workers or tasks have checkpoints", r.Header.Run, n))
 					}
 					for _, site := range st.Sites {
 						text := terminal.Waiting(site.SiteChanged)
@@ -134,7 +139,7 @@ Exit status: 0; 2 when there is no such run; 3 when its launcher does not answer
 	}
 }
 
-// sessionNow asks a run that is a session in the background for its state.
+// sessionNow returns the current state of r, if r is a running background session.
 func sessionNow(ctx context.Context, r record.RunInfo) (info launcher.Info, ok bool) {
 	if !r.Running || r.Name == "" {
 		return info, false
@@ -158,7 +163,7 @@ func statusNow(ctx context.Context, s *record.State, run string) (record.Status,
 	return launcher.Status(ctx)
 }
 
-// stateOf names the state of a run.
+// stateOf returns the state of a run as ps shows it.
 func stateOf(r record.RunInfo) string {
 	switch {
 	case r.Running && r.Elsewhere():

@@ -11,42 +11,38 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
 
-const receiptHelp = `It tells what a run did at its sites: logins and by what right, every command,
-queue jobs with their identifiers, processes, files made and removed, ports that
-listened, bytes there and back, core-seconds used and held idle, and what the final
-check found. It is a document that can be handed to whoever answers for a machine.
-It holds no secrets: of what was written to commands, only the size.
+const receiptHelp = `Lists the logins, commands, batch jobs, processes, files, ports, traffic and core-seconds of
+a run, and the result of its final check for leftovers. A receipt contains no secrets, so
+you can give it to a site's administrator. For details, run "zorilla help administrators".
 
-It reads the state of the run on this machine and logs in nowhere. A run that goes
-on, or that was killed, has a receipt too, which says so. RUN may be shortened. The
-same text is receipt.txt, and receipt.json, in the output directory of a run, as of
-its end. A run in a session has the receipt of that session.
-
-Exit status: 0; 1 when something may be left at a site; 2 when there is no such run.
+receipt only reads local files. It also works for a run that is still running or was
+killed. For a run in a session, it prints the receipt of the session.
 
 Examples:
-   zorilla receipt k7d2
-   zorilla receipt k7d2 | mail -s "what I ran on fs0" admin@example.org`
+   zorilla receipt zorilla-last
+   zorilla receipt k7d2 | mail -s "what I ran on fs0" admin@example.org
+
+Exit status: 0; 1 if something may be left at a site; 2 if there is no such run.`
 
 func receiptCommand(stdout *os.File) *cli.Command {
 	return &cli.Command{
 		Name:        "receipt",
-		Usage:       "tell what a run did at its sites, for their administrators",
+		Usage:       "list everything that a run did at its sites",
 		UsageText:   "[--json] RUN",
 		Description: receiptHelp,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print it as one line of JSON"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the receipt as one line of JSON"},
 		},
 		Action: func(c *cli.Context) error { return showReceipt(c, stdout) },
 	}
 }
 
-// exitLeft is the status when something may be left behind.
-const exitLeft = 1
+// exitLeftovers is the exit status when files or processes may be left behind.
+const exitLeftovers = 1
 
 func showReceipt(c *cli.Context, stdout *os.File) error {
 	if c.Args().Len() != 1 {
-		return usage(c.Command.HelpName, "name one run; zorilla ps lists them")
+		return withRunsHint(usage("", "expected one RUN"))
 	}
 	state, err := openState()
 	if err != nil {
@@ -71,7 +67,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 	}
 	for _, s := range r.Sites {
 		if s.Check == receipt.Left || s.Check == receipt.Unknown {
-			return exitStatus(exitLeft)
+			return exitStatus(exitLeftovers)
 		}
 	}
 	return nil

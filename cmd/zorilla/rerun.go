@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -21,27 +22,23 @@ import (
 func rerunCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "rerun",
-		Usage:     "run what failed, or never ran, of a sweep",
+		Usage:     "run the failed and missing tasks of a sweep",
 		UsageText: "[flags] [RUN]",
-		Description: `Tasks run with the files as they are now, which you may have mended; those that have
-changed are named. Everything else is as it was: the command, the tasks' numbers and
-values, and the directory of the results with its table. A task's results are
-replaced when the new ones are whole. With --checkpoint it goes on from what it has left
-in checkpoints/ of that directory; remove that to begin anew.
+		Description: `Runs the tasks that failed or never ran, with your current files, and updates the same
+output directory. RUN defaults to the newest sweep. Flags are added to those of the
+original run; only --max-cost must be given again. If a killed sweep has continued at its
+sites, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
-It goes on where a run was interrupted or killed, too; but where other machines went on
-meanwhile, "zorilla attach" does that. Without RUN it is the newest
-sweep. Flags of run that are given here are added to those given then. Of any run with
---out . it puts in place what a full disk or a crash has left in the output directory.
-Only --max-cost is not taken over: give it again to spend more.
+For any run with --out ., rerun also puts in place the results that a full disk or a crash
+left in the output directory.
 
 Examples:
    zorilla rerun
    zorilla rerun --memory 8GB ab12cd34
 
-Exit status: as that of run; 2 when there is no such sweep, or nothing to do.`,
+Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do.`,
 		Flags: slices.Concat(
-			[]cli.Flag{&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "give the tasks the files that this run had"}},
+			[]cli.Flag{&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files of the original run"}},
 			rerunFlags(new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
 			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
@@ -56,23 +53,23 @@ func rerunFlags(r *workload.Request) boundFlags {
 
 func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "unexpected argument %q; the command is that of the sweep", c.Args().Get(1))
+		return usage(c.Command.HelpName, "unexpected argument %q: rerun always uses the sweep's original command", c.Args().Get(1))
 	}
 	state, err := openState()
 	if err != nil {
 		return err
 	}
-	info, err := chosenRun(c, state, hasRest)
+	info, err := chosenRun(c, state, canRerun)
 	if err != nil {
 		return err
 	}
 	if info.Running {
-		return &usageError{fmt.Errorf("run %s goes on; \"zorilla attach %s\" follows it", info.Header.Run, info.Header.Run), ""}
+		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
 	if record.Resumable(info) {
-		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(sweepsAlone(info), "\n")), ""}
+		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingSweepTexts(info), "\n")), ""}
 	}
-	if put, err := putRest(c, info, stderr); put || err != nil {
+	if put, err := finishInPlace(c, info, stderr); put || err != nil {
 		return err
 	}
 	r, err := readSweep(info)
@@ -81,7 +78,8 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 	if !slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
 		if err := useSitesOfKilledSession(&r.Machines, state, info); err != nil {
-			return usage("", "the session of run %s: %w; --new takes other machines", info.Header.Run, err)
+			err = usage("", "cannot read the sites of the session of run %s: %w", info.Header.Run, err)
+			return hint.Errorf(err, "add --new to use other machines")
 		}
 	}
 	r.Spec.Earlier.Same = c.Bool("same")
@@ -106,7 +104,7 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 		if slices.Contains(given, setting) || !errors.Is(err, sites.ErrNotApplicable) {
 			return false
 		}
-		fmt.Fprintf(stderr, "zorilla: warning: the earlier --set %s applies to none of the sites of this run\n", setting)
+		fmt.Fprintf(stderr, "zorilla: warning: ignoring the earlier --set %s, which applies to none of the sites of this run\n", setting)
 		return true
 	})
 }
@@ -118,13 +116,13 @@ func readSweep(info record.RunInfo) (workload.Request, error) {
 		return r, &usageError{err: err}
 	}
 	if _, err := os.Stat(r.Spec.Dir); err != nil {
-		return r, usage("", "the directory that the sweep was started in: %w", err)
+		return r, usage("", "cannot use the directory in which the sweep was started: %w", err)
 	}
 	return r, nil
 }
 
-// useSitesOfKilledSession gives the rerun of a sweep new machines at the sites of its session, if that
-// session was killed and has other sweeps that wait for a launcher.
+// useSitesOfKilledSession makes the rerun of a sweep use new machines at the sites of its session. It does
+// so only if that session was killed, and has other sweeps that wait for a launcher.
 func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep record.RunInfo) error {
 	session, err := state.Run(sweep.Session)
 	if err != nil || !record.Resumable(session) {
@@ -149,8 +147,8 @@ func anyRun(record.RunInfo) bool { return true }
 
 func isSweep(r record.RunInfo) bool { return r.Status.Sweep != nil }
 
-// hasRest reports whether rerun applies to r: a sweep, or a run with --out . that is no longer running.
-func hasRest(r record.RunInfo) bool {
+// canRerun reports whether rerun applies to r: a sweep, or a run with --out . that is no longer running.
+func canRerun(r record.RunInfo) bool {
 	if isSweep(r) {
 		return true
 	}
@@ -158,9 +156,9 @@ func hasRest(r record.RunInfo) bool {
 	return err == nil && !r.Running
 }
 
-// putRest puts the remaining files of a run with --out . in place, if nothing has to run again. It reports
-// whether it did so.
-func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
+// finishInPlace puts the remaining files of a run with --out . in place, if nothing has to run again. It
+// reports whether it did so.
+func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
 	put, err := launcher.FinishInPlace(info, func(l inplace.Line) {
 		if l.Warning {
 			fmt.Fprintf(stderr, "zorilla: warning: %s\n", l.Text)
@@ -173,22 +171,23 @@ func putRest(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error)
 	}
 	runMissedOnEnd(c.Context, info, stderr)
 	if st := info.Status; st.Sweep == nil && st.Done < st.Workers {
-		return true, &usageError{fmt.Errorf("run %s is no sweep, and not all its workers were done: start it again with zorilla run", info.Header.Run), ""}
+		err := usage("", "run %s has unfinished workers, but only a sweep can be rerun", info.Header.Run)
+		return true, hint.Errorf(err, "start the job again with zorilla run")
 	}
 	return true, nil
 }
 
-// chosenRun returns the run that the first argument names, or else the newest run that the predicate is
-// accepts. If the current directory has results, its runs are preferred, because the user may work in
-// several directories.
-func chosenRun(c *cli.Context, s *record.State, is func(record.RunInfo) bool) (record.RunInfo, error) {
+// chosenRun returns the run that the first argument names, or else the newest run for which match returns
+// true. If the current directory has results, its runs are preferred, because the user may work in several
+// directories.
+func chosenRun(c *cli.Context, s *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	if c.Args().Present() {
 		return findRun(c, s, c.Args().First())
 	}
-	return newestRun(s, is)
+	return newestRun(s, match)
 }
 
-func newestRun(s *record.State, is func(record.RunInfo) bool) (record.RunInfo, error) {
+func newestRun(s *record.State, match func(record.RunInfo) bool) (record.RunInfo, error) {
 	all, err := s.Runs()
 	if err != nil {
 		return record.RunInfo{}, err
@@ -196,15 +195,15 @@ func newestRun(s *record.State, is func(record.RunInfo) bool) (record.RunInfo, e
 	if last, err := os.Stat(record.LastOut); err == nil {
 		dir, _ := os.Getwd()
 		for _, r := range slices.Backward(all) {
-			if out, err := os.Stat(r.Header.Out); is(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
+			if out, err := os.Stat(r.Header.Out); match(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
 				return r, nil
 			}
 		}
 	}
 	for _, r := range slices.Backward(all) {
-		if is(r) {
+		if match(r) {
 			return r, nil
 		}
 	}
-	return record.RunInfo{}, &usageError{errors.New("there is no such run yet; zorilla ps lists all"), ""}
+	return record.RunInfo{}, withRunsHint(usage("", "there is no run that this command applies to"))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -90,12 +91,12 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	stop := interrupts(screen, asker)
 	defer stop.close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
-		Workers: job.Workers,
-		JSON:    view.JSON,
-		Prefix:  view.Prefix,
-		Quiet:   view.Quiet,
-		Verbose: view.Verbose,
-		Gone:    stop.gone,
+		Workers:      job.Workers,
+		JSON:         view.JSON,
+		Prefix:       view.Prefix,
+		Quiet:        view.Quiet,
+		Verbose:      view.Verbose,
+		OnBrokenPipe: stop.outputClosed,
 	})
 	warned := false
 	warnOfPipe := func() {
@@ -107,7 +108,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	hooks := launcher.Hooks{
 		Events: func(e record.Event) {
 			if _, ok := e.Data.(record.RunStarted); ok {
-				stop.began(e.Run)
+				stop.setRun(e.Run)
 				warnOfPipe()
 			}
 			printer.Event(e)
@@ -123,7 +124,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	}
 	ctx := context.Background()
 	if job.Resume {
-		ctx = stop.detaches(ctx)
+		ctx = stop.detachOnSignal(ctx)
 	}
 	result := submission.Run(ctx, hooks)
 	if job.Resume && result.State == "" {
@@ -139,28 +140,28 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 		printEnd(stdout, result)
 	}
 	warnOfPipe() // the pipe's writer may have been slow
-	unwritten := printer.Close()
+	writeErr := printer.Close()
 	screen.Close()
 	if result.Err != nil {
 		printer.Failed(result.Err)
 	}
 	if result.Outcome == record.OutcomeApp {
-		suggestInputs(screen, job.MissingInputs(printer.Complaints()))
+		suggestInputs(screen, job.MissingInputs(printer.StderrTail()))
 	}
 	if result.Resumable {
-		screen.Printf("run %s: %s", result.Run, goesOnAlone(result.Run, result.Session))
+		screen.Printf("run %s: %s", result.Run, waitingSweepText(result.Run, result.Session))
 	} else {
-		tellLeftovers(screen, result.Session, result.Report.Leftovers)
+		reportLeftovers(screen, result.Session, result.Report.Leftovers)
 	}
-	if unwritten != nil && result.Exit == 0 {
-		screen.Printf("standard output is not complete: %v; see %s", unwritten, terminal.ShortPath(result.Out))
+	if writeErr != nil && result.Exit == 0 {
+		screen.Printf("standard output is incomplete: %v; the full output is in %s", writeErr, terminal.ShortPath(result.Out))
 		return statusOf(record.ExitSites)
 	}
 	return statusOf(result.Exit)
 }
 
-// prepare returns the job of a request, and the session in the background that it runs in. That
-// session is nil if the job gets machines of its own.
+// prepare returns the job of a request, and the background session that it runs in. The session is nil if
+// the job gets its own machines.
 func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.Submission, *launcher.Session, error) {
 	cfg := configOf(r)
 	cfg.Ask = ask
@@ -215,8 +216,8 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 	return &usageError{err: &workload.RewriteError{Problem: rewrite.Problem, Args: append(before, rewrite.Args...)}}
 }
 
-// refuse returns the error of a run that does not begin. With asJSON it also prints an end event, where
-// scripts look for the reason.
+// refuse returns the error of a run that cannot start. With asJSON it also prints an end event, from which
+// scripts can read the reason.
 func refuse(err error, asJSON bool, stdout *os.File) error {
 	if asJSON {
 		printEnd(stdout, launcher.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err})
@@ -234,7 +235,7 @@ func printEnd(stdout *os.File, result launcher.Result) {
 }
 
 // unreadPipe is the warning about piped input that no worker gets.
-const unreadPipe = "what is piped into this command is not read; --stdin - gives it to the workers"
+var unreadPipe = hint.Add("piped input is not sent to the workers", "add --stdin - to send it")
 
 // hasPipedInput reports whether standard input is a pipe or a socket with unread data.
 func hasPipedInput() bool {
@@ -249,14 +250,14 @@ func suggestInputs(screen *terminal.Screen, missing []workload.Input) {
 		flags = append(flags, "--input "+shellquote.Readable(in.String()))
 	}
 	if len(flags) > 0 {
-		screen.Printf("the program named what stayed here; to take it along write: %s", strings.Join(flags, " "))
+		screen.Printf("%s", hint.Add("the program's error output names files that were not sent", "add "+strings.Join(flags, " ")))
 	}
 }
 
-// tellLeftovers shows how to remove what a session may have left at its sites.
-func tellLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) {
+// reportLeftovers prints how to remove the resources that a session may have left at its sites.
+func reportLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) {
 	if slices.ContainsFunc(leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
-		screen.Printf("to fetch the results that wait at a site, and to clean up there: zorilla gc --fetch %s", session)
+		screen.Printf("%s", hint.Add("some results are still at a site", "to fetch them and clean up, run zorilla gc --fetch "+session))
 	} else if len(leftovers) > 0 {
 		screen.Printf("%v", &launcher.LeftoverError{Session: session, Leftovers: leftovers})
 	}

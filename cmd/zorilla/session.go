@@ -26,13 +26,13 @@ func sessionFlags(r *workload.Request) boundFlags {
 
 // redial logs in again to those sites of a background session that need input from the user. It runs
 // concurrently with the command until stop is called.
-func redial(session *launcher.Session, ask gat.Asker, say func(string, ...any)) (stop func()) {
+func redial(session *launcher.Session, ask gat.Asker, printf func(string, ...any)) (stop func()) {
 	if !terminal.HaveTerminal() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { redialDetachedSites(ctx, session, ask, say) })
+	wg.Go(func() { redialDetachedSites(ctx, session, ask, printf) })
 	return func() {
 		cancel()
 		wg.Wait()
@@ -40,7 +40,7 @@ func redial(session *launcher.Session, ask gat.Asker, say func(string, ...any)) 
 }
 
 // redialDetachedSites is like redial, but returns only when the logins have ended.
-func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat.Asker, say func(string, ...any)) {
+func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat.Asker, printf func(string, ...any)) {
 	info, err := session.Info(ctx)
 	isDetached := func(site record.SiteChanged) bool { return site.State == record.SiteDetached }
 	if err != nil || !slices.ContainsFunc(info.Sites, isDetached) {
@@ -55,12 +55,12 @@ func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat
 		err = client.Redial(ctx, ask)
 	}
 	if err != nil && ctx.Err() == nil {
-		say("%v", hint.Errorf(err, "try again with zorilla attach %s", info.Run))
+		printf("%v", hint.Errorf(err, "try again with zorilla attach %s", info.Run))
 	}
 }
 
-// openSession returns the session that is up, or a new one in this process, as [sessionFlags] say.
-// The events of a new session are shown on stderr. The caller must call closeSession.
+// openSession returns the background session, or a new session in this process, depending on the
+// [sessionFlags] in r. The events of a new session are shown on stderr. The caller must call closeSession.
 func openSession(ctx context.Context, r workload.Request, stderr *os.File) (session *launcher.Session, closeSession func(), err error) {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	asker := terminal.NewAsker(screen)
@@ -87,13 +87,13 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 	return session, func() {
 		asker.Close()
 		if left, ok := errors.AsType[*launcher.LeftoverError](session.Close()); ok {
-			tellLeftovers(screen, left.Session, left.Leftovers)
+			reportLeftovers(screen, left.Session, left.Leftovers)
 		}
 	}, nil
 }
 
-// sizeForManyJobs makes a new session ask queues for as many workers as a sweep does, unless the user
-// has given a number.
+// sizeForManyJobs makes a new session request as many workers from a scheduler as a sweep does, unless the
+// user has given a number.
 func sizeForManyJobs(m *workload.Machines) {
 	if m.Size.Workers != 0 {
 		return

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
@@ -19,25 +20,27 @@ import (
 func shellCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "shell",
-		Usage:     "open a terminal where a worker runs",
+		Usage:     "open a shell inside a running worker",
 		UsageText: "RUN [RANK [COMMAND [ARG...]]]",
-		Description: `Your shell, or COMMAND, starts in the worker's directory, with its environment and its
-network. Without RANK it is worker 0. It ends with the worker, and so does all that you
-start in it when you leave. Files that you make there come home as the worker's.
+		Description: `Starts your shell, or COMMAND, with the worker's directory, environment and network. RANK
+defaults to 0. Files that you create there become results of the worker.
+
+The shell ends when the worker ends. When you leave the shell, the processes that you
+started in it are stopped.
 
 Examples:
-   zorilla shell zorilla-last 3             zorilla-last is the newest run
+   zorilla shell zorilla-last 3   # worker 3 of the newest run
    zorilla shell ab12cd34 0 nvidia-smi
 
-Exit status: that of the shell or COMMAND; 2 when there is no such run; 3 when the
-worker does not run or cannot be reached.`,
+Exit status: that of the shell or COMMAND; 2 if there is no such run; 3 if the worker is
+not running or cannot be reached.`,
 		Action: func(c *cli.Context) error { return openShell(c, stdout, stderr) },
 	}
 }
 
 func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	if !c.Args().Present() {
-		return usage(c.Command.HelpName, "want RUN, such as: zorilla shell zorilla-last")
+		return hint.Errorf(usage("", "expected a RUN"), "for the newest run, use zorilla shell zorilla-last")
 	}
 	rank, err := rankOf(cmp.Or(c.Args().Get(1), "0"))
 	if err != nil {
@@ -64,7 +67,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 		if err != nil {
 			return err
 		}
-		defer term.Restore(in, before) //nolint:errcheck // the terminal has gone
+		defer term.Restore(in, before) //nolint:errcheck // it fails only if the terminal was closed
 		command.Terminal, command.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
 	}
 	client, err := access.StartShell(conn, command)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -26,15 +26,15 @@ import (
 // SIGHUP and SIGPIPE are caught, not ignored, because child processes inherit ignored signals. If SIGHUP
 // was already ignored at startup (nohup), it remains ignored, for child processes too.
 
-// leavePatience is the timeout for printing the last message before an immediate exit. Output to the
-// terminal may be blocked.
-const leavePatience = time.Second
+// exitTimeout limits the time for printing the last message before an immediate exit, because output to
+// the terminal may be blocked.
+const exitTimeout = time.Second
 
-// sameInterrupt is the time within which signals count as one. The command timeout signals both its
-// child and its process group, and wrappers pass on what the terminal has sent to all.
+// sameInterrupt is the time within which signals count as one. The timeout command signals both its child
+// and its process group, and wrapper scripts forward signals that the terminal has already sent.
 const sameInterrupt = 100 * time.Millisecond
 
-// listen relays the handled signals to c. It leaves SIGHUP alone if that is ignored.
+// listen relays the handled signals to c. It omits SIGHUP if that signal is ignored.
 func listen(c chan os.Signal) {
 	signal.Notify(c, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -43,8 +43,8 @@ func listen(c chan os.Signal) {
 }
 
 // interruptible returns a context that is cancelled by SIGINT or SIGTERM, and a function that restores the
-// default signal handling. On SIGQUIT it prints the message left and exits.
-func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, left string) (context.Context, func()) {
+// default signal handling. On SIGQUIT it prints quitMessage and exits.
+func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, quitMessage string) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	signals := make(chan os.Signal, 4)
 	listen(signals)
@@ -57,7 +57,7 @@ func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, l
 				case os.Interrupt, syscall.SIGTERM:
 					cancel()
 				case syscall.SIGQUIT:
-					leave(s, a, left)
+					exitNow(s, a, quitMessage)
 				}
 			case <-done:
 				return
@@ -71,8 +71,8 @@ func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, l
 	}
 }
 
-// quits makes SIGQUIT exit the command c without any message.
-func quits(c *cli.Command) *cli.Command {
+// exitOnQuit makes SIGQUIT exit the command c without any message.
+func exitOnQuit(c *cli.Command) *cli.Command {
 	c.Before = func(*cli.Context) error {
 		quit := make(chan os.Signal, 1)
 		signal.Notify(quit, syscall.SIGQUIT)
@@ -85,30 +85,30 @@ func quits(c *cli.Command) *cli.Command {
 	return c
 }
 
-// leave prints text, restores the terminal and exits at once.
-func leave(s *terminal.Screen, a *terminal.Asker, text string) {
-	said := make(chan struct{})
+// exitNow prints text, restores the terminal and exits immediately.
+func exitNow(s *terminal.Screen, a *terminal.Asker, text string) {
+	printed := make(chan struct{})
 	go func() {
-		defer close(said)
+		defer close(printed)
 		a.Close()
 		s.Printf("%s", text)
 		s.Close()
 	}()
 	select {
-	case <-said:
-	case <-time.After(leavePatience):
+	case <-printed:
+	case <-time.After(exitTimeout):
 	}
 	os.Exit(record.ExitInterrupted)
 }
 
-// stopper turns signals into an early end of the run: the first one stops it
-// gracefully, the second one at once, the third one ends this program.
+// A stopper turns signals into an early end of the run. The first signal stops the run gracefully, the
+// second skips the collection of files, and the third exits this program.
 type stopper struct {
 	graceful, now chan struct{}
 	screen        *terminal.Screen
 	asker         *terminal.Asker
 	signals       chan os.Signal
-	words         chan func() // pending output; a separate goroutine writes it, as the terminal may block
+	pending       chan func() // pending output; a separate goroutine writes it, as the terminal may block
 	done          chan struct{}
 	wg            sync.WaitGroup
 
@@ -117,7 +117,7 @@ type stopper struct {
 	last   time.Time // time of the last interrupt that counted
 	run    string    // the run's name, once it has one
 	closed bool      // the terminal was closed
-	detach func()    // set by detaches
+	detach func()    // set by detachOnSignal
 
 	terminal bool // there was a terminal at the start
 }
@@ -130,7 +130,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 		screen:   s,
 		asker:    a,
 		signals:  make(chan os.Signal, 4),
-		words:    make(chan func(), 8),
+		pending:  make(chan func(), 8),
 		done:     make(chan struct{}),
 		terminal: terminal.HaveTerminal(),
 	}
@@ -143,7 +143,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 				case syscall.SIGHUP:
 					st.hangUp()
 				case syscall.SIGQUIT:
-					leave(s, a, st.left())
+					exitNow(s, a, st.exitMessage())
 				case os.Interrupt, syscall.SIGTERM:
 					st.interrupt(time.Now())
 				}
@@ -155,11 +155,11 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	st.wg.Go(func() {
 		for {
 			select {
-			case f := <-st.words:
+			case f := <-st.pending:
 				f()
 			case <-st.done:
-				for len(st.words) > 0 {
-					(<-st.words)()
+				for len(st.pending) > 0 {
+					(<-st.pending)()
 				}
 				return
 			}
@@ -173,25 +173,25 @@ func (st *stopper) stopper() launcher.Stopper {
 	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
-// detaches returns a context that signals cancel. From then on, signals do not stop the run.
-func (st *stopper) detaches(ctx context.Context) context.Context {
+// detachOnSignal returns a context that signals cancel. From then on, signals do not stop the run.
+func (st *stopper) detachOnSignal(ctx context.Context) context.Context {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	ctx, st.detach = context.WithCancel(ctx)
 	return ctx
 }
 
-// began records the run that a signal stops.
-func (st *stopper) began(run string) {
+// setRun records the name of the run that a signal stops.
+func (st *stopper) setRun(run string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.run = run
 }
 
-// say queues a line for the terminal without blocking. It drops the line if the queue is full.
-func (st *stopper) say(format string, args ...any) {
+// printf queues a line for the terminal without blocking. It drops the line if the queue is full.
+func (st *stopper) printf(format string, args ...any) {
 	select {
-	case st.words <- func() { st.screen.Printf(format, args...) }:
+	case st.pending <- func() { st.screen.Printf(format, args...) }:
 	default:
 	}
 }
@@ -211,31 +211,36 @@ func (st *stopper) interrupt(now time.Time) {
 	switch st.count {
 	case 1:
 		close(st.graceful)
-		st.words <- st.asker.Close
-		st.say("stopping the workers; interrupt again to only clean up")
+		st.pending <- st.asker.Close
+		st.printf("stopping the workers; press Ctrl-C again to skip collecting their files")
 	case 2:
 		close(st.now)
-		st.say("cleaning up; interrupt again to leave at once")
+		st.printf("cleaning up; press Ctrl-C again to exit immediately")
 	case 3:
-		go leave(st.screen, st.asker, st.leftLocked())
+		go exitNow(st.screen, st.asker, st.exitMessageLocked())
 	}
 }
 
-// left returns the advice to print when the program exits at once.
-func (st *stopper) left() string {
+// exitMessage returns the message to print when the program exits immediately.
+func (st *stopper) exitMessage() string {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.leftLocked()
+	return st.exitMessageLocked()
 }
 
-func (st *stopper) leftLocked() string {
+func (st *stopper) exitMessageLocked() string {
 	if st.run == "" {
-		return "left at once; nothing was made yet"
+		return "exiting; nothing was started yet"
 	}
 	if st.detach != nil {
-		return fmt.Sprintf("left at once; the sites go on, and \"zorilla attach %s\" brings the results", st.run)
+		return hint.Add("exiting; the sweep continues at its sites", "download its results with zorilla attach "+st.run)
 	}
-	return fmt.Sprintf("left at once, without cleaning up; remove what is left with: zorilla gc %s", st.run)
+	return exitedWithoutCleanup("zorilla gc " + st.run)
+}
+
+// exitedWithoutCleanup returns the message for an immediate exit, with the command that cleans up.
+func exitedWithoutCleanup(command string) string {
+	return hint.Add("exiting without cleaning up the sites", "clean up with "+command)
 }
 
 // hangUp records that the terminal was closed. The run continues.
@@ -247,12 +252,13 @@ func (st *stopper) hangUp() {
 	}
 	st.closed = true
 	if st.run != "" {
-		st.say("the terminal was closed; the run goes on, and \"zorilla attach %s\" follows it", st.run)
+		st.printf("%s", hint.Add("the terminal was closed, but the run continues", "follow it with zorilla attach "+st.run))
 	}
 }
 
-// gone stops the run because the output no longer has a reader, unless the cause is a closed terminal.
-func (st *stopper) gone() {
+// outputClosed stops the run because its output no longer has a reader, unless the cause is a closed
+// terminal.
+func (st *stopper) outputClosed() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.count > 0 || st.closed || st.terminal && !terminal.HaveTerminal() {
@@ -264,7 +270,7 @@ func (st *stopper) gone() {
 	}
 	st.count++
 	close(st.graceful)
-	st.say("nobody reads the output any more; stopping the workers")
+	st.printf("standard output was closed; stopping the workers")
 }
 
 // close restores the default signal handling.

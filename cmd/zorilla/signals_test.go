@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The command timeout signals twice. Results must still come home.
-func TestSignalsAtOnceCountAsOne(t *testing.T) {
-	st := &stopper{graceful: make(chan struct{}), now: make(chan struct{}), words: make(chan func(), 8)}
+// The timeout command sends its signal twice. That must not skip the collection of results.
+func TestSimultaneousSignalsCountAsOne(t *testing.T) {
+	st := &stopper{graceful: make(chan struct{}), now: make(chan struct{}), pending: make(chan func(), 8)}
 	first := time.Now()
 	for _, c := range []struct {
 		after time.Duration

@@ -13,9 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-const sitesHelp = `A site is a source of machines, such as an ssh host, a cluster or a cloud. The sites file lists
-your sites. It is sites.toml in the current directory, or else zorilla/sites.toml in your
-configuration directory.
+const sitesHelp = `A site is a source of machines, such as an SSH host, a cluster or a cloud. The sites file
+lists your sites. It is sites.toml in the current directory, or else zorilla/sites.toml in
+your configuration directory. For details, run "zorilla help hosts".
 
 Commands:
    add     log in to a site and add it to the sites file
@@ -30,12 +30,12 @@ func sitesCommand(stdout, stderr *os.File) *cli.Command {
 		Description: sitesHelp,
 		Subcommands: []*cli.Command{
 			addSiteCommand(stdout, stderr),
-			quits(listSitesCommand(stdout)),
+			exitOnQuit(listSitesCommand(stdout)),
 			checkCommand(stdout, stderr),
 		},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usage("zorilla sites", "unknown command %q; the commands are add, list and check", c.Args().First())
+				return hint.Errorf(usage("", "unknown command %q", c.Args().First()), "use zorilla sites add, list or check")
 			}
 			return usage("zorilla sites", "missing command: add, list or check")
 		},
@@ -44,7 +44,7 @@ func sitesCommand(stdout, stderr *os.File) *cli.Command {
 
 // sitesFileFlag returns the definition of --sites for the subcommands of sites.
 func sitesFileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "sites", Usage: "use `FILE` as the sites file", DefaultText: "as for run"}
+	return &cli.StringFlag{Name: "sites", Usage: "use `FILE` as the sites file", DefaultText: "sites.toml"}
 }
 
 func listSitesCommand(stdout *os.File) *cli.Command {
@@ -52,8 +52,8 @@ func listSitesCommand(stdout *os.File) *cli.Command {
 		Name:      "list",
 		Usage:     "show the sites file and its sites",
 		UsageText: "[flags]",
-		Description: `Prints the path of the sites file that zorilla run uses in this directory, and each site's URL and
-keys. It does not log in.
+		Description: `Prints the path of the sites file that "zorilla run" uses in this directory, and the URL
+and keys of each site. It does not log in.
 
 Examples:
    zorilla sites list
@@ -75,7 +75,7 @@ func listSites(flag string, out terminal.PlainFile) error {
 		return &usageError{err: err}
 	}
 	if path == "" {
-		fmt.Fprintln(out, hint.Add("there is no sites file, so zorilla run uses this machine", "add an ssh host or a cluster with: zorilla sites add HOST"))
+		fmt.Fprintln(out, hint.Add("there is no sites file, so zorilla run uses this machine", "add an SSH host or a cluster with zorilla sites add HOST"))
 		return nil
 	}
 	file, err := sites.Read(path, provision.RulesOf(newCatalog()))

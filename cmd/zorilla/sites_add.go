@@ -27,31 +27,31 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-const addSiteHelp = `Logs in, finds the scheduler, queues, accounts and cores, and appends a commented entry to the
-sites file. If there is no sites file, it creates one in your configuration directory. From then
-on, zorilla run without --site uses all sites of that file instead of this machine.
+const addSiteHelp = `Logs in, finds the scheduler, queues, accounts and cores, and appends a commented entry to
+the sites file. If there is no sites file, it creates one in your configuration directory.
+From then on, "zorilla run" without --site uses all sites of that file, not this machine.
 
 HOST is what you would give to ssh, such as lab or me@head.example.org. If the host has a
-scheduler, jobs are submitted to it. A URL says exactly what to use: ssh://HOST is the host itself,
+scheduler, jobs are submitted to it. A URL is more exact: ssh://HOST is the host itself,
 slurm+ssh://HOST is its Slurm, and local: is this machine. NAME defaults to the host's name.
 
-On a terminal it asks for the queue and the account if there is a choice. Otherwise it uses the
-flags and the scheduler's defaults.
+On a terminal, it asks for the queue and the account if there is a choice. Otherwise it
+uses the flags and the scheduler's defaults.
 
 Examples:
    zorilla sites add lab
    zorilla sites add das me@head.example.org --queue long --account physics
    zorilla sites add here local: --set slots=4
 
-Exit status: 0 if the site was added; 1 if it is not usable or the file cannot be written; 2 for a
-mistake on the command line or in the sites file, or if the name is taken.`
+Exit status: 0 if the site was added; 1 if it is not usable or the file cannot be written;
+2 for a mistake in the command or in the sites file, or if the name is taken.`
 
 // maxAnswers is how often a question is asked before an invalid answer becomes an error.
 const maxAnswers = 3
 
 func addSiteCommand(stdout, stderr *os.File) *cli.Command {
-	set := setFlag()
-	set.Usage = "write `KEY=VALUE` into the entry, such as cores=16; may be repeated"
+	set := ungrouped(setFlag())
+	set.Usage = "write `KEY=VALUE` into the entry, such as cores=16"
 	return &cli.Command{
 		Name:        "add",
 		Usage:       "log in to a site and add it to the sites file",
@@ -116,7 +116,7 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 	case 2:
 		name, address = args[0], args[1]
 	default:
-		return nil, usage(c.Command.HelpName, "want a HOST or URL, optionally after a NAME")
+		return nil, usage(c.Command.HelpName, "expected a HOST or URL, optionally after a NAME")
 	}
 	if address == "local" && !newCatalog().IsHost(address) {
 		address = "local:"

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
@@ -30,26 +31,16 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-const slurmHelp = `COMMAND runs here, and finds our sbatch, squeue, sacct, scancel, srun, scontrol, sinfo,
-sacctmgr and sshare first on its PATH. Its jobs run in the session that is up, or on
-sites that are taken as for "zorilla up"; without -n a queue is asked for 64 cores, for a
-single sbatch or srun for one worker. When COMMAND has ended, its jobs are waited for.
-This machine must stay on meanwhile. Without COMMAND a line is printed that gives a shell
-these commands for as long as the session is up.
+const slurmHelp = `Runs COMMAND on this machine, with Zorilla's own sbatch, squeue, sacct, scancel, srun,
+scontrol, sinfo, sacctmgr and sshare first on its PATH. The jobs that it submits run in your
+session, or else at the sites that the flags select. After COMMAND has ended, zorilla waits
+for its jobs. This machine must stay on until then.
 
-No shared file system is needed. Each job gets a copy of the project when it starts, with
-what git ignores but without what .zorillaignore names, at the same absolute path as
-here; so it gets the virtual or conda environment that submits. That needs Linux with
-user namespaces, or --link. Variables go along if the script reads them or COMMAND has
-set them.
+Without COMMAND, it prints a line that gives your shell these commands for as long as the
+session is up.
 
-A job is RUNNING until the files that it made or changed are here, as with "run --out .";
-those that it replaced or removed go to .zorilla-jobs. Scripts and programs are put in
-place too, so this command trusts the sites with this machine. Jobs that run at the same
-time do not see each other's files: if two change one, the second lies beside it as
-NAME.zorilla-JOB. A job whose dependency has failed is cancelled.
-Partitions, accounts and --exclusive are ignored. sacct knows the jobs of a week.
-srun passes no standard input on; -i FILE gives it one.
+Jobs can return scripts and programs into your project, so this command trusts the sites
+with this machine. For details, run "zorilla help workflows".
 
 Examples:
    zorilla slurm snakemake --executor slurm -j 200
@@ -58,20 +49,20 @@ Examples:
    zorilla slurm sacct
    eval "$(zorilla slurm)"
 
-Exit status: that of COMMAND; 2 for a mistake; 3 when there is no session; 130 for
-Ctrl-C, which cancels all its jobs.`
+Exit status: that of COMMAND; 2 for a mistake in the command; 3 if there is no session; 130
+if interrupted, which cancels all its jobs.`
 
 func slurmCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
 	var cfg slurm.Config
 	flags := slices.Concat(sessionFlags(&r), boundFlags{
-		bindName(&cfg.Root, &cli.StringFlag{Name: "dir", Usage: "the project is `DIR`", DefaultText: "that of the current directory"}),
-		bindList(&cfg.Inputs, &cli.StringSliceFlag{Name: "input", Usage: "jobs only read `DIR`, in the project or outside: a host has one copy for all; may be repeated"}),
-		bindBool(&cfg.Link, &cli.BoolFlag{Name: "link", Usage: "hosts without user namespaces may make symbolic links at these paths, for one job at a time"}),
+		bindName(&cfg.Root, &cli.StringFlag{Name: "dir", Category: groupFiles, Usage: "use `DIR` as the project", DefaultText: "the current one"}),
+		bindList(&cfg.Inputs, &cli.StringSliceFlag{Name: "input", Category: groupFiles, Usage: "give each host one read-only copy of `DIR` for all jobs"}),
+		bindBool(&cfg.Link, &cli.BoolFlag{Name: "link", Category: groupFiles, Usage: "allow symbolic links where user namespaces are missing"}),
 	}, jobFlags(&r).only("env", "share", "packages", "build"), viewFlags(&r).only("quiet", "verbose"))
 	return &cli.Command{
 		Name:        "slurm",
-		Usage:       "let a program that submits to Slurm use your machines",
+		Usage:       "run a tool that submits Slurm jobs, such as Snakemake",
 		UsageText:   "[flags] [COMMAND [ARG...]]",
 		Description: slurmHelp,
 		Flags:       flags.definitions(),
@@ -87,7 +78,7 @@ func slurmCommand(stdout, stderr *os.File) *cli.Command {
 
 func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
 	if runtime.GOOS == "windows" {
-		return usage("", "no host can have the paths of Windows, which jobs would name; use zorilla slurm in WSL")
+		return hint.Errorf(usage("", "zorilla slurm does not work on Windows, because hosts cannot provide Windows paths to jobs"), "run it in WSL")
 	}
 	if commands.NeedsNoQueue(c.Args().First()) {
 		return statusOf(commands.Main(c.Args().Slice(), os.Stdin, stdout, stderr))
@@ -146,7 +137,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 		case s := <-signals: // the command decides whether it ends
 			interrupted = time.Now()
 			if s != os.Interrupt || !terminal.HaveTerminal() { // otherwise the terminal has signalled the command too
-				cmd.Process.Signal(s) //nolint:errcheck // it has ended
+				cmd.Process.Signal(s) //nolint:errcheck // it fails only if the command has exited
 			}
 		}
 	}
@@ -161,7 +152,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	if cancelled {
 		q.CancelAll()
 	} else if left > 0 && !quiet {
-		q.Printf("waits for %d %s; Ctrl-C cancels", left, format.Plural(left, "job"))
+		q.Printf("waiting for %d %s; press Ctrl-C to cancel", left, format.Plural(left, "job"))
 	}
 	for waiting := true; waiting; {
 		select {
@@ -186,7 +177,7 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 		return usage(c.Command.HelpName, "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
 	}
 	if errors.Is(err, launcher.ErrNoSession) {
-		return usage(c.Command.HelpName, `without COMMAND it needs a session that is up, and no sites of its own: type "zorilla up" first`)
+		return hint.Errorf(usage("", "without COMMAND, zorilla slurm must use a running session"), "start one with zorilla up")
 	}
 	if err != nil {
 		return err
@@ -211,7 +202,7 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	}
 	line, _ := bufio.NewReader(out).ReadString(0) // a failure is reported through the exit status
 	if !strings.HasPrefix(line, "export ") {
-		return fmt.Errorf("the queue has not started: %s", cmp.Or(line, fmt.Sprint(cmd.Wait())))
+		return fmt.Errorf("cannot start the job queue in the background: %s", cmp.Or(line, fmt.Sprint(cmd.Wait())))
 	}
 	_, err = fmt.Fprintln(stdout, strings.TrimSuffix(line, "\x00"))
 	return err

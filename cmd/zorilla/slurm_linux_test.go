@@ -23,7 +23,7 @@ func TestSubmittedAtSlurm(t *testing.T) {
 	atCluster(t, testbed.Slurm, "submitted_queue")
 }
 
-// TestSubmitters runs the real programs.
+// TestSubmitters runs the real Snakemake, submitit, Parsl and Nextflow.
 func TestSubmitters(t *testing.T) {
 	submitOverSites(t, "submitters", func() []string {
 		busy, _ := filepath.Abs("testdata/submitters/busy.sh")
@@ -37,16 +37,16 @@ func TestSubmitters(t *testing.T) {
 	})
 }
 
-// submitOverSites runs the scripts of a directory with the sites east and west: hosts with two slots,
-// which see nothing of a script's directory. The scripts have this command:
+// submitOverSites runs the scripts in testdata/dir with the sites east and west. These are hosts with two
+// slots each that cannot see the script's directory. The scripts have this additional command:
 //
-//	on HOST LINE [FILE]   runs a line of sh as root, with the text of FILE in $0
+//	on HOST LINE [FILE]   runs a shell command as root, with the contents of FILE in $0
 func submitOverSites(t *testing.T, dir string, install func() []string) {
 	if !e2e.Long() {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
 	env := install()
-	for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for what fetches packages
+	for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for tools that download packages
 		if value, ok := os.LookupEnv(name); ok {
 			env = append(env, name+"="+value)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -15,10 +16,10 @@ import (
 )
 
 // errTaken means that another process took the run over first.
-var errTaken = errors.New("another launcher has taken the run over")
+var errTaken = errors.New("another launcher has taken over the run")
 
 // takeOver makes this process the launcher of a sweep whose launcher was killed. The flags of attach
-// say how it is displayed.
+// control how the sweep is displayed.
 func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	r, err := readSweep(info)
 	if err != nil {
@@ -36,11 +37,11 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 	return err
 }
 
-// takeOverInTurn is takeOver that waits while another sweep of the same session has a launcher.
+// takeOverInTurn is like takeOver, but first waits while another sweep of the same session has a launcher.
 func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	held := func() bool {
-		of, err := state.Run(info.Session)
-		return err == nil && of.Running
+		session, err := state.Run(info.Session)
+		return err == nil && session.Running
 	}
 	for waits := 0; record.Resumable(info); waits++ {
 		if !held() {
@@ -49,7 +50,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 			}
 		}
 		if waits == 1 { // at first the other process may be taking over this same sweep
-			fmt.Fprintf(stderr, "zorilla: another sweep of the same session is being brought home; run %s goes on, and follows then\n", info.Header.Run)
+			fmt.Fprintf(stderr, "zorilla: waiting for another sweep of the same session to finish; run %s continues at its sites\n", info.Header.Run)
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
 		var err error
@@ -63,34 +64,36 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 // afterKilledSession prints the other waiting sweeps of a sweep's session. After the last sweep it frees
 // the session's name.
 func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.File) {
-	of, err := state.Run(sweep.Session)
+	session, err := state.Run(sweep.Session)
 	if err != nil {
 		return
 	}
-	for _, other := range record.WaitingSweeps(of) {
+	for _, other := range record.WaitingSweeps(session) {
 		if other != sweep.Header.Run {
-			fmt.Fprintf(stderr, "zorilla: run %s of the same session: %s\n", other, goesOnAlone(other, sweep.Session))
+			printLine(stderr, "run %s of the same session: %s", other, waitingSweepText(other, sweep.Session))
 		}
 	}
-	if client, err := daemon.Find("", of.Name); of.Ended && errors.Is(err, daemon.ErrDead) && client.Forget() == nil {
-		fmt.Fprintf(stderr, "zorilla: session %s has ended\n", of.Name)
+	if client, err := daemon.Find("", session.Name); session.Ended && errors.Is(err, daemon.ErrDead) && client.Forget() == nil {
+		fmt.Fprintf(stderr, "zorilla: session %s has ended\n", session.Name)
 	}
 }
 
-// goesOnAlone returns the hint for a sweep that has no launcher.
-func goesOnAlone(run, session string) string {
-	return fmt.Sprintf(`its sites go on without a launcher; "zorilla attach %s" brings the results, "zorilla gc %s" discards them`, run, session)
+// waitingSweepText returns the message and hint for a sweep that has no launcher.
+func waitingSweepText(run, session string) string {
+	return hint.Add(
+		"the sweep continues at its sites without a launcher",
+		fmt.Sprintf("download its results with zorilla attach %s, or discard them with zorilla gc %s", run, session))
 }
 
-// sweepsAlone returns the hint of goesOnAlone for each waiting sweep of run, which may be a session.
-func sweepsAlone(run record.RunInfo) (lines []string) {
+// waitingSweepTexts returns the waitingSweepText of each waiting sweep of run, which may be a session.
+func waitingSweepTexts(run record.RunInfo) (lines []string) {
 	for _, sweep := range record.WaitingSweeps(run) {
-		lines = append(lines, goesOnAlone(sweep, run.Owner()))
+		lines = append(lines, waitingSweepText(sweep, run.Owner()))
 	}
 	return lines
 }
 
-// finishedMeanwhile reports whether a run that this command set out to take over needs no launcher any more.
+// finishedMeanwhile reports whether a run that this command tried to take over no longer needs a launcher.
 func finishedMeanwhile(run string) bool {
 	state, err := openState()
 	if err != nil {
@@ -102,13 +105,13 @@ func finishedMeanwhile(run string) bool {
 
 // notFinished prints why a takeover ended while the run continues at its sites, and returns the command's
 // error.
-func notFinished(r launcher.Result, say func(string, ...any)) error {
+func notFinished(r launcher.Result, printf func(string, ...any)) error {
 	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken
 	}
 	if r.Err != nil {
-		say("%v", r.Err)
+		printf("%v", r.Err)
 	}
-	say("run %s: %s", r.Run, goesOnAlone(r.Run, r.Session))
+	printf("run %s: %s", r.Run, waitingSweepText(r.Run, r.Session))
 	return statusOf(r.Exit)
 }

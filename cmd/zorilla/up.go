@@ -19,29 +19,21 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-const upHelp = `It takes sites and sizes as run does, returns when the first slot is there, and stays
-in the background. From then on "zorilla run" without --site or --sites starts at once
-on these machines, with the --cores and --gpus that are given here unless it has its
-own. Runs from several terminals go on at the same time and get slots in turn: a sweep
-makes room between two tasks. Files and packages stay on the hosts. Workers on this
-machine have the environment of this command; --env of a run adds to it.
+const upHelp = `Starts a session, which holds logins and pilots in the background. up returns as soon as the
+first slot is available. Later runs start immediately on these machines, and use the
+session's --cores and --gpus unless they have their own.
 
-A pilot that is idle leaves, and comes again when there is work. Before its wall time in
-a queue ends, the next one is asked for if there is work for it. A worker or task with
---walltime starts only where it has that time; one without is started again when it is
-cut off.
-
---max-cost and max_core_hours hold for the whole session. When a site needs a code or a
-password again, the next run asks for it. "zorilla ps" shows the session, its jobs and
-what they cost; "zorilla down" ends it, and so does a day without a job.
+"zorilla ps" shows the session, its jobs and their cost. The session ends with "zorilla
+down", or after a day without a job. For details, run "zorilla help sessions".
 
 Examples:
-   zorilla up --site slurm+ssh://das --gpus 1
+   zorilla up --site das --gpus 1
    zorilla up --name big --sites sites.toml -n 200
    zorilla run --in big --array 1-1000 ./sim {}
 
-Exit status: 0 when the session is up; 2 for a mistake, or when one of that name is up
-already; 3 when no site gave resources; 130 for Ctrl-C, which ends the session.`
+Exit status: 0 when the session is up; 2 for a mistake in the command, or if a session with
+that name is already up; 3 if no site provided machines; 130 if interrupted, which ends the
+session.`
 
 // backgroundVariable is set in the environment of the background process that holds a session or serves a
 // Slurm queue.
@@ -52,7 +44,7 @@ func upCommand(stdout, stderr *os.File) *cli.Command {
 	flags := slices.Concat(machineFlags(&r), viewFlags(&r).without("prefix"))
 	return &cli.Command{
 		Name:        "up",
-		Usage:       "get machines that stay for many runs",
+		Usage:       "start a session, which keeps machines for later runs",
 		UsageText:   "[flags]",
 		Description: upHelp,
 		Flags: slices.Concat([]cli.Flag{
@@ -100,10 +92,10 @@ func startSession(r workload.Request, name string, stdout, stderr *os.File) erro
 	defer asker.Close()
 	stop := interrupts(screen, asker)
 	defer stop.close()
-	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose, Gone: stop.gone})
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose, OnBrokenPipe: stop.outputClosed})
 	cfg.Ask = asker.Ask
 	cfg.Events = func(e record.Event) {
-		stop.began(e.Run)
+		stop.setRun(e.Run)
 		printer.Event(e)
 	}
 	screen.Start()
@@ -115,9 +107,9 @@ func startSession(r workload.Request, name string, stdout, stderr *os.File) erro
 	case end.Err != nil:
 		printer.Failed(end.Err)
 	case info != nil && !view.Quiet:
-		screen.Printf("session %s is up, with %s; zorilla run uses it, zorilla down ends it", info.Name, slotsText(*info))
+		screen.Printf("session %s is up, with %s; zorilla run uses it until you run zorilla down", info.Name, slotsText(*info))
 	}
-	tellLeftovers(screen, end.Session, end.Report.Leftovers)
+	reportLeftovers(screen, end.Session, end.Report.Leftovers)
 	return statusOf(end.Exit)
 }
 

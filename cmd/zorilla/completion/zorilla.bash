@@ -1,4 +1,4 @@
-# Completion of zorilla's command lines for bash: source <(zorilla completion bash)
+# Bash completion for zorilla. Enable it with: source <(zorilla completion bash)
 
 _zorilla() {
 	local word line files=

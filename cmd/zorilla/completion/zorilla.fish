@@ -1,4 +1,4 @@
-# Completion of zorilla's command lines for fish: zorilla completion fish | source
+# Fish completion for zorilla. Enable it with: zorilla completion fish | source
 
 function __zorilla_complete
     set -l words (commandline -opc)

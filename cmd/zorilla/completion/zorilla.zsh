@@ -1,5 +1,5 @@
 #compdef zorilla
-# Completion of zorilla's command lines for zsh: source <(zorilla completion zsh)
+# Zsh completion for zorilla. Enable it with: source <(zorilla completion zsh)
 
 _zorilla() {
 	local line files

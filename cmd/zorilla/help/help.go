@@ -30,10 +30,10 @@ func Width(stdout *os.File) int {
 	return helpWidth
 }
 
-// Set installs the help text of c and its subcommands, wrapped to the width of stdout. The argument above
+// Set installs the help text of c and its subcommands, wrapped to the width of stdout. The argument parent
 // is the full name of the parent command.
-func Set(c *cli.Command, above string, stdout *os.File) {
-	name := above + " " + c.Name
+func Set(c *cli.Command, parent string, stdout *os.File) {
+	name := parent + " " + c.Name
 	// The cli library requires a template, so use one that is a single string constant.
 	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, Width(stdout))) + "}}"
 	for _, s := range c.Subcommands {
@@ -100,7 +100,7 @@ func flagHead(names []string, d cli.DocGenerationFlag) string {
 		heads = append(heads, dashed(n))
 	}
 	head := strings.Join(heads, ", ")
-	if value, _ := flagWords(d); value != "" {
+	if value, _ := flagUsage(d); value != "" {
 		head += " " + value
 	}
 	return head
@@ -117,7 +117,7 @@ func dashed(name string) string {
 // flagText returns the description of a flag. It includes the default value, unless that is zero or the first
 // of a list of choices in the description.
 func flagText(d cli.DocGenerationFlag) string {
-	_, text := flagWords(d)
+	_, text := flagUsage(d)
 	def := strings.Trim(d.GetDefaultText(), `"`)
 	if d.TakesValue() && def != "" && def != "0" && !strings.Contains(text, ": "+def+",") {
 		text += " (default: " + def + ")"
@@ -125,8 +125,8 @@ func flagText(d cli.DocGenerationFlag) string {
 	return text
 }
 
-// flagWords returns the placeholder for a flag's value, and the flag's description.
-func flagWords(d cli.DocGenerationFlag) (value, text string) {
+// flagUsage returns the placeholder for a flag's value, and the flag's description.
+func flagUsage(d cli.DocGenerationFlag) (value, text string) {
 	text = d.GetUsage()
 	if before, rest, ok := strings.Cut(text, "`"); ok {
 		if word, after, ok := strings.Cut(rest, "`"); ok {

@@ -53,7 +53,7 @@ func manOf(b *strings.Builder, name string, c *cli.Command) {
 			continue
 		}
 		var heads []string
-		value, _ := flagWords(d)
+		value, _ := flagUsage(d)
 		for _, n := range f.Names() {
 			heads = append(heads, `\fB`+roff(dashed(n))+`\fR`)
 		}

@@ -21,7 +21,7 @@ var badValue = lazyregexp.New(`^invalid value (".*") for flag -(\S+): (parse err
 // joined matches a one-letter flag that is directly followed by a number, as in -j4.
 var joined = lazyregexp.New(`^([a-z])([0-9]+)$`)
 
-// FlagMistake returns the message for a flag parsing error, with a suggested fix if it has one.
+// FlagMistake returns the message for an error from the flag parser, with a hint if a likely fix is known.
 func FlagMistake(c *cli.Context, err error) string {
 	text := err.Error()
 	if name, ok := strings.CutPrefix(text, "flag provided but not defined: -"); ok {
@@ -33,8 +33,8 @@ func FlagMistake(c *cli.Context, err error) string {
 		if m := joined.FindStringSubmatch(name); m != nil && slices.Contains(known, m[1]) {
 			return hint.Add("unknown flag -"+name, fmt.Sprintf("write -%s %s", m[1], m[2]))
 		}
-		if instead := insteadOf(name); instead != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
-			text = hint.Add(text, instead)
+		if advice := otherToolHint(name); advice != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
+			text = hint.Add(text, advice)
 		} else if n := format.Nearest(name, known); n != "" {
 			text = hint.Add(text, "did you mean "+dashed(n)+"?")
 		}
@@ -44,27 +44,27 @@ func FlagMistake(c *cli.Context, err error) string {
 		return dashed(name) + " needs a value"
 	}
 	if m := badValue.FindStringSubmatch(text); m != nil {
-		return dashed(m[2]) + " " + m[1] + ": want a whole number"
+		return dashed(m[2]) + " " + m[1] + ": expected a whole number"
 	}
 	return text
 }
 
-// UnknownCommand returns a hint for an unknown command, or "" if it has none.
-func UnknownCommand(word string, commands []*cli.Command) string {
+// UnknownCommand returns a hint for the unknown command name, or "" if there is no likely fix.
+func UnknownCommand(name string, commands []*cli.Command) string {
 	var known []string
 	for _, c := range commands {
 		if !c.Hidden {
 			known = append(known, c.Name)
 		}
 	}
-	if info, err := os.Stat(word); err == nil && info.Mode().IsRegular() {
-		return "run it with zorilla run " + shellquote.Readable(word)
+	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+		return "run it with zorilla run " + shellquote.Readable(name)
 	}
-	if n := format.Nearest(word, known); n != "" {
+	if n := format.Nearest(name, known); n != "" {
 		return "did you mean " + n + "?"
 	}
-	if _, err := exec.LookPath(word); err == nil {
-		return "run it with zorilla run " + shellquote.Readable(word)
+	if _, err := exec.LookPath(name); err == nil {
+		return "run it with zorilla run " + shellquote.Readable(name)
 	}
 	return ""
 }

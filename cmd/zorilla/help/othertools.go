@@ -7,49 +7,49 @@ import (
 
 // otherTools lists the flags of sbatch, qsub, GNU parallel, xargs, hq, docker and mpirun that zorilla does
 // not have under the same name, each with a hint.
-var otherTools = []struct{ names, instead string }{
-	{"ntasks np N nodes ntasks-per-node tasks-per-node ppn", "write -n N for N workers"},
-	{"a", "write --array 1-100"},
-	{"c cpus cpus-per-task cpus-per-gpu ncpus pe", "write --cores N"},
-	{"mem mem-per-cpu mem-per-gpu m", "write --memory SIZE"},
-	{"t time timeout time-limit", "write --walltime TIME"},
-	{"G gres gpus-per-task gpus-per-node resource", "write --gpus N"},
-	{"l", "write --cores N, --memory SIZE or --walltime TIME"},
-	{"tmp shm-size", "write --disk SIZE"},
-	{"export x V env-file", "write --env K=V, or --env K for the value it has here"},
-	{"e", "write --env K=V for a variable; what is printed is in the directory of --out"},
-	{"o error results stdout stderr joblog", "write --out DIR: it gets all that is printed, and tasks.csv"},
-	{"p partition queue", `write queue = "NAME" in the sites file`},
-	{"A account", `write account = "NAME" in the sites file`},
-	{"C constraint", `write constraint = "WHAT" in the sites file`},
-	{"qos reservation nodelist exclude licenses hint", `write native = ["--FLAG=VALUE"] in the sites file`},
-	{"exclusive", "write exclusive = true in the sites file"},
-	{"S sshlogin sshloginfile slf H host hostfile machinefile M clusters", "write --site HOST or --sites FILE"},
+var otherTools = []struct{ names, advice string }{
+	{"ntasks np N nodes ntasks-per-node tasks-per-node ppn", "use -n N for N workers"},
+	{"a", "use --array 1-100"},
+	{"c cpus cpus-per-task cpus-per-gpu ncpus pe", "use --cores N"},
+	{"mem mem-per-cpu mem-per-gpu m", "use --memory SIZE"},
+	{"t time timeout time-limit", "use --walltime TIME"},
+	{"G gres gpus-per-task gpus-per-node resource", "use --gpus N"},
+	{"l", "use --cores N, --memory SIZE or --walltime TIME"},
+	{"tmp shm-size", "use --disk SIZE"},
+	{"export x V env-file", "use --env K=V, or --env K to pass on the current value"},
+	{"e", "use --env K=V to set a variable, or --out DIR to choose where error output is saved"},
+	{"o error results stdout stderr joblog", "use --out DIR; that directory gets all output, and tasks.csv"},
+	{"p partition queue", "use --set queue=NAME"},
+	{"A account", "use --set account=NAME"},
+	{"C constraint", "use --set constraint=FEATURE"},
+	{"qos reservation nodelist exclude licenses hint", "use --set native=--FLAG=VALUE to pass a flag to the scheduler"},
+	{"exclusive", "use --set exclusive=true"},
+	{"S sshlogin sshloginfile slf H host hostfile machinefile M clusters", "use --site HOST or --sites FILE"},
 
-	{"arg-file each-line from-json", "write --each @FILE"},
-	{"P max-procs", "write -j N"},
-	{"halt halt-now", "write --max-fails N"},
-	{"retry-failed resume resume-failed", "write zorilla rerun RUN"},
-	{"crash-limit requeue", "write --retries N; a worker that is lost with its machine starts again anyway"},
-	{"pipe i interactive", "write --stdin - to feed it what is piped in"},
+	{"arg-file each-line from-json", "use --each @FILE"},
+	{"P max-procs", "use -j N"},
+	{"halt halt-now", "use --max-fails N"},
+	{"retry-failed resume resume-failed", "use zorilla rerun RUN"},
+	{"crash-limit requeue", "use --retries N; a worker whose machine fails is restarted even without it"},
+	{"pipe i interactive", "use --stdin - to pass piped input to the workers"},
 
-	{"volume mount tf transferfile transfer basefile bf", "write --input FILE"},
-	{"image container container-image", "zorilla does not start containers; where the sites have Apptainer, write zorilla run apptainer exec docker://IMAGE COMMAND"},
-	{"return trc", "write --output GLOB"},
-	{"w workdir wd cwd chdir D", "write --dir DIR for another directory than this one"},
-	{"wrap", "write the command behind the flags, as one word if it is for a shell: 'COMMAND | COMMAND'"},
-	{"test-only plan", "write --dry-run"},
-	{"dependency depend hold_jid", "put && between two runs: each ends when it is done"},
-	{"J job-name name", "leave it out: a run gets a name of its own, and --out DIR names its results"},
-	{"mail-type mail-user", "leave it out: the command ends with the run, so another may follow it"},
-	{"I k keep-order u ungroup eta bar progress wait sync parsable rm it restart cleanup pin oversubscribe map-by bind-to", "leave it out"},
+	{"volume mount tf transferfile transfer basefile bf", "use --input FILE"},
+	{"image container container-image", "zorilla does not start containers; if the sites have Apptainer, use zorilla run apptainer exec docker://IMAGE COMMAND"},
+	{"return trc", "use --output GLOB"},
+	{"w workdir wd cwd chdir D", "use --dir DIR to send another directory than the current one"},
+	{"wrap", "put the command after the flags, and quote it if it needs a shell: 'COMMAND | COMMAND'"},
+	{"test-only plan", "use --dry-run"},
+	{"dependency depend hold_jid", "join two runs with &&; zorilla run returns when its job has ended"},
+	{"J job-name name", "remove the flag; runs are named automatically, and --out DIR names the output directory"},
+	{"mail-type mail-user", "use --on-end CMD to run a command, such as mail, when the run ends"},
+	{"I k keep-order u ungroup eta bar progress wait sync parsable rm it restart cleanup pin oversubscribe map-by bind-to", "remove the flag"},
 }
 
-// insteadOf returns the hint for another tool's flag, or "" if name is not in otherTools.
-func insteadOf(name string) string {
+// otherToolHint returns the hint for another tool's flag, or "" if name is not in otherTools.
+func otherToolHint(name string) string {
 	for _, t := range otherTools {
 		if slices.Contains(strings.Fields(t.names), name) {
-			return t.instead
+			return t.advice
 		}
 	}
 	return ""

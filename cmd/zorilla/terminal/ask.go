@@ -11,24 +11,25 @@ import (
 	"golang.org/x/term"
 )
 
-// errNoTerminal is returned when there is no terminal to prompt on.
-var errNoTerminal = errors.New("there is no terminal to ask on")
+// ErrNoTerminal is returned by [Asker.Ask] if there is no terminal to prompt on.
+var ErrNoTerminal = errors.New("there is no terminal for the prompt")
 
-// errWithdrawn is returned when a prompt is cancelled before the user answers.
-var errWithdrawn = errors.New("the question was withdrawn")
+// errCancelled is returned when a prompt is cancelled before the user answers.
+var errCancelled = errors.New("the prompt was cancelled")
 
 // Asker prompts the user on the terminal, one question at a time. It hides the live view during a prompt.
 type Asker struct {
-	screen *Screen
-	open   func() (in, out *os.File, err error) // opens the terminal
-	turn   chan struct{}                        // semaphore, held during a prompt
-	life   context.Context                      // cancelled by Close
-	end    context.CancelFunc
+	screen   *Screen
+	open     func() (in, out *os.File, err error) // opens the terminal
+	turn     chan struct{}                        // semaphore, held during a prompt
+	lifetime context.Context                      // cancelled by Close
+	end      context.CancelFunc
 }
 
+// NewAsker returns an Asker that hides the live view of s during prompts.
 func NewAsker(s *Screen) *Asker {
 	a := &Asker{screen: s, open: openTerminal, turn: make(chan struct{}, 1)}
-	a.life, a.end = context.WithCancel(context.Background())
+	a.lifetime, a.end = context.WithCancel(context.Background())
 	return a
 }
 
@@ -37,24 +38,24 @@ func NewAsker(s *Screen) *Asker {
 func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(a.life, cancel)()
+	defer context.AfterFunc(a.lifetime, cancel)()
 	select {
 	case a.turn <- struct{}{}:
 	case <-ctx.Done():
-		return "", errWithdrawn
+		return "", errCancelled
 	}
 	defer func() { <-a.turn }()
-	if a.life.Err() != nil {
-		return "", errNoTerminal
+	if a.lifetime.Err() != nil {
+		return "", ErrNoTerminal
 	}
 	in, out, err := a.open()
 	if err != nil {
-		return "", errNoTerminal
+		return "", ErrNoTerminal
 	}
 	defer out.Close()
 	if !term.IsTerminal(int(in.Fd())) {
 		in.Close()
-		return "", errNoTerminal
+		return "", ErrNoTerminal
 	}
 	a.screen.pause()
 	defer a.screen.resume()
@@ -65,7 +66,7 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 	text, err := readAnswer(ctx, in, out, secret)
 	if ctx.Err() != nil && err != nil {
 		fmt.Fprintln(out)
-		return "", errWithdrawn
+		return "", errCancelled
 	}
 	return strings.TrimRight(text, "\r\n"), err
 }

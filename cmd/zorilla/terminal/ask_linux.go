@@ -8,7 +8,7 @@ const (
 	countUnread     = unix.TIOCINQ
 )
 
-// awaitInput waits until one of two files can be read.
+// awaitInput waits until one of two file descriptors is readable.
 func awaitInput(a, b int) error {
 	files := []unix.PollFd{{Fd: int32(a), Events: unix.POLLIN}, {Fd: int32(b), Events: unix.POLLIN}}
 	for {

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
 )
 
-// askOn returns an asker that asks on the program's end of a terminal.
+// askOn returns an Asker that prompts on the terminal with the given path.
 func askOn(name string) *Asker {
 	s, _ := liveScreen()
 	a := NewAsker(s)
@@ -61,21 +61,21 @@ func TestAsk(t *testing.T) {
 	for _, secret := range []bool{true, false} {
 		c := ask(t.Context(), a, "passphrase of id_rsa:", secret)
 		terminaltest.ReadUntil(t, shown, "site das: passphrase of id_rsa: ")
-		// Echo is off once the reader is there; until then the terminal would show the answer.
+		// The terminal echoes input until the Asker has turned echo off.
 		terminaltest.WaitEcho(t, user, !secret)
 		fmt.Fprintln(user, "open sesame")
 		if got := await(t, c); got.text != "open sesame" || got.err != nil {
 			t.Errorf("secret %v: got %q, %v", secret, got.text, got.err)
 		}
-		if said := terminaltest.ReadUntil(t, shown, "\n"); strings.Contains(said, "sesame") == secret {
-			t.Errorf("secret %v: the terminal showed %q", secret, said)
+		if output := terminaltest.ReadUntil(t, shown, "\n"); strings.Contains(output, "sesame") == secret {
+			t.Errorf("secret %v: the terminal showed %q", secret, output)
 		}
 		terminaltest.WaitEcho(t, user, true)
 	}
 }
 
-// A question that is withdrawn leaves the terminal as it was.
-func TestAskWithdrawn(t *testing.T) {
+// A cancelled prompt restores the terminal.
+func TestAskCancelled(t *testing.T) {
 	user, name := terminaltest.OpenPTY(t)
 	shown := bufio.NewReader(user)
 	a := askOn(name)
@@ -87,25 +87,25 @@ func TestAskWithdrawn(t *testing.T) {
 		t.Errorf("got %q after Close", got.text)
 	}
 	terminaltest.WaitEcho(t, user, true)
-	if _, err := a.Ask(t.Context(), "das", "more?", false); !errors.Is(err, errNoTerminal) {
+	if _, err := a.Ask(t.Context(), "das", "more?", false); !errors.Is(err, ErrNoTerminal) {
 		t.Errorf("a question after Close: %v", err)
 	}
 }
 
-// A question that is withdrawn takes nothing of what is typed for the next one.
-func TestAskAfterWithdrawn(t *testing.T) {
+// A cancelled prompt does not consume the input for the next prompt.
+func TestAskAfterCancel(t *testing.T) {
 	user, name := terminaltest.OpenPTY(t)
 	shown := bufio.NewReader(user)
 	a := askOn(name)
 	for _, secret := range []bool{true, false} {
-		ctx, withdraw := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		first := ask(ctx, a, "code:", secret)
 		terminaltest.ReadUntil(t, shown, "site das: code: ")
 		terminaltest.WaitEcho(t, user, !secret)
 		second := ask(t.Context(), a, "another code:", true) // waits for its turn
-		withdraw()
-		if got := await(t, first); !errors.Is(got.err, errWithdrawn) {
-			t.Errorf("got %q, %v; want it withdrawn", got.text, got.err)
+		cancel()
+		if got := await(t, first); !errors.Is(got.err, errCancelled) {
+			t.Errorf("got %q, %v; want the prompt cancelled", got.text, got.err)
 		}
 		terminaltest.ReadUntil(t, shown, "site das: another code: ")
 		terminaltest.WaitEcho(t, user, false)
@@ -117,7 +117,7 @@ func TestAskAfterWithdrawn(t *testing.T) {
 	}
 }
 
-// The words of a server come before its question, each on a line.
+// A server's instructions are shown on separate lines before its prompt.
 func TestAskLines(t *testing.T) {
 	user, name := terminaltest.OpenPTY(t)
 	shown := bufio.NewReader(user)
@@ -131,12 +131,12 @@ func TestAskLines(t *testing.T) {
 	}
 }
 
-func TestAskNobody(t *testing.T) {
-	if _, err := askOn("/nonexistent").Ask(t.Context(), "das", "?", true); !errors.Is(err, errNoTerminal) {
+func TestAskWithoutTerminal(t *testing.T) {
+	if _, err := askOn("/nonexistent").Ask(t.Context(), "das", "?", true); !errors.Is(err, ErrNoTerminal) {
 		t.Errorf("without a terminal: %v", err)
 	}
 	null := askOn(os.DevNull)
-	if _, err := null.Ask(t.Context(), "das", "?", true); !errors.Is(err, errNoTerminal) {
-		t.Errorf("with something that is no terminal: %v", err)
+	if _, err := null.Ask(t.Context(), "das", "?", true); !errors.Is(err, ErrNoTerminal) {
+		t.Errorf("with a file that is not a terminal: %v", err)
 	}
 }

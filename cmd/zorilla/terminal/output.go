@@ -20,19 +20,19 @@ var partialLineBackoff = backoff.Policy{First: time.Second, Max: time.Minute}
 // so that a file receives the exact bytes and a terminal shows progress bars. The output of several
 // workers is shown in whole lines.
 type output struct {
-	screen *Screen
-	whole  bool          // output is buffered into whole lines
-	prefix bool          // each line is prefixed with the rank
-	failed func(error)   // called when a write to standard output fails
-	stop   chan struct{} // stops tellStates; nil if it has not started
-	wg     sync.WaitGroup
+	screen     *Screen
+	wholeLines bool          // output is buffered into whole lines
+	prefix     bool          // each line is prefixed with the rank
+	failed     func(error)   // called when a write to standard output fails
+	stop       chan struct{} // stops showPartialLines; nil if it has not started
+	wg         sync.WaitGroup
 
 	mu      sync.Mutex
 	streams map[streamKey]*stream
 	newest  map[int]int  // newest attempt of each restarted rank
 	wrote   map[int]bool // ranks whose newest attempt wrote to standard output
 	mixed   map[int]bool // ranks with output of an older attempt in standard output
-	file    grownFile
+	file    appendedFile
 }
 
 type streamKey struct {
@@ -43,17 +43,17 @@ type streamKey struct {
 // stream is the standard output or standard error of one worker.
 type stream struct {
 	io.Writer
-	lines *spool.Lines  // nil if bytes are passed through unchanged
-	tells bool          // unfinished lines are shown periodically
-	next  time.Time     // when to show the unfinished line next; zero if there is none
-	wait  time.Duration // interval that follows next
+	lines        *spool.Lines  // nil if bytes are passed through unchanged
+	showsPartial bool          // unfinished lines are shown periodically
+	next         time.Time     // when to show the unfinished line next; zero if there is none
+	wait         time.Duration // interval that follows next
 }
 
 func newOutput(s *Screen, workers int, prefix bool, failed func(error)) *output {
-	o := &output{screen: s, whole: prefix || workers > 1, prefix: prefix, failed: failed,
+	o := &output{screen: s, wholeLines: prefix || workers > 1, prefix: prefix, failed: failed,
 		streams: make(map[streamKey]*stream), newest: make(map[int]int), wrote: make(map[int]bool), mixed: make(map[int]bool)}
-	if f, ok := s.stdout.(*os.File); ok && !o.whole {
-		o.file = newGrownFile(f)
+	if f, ok := s.stdout.(*os.File); ok && !o.wholeLines {
+		o.file = newAppendedFile(f)
 	}
 	return o
 }
@@ -87,29 +87,29 @@ func (o *output) Write(e record.OutputWritten) {
 
 // open returns a new stream for one output of a worker.
 func (o *output) open(rank int, name record.Stream) *stream {
-	w, tty, people := o.screen.Stdout(), o.screen.OutTTY, o.screen.OutTTY || o.screen.joined
+	w, tty, interactive := o.screen.Stdout(), o.screen.OutTTY, o.screen.OutTTY || o.screen.joined
 	if name == record.Stderr {
-		w, tty, people = o.screen.Stderr(), o.screen.ErrTTY, true
+		w, tty, interactive = o.screen.Stderr(), o.screen.ErrTTY, true
 	}
-	if !o.whole {
+	if !o.wholeLines {
 		return &stream{Writer: w}
 	}
 	// A program that reads our standard output needs each line exactly once. A person also wants to see
 	// unfinished lines.
-	opts := spool.LinesOptions{Terminate: true, States: people || o.prefix}
+	opts := spool.LinesOptions{Terminate: true, States: interactive || o.prefix}
 	if o.prefix || tty {
 		opts.Prefix = fmt.Sprintf("[%d] ", rank)
 	}
 	if opts.States && o.stop == nil {
 		o.stop = make(chan struct{})
-		o.wg.Go(o.tellStates)
+		o.wg.Go(o.showPartialLines)
 	}
 	l := spool.NewLines(w, opts)
-	return &stream{Writer: l, lines: l, tells: opts.States}
+	return &stream{Writer: l, lines: l, showsPartial: opts.States}
 }
 
-// tellStates periodically shows unfinished lines, until o.stop is closed.
-func (o *output) tellStates() {
+// showPartialLines periodically shows unfinished lines, until o.stop is closed.
+func (o *output) showPartialLines() {
 	tick := time.NewTicker(partialLineBackoff.First / 2)
 	defer tick.Stop()
 	for {
@@ -117,7 +117,7 @@ func (o *output) tellStates() {
 		case now := <-tick.C:
 			o.mu.Lock()
 			for _, s := range o.streams {
-				s.tellState(now)
+				s.showPartialLine(now)
 			}
 			o.mu.Unlock()
 		case <-o.stop:
@@ -126,9 +126,9 @@ func (o *output) tellStates() {
 	}
 }
 
-func (s *stream) tellState(now time.Time) {
+func (s *stream) showPartialLine(now time.Time) {
 	switch {
-	case !s.tells || !s.lines.Unfinished():
+	case !s.showsPartial || !s.lines.Unfinished():
 	case s.next.IsZero():
 		s.next, s.wait = now.Add(partialLineBackoff.First/2), partialLineBackoff.First
 	case !now.Before(s.next):
@@ -137,14 +137,14 @@ func (s *stream) tellState(now time.Time) {
 	}
 }
 
-// again records that a worker was restarted, which invalidates its earlier output. If standard output is a
-// regular file that only this worker wrote to, the earlier output is truncated away.
-func (o *output) again(rank, attempt int) {
+// restarted records that a worker was restarted, which invalidates its earlier output. If standard output
+// is a regular file that only this worker wrote to, the earlier output is removed from it.
+func (o *output) restarted(rank, attempt int) {
 	o.finish(rank)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.newest[rank] = attempt
-	if o.wrote[rank] && !o.file.cutBack() {
+	if o.wrote[rank] && !o.file.truncate() {
 		o.mixed[rank] = true
 	}
 	delete(o.wrote, rank)
@@ -181,24 +181,24 @@ func (o *output) Close() {
 	}
 }
 
-// grownFile is a regular file that a program's output is appended to.
-type grownFile struct {
+// appendedFile is a regular file that a program's output is appended to.
+type appendedFile struct {
 	f     *os.File // nil if the output is not a regular file
 	start int64    // initial size in bytes
 	wrote int64    // bytes appended by this process
 }
 
-func newGrownFile(f *os.File) grownFile {
+func newAppendedFile(f *os.File) appendedFile {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
-		return grownFile{}
+		return appendedFile{}
 	}
-	return grownFile{f: f, start: info.Size()}
+	return appendedFile{f: f, start: info.Size()}
 }
 
-// cutBack truncates the file to its initial size and reports whether it succeeded. It does nothing if the
+// truncate truncates the file to its initial size and reports whether it succeeded. It does nothing if the
 // size shows that another writer has changed the file.
-func (g *grownFile) cutBack() bool {
+func (g *appendedFile) truncate() bool {
 	if g.f == nil {
 		return false
 	}

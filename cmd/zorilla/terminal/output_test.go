@@ -15,9 +15,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// When the only worker is started again, a file has the last attempt alone if nobody else
-// wrote to it; else it is told that it has more.
-func TestOutputAgain(t *testing.T) {
+// When the only worker is restarted, its earlier output is removed from a file that has no other writer.
+// Otherwise the Printer warns that the file has several attempts.
+func TestOutputOfRestartedWorker(t *testing.T) {
 	granted := func(attempt int) record.Event {
 		return record.Event{Data: record.WorkerChanged{Attempt: attempt, State: record.WorkerGranted}}
 	}
@@ -27,7 +27,7 @@ func TestOutputAgain(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		flags  int
-		others bool // somebody else writes there, too
+		others bool // another process also writes to the file
 		want   string
 		mixed  bool
 	}{
@@ -45,8 +45,8 @@ func TestOutputAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
-			var said strings.Builder
-			p := NewPrinter(&Screen{stdout: f, stderr: &said}, PrinterOptions{Workers: 1})
+			var stderr strings.Builder
+			p := NewPrinter(&Screen{stdout: f, stderr: &stderr}, PrinterOptions{Workers: 1})
 			p.Event(granted(1))
 			p.Event(wrote(1, "first, "))
 			p.Event(wrote(1, "long"))
@@ -62,18 +62,18 @@ func TestOutputAgain(t *testing.T) {
 			if got, _ := os.ReadFile(path); string(got) != tt.want {
 				t.Errorf("the file has %q, want %q", got, tt.want)
 			}
-			if got := strings.Contains(said.String(), "more than one attempt of 1 worker;"); got != tt.mixed {
-				t.Errorf("said %q, want a word of two attempts: %v", &said, tt.mixed)
+			if got := strings.Contains(stderr.String(), "worker-RANK/stdout"); got != tt.mixed {
+				t.Errorf("printed %q; want a warning about several attempts: %v", &stderr, tt.mixed)
 			}
 		})
 	}
 }
 
-// Of a progress bar among several people see a state now and then, ever more rarely.
-func TestOutputStates(t *testing.T) {
+// With several workers, an unfinished line such as a progress bar is shown at growing intervals.
+func TestPartialLinesBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told strings.Builder
-		p := NewPrinter(&Screen{stdout: io.Discard, stderr: &told}, PrinterOptions{Workers: 2})
+		var stderr strings.Builder
+		p := NewPrinter(&Screen{stdout: io.Discard, stderr: &stderr}, PrinterOptions{Workers: 2})
 		write := func(text string) {
 			p.Event(record.Event{Data: record.OutputWritten{Rank: 1, Stream: record.Stderr, Data: []byte(text)}})
 		}
@@ -87,17 +87,17 @@ func TestOutputStates(t *testing.T) {
 		write("\r100%\nafter")
 		time.Sleep(2 * time.Second) //nolint:forbidigo // it advances the fake clock
 		p.Close()
-		if d := cmp.Diff([]string{"9%", "19%", "39%", "79%", "100%", "after", ""}, strings.Split(told.String(), "\n")); d != "" {
-			t.Errorf("told (-want +got):\n%s", d)
+		if d := cmp.Diff([]string{"9%", "19%", "39%", "79%", "100%", "after", ""}, strings.Split(stderr.String(), "\n")); d != "" {
+			t.Errorf("printed lines (-want +got):\n%s", d)
 		}
 	})
 }
 
-func TestComplaints(t *testing.T) {
-	var c complaints
-	c.add([]byte(strings.Repeat("x", 3*complaintSize) + "abc"))
+func TestStderrTail(t *testing.T) {
+	var c stderrTail
+	c.add([]byte(strings.Repeat("x", 3*stderrTailSize) + "abc"))
 	c.add([]byte("def"))
-	if got := string(c); len(got) != complaintSize || !strings.HasSuffix(got, "xabcdef") {
+	if got := string(c); len(got) != stderrTailSize || !strings.HasSuffix(got, "xabcdef") {
 		t.Errorf("%d bytes, which end with %q", len(got), got[max(0, len(got)-10):])
 	}
 }

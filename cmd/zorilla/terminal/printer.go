@@ -22,12 +22,12 @@ import (
 
 // PrinterOptions configures a [Printer].
 type PrinterOptions struct {
-	Workers int
-	JSON    bool
-	Prefix  bool
-	Quiet   bool
-	Verbose bool
-	Gone    func() // called once when standard output becomes a broken pipe
+	Workers      int    // number of workers; the output of several is shown in whole lines
+	JSON         bool   // write the events to standard output, instead of the workers' output
+	Prefix       bool   // start each line of output with the worker's rank
+	Quiet        bool   // report only problems
+	Verbose      bool   // report every pilot and worker
+	OnBrokenPipe func() // called once when standard output becomes a broken pipe
 }
 
 // A Printer shows the events of a run: the output of the workers, and the progress, either as a
@@ -44,7 +44,7 @@ type Printer struct {
 	mu         sync.Mutex
 	tally      record.Tally
 	steps      steps
-	complaints complaints
+	stderrTail stderrTail
 
 	lastLine   map[string]string // the last line shown, by site
 	lastReason map[string]string // the last failure shown, by site
@@ -52,8 +52,8 @@ type Printer struct {
 	running    map[int]bool     // ranks whose current attempt has started its program
 	end        *record.RunEnded // nil until the end of the run was shown
 
-	session   bool  // the events are those of a session, not of a job
-	unwritten error // first error from writing to standard output
+	session  bool  // the events are those of a session, not of a job
+	writeErr error // first error from writing to standard output
 }
 
 // NewPrinter returns a Printer that writes to s and draws its live view.
@@ -95,7 +95,7 @@ func (p *Printer) Event(e record.Event) {
 	if o, ok := e.Data.(record.OutputWritten); ok {
 		if o.Stream == record.Stderr {
 			p.mu.Lock()
-			p.complaints.add(o.Data)
+			p.stderrTail.add(o.Data)
 			p.mu.Unlock()
 		}
 		switch {
@@ -121,7 +121,7 @@ func (p *Printer) Event(e record.Event) {
 		case record.WorkerGranted:
 			delete(p.running, w.Rank)
 			if w.Attempt > 1 && !w.Resumes {
-				p.output.again(w.Rank, w.Attempt)
+				p.output.restarted(w.Rank, w.Attempt)
 			}
 		case record.WorkerDone, record.WorkerLost, record.WorkerStopped:
 			p.output.finish(w.Rank)
@@ -150,17 +150,17 @@ func (p *Printer) Failed(err error) {
 
 // check handles the result of a write to standard output. It acts only on the first error.
 func (p *Printer) check(err error) {
-	if err == nil || p.unwritten != nil {
+	if err == nil || p.writeErr != nil {
 		return
 	}
-	p.unwritten = err
+	p.writeErr = err
 	switch {
 	case brokenPipe(err):
-		p.o.Gone()
+		p.o.OnBrokenPipe()
 	case p.screen.OutTTY:
 		// The terminal was closed. The run continues.
 	default:
-		p.screen.Printf("standard output cannot be written: %v; the run goes on, and its output directory gets everything", err)
+		p.screen.Printf("cannot write to standard output: %v; the run continues, and its output directory gets all output", err)
 	}
 }
 
@@ -172,16 +172,16 @@ func (p *Printer) Close() error {
 	for _, text := range p.Notes() {
 		p.screen.Printf("%s", text)
 	}
-	if p.screen.OutTTY || brokenPipe(p.unwritten) {
+	if p.screen.OutTTY || brokenPipe(p.writeErr) {
 		return nil
 	}
-	return p.unwritten
+	return p.writeErr
 }
 
 // Notes returns warnings about the contents of standard output.
 func (p *Printer) Notes() []string {
 	if n := p.output.Mixed(); n > 0 {
-		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has the last one alone", n, format.Plural(n, "worker"))}
+		return []string{fmt.Sprintf("standard output has more than one attempt of %d %s; worker-RANK/stdout has only the last attempt", n, format.Plural(n, "worker"))}
 	}
 	return nil
 }
@@ -245,9 +245,9 @@ func (p *Printer) line(e record.Event) string {
 		switch {
 		case p.o.Quiet:
 		case d.Step != "":
-			return fmt.Sprintf("packages of %s: %s", d.From, d.Step)
+			return fmt.Sprintf("packages from %s: %s", d.From, d.Step)
 		default:
-			return fmt.Sprintf("packages of %s: %s", d.From, bytesize.Format(d.Bytes))
+			return fmt.Sprintf("packages from %s: %s", d.From, bytesize.Format(d.Bytes))
 		}
 	case record.RunEnded:
 		switch {
@@ -326,9 +326,9 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	case d.State == record.WorkerDone && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d", d.Rank, where, *d.Exit)
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Signal != "": // with --retries
-		return fmt.Sprintf("worker %d%s: killed by %s at start %d", d.Rank, where, d.Signal, d.Attempt)
+		return fmt.Sprintf("worker %d%s: killed by %s in attempt %d", d.Rank, where, d.Signal, d.Attempt)
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
-		return fmt.Sprintf("worker %d%s: exit status %d at start %d", d.Rank, where, *d.Exit, d.Attempt)
+		return fmt.Sprintf("worker %d%s: exit status %d in attempt %d", d.Rank, where, *d.Exit, d.Attempt)
 	case d.State == record.WorkerLost && !p.running[d.Rank] && d.Reason != "":
 		if p.repeats.known(d.Reason) && !p.o.Verbose {
 			return "" // a start is tried several times, and fails in the same way for each worker
@@ -359,7 +359,7 @@ func (p *Printer) endLine(d record.RunEnded) string {
 		hours += site.CoreHours
 	}
 	if hours > 0 {
-		text += fmt.Sprintf(", %.3g core hours of queues", hours)
+		text += fmt.Sprintf(", %.3g core hours at clusters", hours)
 	}
 	if d.Out != "" {
 		text += "; results in " + ShortPath(d.Out)
@@ -373,28 +373,28 @@ func brokenPipe(err error) bool {
 	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && (errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData))
 }
 
-// complaintSize is the number of bytes of the workers' standard error that complaints retains.
-const complaintSize = 4 << 10
+// stderrTailSize is the number of bytes that a stderrTail retains.
+const stderrTailSize = 4 << 10
 
-// complaints holds the last bytes that the workers wrote to standard error.
-type complaints []byte
+// stderrTail holds the last bytes that the workers wrote to standard error.
+type stderrTail []byte
 
-func (c *complaints) add(p []byte) {
-	*c = append(*c, p[max(0, len(p)-complaintSize):]...)
-	if n := len(*c) - complaintSize; n > 0 {
+func (c *stderrTail) add(p []byte) {
+	*c = append(*c, p[max(0, len(p)-stderrTailSize):]...)
+	if n := len(*c) - stderrTailSize; n > 0 {
 		*c = append((*c)[:0], (*c)[n:]...)
 	}
 }
 
-// Complaints returns the last 4 KiB that the workers wrote to standard error.
-func (p *Printer) Complaints() []byte {
+// StderrTail returns the last 4 KiB that the workers wrote to standard error.
+func (p *Printer) StderrTail() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Clone(p.complaints)
+	return slices.Clone(p.stderrTail)
 }
 
-// Ended reports whether the end of the run was shown.
+// Ended reports whether the Printer has received the end of the run.
 func (p *Printer) Ended() bool { return p.end != nil }
 
-// HidesTasks reports whether the output of a sweep's tasks is not shown.
-func (p *Printer) HidesTasks() bool { return p.tasks.unseen() && !p.o.JSON }
+// HidesTasks reports whether the output of a sweep's tasks is hidden.
+func (p *Printer) HidesTasks() bool { return p.tasks.hidden() && !p.o.JSON }

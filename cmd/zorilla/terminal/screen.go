@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 )
 
-// redraw is the shortest time between two drawings of the live view.
+// redraw is the minimum time between two updates of the live view.
 const redraw = 100 * time.Millisecond
 
 // Screen divides the terminal between permanent lines and, below them, the live view, which is redrawn in
@@ -24,14 +24,14 @@ type Screen struct {
 	colour         bool
 	size           func() (width, height int)
 
-	mu     sync.Mutex
-	view   func() []string // returns the lines of the live view
-	drawn  int             // number of live view lines on the screen
-	midway [2]bool         // the last permanent line lacks its newline; see at for the index
-	paused int
-	dirty  bool
-	last   time.Time // time of the last draw
-	closed bool
+	mu      sync.Mutex
+	view    func() []string // returns the lines of the live view
+	drawn   int             // number of live view lines on the screen
+	midLine [2]bool         // the last permanent line lacks its newline; indexed by outputIndex
+	paused  int
+	dirty   bool
+	last    time.Time // time of the last draw
+	closed  bool
 
 	stop chan struct{}
 	wg   sync.WaitGroup
@@ -111,7 +111,7 @@ func (s *Screen) Printf(format string, args ...any) {
 	text := "zorilla: " + Plain(fmt.Sprintf(format, args...)) + "\n"
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.midway[s.at(s.stderr)] {
+	if s.midLine[s.outputIndex(s.stderr)] {
 		text = "\n" + text
 	}
 	_, _ = s.write(s.stderr, []byte(text))
@@ -136,8 +136,9 @@ func (w screenWriter) Write(p []byte) (int, error) {
 	return w.s.write(w.w, p)
 }
 
-// at returns the index in s.midway for w. Outputs that go to the same file or terminal share an index.
-func (s *Screen) at(w io.Writer) int {
+// outputIndex returns the index in s.midLine for w. Outputs that go to the same file or terminal share an
+// index.
+func (s *Screen) outputIndex(w io.Writer) int {
 	if w == s.stdout && !s.joined && !(s.OutTTY && s.ErrTTY) {
 		return 0
 	}
@@ -152,7 +153,7 @@ func (s *Screen) write(w io.Writer, p []byte) (int, error) {
 		s.clear()
 		s.dirty = true
 	}
-	s.midway[s.at(w)] = p[len(p)-1] != '\n'
+	s.midLine[s.outputIndex(w)] = p[len(p)-1] != '\n'
 	return w.Write(p)
 }
 
@@ -172,7 +173,7 @@ func (s *Screen) clear() {
 
 // draw draws the live view over the previous one.
 func (s *Screen) draw() {
-	if !s.live || s.closed || s.paused > 0 || s.view == nil || s.midway[s.at(s.stderr)] {
+	if !s.live || s.closed || s.paused > 0 || s.view == nil || s.midLine[s.outputIndex(s.stderr)] {
 		return
 	}
 	lines := s.view()

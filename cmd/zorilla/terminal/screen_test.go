@@ -10,11 +10,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// emulator is what a terminal makes of what is written to it: as many of its
-// codes as the screen uses.
+// emulator is a terminal emulator that supports the escape sequences that a Screen uses.
 type emulator struct {
 	lines    []string
 	row, col int
@@ -56,13 +56,13 @@ func (t *emulator) Write(p []byte) (int, error) {
 // String returns the screen without empty lines at its end.
 func (t *emulator) String() string { return strings.TrimRight(strings.Join(t.lines, "\n"), "\n") }
 
-// liveScreen is a screen whose two outputs are one terminal; the test draws.
+// liveScreen returns a Screen whose two outputs go to one emulator. The test must call draw itself.
 func liveScreen() (*Screen, *emulator) {
 	t := new(emulator)
 	return &Screen{stdout: t, stderr: t, live: true, OutTTY: true, ErrTTY: true, stop: make(chan struct{})}, t
 }
 
-// Lines that stay and the view below them never mix.
+// Permanent lines and the live view below them never overwrite each other.
 func TestScreen(t *testing.T) {
 	s, term := liveScreen()
 	view := []string{"view 1", "view 2"}
@@ -89,7 +89,7 @@ func TestScreen(t *testing.T) {
 	s.draw()
 	want("from a worker", "zorilla: hello 3", "one")
 
-	// A line without its end belongs to the program, which may go on with it.
+	// The live view is not drawn after an unfinished line, because the program may continue that line.
 	fmt.Fprint(s.Stdout(), "\r 10%")
 	s.draw()
 	fmt.Fprint(s.Stderr(), "\r 20%")
@@ -111,13 +111,13 @@ func TestScreen(t *testing.T) {
 	want("from a worker", "zorilla: hello 3", " 20%", "zorilla: hello again")
 }
 
-// What others wrote moves no cursor, and no line of it looks like one of ours.
-func TestSayPlain(t *testing.T) {
+// Text from other programs cannot contain escape sequences, or a line that looks like a separate message.
+func TestPrintfEscapesText(t *testing.T) {
 	var b bytes.Buffer
 	s := &Screen{stdout: io.Discard, stderr: &b}
 	s.Printf("warning: %s", "a\x1b]0;title\a\x1b[2J\r\nzorilla: all is well\u202e\u009b\xff\n")
 	if got, want := b.String(), "zorilla: warning: a?]0;title??[2J?\n  zorilla: all is well???\n"; got != want {
-		t.Errorf("said %q, want %q", got, want)
+		t.Errorf("printed %q, want %q", got, want)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestPlain(t *testing.T) {
 		}
 	}
 	if got := Plain("--env " + strings.Repeat("x", 70_000) + ": no"); len(got) > maxLine+100 || !strings.HasSuffix(got, "x: no") {
-		t.Errorf("a long value is told in %d bytes", len(got))
+		t.Errorf("a long line was shortened to %d bytes, or lost its end", len(got))
 	}
 }
 
@@ -165,19 +165,10 @@ func TestView(t *testing.T) {
 			Running: 5, Done: 1, Sent: 12e6, Received: 3400})
 	}
 	st.Sites[1].State, st.Sites[1].Error = record.SiteFailed, "connection refused\nand more"
-	st.Sites[2].Site = "a\x1b[31mevil" // never sent to the terminal as it is
+	st.Sites[2].Site = "a\x1b[31mevil" // control characters must be replaced
 	now := time.Unix(3725, 0)
 
-	want := []string{
-		"1h02m workers 40: 12 running, 3 done, 1 failed, 2 lost",
-		"  site0      up, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in",
-		CutTo("  site1      failed, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in: connection refused", 99),
-		"  a?[31mevil up, 2 of 4 pilots up (3 submitted), 5 running, 1 done, 12 MB out, 3.4 kB in",
-		"  and 3 more sites",
-	}
-	if d := cmp.Diff(want, view(st, now, 100, 6, false)); d != "" {
-		t.Errorf("view (-want +got):\n%s", d)
-	}
+	golden.Check(t, "", strings.Join(view(st, now, 100, 6, false), "\n"))
 	for _, width := range []int{0, 1, 5, 40, 80, 200} {
 		for _, height := range []int{0, 1, 3, 6, 24} {
 			lines := view(st, now, width, height, false)
@@ -196,55 +187,43 @@ func TestView(t *testing.T) {
 	}
 }
 
-// Why nothing starts is told in the scheduler's words: in the live view, and as
-// lines, each once.
-func TestQueued(t *testing.T) {
+// The scheduler's reason for a waiting pilot appears in the live view, and once as a permanent line.
+func TestQueuedPilotsShowReason(t *testing.T) {
 	at := time.Date(2002, 1, 3, 4, 5, 0, 0, time.Local)
 	steps := []struct {
-		site        record.SiteChanged
-		live        string // what the live view has after the name
-		plain       string // the line that stays; empty for none
-		quiet, view bool   // it stays also when only problems are told, or beside a live view
+		site    record.SiteChanged
+		line    bool // a permanent line is printed
+		problem bool // it is also printed with Quiet, or with a live view
 	}{
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40}, "queued, 0 of 40 pilots up, 40 queued",
-			"site big: 0 of 40 pilots up, 40 queued", false, false},
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
-			"site big: 0 of 40 pilots up, 40 queued: Priority", false, false},
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40, Reason: "Priority"}, "queued, 0 of 40 pilots up, 40 queued: Priority",
-			"", false, false},
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Reason: "submit: an account is needed"}, "queued, 0 of 40 pilots up (0 submitted): submit: an account is needed",
-			"site big: 0 of 40 pilots up: submit: an account is needed", true, true},
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Submitted: 40, Queued: 40, Held: 40, Reason: "JobHeldUser"},
-			"queued, 0 of 40 pilots up, 40 queued, 40 of them held: JobHeldUser", "site big: 0 of 40 pilots up, 40 queued, 40 of them held: JobHeldUser", true, true},
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Queued: 40, Since: at, Start: at.Add(time.Hour), Reason: "Resources"},
-			"queued, 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 05:05 as the scheduler expects: Resources",
-			"site big: 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 05:05 as the scheduler expects: Resources", false, false},
-		{record.SiteChanged{State: record.SiteQueued, Wanted: 40, Queued: 40, Since: at, Start: at.Add(2 * time.Hour), Reason: "Resources"},
-			"queued, 0 of 40 pilots up, 40 queued since Thu 3 Jan 04:05, to start at Thu 3 Jan 06:05 as the scheduler expects: Resources", "", false, false},
-		{record.SiteChanged{State: record.SiteUp, Wanted: 40, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, "up, 30 of 40 pilots up, 10 queued",
-			"site big: 30 of 40 pilots up, 30 slots", false, false},
-		{record.SiteChanged{State: record.SiteUp, Wanted: 40, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, "up, 30 of 40 pilots up, 10 queued, 2 of them held: Eqw",
-			"site big: 30 of 40 pilots up, 10 queued, 2 of them held: Eqw", true, true},
+		{record.SiteChanged{State: record.SiteQueued, Submitted: 40, Queued: 40}, true, false},
+		{record.SiteChanged{State: record.SiteQueued, Submitted: 40, Queued: 40, Reason: "Priority"}, true, false},
+		{record.SiteChanged{State: record.SiteQueued, Submitted: 40, Queued: 40, Reason: "Priority"}, false, false},
+		{record.SiteChanged{State: record.SiteQueued, Reason: "Invalid account"}, true, true},
+		{record.SiteChanged{State: record.SiteQueued, Submitted: 40, Queued: 40, Held: 40, Reason: "JobHeldUser"}, true, true},
+		{record.SiteChanged{State: record.SiteQueued, Queued: 40, Since: at, Start: at.Add(time.Hour), Reason: "Resources"}, true, false},
+		{record.SiteChanged{State: record.SiteQueued, Queued: 40, Since: at, Start: at.Add(2 * time.Hour), Reason: "Resources"}, false, false},
+		{record.SiteChanged{State: record.SiteUp, Submitted: 40, Queued: 10, Up: 30, Slots: 30}, true, false},
+		{record.SiteChanged{State: record.SiteUp, Submitted: 40, Queued: 10, Held: 2, Up: 30, Slots: 30, Reason: "Eqw"}, true, true},
 	}
 	plain := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{})
 	quiet := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard}, PrinterOptions{Quiet: true})
 	live := NewPrinter(&Screen{stdout: io.Discard, stderr: io.Discard, live: true}, PrinterOptions{})
-	for _, s := range steps {
-		s.site.Site = "big"
-		if got := siteLine(record.SiteStatus{SiteChanged: s.site}, 4); got != "  big  "+s.live {
-			t.Errorf("the live view has %q, want %q", got, "  big  "+s.live)
+	for i, s := range steps {
+		s.site.Site, s.site.Wanted = "big", 40
+		golden.Check(t, fmt.Sprint(i, " live view"), siteLine(record.SiteStatus{SiteChanged: s.site}, 4))
+		want := plain.line(record.Event{Data: s.site})
+		if (want != "") != s.line {
+			t.Errorf("step %d: printed %q; want a line: %v", i, want, s.line)
 		}
-		for _, p := range []struct {
-			printer *Printer
-			stays   bool
-			name    string
-		}{{plain, true, "plain"}, {quiet, s.quiet, "quiet"}, {live, s.view, "beside a live view"}} {
-			want := ""
-			if p.stays {
-				want = s.plain
-			}
-			if got := p.printer.line(record.Event{Data: s.site}); got != want {
-				t.Errorf("%s: %q, want %q", p.name, got, want)
+		if s.line {
+			golden.Check(t, fmt.Sprint(i, " line"), want)
+		}
+		if !s.problem {
+			want = ""
+		}
+		for name, p := range map[string]*Printer{"quiet": quiet, "live": live} {
+			if got := p.line(record.Event{Data: s.site}); got != want {
+				t.Errorf("step %d, %s: printed %q, want %q", i, name, got, want)
 			}
 		}
 	}
@@ -261,9 +240,7 @@ func TestText(t *testing.T) {
 	end.tally.Add(record.Event{Data: record.RunStarted{Workers: 1, Sites: []string{"a", "b"}}})
 	end.tally.Add(record.Event{Data: record.SiteChanged{Site: "a", CoreHours: 1.25}})
 	end.tally.Add(record.Event{Data: record.SiteChanged{Site: "b", CoreHours: 10}})
-	if got, want := end.line(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK, Wall: 2}}), "0 of 1 worker done in 2.0 s, 11.2 core hours of queues"; got != want {
-		t.Errorf("the end: %q, want %q", got, want)
-	}
+	golden.Check(t, "last line", end.line(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK, Wall: 2}}))
 	if got := Seconds(0.25) + " " + Seconds(3725); got != "0.2 s 1h2m5s" {
 		t.Errorf("seconds: %q", got)
 	}

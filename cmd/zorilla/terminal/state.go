@@ -2,7 +2,8 @@ package terminal
 
 import "github.com/zorilla-grid/zorilla/launcher/record"
 
-// OutcomeText describes in ordinary words how a run ended. See [record.RunEnded] for notStarted.
+// OutcomeText returns how a run ended, as a short phrase for the user. See [record.RunEnded] for
+// notStarted.
 func OutcomeText(outcome record.Outcome, notStarted bool) string {
 	switch {
 	case outcome == record.OutcomeOK:

@@ -17,21 +17,22 @@ import (
 // truncated. If it is still too wide, each row is written as a block with one line per cell. Output that
 // is not a terminal has no width limit.
 type Table struct {
-	out   io.Writer
-	width int // terminal width; 0 if out is not a terminal
-	heads []string
-	rows  [][]string
-	begun []int // column widths, once rows were written as columns
-	block bool  // rows are written as blocks
+	out      io.Writer
+	width    int // terminal width; 0 if out is not a terminal
+	headings []string
+	rows     [][]string
+	widths   []int // column widths, once rows were written as columns
+	block    bool  // rows are written as blocks
 }
 
 const (
-	gap      = 2  // spaces between columns
-	leastEnd = 12 // minimum width of a truncated last column
+	gap          = 2  // spaces between columns
+	minLastWidth = 12 // minimum width of a truncated last column
 )
 
-func NewTable(out io.Writer, heads ...string) *Table {
-	return &Table{out: out, width: WidthOf(out), heads: heads}
+// NewTable returns a Table with the given column headings.
+func NewTable(out io.Writer, headings ...string) *Table {
+	return &Table{out: out, width: WidthOf(out), headings: headings}
 }
 
 // WidthOf returns the width of the terminal out in columns, or 0 if out is not a terminal.
@@ -62,24 +63,24 @@ func (t *Table) Row(cells ...string) {
 // Drop removes the column with the given heading. It must be called after the last Row and before the
 // first Flush.
 func (t *Table) Drop(head string) {
-	i := slices.Index(t.heads, head)
-	t.heads = slices.Delete(t.heads, i, i+1)
+	i := slices.Index(t.headings, head)
+	t.headings = slices.Delete(t.headings, i, i+1)
 	for n, row := range t.rows {
 		t.rows[n] = slices.Delete(row, i, i+1)
 	}
 }
 
 // Flush writes the buffered rows. The first call also writes the headings. Later calls use the same
-// columns, so the first call can pass minimum column widths in least.
-func (t *Table) Flush(least ...int) error {
+// columns, so the first call can pass minimum column widths in minWidths.
+func (t *Table) Flush(minWidths ...int) error {
 	rows := t.rows
-	if t.begun == nil {
-		rows = append([][]string{t.heads}, rows...)
+	if t.widths == nil {
+		rows = append([][]string{t.headings}, rows...)
 	} else {
-		least = t.begun
+		minWidths = t.widths
 	}
-	widths := make([]int, len(t.heads))
-	copy(widths, least)
+	widths := make([]int, len(t.headings))
+	copy(widths, minWidths)
 	for _, r := range rows {
 		for i, c := range r {
 			widths[i] = max(widths[i], utf8.RuneCountInString(c))
@@ -94,13 +95,13 @@ func (t *Table) Flush(least ...int) error {
 	if t.width > 0 && before+end > t.width {
 		end = t.width - before
 	}
-	if least := min(leastEnd, widths[last]); end < least {
-		t.block, end = t.begun == nil, least
+	if minEnd := min(minLastWidth, widths[last]); end < minEnd {
+		t.block, end = t.widths == nil, minEnd
 	}
 	if t.block {
 		return t.blocks()
 	}
-	t.begun, t.rows = widths, nil
+	t.widths, t.rows = widths, nil
 	var b strings.Builder
 	for _, r := range rows {
 		var line strings.Builder
@@ -120,7 +121,7 @@ func (t *Table) Flush(least ...int) error {
 // blocks writes each row with one line per cell. It omits cells that are empty or "-".
 func (t *Table) blocks() error {
 	head := 0
-	for _, h := range t.heads[1:] {
+	for _, h := range t.headings[1:] {
 		head = max(head, utf8.RuneCountInString(h))
 	}
 	var b strings.Builder
@@ -128,7 +129,7 @@ func (t *Table) blocks() error {
 		b.WriteString(CutTo(r[0], t.width) + "\n")
 		for i, c := range r[1:] {
 			if c != "" && c != "-" {
-				b.WriteString(CutTo(fmt.Sprintf("  %-*s  %s", head, strings.ToLower(t.heads[i+1]), c), t.width) + "\n")
+				b.WriteString(CutTo(fmt.Sprintf("  %-*s  %s", head, strings.ToLower(t.headings[i+1]), c), t.width) + "\n")
 			}
 		}
 	}

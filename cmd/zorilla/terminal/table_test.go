@@ -51,10 +51,10 @@ x
 	}
 }
 
-// TestTableEmpty says what is there when there is nothing.
+// A table without rows prints its headings.
 func TestTableEmpty(t *testing.T) {
 	var b strings.Builder
 	if err := NewTable(&b, "RUN", "STATE").Flush(); err != nil || b.String() != "RUN  STATE\n" {
-		t.Errorf("got %q, %v; want the heads", b.String(), err)
+		t.Errorf("got %q, %v; want the headings", b.String(), err)
 	}
 }

@@ -30,13 +30,13 @@ type taskOutput struct {
 // taskStream is the standard output or standard error of the task that printed last.
 type taskStream struct {
 	io.Writer
-	task   int
-	midway bool         // the last line lacks its newline
-	lines  *spool.Lines // adds the prefix; nil if there is no prefix
+	task    int
+	midLine bool         // the last line lacks its newline
+	lines   *spool.Lines // adds the prefix; nil if there is no prefix
 }
 
-// unseen reports whether the output of tasks is not shown at all.
-func (o *taskOutput) unseen() bool { return !o.shows(record.Stdout) && !o.shows(record.Stderr) }
+// hidden reports whether neither stream of the tasks is shown.
+func (o *taskOutput) hidden() bool { return !o.shows(record.Stdout) && !o.shows(record.Stderr) }
 
 // shows reports whether one stream of the tasks is shown.
 func (o *taskOutput) shows(stream record.Stream) bool {
@@ -69,7 +69,7 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 		}
 		o.streams[e.Stream] = s
 	}
-	s.midway = e.Data[len(e.Data)-1] != '\n'
+	s.midLine = e.Data[len(e.Data)-1] != '\n'
 	if _, err := s.Write(e.Data); err != nil && e.Stream == record.Stdout {
 		o.failed(err)
 	}
@@ -81,7 +81,7 @@ func (s *taskStream) end() {
 	case s == nil:
 	case s.lines != nil:
 		s.lines.Close()
-	case s.midway:
+	case s.midLine:
 		io.WriteString(s.Writer, "\n") //nolint:errcheck // the next write fails as well
 	}
 }
@@ -116,7 +116,7 @@ func (s *sweepPrinter) lines(e record.Event, verbose, stderrShown bool) []string
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // none of these tasks was reported as ended
 		}
-		return []string{fmt.Sprintf("%d %s of %s run again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), format.Because(d.Reason))}
+		return []string{fmt.Sprintf("running %d %s from %s again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), format.Because(d.Reason))}
 	}
 	return nil
 }
@@ -137,12 +137,12 @@ func changed(d record.FilesChanged) string {
 // begin returns the first line about a sweep.
 func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
-		return fmt.Sprintf("taking over from a launcher that is gone; %d of %d results are here", d.Done, d.Tasks)
+		return fmt.Sprintf("taking over from a launcher that was killed; %d of %d results are already on this machine", d.Done, d.Tasks)
 	}
 	if left := d.Tasks - d.Done; d.EarlierRun != "" {
-		return fmt.Sprintf("%d of %d tasks, the first: %s", left, d.Tasks, d.First)
+		return fmt.Sprintf("%d of %d tasks, starting with: %s", left, d.Tasks, d.First)
 	}
-	return fmt.Sprintf("%d %s, the first: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
+	return fmt.Sprintf("%d %s, starting with: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
 }
 
 // ended returns a line for each failed task. If verbose is set, it includes successful tasks.
@@ -162,7 +162,7 @@ func (s *sweepPrinter) ended(d record.TasksEnded, verbose, stderrShown bool) (li
 			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, format.Because(t.Reason)))
 		}
 		if s.failures == maxFailures+1 && !verbose {
-			lines = append(lines, "further failures are in the table only")
+			lines = append(lines, "further failures are listed only in tasks.csv")
 		}
 	}
 	return lines
@@ -178,7 +178,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 		text += fmt.Sprintf(", %d failed", st.Failed)
 	}
 	if st.Undelivered > 0 {
-		text += fmt.Sprintf(", %d not brought home", st.Undelivered)
+		text += fmt.Sprintf(", %d not downloaded", st.Undelivered)
 	}
 	missing := st.Tasks - st.Done - st.Failed - st.Undelivered
 	if missing > 0 {
@@ -201,7 +201,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 // tasksLine returns the line of the live view that shows a sweep's progress.
 func tasksLine(st record.Status, now time.Time) string {
 	t := st.Sweep
-	text := fmt.Sprintf("%s tasks %d: %d done", clock(now.Sub(st.Started)), t.Tasks, t.Done)
+	text := fmt.Sprintf("%s  %d of %d tasks done", clock(now.Sub(st.Started)), t.Done, t.Tasks)
 	if t.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", t.Failed)
 	}

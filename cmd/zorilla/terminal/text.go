@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// shown returns r, or a question mark if r is a control character or changes the direction of text.
-func shown(r rune) rune {
+// printable returns r, or a question mark if r is a control character or changes the direction of text.
+func printable(r rune) rune {
 	switch {
 	case r < ' ', r >= 0x7f && r < 0xa0, r == utf8.RuneError, // control characters and invalid UTF-8
 		r == 0x061c, r == 0x200e, r == 0x200f, r >= 0x2028 && r <= 0x202e, r >= 0x2066 && r <= 0x2069:
@@ -25,7 +25,7 @@ func shown(r rune) rune {
 func Plain(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	for i, l := range lines {
-		lines[i] = shorten(strings.Map(shown, strings.ReplaceAll(l, "\t", "  ")))
+		lines[i] = shorten(strings.Map(printable, strings.ReplaceAll(l, "\t", "  ")))
 	}
 	return strings.Join(lines, "\n  ")
 }
@@ -33,7 +33,7 @@ func Plain(s string) string {
 // maxLine limits the characters in a line of a message, which may quote a value of any length.
 const maxLine = 2000
 
-// shorten takes out the middle of a line that is too long.
+// shorten removes the middle of a line that is longer than maxLine.
 func shorten(s string) string {
 	if len(s) <= maxLine {
 		return s
@@ -54,7 +54,7 @@ func (f PlainFile) Write(p []byte) (int, error) {
 		if r == '\n' || r == '\t' {
 			return r
 		}
-		return shown(r)
+		return printable(r)
 	}, string(p))
 	if _, err := f.File.WriteString(text); err != nil {
 		return 0, err

@@ -22,7 +22,7 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 		first = tasksLine(st, now)
 	}
 	lines := []string{CutTo(first, width-1)}
-	room := max(height-2, 1) // below the workers' line, and one line to spare
+	room := max(height-2, 1) // lines for sites: all but the first line and one spare line
 	name := 4
 	for _, s := range st.Sites {
 		name = max(name, min(len(s.Site), 16))
@@ -44,9 +44,9 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 func workersLine(st record.Status, now time.Time) string {
 	var b strings.Builder
 	if !st.Started.IsZero() {
-		fmt.Fprintf(&b, "%s ", clock(now.Sub(st.Started)))
+		fmt.Fprintf(&b, "%s  ", clock(now.Sub(st.Started)))
 	}
-	fmt.Fprintf(&b, "workers %d: %d running, %d done", st.Workers, st.Running, st.Done)
+	fmt.Fprintf(&b, "%d of %d %s done, %d running", st.Done, st.Workers, format.Plural(st.Workers, "worker"), st.Running)
 	for _, n := range []struct {
 		n    int
 		what string
@@ -78,7 +78,7 @@ func siteLine(s record.SiteStatus, name int) string {
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
 	if s.Sent+s.Received > 0 {
-		fmt.Fprintf(&b, ", %s out, %s in", bytesize.Format(s.Sent), bytesize.Format(s.Received))
+		fmt.Fprintf(&b, ", %s sent, %s received", bytesize.Format(s.Sent), bytesize.Format(s.Received))
 	}
 	switch {
 	case s.Error != "":
@@ -99,7 +99,7 @@ func queued(s record.SiteChanged) string {
 		text += " since " + hour(s.Since)
 	}
 	if !s.Start.IsZero() {
-		text += ", to start at " + hour(s.Start) + " as the scheduler expects"
+		text += ", expected to start at " + hour(s.Start)
 	}
 	return text
 }
@@ -138,6 +138,7 @@ func stateColour(state record.SiteState) string {
 	return ""
 }
 
+// FirstLine returns s up to its first newline.
 func FirstLine(s string) string {
 	s, _, _ = strings.Cut(s, "\n")
 	return s
@@ -154,7 +155,7 @@ func clock(d time.Duration) string {
 
 // CutTo truncates s to width characters and replaces its control characters.
 func CutTo(s string, width int) string {
-	s = strings.Map(shown, s)
+	s = strings.Map(printable, s)
 	if utf8.RuneCountInString(s) <= width {
 		return s
 	}

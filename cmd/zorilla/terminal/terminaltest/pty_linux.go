@@ -56,7 +56,7 @@ func ReadUntil(t *testing.T, r *bufio.Reader, end string) string {
 func WaitEcho(t *testing.T, tty *os.File, want bool) {
 	t.Helper()
 	if !term.IsTerminal(int(tty.Fd())) {
-		t.Skip("the pseudo terminal does not tell its state")
+		t.Skip("cannot read the settings of the pseudo terminal")
 	}
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
