@@ -73,8 +73,8 @@ print(hosts)`
 	// A host with a different Python version gets no calls.
 	other := testbed.Conda(t, "python39", "python=3.9")
 	u.run(fmt.Sprintf(`(cat sites.toml; echo 'setup = ["mkdir -p /tmp/bin", "ln -sf %s/bin/python3 /tmp/bin/$(readlink /usr/bin/python3)", "PATH=/tmp/bin:%[1]s/bin:$PATH"]') >other.toml`, other), "")
-	u.run(inPool(`sites="other.toml"`, where), `(?s)site b\) has Python 3.9.*virtual environment.*\{'a'\}`)
-	u.run("! "+inPool(`sites="other.toml", site="b"`, where), `BrokenPool: .* has Python 3.9`)
+	u.run(inPool(`sites="other.toml"`, where), `(?s)b\).* 3\.9.*virtual environment.*\{'a'\}`)
+	u.run("! "+inPool(`sites="other.toml", site="b"`, where), `BrokenPool: .* 3\.9`)
 
 	// A busy pool yields a slot to a run in the same session.
 	u.run("zorilla up && zorilla run -n 2 true", "")

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
@@ -97,6 +98,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 						text := terminal.Waiting(site.SiteChanged)
 						if site.State == record.SiteDetached {
 							text = fmt.Sprintf("site %s: detached%s", site.Site, format.Because(terminal.FirstLine(site.Error)))
+							text = hint.Add(text, "log in again with zorilla attach "+r.Header.Run)
 						}
 						if text != "" && r.Session == "" {
 							notes = append(notes, r.Header.Run+": "+text)

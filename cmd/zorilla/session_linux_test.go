@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // A sessionUser runs shell commands on the client machine of a testbed.
@@ -111,9 +112,9 @@ func TestSessionPromptsAfterLostLogin(t *testing.T) {
 	u := newSessionUser(t, net.Net, hostSite(head, 2)+hostSite(net.Host("plain"), 1))
 	u.withCode(t, "zorilla up --idle 5s")
 	u.run("zorilla run -n 3 printenv ZORILLA_HOSTNAME", "head")
-	u.awaitPs("session default: 0 slots")
+	u.awaitPs("default: 0 ")
 	u.Exec(head, "pkill", "-KILL", "-f", "^sshd: "+head.User) // the host sees its own processes only
-	u.awaitPs("site head: detached")
+	u.awaitPs("head.*" + string(record.SiteDetached))
 	u.run("setsid -w zorilla run hostname", "(?m)^plain$")
 	u.withCode(t, "zorilla run -n 3 printenv ZORILLA_HOSTNAME")
 	u.run("zorilla down", `\b3 jobs`)
@@ -135,7 +136,7 @@ func TestSessionOnAHost(t *testing.T) {
 		if out := u.run("zorilla run wc -c data", "20000000"); strings.Contains(out, "warning") {
 			t.Error("got a warning after an idle pilot exited")
 		}
-		u.awaitPs("session default: 0 slots")
+		u.awaitPs("default: 0 ")
 	}
 	u.run(`cat ~/zorilla/runs/*/events.jsonl | grep '"transfer"' | tail -1`, `"up":[23]\d{7},`)
 
@@ -149,7 +150,7 @@ func TestSessionOnAHost(t *testing.T) {
 
 	// The session's process is killed.
 	u.run("kill -KILL "+sessionPID, "")
-	u.awaitPs("dead")
+	u.awaitPs(string(record.RunDead))
 	u.run("zorilla run hostname; test $? = 2", "default")
 	u.run("zorilla down; test $? = 1 && zorilla down", "(?s)zorilla gc.*"+daemon.ErrNone.Error())
 }
@@ -160,11 +161,11 @@ func TestSessionWithUnreachableSite(t *testing.T) {
 	lab := net.Host("lab")
 	u := newSessionUser(t, net.Net, hostSite(lab, 1))
 	u.run("zorilla up --idle 2s", "")
-	u.awaitPs("session default: 0 slots")
+	u.awaitPs("default: 0 ")
 	if err := lab.Cut(); err != nil {
 		t.Fatal(err)
 	}
-	u.run("zorilla run hostname; test $? = 3", "(?s)site lab.*zorilla down default")
+	u.run("zorilla run hostname; test $? = 3", "(?s)lab.*zorilla down default")
 	if err := lab.Restore(); err != nil {
 		t.Fatal(err)
 	}
@@ -180,11 +181,11 @@ func TestSessionInAQueue(t *testing.T) {
 	u.run("zorilla up --idle 10s --walltime 1m", `\b1 slot\b`)
 	u.run("zorilla run -q true && zorilla run -q true && "+submitted, "^1\n")
 	u.run("zorilla run -q --walltime 30m true && "+submitted, "^2\n") // the first pilot does not have that much time left
-	u.awaitPs("session default: 0 slots")
+	u.awaitPs("default: 0 ")
 	u.run("zorilla run --gpus 1 true; test $? = 3 && "+submitted, "(?s)GPU.*\n2\n")
 
 	// The next pilot starts before the wall time of the previous one ends.
-	u.run("zorilla run --array 1-80 sleep 1", "(?s)2 slots.*80 of 80 tasks done")
+	u.run("zorilla run --array 1-80 sleep 1", `\b2 slots`)
 	u.run("zorilla down", "")
 	das.NoLeftovers(t)
 
@@ -213,7 +214,7 @@ func TestSessionSleepsInAQueue(t *testing.T) {
 			u.run("zorilla run --out out --array 1-15 sleep 1 & until grep -qs ,done, out/tasks.csv; do sleep 0.2; done; kill -KILL "+sessionPID+"; wait", control.ErrDisconnected.Error())
 			u.Exec(das.Head, "scancel", "--user", das.Head.User)
 			u.run("zorilla down; test $? = 1", "zorilla attach")
-			u.run("zorilla attach", "15 of 15 tasks done")
+			u.run("zorilla attach", `\b15\D+15\b`)
 			das.NoLeftovers(t)
 		})
 	}

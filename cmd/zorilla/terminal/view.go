@@ -77,7 +77,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	case s.Running+s.Done > 0:
 		fmt.Fprintf(&b, ", %d running, %d done", s.Running, s.Done)
 	}
-	if s.Sent+s.Received > 0 {
+	if s.Sent+s.Received > 0 && s.Error == "" { // an error needs the space
 		fmt.Fprintf(&b, ", %s sent, %s received", bytesize.Format(s.Sent), bytesize.Format(s.Received))
 	}
 	switch {
