@@ -12,14 +12,15 @@ import (
 	"sync/atomic"
 )
 
-// cannot is the error for a missing ability. Its value names the unsupported action.
+// cannot is the error for an optional operation that a backend does not support. Its value names the
+// operation.
 type cannot string
 
 func (c cannot) Error() string        { return "cannot " + string(c) }
 func (c cannot) Is(target error) bool { return target == ErrCannot }
 
-// ability returns l as the ability A. If l does not implement A, it returns an error that matches
-// [ErrCannot].
+// ability returns l as the optional interface A. If l does not implement A, it returns an error that
+// matches [ErrCannot].
 func ability[A any](l Login, what string) (A, error) {
 	a, ok := l.(A)
 	if !ok {
@@ -171,7 +172,8 @@ func (c *counter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// opLogInVia is the operation in the errors of a login to an inner host. The URL after it is the outer host's.
+// opLogInVia is the operation named in the errors of [Site.Inner]. The URL that follows it in a message is
+// that of the jump host.
 const opLogInVia Op = "log in via"
 
 // Inner logs in to a host that is reachable only from this site's host, and returns it as a site named
@@ -200,7 +202,8 @@ func (s *Site) Inner(ctx context.Context, host string, dial DialFunc) (*Site, er
 	return in, nil
 }
 
-// inward is a backend that logs in through another site. It does not retry, because the inner Site does.
+// inward is a backend that logs in to a host through another site's host. It does not retry, because the
+// [Site] that uses it does.
 type inward struct {
 	outer *Site
 	host  string
@@ -220,7 +223,8 @@ func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 			if err != nil {
 				return err
 			}
-			// Acquire the slot only now, because the outer login may have needed a slot first.
+			// Acquire the slot in the semaphore for concurrent logins only now, because the login to the
+			// jump host may have needed one first.
 			if err := slot.acquire(ctx); err != nil {
 				return err
 			}

@@ -58,8 +58,8 @@ type Target struct {
 	// means the backend's default; see [Paced].
 	PollEvery time.Duration
 
-	// Polls caches the output of those commands for several logins. If it is nil, each login has its own
-	// cache.
+	// Polls caches the scheduler's job listings, so that several logins can share them. If it is nil, each
+	// login has its own cache.
 	Polls Polls
 
 	// Observe, if not nil, is called for each command that the backend runs on its own, with Op set to

@@ -100,7 +100,8 @@ func (s *Site) Head() *Site {
 	return in
 }
 
-// head is a backend that returns the host login underneath one route of a site. See [Headed].
+// head is a backend that, instead of logging in, returns the login to the host on which another site runs
+// its scheduler's commands. See [Headed].
 type head struct {
 	outer *Site
 	via   *route

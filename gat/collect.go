@@ -34,7 +34,7 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 		}
 		p.Stdin().Close()
 	}()
-	go func() { // ends with the login at the latest
+	go func() { // this goroutine exits at the latest when the login ends
 		var r result
 		errOutput := make(chan []byte, 1)
 		go func() {

@@ -33,7 +33,7 @@ type CustomDialect struct {
 	// one line must match unless the output is empty.
 	Job string
 
-	// States translates states to unknown, queued, held, running, done, failed and
+	// States maps the scheduler's names of job states to unknown, queued, held, running, done, failed or
 	// cancelled.
 	States map[string]string
 

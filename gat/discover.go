@@ -79,7 +79,8 @@ func (s *Site) UseQueue(name string) (urls []*url.URL, k Kind, err error) {
 	return urls, s.Kind(), nil
 }
 
-// layer switches a route to the backend for a scheduler on its host.
+// layer switches one of the site's URLs to the backend for the named scheduler, and reuses the URL's login
+// to the host.
 func (s *Site) layer(r *route, queue string) error {
 	u := *r.url
 	u.Scheme = queue + "+" + u.Scheme

@@ -20,8 +20,8 @@ type finalError struct{ error }
 
 func (e *finalError) Unwrap() error { return e.error }
 
-// each tries an operation over the routes in order, until it succeeds or fails with an error that rules
-// out another route.
+// each tries an operation over the given URLs of the site in order, until it succeeds or fails with an
+// error that rules out trying another URL.
 func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error {
 	var tries []*Error
 	for _, r := range routes {
@@ -40,7 +40,8 @@ func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error 
 	return s.join(op, tries)
 }
 
-// try runs an operation over one route. It retries transient errors, at most SiteConfig.Retries times.
+// try runs an operation over one URL of the site. It retries transient errors, at most SiteConfig.Retries
+// times.
 func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 	retry := backoff.Policy{First: s.cfg.Backoff, Max: maxBackoff}
 	wait := retry.First
@@ -86,8 +87,8 @@ func (s *Site) once(ctx context.Context, op Op, r *route, do step) error {
 	return nil
 }
 
-// suspend suspends a route for loginHold after its login has repeatedly failed with transient errors. It
-// does nothing if the site has no other route.
+// suspend makes operations skip a URL for the duration loginHold, after its login has repeatedly failed
+// with transient errors. It does nothing if the site has no other URL.
 func (s *Site) suspend(ctx context.Context, r *route, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +97,8 @@ func (s *Site) suspend(ctx context.Context, r *route, err error) {
 	}
 }
 
-// mark is like fill, but preserves a heldError or finalError wrapper.
+// mark adds the operation, site and URL to err as [Site.fill] does, but preserves a heldError or
+// finalError wrapper.
 func (s *Site) mark(err error, op Op, r *route) error {
 	e := s.fill(err, op, r)
 	if _, ok := errors.AsType[*heldError](err); ok {

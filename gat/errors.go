@@ -45,7 +45,7 @@ type Error struct {
 	Class Class
 	Op    Op     // one of the Op constants, or another verb phrase
 	Site  string // filled in by [Site] when a backend leaves it empty
-	URL   string // without secrets
+	URL   string // the URL that was tried, without its password
 	Hint  string // a phrase that suggests a fix to the user; may be empty
 	Key   string // the key of the site's configuration that the user should change; may be empty
 	Err   error
@@ -58,7 +58,7 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(string(e.Op))
 	if e.URL != "" {
-		b.WriteString(" " + strings.TrimSuffix(e.URL, ":")) // "local:" is a whole URL
+		b.WriteString(" " + strings.TrimSuffix(e.URL, ":")) // omit the colon that ends a URL such as "local:", because another colon follows
 	}
 	fmt.Fprintf(&b, ": %v", e.Err)
 	return hint.Add(b.String(), e.Advice())

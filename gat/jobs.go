@@ -55,7 +55,8 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Only the periodic poll counts Unknown answers towards SiteConfig.Grace.
+	// Ignore Unknown answers here, because only the periodic poll counts them towards declaring a job lost
+	// (SiteConfig.Grace).
 	maps.DeleteFunc(answers, func(_ JobID, st JobStatus) bool { return st.State == Unknown })
 	all := make([]JobStatus, len(ids))
 	s.mu.Lock()
@@ -99,8 +100,8 @@ func (s *Site) check(op Op, ids []JobID) error {
 	return nil
 }
 
-// cancel cancels jobs that were submitted over the same route. An identifier may be meaningless on another
-// route, so there a job is cancelled only if Status shows that the middleware knows it.
+// cancel cancels jobs that were submitted over the same URL. An identifier may be meaningless over another
+// URL, so there a job is cancelled only if Status shows that the middleware knows it.
 func (s *Site) cancel(ctx context.Context, g group) error {
 	remaining := g.ids
 	var tried []*Error
@@ -135,7 +136,7 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 		}
 	}
 	if len(tried) == 0 {
-		return nil // no route knows the remaining jobs
+		return nil // the remaining jobs are unknown over every URL, which is not an error
 	}
 	return s.join(OpCancel, tried)
 }
@@ -151,8 +152,8 @@ func known(all []JobStatus) []JobID {
 	return ids
 }
 
-// queryStatus queries the status of jobs, starting with the route over which each was submitted. An answer from
-// another route is used only if it is not Unknown.
+// queryStatus queries the status of jobs, starting with the URL over which each was submitted. An answer
+// over another URL is used only if it is not Unknown.
 func (s *Site) queryStatus(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error) {
 	answers := make(map[JobID]JobStatus, len(ids))
 	var errs []error
@@ -187,7 +188,8 @@ func (s *Site) queryStatus(ctx context.Context, ids []JobID) (map[JobID]JobStatu
 	return answers, joinErrors(errs)
 }
 
-// collectAnswers copies the valid answers of route r into answers. It returns the jobs that still have no answer.
+// collectAnswers copies the job statuses that were received over r into answers. An Unknown status counts
+// only if the job was submitted over r. It returns the jobs that still have no answer.
 func (s *Site) collectAnswers(answers map[JobID]JobStatus, asked []JobID, all []JobStatus, r, origin *route) []JobID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -209,14 +211,14 @@ func (s *Site) collectAnswers(answers map[JobID]JobStatus, asked []JobID, all []
 	return remaining
 }
 
-// group is a set of jobs that were submitted over the same route. If the route is not known, origin is
-// nil.
+// group is a set of jobs that were submitted over the same URL of a site. If that URL is not known, origin
+// is nil.
 type group struct {
 	origin *route
 	ids    []JobID // sorted, without duplicates
 }
 
-// byOrigin groups jobs by the route over which they were submitted. The group with an unknown route comes
+// byOrigin groups jobs by the URL over which they were submitted. The group whose URL is not known comes
 // last.
 func (s *Site) byOrigin(ids []JobID) []group {
 	s.mu.Lock()

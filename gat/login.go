@@ -26,7 +26,7 @@ type route struct {
 	prompted bool
 
 	held  error     // error of the last login, returned instead of logging in again
-	until time.Time // expiry of held; zero means until an explicit Login
+	until time.Time // time until which logins fail with the cached error r.held; zero means until an explicit Login
 }
 
 // dial is a login in progress, shared by all operations that wait for it. It is cancelled when the last of
@@ -34,7 +34,7 @@ type route struct {
 type dial struct {
 	waiters  int
 	cancel   context.CancelCauseFunc
-	prompted bool // guarded by Site.mu
+	prompted bool // the login needed the user; guarded by Site.mu
 	answered bool // guarded by Site.mu; the user answered a prompt
 
 	done  chan struct{}
@@ -44,7 +44,7 @@ type dial struct {
 
 var errAbandoned = errors.New("the login was cancelled because no operation needs it")
 
-// acquire returns the login of a route, and logs in first if necessary.
+// acquire returns the open login for one URL of the site, and logs in first if necessary.
 func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 	s.mu.Lock()
 	if s.closed {
@@ -85,7 +85,8 @@ func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 	return nil, ctx.Err()
 }
 
-// explicitKey marks the context of an explicit login.
+// explicitKey is the context key that marks a login requested by [Site.Login], as opposed to an automatic
+// one.
 type explicitKey struct{}
 
 // refusal returns an error if a login over r is not allowed now. After a login that needed the user has
@@ -119,8 +120,8 @@ func (s *Site) dialLocked(r *route) {
 	})
 }
 
-// finishLogin publishes the result of a login to the waiting operations. It reports whether the route adopted
-// the login.
+// finishLogin publishes the result of a login to the waiting operations. It reports whether the login was
+// stored in r for later use.
 func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +133,7 @@ func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 	r.dial = nil
 	d.login, d.err = login, err
 	if err != nil {
-		r.prompted = r.prompted || d.prompted // an attempt that failed early must not clear the flag
+		r.prompted = r.prompted || d.prompted // remember that logins here need the user, even if this attempt failed before its prompt
 		s.holdLocked(r, err)
 		if d.prompted && d.answered && r.held == nil {
 			// Do not prompt the user again when the network fails after an answer.
@@ -203,7 +204,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	s.log.Debug("logging in", "url", r.text)
 	login, err := s.observeLogin(ctx, r, slot, func() (Login, error) {
 		ctx := context.WithValue(ctx, loginSlotKey{}, slot)
-		if _, inner := r.backend.(inward); !inner { // inward acquires the slot after its outer login
+		if _, inner := r.backend.(inward); !inner { // a login through a jump host acquires its semaphore slot later, after the login to the jump host
 			if err := slot.acquire(ctx); err != nil {
 				return nil, err
 			}
@@ -233,7 +234,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 // are held for loginHold if the site has another URL.
 func (s *Site) holdLocked(r *route, err error) {
 	switch {
-	case errors.Is(err, ErrDetached): // a nested login can succeed as soon as the outer login is back
+	case errors.Is(err, ErrDetached): // do not cache this error: a login through a jump host can succeed as soon as the jump host is reconnected
 	case ClassOf(err) == Denied:
 		r.held, r.until = err, time.Time{}
 	case len(s.routes) > 1 && ClassOf(err) != Transient:
@@ -241,7 +242,8 @@ func (s *Site) holdLocked(r *route, err error) {
 	}
 }
 
-// useLocked records r as the route in use.
+// useLocked records r as the URL that the site currently uses, and replaces the closed channel of
+// [Site.Broken] after a break.
 func (s *Site) useLocked(r *route) {
 	if s.closed || r.login == nil {
 		return

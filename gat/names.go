@@ -38,15 +38,17 @@ func (n Name) String() string {
 	return string(n.Kind) + " " + n.Value
 }
 
-// Namer is the ability to ask a scheduler which names it knows.
+// Namer is the ability to ask a scheduler which of the given queues, accounts and other [Name] values it
+// knows.
 type Namer interface {
-	// AddNames returns a copy of r that also requests those names that the system knows, and the list of
-	// those names. It submits nothing.
+	// AddNames finds out which of the given queues, accounts and other names the scheduler knows. It
+	// returns a copy of r that also requests those, and their list. It submits nothing.
 	AddNames(ctx context.Context, r Resources, names []Name) (Resources, []Name, error)
 }
 
-// AddNames adds the names that the site's scheduler knows to a resource request, and returns the
-// request and those names. If the site has no scheduler, the error matches [ErrCannot]. See [Namer].
+// AddNames finds out which of the given queues, accounts and other names the site's scheduler knows. It
+// returns the resource request with those added, and their list. If the site has no scheduler, the error
+// matches [ErrCannot]. See [Namer].
 func (s *Site) AddNames(ctx context.Context, to Resources, names []Name) (with Resources, known []Name, err error) {
 	const op = "look up names"
 	err = s.each(ctx, op, s.routes, func(ctx context.Context, r *route, l Login) error {

@@ -41,8 +41,8 @@ const (
 // Operation records one attempt of a [Site] operation over one URL. It holds no secrets: for standard
 // input and files it has only the sizes.
 type Operation struct {
-	Site string // the site's name; "SITE/HOST" for a host behind it
-	URL  string // without secrets
+	Site string // the site's name; "SITE/HOST" for a host that is reached through the site
+	URL  string // the URL that was used, without its password
 
 	Op Op
 
@@ -54,7 +54,7 @@ type Operation struct {
 	Jobs          []JobID       // the jobs that the operation submitted or refers to
 	Up, Down      int64         // payload bytes sent to and received from the site, if known
 	At            time.Time     // start time
-	Took          time.Duration // 0 while InProgress
+	Took          time.Duration // duration of the operation; 0 while InProgress is set
 	InProgress    bool          // the operation is in progress, and is reported again when it ends
 	StartReported bool          // the operation has ended, and was reported earlier with InProgress set
 	Err           error

@@ -26,7 +26,7 @@ type JobFile struct {
 // Shape specifies how several jobs or nodes are requested from a scheduler.
 type Shape int
 
-// The shapes of a submission.
+// The ways to request several jobs or nodes from a scheduler.
 const (
 	// Array submits JobSpec.Count jobs as one job array, if the middleware supports arrays. Each array
 	// task is a separate job.

@@ -140,8 +140,9 @@ func (p *loginSlot) timeout() time.Duration {
 
 type loginSlotKey struct{}
 
-// loginSlotOf returns the login slot in ctx, or otherwise if ctx has none. A login to an inner host
-// prompts through the callbacks of the outer login, so it passes its own slot in the context.
+// loginSlotOf returns the slot in the semaphore for concurrent logins that ctx carries, or its second
+// argument if ctx carries none. A login through a jump host prompts through the callbacks of the jump
+// host's login, so it passes its own slot to them in the context.
 func loginSlotOf(ctx context.Context, otherwise *loginSlot) *loginSlot {
 	if p, ok := ctx.Value(loginSlotKey{}).(*loginSlot); ok {
 		return p

@@ -117,7 +117,7 @@ type Site struct {
 
 	life context.Context // cancelled by Close; the parent context of logins and polls only
 	end  context.CancelFunc
-	wg   sync.WaitGroup // logins in progress, their monitors, the poller
+	wg   sync.WaitGroup // goroutines of logins in progress, of login monitoring and of job polling
 
 	mu       sync.Mutex
 	closed   bool
@@ -177,7 +177,7 @@ func (c *SiteConfig) fill() error {
 	case len(c.URLs) == 0:
 		return invalid("a site needs at least one URL")
 	case slices.Contains(c.URLs, nil):
-		return invalid("a URL is missing")
+		return invalid("the list of URLs has a nil entry")
 	case c.PollEvery < 0 || c.Backoff < 0 || c.LoginTimeout < 0 || c.AskTimeout < 0 || c.Grace < 0:
 		return invalid("times and limits cannot be negative")
 	}

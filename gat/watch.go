@@ -27,7 +27,7 @@ type watcher struct {
 	open    []JobID            // jobs whose final state has not been yielded yet
 	pending map[JobID]struct{} // jobs with a status that has not been yielded yet
 	err     error              // error of the last poll, if not yielded yet
-	ready   chan struct{}      // holds a token when there is something to yield
+	ready   chan struct{}      // signals that a status or an error is ready to be yielded; capacity 1
 }
 
 func (w *watcher) wake() {

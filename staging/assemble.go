@@ -79,11 +79,11 @@ func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*S
 	if err != nil {
 		return nil, err
 	}
-	set.hashed = 0 // the snapshot may have been on a disk that lost power
+	set.hashed = 0 // verify every chunk that is read from the snapshot, because a power loss may have corrupted it
 	return set, nil
 }
 
-// sourceFiles is the origin of an assembled set. Each entry is a separate input.
+// sourceFiles holds the local path of each entry of a set that [Assemble] built, by the entry's index.
 type sourceFiles []string
 
 func (s sourceFiles) open(input uint32, _ string) (*os.File, error) {

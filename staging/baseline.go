@@ -14,7 +14,8 @@ import (
 type Baseline struct {
 	// Alias is another path under which the program sees the working directory. It is usually empty.
 	Alias string
-	// Umask is the program's umask. [ChangesName] lists the new files whose modes exceed it.
+	// Umask is the program's umask. New files with permissions that it would remove are listed in the file
+	// [ChangesName].
 	Umask disk.Umask
 
 	files map[string]stamp
@@ -39,7 +40,7 @@ type stamp struct {
 
 func stampOf(fi fs.FileInfo) stamp {
 	if fi.IsDir() {
-		return stamp{mode: fs.ModeDir} // a directory's entries are compared individually
+		return stamp{mode: fs.ModeDir} // record only the type of a directory, because its entries are compared individually
 	}
 	s := stamp{mode: fi.Mode(), size: fi.Size(), mtime: nanos(fi.ModTime())}
 	s.inode, s.ctime = disk.ChangeStamp(fi)

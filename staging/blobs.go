@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Blobs fetches individual blobs from the holders of a request, for callers that store the blobs
-// themselves. It is not safe for concurrent use.
+// Blobs downloads individual chunks and manifests from the nodes in [Request.Holders], for callers that
+// store the data themselves. It is not safe for concurrent use.
 type Blobs struct{ f *fetcher }
 
 // OpenBlobs validates r and returns a Blobs for it. Streams are opened only when they are needed.
@@ -22,7 +22,7 @@ func OpenBlobs(r Request) (*Blobs, error) {
 	return &Blobs{newFetcher(&r)}, nil
 }
 
-// Lists fetches and verifies the manifests and lists of times that have the given digests.
+// Lists downloads and verifies the manifests and lists of modification times that have the given digests.
 func (b *Blobs) Lists(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 	return b.f.lists(ctx, digests...)
 }

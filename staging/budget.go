@@ -14,7 +14,7 @@ import (
 // quantities costs the receiver memory or time even if the disk has room.
 const (
 	maxEntries = 5_000_000        // files, directories and links
-	MaxDepth   = 256              // directories above an entry
+	MaxDepth   = 256              // maximum number of directories above an entry
 	MaxHoles   = wire.MaxFileSize // bytes in the holes of all sparse files
 	maxChunks  = 2 * maxEntries
 	maxNames   = 512 << 20 // bytes in all paths
@@ -30,7 +30,7 @@ const (
 // are too long or too deep.
 var ErrTooLarge = errors.New("the results exceed a limit")
 
-// archiveHint is the advice for a set with too many files.
+// archiveHint is the advice shown to the user for a file set with too many files.
 const archiveHint = "put the files into an archive, for example with tar -cf files.tar DIR"
 
 // A budget counts a set of results against the limits and the free disk space.
@@ -56,8 +56,9 @@ func (b *budget) open(l *listing, dir string, room int64) error {
 	return nil
 }
 
-// take counts one entry. If dense is true, its holes need room too. After an error, nothing was
-// counted. The error matches [ErrTooLarge], or [ErrDestination] if the disk lacks room.
+// take counts one entry against the limits. If dense is true, the holes of a sparse file count as disk
+// space. After an error, nothing was counted. The error matches [ErrTooLarge], or [ErrDestination] if the
+// disk lacks room.
 func (b *budget) take(f *wire.File, dense bool) error {
 	next := *b
 	next.entries++

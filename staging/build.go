@@ -160,7 +160,8 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	return b.out, err
 }
 
-// A builder walks several inputs at once, each in the order of the set, and merges them.
+// A builder walks several input files and directories at once, each in the order of [wire.ComparePaths],
+// and merges their entries.
 type builder struct {
 	ctx          context.Context // context of the call to Build
 	inputs       []resolvedInput
@@ -354,7 +355,7 @@ func (b *builder) entry(n uint32, f *walkEntry) (*sourceEntry, error) {
 			b.out.Outside = append(b.out.Outside, b.userPath(n, f.path)+" -> "+to)
 		}
 		return &sourceEntry{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
-	case f.info.Mode()&fs.ModeNamedPipe != 0: // a program that opens it would wait for ever
+	case f.info.Mode()&fs.ModeNamedPipe != 0: // reject a named pipe, because a worker that opens it would wait for ever
 		err := fmt.Errorf("%s is a named pipe, which cannot be sent to workers", b.name(n, f.path))
 		return nil, hint.Errorf(err, "remove the pipe, or replace it with a regular file")
 	case !f.info.Mode().IsRegular():
@@ -390,7 +391,7 @@ func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 		if !b.snapshots {
 			return false, e.err
 		}
-		e.grows = true // for example a log; the snapshot stores the part that was read
+		e.grows = true // accept a file that keeps changing, such as a log; the snapshot stores the part that was read
 	}
 	fi, err := os.Stat(b.local(e.input, e.file.Path))
 	if err != nil || !fi.Mode().IsRegular() {

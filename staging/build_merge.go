@@ -151,7 +151,7 @@ func (b *builder) conflict(x, y *sourceEntry, at string) error {
 func (b *builder) join(old, g *sourceEntry) error {
 	switch {
 	case old.isDir() && g.isDir():
-		if old.implied { // prefer the real directory, which has a mode
+		if old.implied { // replace a parent directory that was only implied by the real one, which has a mode
 			*old = *g
 		}
 		return nil
@@ -159,7 +159,7 @@ func (b *builder) join(old, g *sourceEntry) error {
 	case old.file.Link != "" && old.file.Link == g.file.Link:
 		return nil
 	case b.isSame(old, g):
-		if old.file.Link != "" { // the link's target is itself an input
+		if old.file.Link != "" { // replace the link by the file it points to, which is itself an input
 			*old = *g
 		}
 		return nil

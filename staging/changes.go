@@ -196,7 +196,7 @@ type changeList struct {
 	list       []Change
 }
 
-// input returns the stamp that a path had when the program started.
+// input returns the metadata that a path had when the program started, and whether the path existed then.
 func (c *changeList) input(path string) (stamp, bool) {
 	if s, ok := c.taskInputs[path]; ok {
 		return s, true
@@ -205,7 +205,8 @@ func (c *changeList) input(path string) (stamp, bool) {
 	return s, ok
 }
 
-// visit must be called for each entry of the working directory.
+// visit records a change if the entry's mode must be listed in [ChangesName], and counts the inputs that
+// still exist. It must be called for each entry of the working directory.
 func (c *changeList) visit(f *walkEntry) {
 	old, known := c.input(f.path)
 	if known && old.mode.IsDir() == f.info.IsDir() {

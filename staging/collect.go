@@ -88,10 +88,11 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	}, nil
 }
 
-// A collector lists the results in a directory without moving them. It is also the [origin] of their set.
+// A collector lists the result files in a directory without moving them. It also implements [origin], to
+// open those files when they are sent.
 type collector struct {
 	root     *os.Root
-	dirCache *disk.DirCache // nil once the set is complete
+	dirCache *disk.DirCache // recently used directories, kept open while the set is built; nil afterwards
 	names    []string       // absolute paths of the root
 	before   *Baseline
 	outputs  *outputGlobs
@@ -225,7 +226,8 @@ func (c *collector) visit(f *walkEntry) error {
 	return c.maker.add(e)
 }
 
-// absent records an entry that cannot be transferred, both in the result and in the set.
+// absent records that an entry cannot be transferred. It adds the entry to the list of skipped files, and
+// a placeholder with the reason to the set.
 func (c *collector) absent(f *walkEntry, why wire.Absence, detail string) error {
 	c.skipped.add(f.path, why, detail)
 	if err := c.addParentDirs(); err != nil {
@@ -250,8 +252,8 @@ func (c *collector) addParentDirs() error {
 	return nil
 }
 
-// handleReadError handles an error in reading a file, and reports whether to read it again. A file that remains
-// unreadable is replaced by an absent entry.
+// handleReadError handles an error in reading a file, and reports whether to read it again. A file that
+// remains unreadable is replaced by a placeholder that gives the reason.
 func (c *collector) handleReadError(e *entry, tries int) (again bool, err error) {
 	name := e.file.Path
 	fi, err := c.root.Lstat(name)

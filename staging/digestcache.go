@@ -18,15 +18,15 @@ import (
 
 const (
 	settleTime     = 2 * time.Second // timestamp resolution of the coarsest file systems
-	minHashedBytes = 16 << 20        // bytes that must be hashed for an input before its list is rewritten
-	maxList        = 128 << 20       // bytes in one list: about two million files
-	maxCacheBytes  = 256 << 20       // bytes of all lists
+	minHashedBytes = 16 << 20        // bytes of an input that must be newly hashed before its cache file is rewritten
+	maxList        = 128 << 20       // maximum bytes in one cache file: enough for about two million input files
+	maxCacheBytes  = 256 << 20       // maximum bytes in all cache files
 	maxLists       = 4096
-	lease          = 30 * 24 * time.Hour // how long a list is stored after its last use
+	lease          = 30 * 24 * time.Hour // how long a cache file is stored after its last use
 )
 
-// A list consists of records followed by their digest. A record is a key, the number of chunks, and the
-// digest and size of each chunk.
+// A cache file consists of records followed by their digest. A record is a key, the number of chunks, and
+// the digest and size of each chunk.
 const (
 	digestSize = len(wire.Digest{})
 	headSize   = len(key{}) + 4
@@ -39,7 +39,7 @@ type Stamp struct {
 	inode                   uint64
 }
 
-// StampOf returns the stamp of a file.
+// StampOf returns the size, times and inode number of a file, for detecting changes.
 func StampOf(info fs.FileInfo) Stamp {
 	s := Stamp{size: info.Size(), modified: info.ModTime().UnixNano()}
 	s.inode, s.changed = disk.ChangeStamp(info)
@@ -73,16 +73,16 @@ func OpenDigestCache(dir string, now time.Time) *DigestCache {
 	return &DigestCache{dir: dir, began: now, lists: make(map[string]*digestList)}
 }
 
-// A digestList holds the chunks of the files of one input.
+// A digestList holds the cached chunk digests of the files in one input file or directory.
 type digestList struct {
 	path    string
 	settled int64          // files changed after this time are not cached
 	old     map[key][]byte // encoded chunks of each file, as loaded from disk
 	next    []byte
-	read    int64 // total size of the files that are in next but not in old
+	read    int64 // total size of the files that were added now and were not cached before
 }
 
-// listOf returns the list of a file or directory.
+// listOf returns the cached digests of an input file or directory, and loads them on first use.
 func (c *DigestCache) listOf(input string) *digestList {
 	l := c.lists[input]
 	if l == nil {
@@ -110,7 +110,7 @@ func (l *digestList) load() {
 	}
 }
 
-// find returns the chunks that a file had when it had this stamp, or nil.
+// find returns the cached chunks of a file whose metadata is s, or nil if there are none.
 func (l *digestList) find(name string, s Stamp) (chunks []wire.Chunk) {
 	for r := range slices.Chunk(l.old[cacheKey(name, s)], chunkSize) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[digestSize:])})
@@ -133,7 +133,8 @@ func (l *digestList) add(name string, s Stamp, chunks []wire.Chunk) {
 	}
 }
 
-// save writes the lists that have changed. It does nothing if c is nil.
+// save writes the cache files of the inputs for which enough new data was hashed. It does nothing if c is
+// nil.
 func (c *DigestCache) save() {
 	if c == nil {
 		return
@@ -157,7 +158,7 @@ func (c *DigestCache) write(l *digestList) error {
 	return errors.Join(os.MkdirAll(c.dir, 0o700), os.WriteFile(l.path, append(l.next, sum[:]...), 0o600))
 }
 
-// prune removes expired lists, and the least recently used lists beyond the limits.
+// prune removes expired cache files, and the least recently used ones beyond the limits.
 func (c *DigestCache) prune() {
 	entries, _ := os.ReadDir(c.dir)
 	var all []fs.FileInfo
@@ -176,8 +177,8 @@ func (c *DigestCache) prune() {
 	}
 }
 
-// invalidate removes the lists that were used. It is called when a file does not match its cached digests.
-// After save, it is safe for concurrent use. It does nothing if c is nil.
+// invalidate removes the cache files that this build has used. It is called when a file does not match its
+// cached digests. After save, it is safe for concurrent use. It does nothing if c is nil.
 func (c *DigestCache) invalidate() {
 	if c == nil {
 		return

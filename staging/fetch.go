@@ -18,9 +18,9 @@ import (
 type Request struct {
 	Job     wire.JobID
 	Set     Name
-	Holders []wire.NodeID // nodes that should have the set; the nearest comes first, the origin last
-	// Open opens a fetch stream to a holder. It may be called from several goroutines at once, and
-	// must return when its context ends.
+	Holders []wire.NodeID // nodes that should have the set; the nearest comes first, and the node that built the set last
+	// Open opens a stream for downloading from one of the nodes in Holders. It may be called from several
+	// goroutines at once, and must return when its context ends.
 	Open func(context.Context, wire.NodeID) (Stream, error)
 	// Progress, if not nil, reports how many bytes of file content are present, including those
 	// that were present before. For results, holes are not counted. Calls are not concurrent and
@@ -32,14 +32,16 @@ type Request struct {
 	Log      *slog.Logger  // nil disables logging
 }
 
-// FetchOptions are the options of [Store.FetchWith]. The zero value fetches from the holders only,
-// within the limit of the store.
+// FetchOptions are the options of [Store.FetchWith]. The zero value downloads only from the nodes in
+// [Request.Holders], within the size limit of the store.
 type FetchOptions struct {
-	// Swarm, if not nil, is tried before the holders when the store lacks at least Large bytes.
+	// Swarm, if not nil, is tried before the nodes in [Request.Holders] when the store lacks at least
+	// Large bytes.
 	Swarm Swarm
 	Large int64
 	Size  int64 // bytes in the set's files, if known in advance
-	// Room, if not 0, applies the limits of results to the set: see [ResultRequest.Room].
+	// Room, if not 0, is the free disk space in bytes, and subjects the set to the size limits for
+	// untrusted results: see [ResultRequest.Room].
 	Room int64
 }
 
@@ -49,9 +51,10 @@ type Swarm interface {
 	// Enter starts searching for the other nodes, and does not block. If it was not called, the other
 	// methods start the search.
 	Enter()
-	// Lists fetches manifests and times.
+	// Lists downloads the manifests and lists of modification times with the given digests into the store.
 	Lists(ctx context.Context, digests []wire.Digest)
-	// Listed notifies the swarm that the store has these manifests and times.
+	// Listed notifies the swarm that the store has the manifests and lists of modification times with the
+	// given digests.
 	Listed(digests []wire.Digest)
 	// Chunks fetches the content of the set's files, which the store already expects. Their total size is
 	// size bytes.
@@ -63,8 +66,8 @@ type Swarm interface {
 	Leave()
 }
 
-// A manifest is fetched from the swarm if it is larger than [FetchOptions.Large] divided by listPart. Its
-// files are many times larger than the manifest itself.
+// listPart sets the size above which a manifest is downloaded from other pilots: [FetchOptions.Large]
+// divided by listPart. The files of a manifest are many times larger than the manifest itself.
 const listPart = 16
 
 func (r *Request) validate() error {
@@ -111,9 +114,9 @@ func (c *call) report(done, total int64) {
 }
 
 // Fetch downloads the manifests of a set and every chunk that the store lacks, and verifies each. If a
-// stream breaks, or a holder does not respond or lacks a blob, Fetch tries the next holder. A holder that
-// sends corrupt data is not used again. Downloaded blobs remain in the store, so a later call resumes.
-// Concurrent calls for the same job and set share the first call's download.
+// stream breaks, or a node does not respond or lacks the data, Fetch tries the next node in r.Holders. A
+// node that sends corrupt data is not used again. Downloaded data remains in the store, so a later call
+// resumes. Concurrent calls for the same job and set share the first call's download.
 //
 // The error matches [ErrFull] if the store or its disk is full.
 func (s *Store) Fetch(ctx context.Context, r Request) error {
@@ -204,7 +207,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	}
 	files := func(yield func(*wire.File) bool) {
 		for f, err := range s.Files(context.WithoutCancel(ctx), r.Set) {
-			if err != nil || !yield(f) { // the next reader of the set gets the same error
+			if err != nil || !yield(f) { // stop silently on an error, because the next reader of the set gets the same error
 				return
 			}
 		}
@@ -219,15 +222,16 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	return err
 }
 
-// fetchFiles downloads from the holders the chunks of a listing that the store lacks.
+// fetchFiles downloads the chunks of the listed files that the store lacks, from the nodes in
+// [Request.Holders].
 func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int64, report func(done, total int64)) error {
 	r, total := f.r, l.bytes()
 	var mu sync.Mutex
 	var done int64
-	var limits *budget // for results only
+	var limits *budget // size limits, which apply only to sets of results; otherwise nil
 	if room > 0 {
 		limits = new(budget)
-		if err := limits.open(l, "", room); err != nil { // a store does not need an inode for each entry
+		if err := limits.open(l, "", room); err != nil { // the empty path skips the check for free inodes, because a store does not need one for each entry
 			return err
 		}
 	}
@@ -295,7 +299,7 @@ func (s *Store) expectAll(ctx context.Context, job wire.JobID, l listing) (missi
 	}
 }
 
-// lists returns manifests and times that the store holds.
+// lists reads the manifests and lists of modification times with the given digests from the store.
 func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 	blobs := make([][]byte, len(digests))
 	for i, d := range digests {
@@ -315,7 +319,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if opts.Swarm != nil && !f.largeManifests && lacks() { // try a holder first, with a size limit, because only a holder knows whether the manifests are large
+	if opts.Swarm != nil && !f.largeManifests && lacks() { // ask a node that has the whole set first, with a size limit, because only it knows whether the manifests are large
 		f.maxBlobSize = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
 		f.maxBlobSize = 0

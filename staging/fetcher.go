@@ -22,14 +22,14 @@ import (
 const (
 	maxInFlightBlobs = maxOutstanding - wire.MaxWanted // enough for small files to fill a high-latency link
 	maxInFlightBytes = 8 << 20
-	minParallelBytes = 2 << 20 // a smaller download uses only one stream
+	minParallelBytes = 2 << 20 // a download of fewer bytes than this uses only one stream
 )
 
-// fetcher gets blobs from holders over a few streams.
+// A fetcher downloads chunks and manifests from the nodes in [Request.Holders] over a few streams.
 type fetcher struct {
 	r              *Request
-	maxBlobSize    uint32 // if not 0, get skips blobs that are larger or that a holder lacks
-	largeManifests bool   // the set's manifests are large enough to fetch from a swarm
+	maxBlobSize    uint32 // if not 0, get skips blobs that are larger or that the asked node lacks
+	largeManifests bool   // the set's manifests are large enough to be downloaded from other pilots
 
 	mu      sync.Mutex
 	holders []*holder
@@ -78,7 +78,7 @@ func unsized(digests []wire.Digest) []wire.Chunk {
 	return blobs
 }
 
-// lists fetches and verifies manifests and times.
+// lists downloads and verifies manifests and lists of modification times.
 func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 	var mu sync.Mutex
 	got := make(map[wire.Digest][]byte)
@@ -98,9 +98,9 @@ func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, 
 	return blobs, err
 }
 
-// get fetches blobs and passes each to take, which is called from several goroutines and must not retain
-// the data. If take returns [ErrWrongBytes], the holder is not asked again. Any other error from take ends
-// the fetch.
+// get downloads blobs and passes each to take, which is called from several goroutines and must not retain
+// the data. If take returns [ErrWrongBytes], the node that sent the blob is not asked again. Any other
+// error from take ends the download.
 func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Chunk, []byte) error) error {
 	if len(blobs) == 0 {
 		return nil
@@ -123,12 +123,12 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	return g.Wait()
 }
 
-// errFatal marks errors for which trying another holder does not help.
+// errFatal marks errors for which downloading from another node does not help.
 type errFatal struct{ error }
 
 func (e errFatal) Unwrap() error { return e.error }
 
-// work keeps one stream busy until nothing is pending.
+// work downloads blobs over one stream until none is pending.
 func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte) error) error {
 	for {
 		h, wait, err := f.pick(i)
@@ -161,9 +161,9 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 	}
 }
 
-// pick returns the next holder for stream i, and the delay before asking it. It prefers the holders with
-// the fewest failures. Among those, stream i takes the i-th nearest. It returns nil if nothing is pending,
-// and an error if no holder is left or the timeout has passed.
+// pick returns the node from which stream i downloads next, and the delay before asking it. It prefers the
+// nodes with the fewest failures. Among those, stream i takes the i-th nearest. It returns nil if nothing
+// is pending, and an error if no node is left or the timeout has passed.
 func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -194,7 +194,7 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	return h, retry.Delay(h.failures - 1), nil
 }
 
-// useful reports whether a holder may have a pending blob.
+// useful reports whether the node h may have a blob that still has to be downloaded.
 func (f *fetcher) useful(h *holder) bool {
 	for _, it := range f.pending {
 		if _, lacks := it.lacking[h]; !lacks {
@@ -245,8 +245,8 @@ func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 	return got
 }
 
-// drain fetches pending blobs from one holder. It returns nil when no pending blob is left that the holder
-// may have.
+// drain downloads pending blobs from the node h. It returns nil when no pending blob is left that h may
+// have.
 func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []byte) error) (err error) {
 	var asked []*item
 	var askedBytes int64
@@ -317,7 +317,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 	}
 }
 
-// stream returns an idle stream to a holder, or a new one.
+// stream returns an idle stream to the node h, or opens a new one.
 func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 	f.mu.Lock()
 	if n := len(h.idle); n > 0 {

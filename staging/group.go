@@ -12,12 +12,12 @@ import (
 // names decides where a group ends, so changing, adding or removing a file does not affect the other
 // groups.
 const (
-	minGroupedEntries = 1000     // fewest entries in a manifest for grouping to apply
-	maxGroupedFile    = 16 << 10 // largest grouped file, in bytes
+	minGroupedEntries = 1000     // fewest entries that a manifest must have for its small files to share chunks
+	maxGroupedFile    = 16 << 10 // size in bytes of the largest file that may share a chunk
 	meanGroupSize     = 32 << 10 // average size of a group, in bytes
 )
 
-// A grouper divides the small files of a batch into groups.
+// A grouper divides the small files of one manifest into groups, each of which shares one chunk.
 type grouper struct {
 	groups [][]*entry
 	room   int64 // bytes left in the last group
@@ -35,7 +35,7 @@ func (g *grouper) add(e *entry) bool {
 	}
 	last := &g.groups[len(g.groups)-1]
 	*last, g.room = append(*last, e), g.room-size
-	const mixer = 0x9e3779b1 // names that differ in their last letter have similar hashes
+	const mixer = 0x9e3779b1 // multiplier that spreads the hashes, which are similar for names that differ only in their last letter
 	if int64(hashOf(e.file.Path)*mixer>>16%meanGroupSize) < size {
 		g.room = 0
 	}

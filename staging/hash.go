@@ -51,13 +51,13 @@ func (j hashJob) size() (n int64) {
 	return n
 }
 
-// hashJobs returns the work needed to hash the batch's files.
+// hashJobs returns the work needed to hash the files of the current manifest.
 func (m *maker) hashJobs() (jobs []hashJob) {
 	var small grouper
 	room := m.set.snapshot.Room()
 	for i := range m.batch {
 		e := &m.batch[i]
-		if e.file.Size <= min(hashBatch, room) { // the file must be read anyway, for the snapshot
+		if e.file.Size <= min(hashBatch, room) { // skip the digest cache, because the file must be read anyway to copy it into the snapshot
 			room -= e.file.Size
 			if m.groups && len(m.batch) >= minGroupedEntries && small.add(e) {
 				continue
@@ -81,7 +81,7 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 	return jobs
 }
 
-// hash fills in the chunks of the batch's files.
+// hash computes the chunk digests of the files of the current manifest.
 func (m *maker) hash() error {
 	jobs := m.hashJobs()
 	for _, job := range jobs {

@@ -170,7 +170,7 @@ func (k *InputSnapshot) read(b []byte, off int64) error {
 // copy stores the content of an open file, except for its holes, and returns its offset. Calls must not be
 // concurrent.
 func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
-	const block = 64 << 10 // blocks can only be shared where they are aligned
+	const block = 64 << 10 // align the copy to 64 KiB, because a file system can share only aligned blocks between files
 	k.mu.Lock()
 	if k.failed || !k.flush() {
 		k.mu.Unlock()
@@ -234,7 +234,8 @@ func (s *Set) CompleteSnapshot(ctx context.Context) (InPlace, error) {
 	return s.CompleteSnapshotWith(ctx, func(int64, int64) {})
 }
 
-// CompleteSnapshotWith is like [Set.CompleteSnapshot], and calls progress as [BuildOptions] describes.
+// CompleteSnapshotWith is like [Set.CompleteSnapshot], and calls progress with the bytes just processed
+// and the bytes newly found to need copying.
 func (s *Set) CompleteSnapshotWith(ctx context.Context, progress func(done, total int64)) (InPlace, error) {
 	var rest InPlace
 	if s.snapshot == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.snapshotOffset < 0 }) {

@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// inodeNumbers numbers the files of a set that have several names. The zero value is ready.
+// inodeNumbers assigns a number to each file of a set that has several hard links. The zero value is ready
+// for use.
 type inodeNumbers map[disk.FileID]uint32
 
 // number returns the value of [wire.File.Inode] for a regular file.
@@ -52,8 +53,8 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	return filepath.ToSlash(abs), false
 }
 
-// hasDestination reports whether an input sends something to the path at in the set. An input at the top of the
-// set covers every path, so it counts only if it is input n.
+// hasDestination reports whether a file or directory of some input gets the path at in the set. An input
+// at the top of the set covers every path, so it counts only if it is input n.
 func (b *builder) hasDestination(n uint32, at string) bool {
 	for i := range b.inputs {
 		t := &b.inputs[i]

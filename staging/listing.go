@@ -13,13 +13,14 @@ import (
 // times.
 type Name struct {
 	Root  wire.Digest // digest of the root manifest
-	Times wire.Digest // digest of the times; zero if they are not known
+	Times wire.Digest // digest of the files' modification times; zero if they are not known
 }
 
-// leaf is a manifest that lists files, with their times.
+// leaf is a decoded manifest that lists files instead of other manifests, with the files' modification
+// times.
 type leaf struct {
 	files []wire.File
-	times []int64 // parallel to files; nil if the times are not known
+	times []int64 // modification time of each entry of files; nil if the times are not known
 }
 
 func (l *leaf) time(i int) int64 {
@@ -45,15 +46,15 @@ type getBlobs func(ctx context.Context, digests ...wire.Digest) ([][]byte, error
 type listing struct {
 	get     getBlobs
 	grouped bool  // the reader supports files that share a chunk
-	first   *leaf // the only leaf, if the set has one manifest
+	first   *leaf // the list of files if the set has only one manifest; otherwise nil
 	parts   []wire.Part
-	times   []wire.Digest // parallel to parts, or nil
-	at      int           // number of leaves read
+	times   []wire.Digest // digest of the modification times for each manifest in parts, or nil
+	at      int           // number of file manifests read so far
 	last    string        // path of the last entry
 	dirs    []string      // directories that the last entry is in, and itself if it is one
 }
 
-// openListing reads the root of a set.
+// openListing reads the root manifest of a file set, and returns a reader of its entries.
 func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	digests := []wire.Digest{n.Root}
 	if !n.Times.IsZero() {
@@ -77,7 +78,7 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	return l, err
 }
 
-// openInputs is like openListing, but allows grouped files.
+// openInputs is like openListing, but allows small files that share a chunk, as sets of inputs may have.
 func openInputs(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	l, err := openListing(ctx, n, get)
 	if err == nil {
@@ -124,7 +125,8 @@ func (l *listing) entries() (n int64) {
 	return n
 }
 
-// next returns the next leaf, or nil at the end. If fetching the leaf fails, next can be called again.
+// next returns the files of the next manifest, or nil at the end. If fetching the manifest fails, next can
+// be called again.
 func (l *listing) next(ctx context.Context) (*leaf, error) {
 	if l.first != nil {
 		if l.at > 0 {

@@ -13,10 +13,10 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// lists holds the encoded manifests and times of a set, about 80 bytes per file. The lists of a large set
-// are stored in an unlinked file, if the system supports that.
+// lists holds the encoded manifests and modification times of a file set, about 80 bytes per file. For a
+// large set they are stored in an unlinked file, if the system supports that.
 type lists struct {
-	dir  *os.Root // directory for that file; if nil, all lists stay in memory
+	dir  *os.Root // directory for the temporary file of large manifests; if nil, everything stays in memory
 	held map[wire.Digest]listAt
 	used int64 // total size of all lists, in bytes
 	file *os.File
@@ -29,10 +29,11 @@ type listAt struct {
 	size int
 }
 
-// listsInMemory is how many bytes of lists stay in memory.
+// listsInMemory is how many bytes of a set's encoded manifests and modification times stay in memory.
 const listsInMemory = 16 << 20
 
-// put adds a list and returns its digest. It must not be called once the set is in use.
+// put adds an encoded manifest or list of modification times, and returns its digest. It must not be
+// called once the set is in use.
 func (l *lists) put(data []byte) (wire.Digest, error) {
 	if len(data) > wire.MaxManifest {
 		return wire.Digest{}, fmt.Errorf("a manifest has %d bytes, but at most %d are allowed", len(data), wire.MaxManifest)
@@ -65,7 +66,8 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 	return d, nil
 }
 
-// get returns the list with digest d, or [ErrNotHeld] if there is none.
+// get returns the encoded manifest or list of modification times with digest d, or [ErrNotHeld] if there
+// is none.
 func (l *lists) get(d wire.Digest) ([]byte, error) {
 	at, ok := l.held[d]
 	if !ok {
@@ -81,7 +83,7 @@ func (l *lists) get(d wire.Digest) ([]byte, error) {
 	return data, nil
 }
 
-// all returns several lists.
+// all returns the encoded manifests or lists of modification times with the given digests.
 func (l *lists) all(_ context.Context, digests ...wire.Digest) ([][]byte, error) {
 	blobs := make([][]byte, len(digests))
 	for i, d := range digests {

@@ -20,7 +20,7 @@ const (
 	minLeafEntries = 8 << 10
 	maxLeafEntries = 32 << 10
 	maxLeafBytes   = 4 << 20
-	leafEvery      = 8 << 10 // average number of entries beyond minLeafEntries
+	leafEvery      = 8 << 10 // average number of entries that a manifest gets beyond minLeafEntries
 )
 
 // entry is an entry of a set that is being made.
@@ -43,7 +43,7 @@ type maker struct {
 	ctx   context.Context // context of the call that builds the set
 	set   *Set
 	batch []entry
-	bytes int64 // approximate size of the batch's manifest
+	bytes int64 // approximate size of the current manifest when encoded
 	root  wire.Manifest
 	times wire.Times
 	// onReadError is called for an entry that could not be read. It may modify the entry, and reports whether
@@ -51,14 +51,15 @@ type maker struct {
 	// error aborts the build.
 	onReadError  func(e *entry, tries int) (again bool, err error)
 	digestListOf func(input uint32) *digestList         // digest cache of an input; if nil, all files are read
-	local        func(input uint32, path string) string // local path of a file; if nil, only the origin may open files
+	local        func(input uint32, path string) string // returns the local path of a file; if nil, files may be opened only through Set.from
 	groups       bool                                   // small files may share chunks
-	hashed       bool                                   // the entries already have their chunks
+	hashed       bool                                   // the entries already have their chunk digests, so no file is read
 
 	progress func(done, total int64) // see [BuildOptions]
 }
 
-// newMaker returns a maker for the files of an origin. Long lists are written to dir, unless it is nil.
+// newMaker returns a maker for the files that from opens. Large manifests are stored in a temporary file
+// in dir, unless dir is nil.
 func newMaker(ctx context.Context, from origin, dir *os.Root) *maker {
 	return &maker{ctx: ctx, set: &Set{from: from, lists: lists{dir: dir}}, progress: func(int64, int64) {}}
 }
@@ -92,7 +93,7 @@ func hashOf(path string) uint32 {
 	return h.Sum32()
 }
 
-// flush hashes the files of the batch and makes a manifest of it.
+// flush hashes the files that were added since the last call, and makes a manifest of them.
 func (m *maker) flush() error {
 	if !m.hashed {
 		if err := m.hash(); err != nil {
@@ -120,7 +121,7 @@ func (m *maker) flush() error {
 			at.inputs[i] = e.input
 		}
 		for c, chunk := range e.file.Chunks {
-			if chunk.IsHole() || e.file.Offset > 0 { // the first file of a group represents the whole group
+			if chunk.IsHole() || e.file.Offset > 0 { // skip holes, and record a chunk that small files share only for the first of them
 				continue
 			}
 			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, snapshotOffset: -1}
@@ -158,7 +159,7 @@ func (m *maker) flush() error {
 	return nil
 }
 
-// finish returns the set.
+// finish encodes the last manifest and the root manifest, and returns the completed set.
 func (m *maker) finish() (*Set, error) {
 	if len(m.batch) > 0 {
 		if err := m.flush(); err != nil {

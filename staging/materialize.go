@@ -63,7 +63,7 @@ const (
 	batchFiles = 256 // files of one directory that a goroutine takes at a time
 )
 
-// A materializer feeds a [tree.Writer] from a store.
+// A materializer copies the files of a set from a store to a directory, using a [tree.Writer].
 type materializer struct {
 	store    *Store
 	writer   *tree.Writer
@@ -157,7 +157,7 @@ func (m *materializer) writeFile(e *tree.Entry, small *store.SmallReader, buf []
 	switch {
 	case f.Size == 0:
 		return m.writer.WriteBytes(e, nil)
-	case f.Size <= store.SmallFile && isOneChunk(f): // includes all grouped files
+	case f.Size <= store.SmallFile && isOneChunk(f): // this case includes all small files that share a chunk
 		data, err := small.Read(f)
 		if err != nil {
 			return err

@@ -5,7 +5,7 @@ import "github.com/zorilla-grid/zorilla/staging/glob"
 // outputGlobs selects the result files of a program, and records which globs have matched.
 type outputGlobs struct {
 	globs   glob.List
-	matched []bool // by index in globs
+	matched []bool // whether each of globs has matched a path
 }
 
 func newOutputGlobs(globs glob.List) *outputGlobs {

@@ -29,7 +29,7 @@ func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, path
 	}
 	policy := inputPolicy()
 	policy.Links = links
-	policy.HardLinks = false // large files are linked to the store's copies instead
+	policy.HardLinks = false // large files are hard-linked to the store's copies instead of to each other
 	policy.ReadOnly = true
 	wanted := func(f *wire.File) bool {
 		return isReadOnly(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })

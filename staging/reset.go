@@ -83,10 +83,11 @@ func (r *reset) run(ctx context.Context) error {
 	return r.restoreModes()
 }
 
-// markHardLinks treats all hard links of an input as changed if one of them is. Renaming a directory does not
-// change the stamp of a file in it, and the next program must not share a file with these results.
+// markHardLinks treats all hard links of an input as changed if one of them is. Renaming a directory does
+// not change the metadata of a file in it, and the next program must not share a file with the previous
+// one's results.
 func (r *reset) markHardLinks() {
-	linked := make(map[uint64]bool) // by inode
+	linked := make(map[uint64]bool) // inode numbers of the changed inputs that have several hard links
 	for name := range r.toRestore {
 		if old := r.before.files[name]; old.linkCount > 1 {
 			linked[old.inode] = true
@@ -161,7 +162,7 @@ func (r *reset) visit(f *walkEntry) error {
 	case r.movedWithParent(f.path): // moved together with a parent directory
 	case wanted && (len(r.globs) == 0 || !f.info.IsDir()):
 		r.toMove = append(r.toMove, f.path)
-	case wanted: // the globs decide about its contents
+	case wanted: // a directory that matches a glob: recreate it among the results, and match its contents one by one
 		r.toRemove = append(r.toRemove, f.path)
 		return r.makeDirs(f.path)
 	default:
@@ -239,7 +240,7 @@ func (r *reset) removeAll() error {
 	return nil
 }
 
-// restore puts the original files back.
+// restore recreates the input files that the task has changed or removed.
 func (r *reset) restore(ctx context.Context) error {
 	names := slices.SortedFunc(maps.Keys(r.toRestore), wire.ComparePaths)
 	if err := r.restoreFromBaseline(names); err != nil {

@@ -25,19 +25,19 @@ import (
 type resultDownload struct {
 	attempt uint32
 	set     Name
-	topName func(string) string // see [tree.Policy.TopName]
-	nested  bool                // see [Gathered.Nested]
+	topName func(string) string // renames entries at the top of the set; see [tree.Policy.TopName]
+	nested  bool                // each directory at the top of the set belongs to a different program; see [Gathered.Nested]
 
-	request *ResultRequest // of the current call of fetch
-	wanted  glob.List      // parsed from the request
+	request *ResultRequest // the request of the current call to fetch
+	wanted  glob.List      // the output globs, parsed from request.Wanted
 	writer  tree.Writer
 	budget  budget
 	list    *listing     // nil until the root manifest has been read
-	leaf    *pendingLeaf // nil between two manifests
+	leaf    *pendingLeaf // the manifest whose files are being downloaded; nil between two manifests
 
 	mu          sync.Mutex // guards the following, and leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived
-	done, total int64 // bytes of content
+	done, total int64 // bytes of file content received so far, and expected in total
 }
 
 // errNotRequested means that a set contains a file that matches none of the job's output globs.
@@ -188,7 +188,7 @@ func (a *resultDownload) add(i int) error {
 	e, err := a.writer.Add(f, a.leaf.time(i))
 	switch {
 	case err != nil:
-		a.budget = before // the next call charges the entry again
+		a.budget = before // undo the counting of this entry, because a retry counts it again
 		return writeError(f, err)
 	case isHardLink:
 		a.total -= storedBytes(f)
@@ -202,7 +202,8 @@ func (a *resultDownload) add(i int) error {
 	return nil
 }
 
-// charge counts an entry against the budget. A hard link to an earlier file needs no space for content.
+// charge counts an entry against the limits on results and the free disk space. A hard link to an earlier
+// file needs no space for content.
 func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
 	if isHardLink && !a.isOutput(f) {
 		f = &wire.File{Path: f.Path}
@@ -221,7 +222,8 @@ func (a *resultDownload) isOutput(f *wire.File) bool {
 	return a.nested && (name == "stdout" || name == "stderr")
 }
 
-// isLinkInsideTask reports whether a symbolic link of a nested set points inside the directory of its task.
+// isLinkInsideTask reports whether a symbolic link, in a set with the results of several tasks, points
+// inside the directory of its own task.
 func (a *resultDownload) isLinkInsideTask(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
 	return name != "" && !a.isOutput(f) && tree.IsInnerLink(name, f.Link)
@@ -315,7 +317,7 @@ func (a *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error
 		return nil
 	}
 	if err := a.writer.Complete(e); err != nil {
-		a.addRemaining(at.entry, 1) // the next call writes the chunk again
+		a.addRemaining(at.entry, 1) // count the chunk as missing again, so that a retry rewrites it and completes the file
 		return err
 	}
 	return nil

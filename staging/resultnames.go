@@ -5,8 +5,9 @@ import "strings"
 // escapeSuffix is added to a name that would collide with a worker's output streams.
 const escapeSuffix = ".file"
 
-// isReserved reports whether a name at the top is that of a worker's output streams, such as
-// stdout or stderr.start-1, followed by any number of [escapeSuffix]. It ignores case, as some file systems do.
+// isReserved reports whether a top-level file name collides with the files of a worker's output streams.
+// Those are names such as stdout or stderr.start-1, followed by [escapeSuffix] any number of times. It
+// ignores case, as some file systems do.
 func isReserved(top string) bool {
 	top = strings.ToLower(top)
 	for strings.HasSuffix(top, escapeSuffix) {

@@ -31,7 +31,7 @@ type rankDir struct {
 	attempt   uint32          // the newest attempt that was requested
 	download  *resultDownload // the incomplete fetch, or nil
 	installed uint32          // the attempt whose files are in the directory
-	names     []string        // the top-level names of those files
+	names     []string        // the top-level names of the files that the installed attempt put into the directory
 }
 
 // NewResults returns a Results that writes to dir, which must stay open until Close.
@@ -39,8 +39,8 @@ func NewResults(dir *os.Root) *Results {
 	return &Results{dir: dir, ranks: make(map[uint32]*rankDir)}
 }
 
-// A ResultRequest is a [Request] for files that a program wrote. The holder is not trusted, and the files
-// are written directly to a directory.
+// A ResultRequest is a [Request] for files that a program wrote. The sending node is not trusted, and the
+// files are written directly to a directory.
 type ResultRequest struct {
 	Request
 	// Wanted are the output globs of the job. A set with any other file is refused. Without globs
@@ -66,7 +66,7 @@ type ResultRequest struct {
 // Arrived describes a set of results that has been fetched.
 type Arrived struct {
 	Files int   // regular files
-	Bytes int64 // their total size
+	Bytes int64 // total size of the regular files
 	// Changed lists the first 10,000 entries whose local name or mode differs from the worker's.
 	// ChangedCount counts all of them.
 	Changed      []Changed

@@ -15,8 +15,8 @@ import (
 
 // Limits of a [Seen].
 const (
-	minSeenSize = 4 << 10   // bytes; a smaller chunk is faster to send than to look up
-	maxSeen     = 128 << 10 // chunks
+	minSeenSize = 4 << 10   // size in bytes of the smallest tracked chunk; a smaller one is faster to send than to look up
+	maxSeen     = 128 << 10 // maximum number of tracked chunks
 	// seenTimeout is how long a fetch waits for a chunk that another fetch is downloading.
 	seenTimeout = 15 * time.Second
 )
@@ -47,8 +47,8 @@ func (s *Seen) Add(c wire.Chunk, off int64, paths ...string) {
 	}
 }
 
-// entry returns the entry for a chunk, creating it if necessary. It returns nil if the chunk is too small
-// to track or the table is full.
+// entry returns the record of a chunk, creating it if necessary. It returns nil if the chunk is too small
+// to track or maxSeen chunks are tracked already.
 func (s *Seen) entry(c wire.Chunk) *seenChunk {
 	at := s.chunks[c.Digest]
 	if at == nil && c.Size >= minSeenSize && len(s.chunks) < maxSeen {
@@ -68,8 +68,9 @@ func (c *seenChunk) finish() {
 	}
 }
 
-// get passes each chunk to take. It fetches its own chunks before it waits for those of other calls, so
-// two calls never wait for each other.
+// get passes each chunk to take, and downloads only those that no other call has downloaded or is
+// downloading. It finishes its own downloads before it waits for other calls, so two calls never wait for
+// each other.
 func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take func(wire.Chunk, []byte) error) error {
 	if s == nil {
 		return f.get(ctx, chunks, take)

@@ -118,7 +118,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				err = ErrNotHeld
 			}
 			if err != nil {
-				src = nil // look up again next time, when access may be allowed
+				src = nil // repeat the lookup for the next request, because the peer may have access by then
 				if lookupErr == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
 					sourceErr = err
 				}

@@ -28,9 +28,9 @@ type Set struct {
 	files    int
 	size     int64
 	from     origin
-	lists    lists // the set's encoded manifests and times
+	lists    lists // the set's encoded manifests and modification times
 	leaves   []setLeaf
-	chunks   []chunkRef     // sorted by key
+	chunks   []chunkRef     // locations of all chunks, sorted by the first bytes of their digests
 	snapshot *InputSnapshot // copies of the files, or nil
 	hashed   int64          // snapshot content before this offset was hashed as it was copied
 	digests  *DigestCache   // cache from which the chunks' digests may have come
@@ -40,7 +40,7 @@ type Set struct {
 	recent []recentLeaf // cache of decoded manifests, most recently used last
 }
 
-// An origin locates the files of a set.
+// An origin opens the local files from which a [Set] was built.
 type origin interface {
 	// open opens the file of an entry for reading.
 	open(input uint32, path string) (*os.File, error)
@@ -171,7 +171,7 @@ func (s *Set) leaf(n int) (*leaf, error) {
 func (s *Set) refs(d wire.Digest) []chunkRef {
 	key := keyOf(d)
 	rest := s.chunks[sort.Search(len(s.chunks), func(i int) bool { return s.chunks[i].key >= key }):]
-	if len(rest) > 1 && rest[1].key != key { // the common case
+	if len(rest) > 1 && rest[1].key != key { // the common case: at most one chunk has this key
 		rest = rest[:1]
 	}
 	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].key > key })]
@@ -190,7 +190,7 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
-		s.digests.invalidate() // a file may have changed although its stamp did not
+		s.digests.invalidate() // discard the cached digests, because a file may have changed although its size and times did not
 		return nil, failed
 	}
 	return s.lists.get(d)

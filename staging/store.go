@@ -29,7 +29,8 @@ func OpenStore(dir string, maxBytes int64) (*Store, error) {
 	return &Store{Store: s, calls: make(map[callKey]*call), fetched: make(map[callKey]Request)}, nil
 }
 
-// fetchShared is like fetch, but coordinates with other stores that share this store's directory.
+// fetchShared is like fetch, but first waits for any other pilot that is downloading the same set into the
+// shared directory [store.Store.Common].
 func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
 	err := s.FetchOnce(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, opts, report), s.Flush(r.Job)) })
 	if err == nil {

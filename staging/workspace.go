@@ -30,9 +30,10 @@ type Workspace struct {
 }
 
 // NewWorkspace creates a workspace from a directory that contains the files of set. Call it before the
-// first program starts. Directories and links that are not in the set are restored too, but regular files
-// that are not in the set cannot be. If there are globs, only the files that match one of them are
-// results, and all other files that a program writes are removed.
+// first program starts. After each program, [Workspace.Reset] restores the directory's initial contents.
+// This includes directories and links that are not in the set, but not regular files that are not in the
+// set. If there are globs, only the files that match one of them are results, and all other files that a
+// program writes are removed.
 func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, store *Store) (*Workspace, error) {
 	list, err := glob.ParseList(globs)
 	if err != nil {

@@ -27,7 +27,7 @@ var (
 func lockedByte() *syscall.Overlapped { return &syscall.Overlapped{OffsetHigh: 1 << 30} }
 
 func lock(f *os.File, mode Mode) error {
-	unlock(f) // Windows cannot change the mode of a lock
+	unlock(f) // release any existing lock first, because Windows cannot change the mode of a lock
 	flags := uintptr(failImmediately)
 	if mode == Exclusive {
 		flags |= exclusiveLock

@@ -13,7 +13,7 @@ import (
 )
 
 type file struct {
-	data []byte // never changed in place
+	data []byte // the file's contents; replaced on a write, never modified in place
 	mode fs.FileMode
 }
 

@@ -68,9 +68,9 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 // for concurrent use.
 type Machine struct {
 	Password        string              // if not empty, each login prompts for it
-	JobsOnly        bool                // logins lack all optional abilities
+	JobsOnly        bool                // logins implement only gat.Login, and none of the optional interfaces
 	ForbidForwards  bool                // Inner fails without a dial function
-	Behind          map[string]*Machine // inner hosts, by name
+	Behind          map[string]*Machine // hosts that are reachable only through this machine, by name
 	HoldJobs        bool                // jobs stay queued until Start
 	ForgetEndedJobs bool                // finished jobs are reported as Unknown
 	Queue           *gat.QueueInfo      // result of Describe; nil means no scheduler

@@ -17,7 +17,7 @@ type job struct {
 	status    gat.JobStatus
 	proc      *Proc
 	cancelled bool
-	script    []gat.State // states that Status reports instead, one per call; the last repeats
+	script    []gat.State // states that Status reports instead of the real one, one per call; the last repeats
 }
 
 // Submit starts jobs, or only queues them if Machine.HoldJobs is set.

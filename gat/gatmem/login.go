@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// login is an open login with all abilities.
+// login is an open login to a [Machine]. It also implements [gat.Runner], [gat.Files] and [gat.Inward].
 type login struct {
 	m    *Machine
 	done chan struct{}
@@ -98,7 +98,7 @@ func (l *login) usable(op gat.Op) error {
 	}
 }
 
-// Inner logs in to a machine behind this one.
+// Inner logs in to one of the hosts in Machine.Behind, with this machine as the jump host.
 func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.Login, error) {
 	const op = "log in via"
 	if err := l.begin(ctx, op); err != nil {
@@ -171,7 +171,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	started := l.m.start(p.proc, func(code int) {
 		stop()
 		p.code = code
-		p.stdin.destroy() // the reader has exited
+		p.stdin.destroy() // make further writes to standard input fail, because the program has exited
 		p.stdout.Close()
 		p.stderr.Close()
 		close(p.done)

@@ -190,7 +190,8 @@ func (s *site) dir() string {
 	return dir
 }
 
-// checkContents checks that a directory from dir eventually contains only the files in want, and no partial files.
+// checkContents checks that a directory created by [site.dir] eventually contains only the files in want,
+// and no partial files.
 func (s *site) checkContents(dir string, want ...string) {
 	s.Helper()
 	if dir == s.Dir {

@@ -55,8 +55,8 @@ type Harness struct {
 	// MaxStdin is how many bytes of input a job can have. 0 means [gat.MaxStdin].
 	MaxStdin int
 
-	// Read returns a file of a site whose logins cannot move files. Nil skips the tests
-	// that need one.
+	// Read returns the contents of a file at a site whose logins cannot transfer files. If it is nil, such
+	// a site skips the tests that read files.
 	Read func(path string) ([]byte, error)
 }
 
@@ -184,7 +184,7 @@ func (s *site) run(c gat.Command, input []byte) (result, error) {
 		return result{}, err
 	}
 	defer p.Close()
-	go func() { // ends with the process, which Close ends
+	go func() { // this goroutine exits when the process ends, at the latest on p.Close
 		_, _ = p.Stdin().Write(input)
 		p.Stdin().Close()
 	}()

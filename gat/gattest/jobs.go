@@ -25,7 +25,7 @@ var jobTests = map[string]func(*site){
 		var ids []gat.JobID
 		for _, value := range awkward {
 			if strings.Contains(value, "\x01") || strings.Contains(value, "\xff") {
-				continue // a scheduler may refuse these
+				continue // a scheduler may refuse environment values that contain the byte 0x01 or 0xff
 			}
 			outs[value] = s.file()
 			ids = append(ids, s.submit(gat.JobSpec{Argv: s.Tool(ToolEnv, "GATTEST_V"), Env: []string{"GATTEST_V=" + value}, Stderr: outs[value]})...)
@@ -69,7 +69,7 @@ var jobTests = map[string]func(*site){
 	"missing program": func(s *site) {
 		ids, err := s.Submit(s.ctx, gat.JobSpec{Argv: []string{"/no/such/program"}})
 		if err != nil {
-			return // an immediate error is the best outcome
+			return // a backend may reject a missing program at submission
 		}
 		if st := s.awaitEnd(ids)[0]; st.State == gat.Done && !(s.NoExit && st.Exit == -1) {
 			s.Errorf("a job whose program does not exist is %v", st)

@@ -24,7 +24,7 @@ func Relay(l gat.Login) gat.DialFunc {
 // processConn is a connection over the standard streams of a process.
 type processConn struct {
 	gat.Process
-	net.Conn // always nil; only the methods below are called
+	net.Conn // always nil; embedded only to satisfy the interface, whose deadline methods are never called
 }
 
 func (c *processConn) Read(p []byte) (int, error) { return c.Stdout().Read(p) }

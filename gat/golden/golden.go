@@ -25,7 +25,8 @@ import (
 // Rewrite reports whether tests should update their golden files instead of comparing with them.
 func Rewrite() bool { return rewrite }
 
-// These are read before any test can change the environment or the working directory.
+// The following variables are initialized before any test can change the environment or the working
+// directory.
 var (
 	rewrite       = os.Getenv("ZORILLA_REWRITE") != ""
 	packageDir, _ = os.Getwd()

@@ -36,7 +36,8 @@ type Cloud interface {
 	// refusal, this call has started none.
 	Launch(ctx context.Context, o Order) (Answer, error)
 
-	// Explain returns the reason why a fleet has fewer instances than were ordered.
+	// Explain returns the reason why a fleet (a group of instances from one order) has fewer instances
+	// than were ordered.
 	Explain(ctx context.Context, fleet string) (Refusal, error)
 
 	// List finds resources by their tags. Resources younger than [Lag] may be missing.
@@ -58,14 +59,14 @@ type Query struct {
 	Types   []string `json:"types,omitempty"`
 	Image   string   `json:"image,omitempty"`
 	Subnets []string `json:"subnets,omitempty"`
-	Priced  bool     `json:"priced,omitempty"` // the user has given the price
+	Priced  bool     `json:"priced,omitempty"` // the user has specified the instances' price
 	Rights  bool     `json:"rights,omitempty"` // also check that the account has all permissions that a run needs
 }
 
 // A Catalogue is what a cloud offers.
 type Catalogue struct {
 	Types   []Type           `json:"types"`
-	Images  map[string]Image `json:"images"`  // by processor architecture
+	Images  map[string]Image `json:"images"`  // boot images, by processor architecture
 	Network string           `json:"network"` // the network that contains the subnets
 	Subnets []string         `json:"subnets"`
 	Inner   []netip.Prefix   `json:"inner"` // address ranges of the subnets
@@ -131,14 +132,14 @@ type Firewall struct {
 // MaxUserData is the largest [Order.UserData], in bytes.
 const MaxUserData = 16 << 10
 
-// An Order requests instances. Each instance has a public address, one disk and no role. An instance that
-// powers off is terminated, and its disk and address are released.
+// An Order requests instances. Each instance has a public address, one disk and no access role in the
+// cloud account. An instance that powers off is terminated, and its disk and address are released.
 type Order struct {
 	Tags
 	Count    int      `json:"count"`
 	Types    []string `json:"types"` // acceptable types, cheapest first
 	Spot     bool     `json:"spot,omitempty"`
-	Fleet    bool     `json:"fleet,omitempty"` // see [Catalogue.Fleets]
+	Fleet    bool     `json:"fleet,omitempty"` // have the provider terminate the instances when they expire; see [Catalogue.Fleets]
 	Image    Image    `json:"image"`
 	GiB      int      `json:"gib"`
 	Subnets  []string `json:"subnets"`
@@ -173,17 +174,17 @@ type Refusal struct {
 // A Cause is the reason why a cloud provider refused a request. The caller uses it to choose its next request.
 type Cause string
 
-// The causes.
+// The reasons for which a provider refuses to start instances.
 const (
-	Busy     Cause = "busy"     // retry later
-	Capacity Cause = "capacity" // try another type, or switch between spot and on-demand
-	Quota    Cause = "quota"    // switch between spot and on-demand
+	Busy     Cause = "busy"     // the provider is busy; retry later
+	Capacity Cause = "capacity" // the provider has no such instances free; try another type, or switch between spot and on-demand
+	Quota    Cause = "quota"    // the account's quota is reached; switch between spot and on-demand
 	Final    Cause = "final"    // no retry will help
 )
 
 // A Filter selects resources.
 type Filter struct {
-	Run  string `json:"run,omitempty"` // empty means all runs and sites
+	Run  string `json:"run,omitempty"` // the run whose resources are selected; empty means all runs and sites
 	Site string `json:"site,omitempty"`
 	All  bool   `json:"all,omitempty"` // include all kinds, not only instances
 }
@@ -200,7 +201,7 @@ type Listing struct {
 // Kind is the kind of a [Resource].
 type Kind string
 
-// The kinds, in the order in which they can be removed.
+// The kinds of cloud resources, in the order in which they can be removed.
 const (
 	KindFleet    Kind = "fleet"
 	KindInstance Kind = "instance"
@@ -225,7 +226,7 @@ type Resource struct {
 // State is the lifecycle state of a [Resource].
 type State string
 
-// The states.
+// The lifecycle states of a [Resource].
 const (
 	Alive   State = ""
 	Stopped State = "stopped" // stopped by someone else; its disk still costs money

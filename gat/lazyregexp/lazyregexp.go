@@ -1,7 +1,8 @@
 // Package lazyregexp provides regular expressions that are compiled on first use.
 //
-// A local run starts the same program as the launcher, as the pilot and as each guard. Compiling the
-// expressions of all packages at each start would take a quarter of the processor time of a short run.
+// A local run starts the same executable many times: as the launcher, as the pilot and as each helper
+// process that guards a worker. Compiling the expressions of all packages at each start would take a
+// quarter of the processor time of a short run.
 package lazyregexp
 
 import (

@@ -117,7 +117,7 @@ func parse(line []byte) (Process, error) {
 		Threads:  int(number(20)),
 		Start:    uint64(number(22)),
 	}
-	if fields[41] != nil { // emulations of /proc may omit it
+	if fields[41] != nil { // emulations of /proc may omit field 41, the scheduling policy
 		p.Policy = int(number(41))
 	}
 	return p, failure

@@ -29,10 +29,10 @@ const (
 	headerSize = 4
 	compressed = 1 << 31
 	minBlock   = 4 << 10 // smaller blocks are not worth compressing
-	maxSkipped = 64      // maximum number of blocks between two samples of incompressible data
+	maxSkipped = 64      // maximum number of blocks sent uncompressed before compression is tried again
 	coders     = 2       // concurrent encoders, and concurrent decoders
 
-	resample = 10 * time.Millisecond // longest time between samples, which are cheap on a slow link
+	resample = 10 * time.Millisecond // longest time before compression is tried again; trying is cheap on a slow link
 	period   = 50 * time.Millisecond // interval over which the encoder's share of the time is measured
 	pause    = time.Second           // how long compression stops if the encoder was the bottleneck
 )
@@ -57,9 +57,9 @@ type Writer struct {
 	raw []byte // space for a header, followed by the buffered bytes
 	buf []byte // compressed form of raw
 
-	skip, skipped int           // blocks to skip before the next sample; blocks skipped last time
-	sampled       time.Time     // time of the last sample
-	began         time.Time     // start of the current period; in the future during a pause
+	skip, skipped int           // blocks to send uncompressed before compression is tried again; the length of the last such pause, in blocks
+	sampled       time.Time     // time when compression was last tried
+	began         time.Time     // start of the current interval over which encoding time is measured; in the future while compression is paused
 	spent         time.Duration // time spent encoding in the current period
 }
 
@@ -122,7 +122,7 @@ func (w *Writer) encode(block []byte) bool {
 	w.buf = encoder().EncodeAll(block, append(w.buf[:0], w.raw[:headerSize]...))
 	after := w.now()
 	w.skip, w.sampled = 0, after
-	w.spent += min(after.Sub(before), period/10) // a longer time means that the process was not running
+	w.spent += min(after.Sub(before), period/10) // cap the measured time, because a longer one means that the process was not running
 	if passed := after.Sub(w.began); passed >= period {
 		w.began = after
 		if w.spent > passed/2 {

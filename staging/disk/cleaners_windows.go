@@ -8,5 +8,5 @@ import (
 // Shield does nothing, because Windows does not remove temporary files by age.
 func Shield(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// Freshen does nothing, for the same reason as [Shield].
+// Freshen does nothing, because Windows does not remove temporary files by age.
 func Freshen(context.Context, string) {}

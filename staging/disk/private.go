@@ -98,7 +98,7 @@ func CheckParent(dir string) error {
 		_, err := os.Stat(dir)
 		return err
 	}
-	if !filepath.IsAbs(dir) { // filepath.Abs would remove ".." before links are resolved
+	if !filepath.IsAbs(dir) { // make the path absolute by hand, because filepath.Abs would remove ".." before links are resolved
 		wd, err := os.Getwd()
 		if err != nil {
 			return err

@@ -15,17 +15,19 @@ import (
 const (
 	probeInterval    = 3 * time.Second // interval between checks that the launcher is reachable
 	probeTimeout     = 5 * time.Second // a node that does not answer in this time counts as unreachable
-	depotRetryDelay  = time.Minute     // delay before retrying a depot that did not accept a checkpoint
-	launcherStateTTL = 24 * time.Hour  // lifetime of the state for a job with no program on this node
+	depotRetryDelay  = time.Minute     // delay before retrying a hub that did not accept a checkpoint for storage
+	launcherStateTTL = 24 * time.Hour  // how long a launcherState is stored after the last check that the launcher is reachable
 )
 
-// A Note describes a deposit to the launcher. The hub that forwards it can neither read nor alter it.
+// A Note tells the launcher which checkpoint a pilot has stored, encrypted, at a hub. The hub forwards the
+// note, but can neither read nor alter it.
 type Note struct {
 	Checkpoint wire.NewVersion  `cbor:"1,keyasint"`
 	Encrypted  wire.FileVersion `cbor:"2,keyasint"`
 }
 
-// noteCipher returns the AES-GCM cipher for notes. It cannot fail, because the key has a valid size.
+// noteCipher returns the AES-GCM cipher that encrypts a [Note]. It cannot fail, because the key has a
+// valid size.
 func noteCipher(key wire.Secret) cipher.AEAD {
 	block, _ := aes.NewCipher(key[:])
 	aead, _ := cipher.NewGCMWithRandomNonce(block)
@@ -51,11 +53,12 @@ func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
 	return n, err
 }
 
-// A launcherState is the state of a job's launcher, shared by the job's followers on one node.
+// A launcherState records whether a job's launcher is reachable, and which hubs store checkpoints while it
+// is not. Each [Follower] of the job on this node uses the same one.
 type launcherState struct {
 	probed  time.Time
 	offline bool
-	depots  *wire.Depots // nil if the launcher has named no depots
+	depots  *wire.Depots // hubs that store checkpoints while the launcher is unreachable; nil if it has named none
 }
 
 // updateLauncherState applies change to the state of the job's launcher, and returns the result.
@@ -76,8 +79,8 @@ func (f *Follower) launcherState() launcherState {
 	return f.updateLauncherState(func(*launcherState) {})
 }
 
-// watchLauncher asks the launcher for the depots at intervals, and so notices when it is unreachable.
-// Tasks may be many and short, so one follower asks for all.
+// watchLauncher periodically asks the launcher which hubs may store checkpoints, and records whether it
+// answers. Tasks may be many and short, so all tasks of a job on this node share one request per interval.
 func (f *Follower) watchLauncher(ctx context.Context) {
 	for due := !f.Task; ; due = false {
 		f.updateLauncherState(func(h *launcherState) {
@@ -124,13 +127,13 @@ func (f *Follower) depositWhileOffline(ctx context.Context) {
 	}
 }
 
-// A depotUse records a follower's deposits at one hub.
+// A depotUse records the outcome of sending one program's checkpoints to one hub for storage.
 type depotUse struct {
 	has    uint32 // number of the newest checkpoint that the hub has
 	failed time.Time
 }
 
-// deposit sends the newest checkpoint to the first depot that accepts it.
+// deposit sends the newest checkpoint, encrypted, to the first of the job's storage hubs that accepts it.
 func (f *Follower) deposit(ctx context.Context) {
 	m, depots := f.latest.Load(), f.launcherState().depots
 	if m == nil || depots == nil {
@@ -160,7 +163,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	if len(hub.Hubs) > 0 {
 		f.node.Endpoint.SetHubs(hub.ID, hub.Hubs)
 	}
-	if _, err := f.node.Request(ctx, hub.ID, d, probeTimeout); err != nil { // probe first: the route may lead through the launcher
+	if _, err := f.node.Request(ctx, hub.ID, d, probeTimeout); err != nil { // check that the hub answers before encrypting, because the route to it may lead through the unreachable launcher
 		return err
 	}
 	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)
@@ -176,8 +179,8 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	return err
 }
 
-// withdraw asks the depots to drop the checkpoints of a program that succeeded. Many tasks may succeed
-// while the launcher is disconnected, and their checkpoints would fill the depots.
+// withdraw asks the hubs to delete the stored checkpoints of a program that succeeded. Many tasks may
+// succeed while the launcher is disconnected, and their checkpoints would fill the hubs' storage.
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {

@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	maxDepositsPerRank = 3        // limit per worker or task; several are stored so that all ranks have a step in common
-	maxDeposits        = 32 << 10 // limit per job
-	maxDepositing      = 4        // concurrent deposits; few, because a hub runs on a login node
+	maxDepositsPerRank = 3        // checkpoints that a hub stores per worker or task; several, so that all workers have one of the same step
+	maxDeposits        = 32 << 10 // checkpoints that a hub stores per job
+	maxDepositing      = 4        // checkpoints that a hub downloads at once; few, because a hub runs on a login node
 )
 
 // A depot holds the checkpoints that pilots have sent to a hub for one job. The node's mutex guards it.
 type depot struct {
 	lease    time.Duration
 	renewed  time.Time
-	deposits []deposit // not yet acknowledged by the launcher, oldest first
+	deposits []deposit // stored checkpoints that the launcher has not acknowledged yet, oldest first
 	count    uint64
-	listed   uint64 // last sequence number reported to the launcher, which may rely on it
+	listed   uint64 // sequence number of the last checkpoint reported to the launcher, which may rely on the reported ones
 }
 
 type deposit struct {
@@ -33,7 +33,8 @@ type deposit struct {
 
 var errNoDepot = errors.New("this node does not store checkpoints for the job")
 
-// manageDepot opens, renews or closes a depot, and lists its deposits.
+// manageDepot opens, renews or closes a job's checkpoint storage on this hub, as the launcher orders. It
+// returns the stored checkpoints that the launcher has not acknowledged.
 func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
 	defer n.updateLeases()
 	n.mu.Lock()
@@ -51,8 +52,8 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
 	return list
 }
 
-// updateLeases closes the depots whose lease has expired, and keeps the node running for the longest
-// remaining lease.
+// updateLeases deletes the stored checkpoints of each job whose lease at this hub has expired, and keeps
+// the node running for the longest remaining lease.
 func (n *Node) updateLeases() {
 	var longest time.Duration
 	var unwanted []deposit
@@ -76,7 +77,8 @@ func (n *Node) dropDeposits(list []deposit) {
 	}
 }
 
-// takeDeposit handles a deposit request from a pilot, which must know the depot's ticket.
+// takeDeposit handles a pilot's request to store or delete a checkpoint on this hub. The pilot must know
+// the ticket (a secret ID) of the job's [depot].
 func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Deposit) (reply wire.VersionReply, err error) {
 	n.mu.Lock()
 	d := n.depots[m.Depot]
@@ -124,8 +126,8 @@ func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version
 	return nil
 }
 
-// evict drops a pilot's deposits for a rank, except for the newest keep and those already reported to the
-// launcher. It returns the number dropped.
+// evict deletes the checkpoints that a pilot has stored in d for one worker or task, and returns how many.
+// It spares those already reported to the launcher, and the newest keep of the others.
 func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
 	var unwanted []deposit
 	n.mu.Lock()

@@ -1,4 +1,5 @@
-// Package replica holds the versions of package snapshot on a node, and moves them between nodes.
+// Package replica stores versions on a node, and moves them between nodes. A version is a copy of a
+// running program's files, such as a checkpoint: see package snapshot.
 //
 //	pilot ── NewVersion ──► launcher ── Replicate ──► a node of another site
 //	  ▲                        │                              │
@@ -9,7 +10,7 @@
 //
 //	pilot ── Deposit ──► a hub ◄── DepotOrder ── launcher
 //
-// A node serves a version to any peer that knows its ticket. Only the launcher and the pilots with a
-// grant learn the ticket of an unencrypted version. A node holds a version until the launcher orders
-// it to drop the version, or until the node leaves.
+// A node serves a version to any peer that knows its ticket, a random secret ID. Only the launcher
+// and the pilots that run the job learn the ticket of an unencrypted version. A node holds a version
+// until the launcher orders it to drop the version, or until the node leaves.
 package replica

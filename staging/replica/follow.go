@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	minLiveInterval        = time.Second           // shortest interval between live versions
-	liveRate               = 1250                  // versions per second from all workers: with 10,000, each sends every 8 s
+	minLiveInterval        = time.Second           // shortest interval between two updates of the files that match --live
+	liveRate               = 1250                  // updates of --live files per second from all workers together: with 10,000 workers, each sends every 8 s
 	takePause              = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
 	callTimeout            = 30 * time.Second      // timeout of a call that transfers no files
 	finalCallTimeout       = 5 * time.Second       // replaces callTimeout after the program has ended
 	finalCheckpointTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
 	rejoinTime             = 15 * time.Second      // time for a new launcher to learn which tasks run here
-	maxWaiting             = 2                     // checkpoints not yet announced to the launcher
+	maxWaiting             = 2                     // maximum number of checkpoints that wait to be announced to the launcher
 	maxRestores            = 4                     // checkpoints that one attempt tries to restore
 )
 
@@ -41,26 +41,27 @@ type Program struct {
 	Of         wire.Attempt
 	Workers    int  // number of workers in the job
 	Task       bool // the program is a task of a sweep
-	Resume     bool // even the first attempt may have a checkpoint
+	Resume     bool // try to restore a checkpoint even in the first attempt
 	Dir        string
 	Umask      disk.Umask
-	Live       []string // globs of the live files
+	Live       []string // globs of the files that are copied to the launcher while the program runs (--live)
 	Checkpoint []string
 	Outputs    []string // globs of the result files; empty means all files
 	// Launcher returns the job's launcher, which changes when another launcher takes over a sweep. Its
-	// second result is true while a manager acts in the launcher's place. Launcher is called from several
-	// goroutines.
+	// second result is true while another node manages the job because the launcher is disconnected.
+	// Launcher is called from several goroutines.
 	Launcher func() (id wire.NodeID, offline bool)
-	// Processes is [snapshot.Config.Processes].
+	// Processes returns the program's process IDs; see [snapshot.Config.Processes].
 	Processes func() []int
 }
 
-// A Follower sends the live files and the checkpoints of a program. Its methods must be called in the
-// order Start, End, Complete, Finish, Close. They do nothing on a nil Follower.
+// A Follower sends a running program's checkpoints and its files that match --live to other nodes. Its
+// methods must be called in the order Start, End, Complete, Finish, Close. They do nothing on a nil
+// Follower.
 type Follower struct {
 	Program
 	node        *Node
-	live        *snapshot.Live        // nil if the program has no live globs
+	live        *snapshot.Live        // captures the files that match --live; nil if there are no such globs
 	checkpoints *snapshot.Checkpoints // nil if the program has no checkpoint globs
 	otherFiles  *snapshot.Live        // the files that a restart from a checkpoint would lose; nil if the program has no checkpoint globs
 
@@ -68,14 +69,14 @@ type Follower struct {
 	running     sync.WaitGroup
 	waiting     chan *wire.NewVersion // checkpoints and warnings to announce to the launcher
 	newest      *wire.NewVersion      // the newest checkpoint
-	unconfirmed wire.Ticket           // ticket of a checkpoint whose announcement got no answer
+	unconfirmed wire.Ticket           // ID of a checkpoint whose announcement the launcher did not answer
 	count       uint32
 	resumed     bool // the program started from a checkpoint
-	killed      bool // the directory may contain a partly written checkpoint
+	killed      bool // the program did not stop cleanly on request, so its directory may contain a partly written checkpoint
 	succeeded   bool // the program exited by itself with status 0
 
-	latest    atomic.Pointer[wire.NewVersion] // a copy of newest
-	changed   chan struct{}                   // signals that there may be something to deposit; capacity 1
+	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
+	changed   chan struct{}                   // signals that a checkpoint may need to be sent to a hub, which stores it while the launcher is unreachable; capacity 1
 	deposited map[wire.NodeID]depotUse
 }
 
@@ -104,7 +105,8 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 	return f, nil
 }
 
-// watchOtherFiles watches the live files, and the result files that are not part of the checkpoint.
+// watchOtherFiles watches the files that match --live, and the result files that are not part of the
+// checkpoint.
 func watchOtherFiles(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
 	matches, err := snapshot.PreviewFilter(p.Live, p.Outputs, p.Checkpoint)
 	if err != nil {
@@ -137,8 +139,8 @@ func (f *Follower) Start(ctx context.Context) error {
 	return nil
 }
 
-// End stops the sending when the program has ended. The argument stopRequested reports whether the program
-// was asked to stop.
+// End stops sending files and checkpoints. Call it when the program has ended. The argument stopRequested
+// reports whether the program was asked to stop.
 func (f *Follower) End(stopRequested bool, exit wire.Exit) {
 	if f == nil {
 		return
@@ -160,10 +162,10 @@ func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 	return f.checkpoints.RollBack(ctx)
 }
 
-// Finish removes the checkpoint marker from a directory that contains results. If again is true, the
-// program may be restarted. In that case Finish first waits until the last checkpoint is stored safely, as
-// long as the launcher or a depot answers. It then sends the other files, which a restart from that
-// checkpoint will not write again.
+// Finish removes the file [snapshot.MarkerName] from the program's directory, so that it is not among the
+// results. If again is true, the program may be restarted. In that case Finish first waits until the last
+// checkpoint is stored safely, as long as the launcher or a storage hub answers. It then sends the files
+// outside the checkpoint, which a restarted program will not write again.
 func (f *Follower) Finish(ctx context.Context, again bool) {
 	if f == nil || f.checkpoints == nil {
 		return
@@ -206,8 +208,9 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	}
 }
 
-// sendOtherFiles sends the files of a program that has ended as its last live files. It does not wait for a
-// launcher that is disconnected.
+// sendOtherFiles sends the launcher the files of an ended program that a restart from its checkpoint would
+// lose. They are sent as a last update of the --live files. It does not wait for a launcher that is
+// disconnected.
 func (f *Follower) sendOtherFiles(ctx context.Context) {
 	if _, offline := f.Launcher(); offline || f.launcherState().offline {
 		return
@@ -224,7 +227,8 @@ func (f *Follower) sendOtherFiles(ctx context.Context) {
 	}
 }
 
-// Close releases all versions that the launcher has not acknowledged.
+// Close stops watching the program's directory, and releases the checkpoints that the launcher has not
+// acknowledged.
 func (f *Follower) Close() {
 	if f == nil {
 		return
@@ -243,7 +247,8 @@ func (f *Follower) Close() {
 	}
 }
 
-// errLauncherOffline means that a manager is acting in the launcher's place.
+// errLauncherOffline means that the launcher is disconnected and another node manages the job in its
+// place.
 var errLauncherOffline = errors.New("the launcher is disconnected")
 
 // callWithRetry repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
@@ -296,7 +301,7 @@ func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Durati
 func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
 func (f *Follower) restore(ctx context.Context) (err error) {
-	saved, _ := f.checkpoints.TakeAll(ctx) // avoid fetching files that an earlier attempt left here
+	saved, _ := f.checkpoints.TakeAll(ctx) // put the files that an earlier attempt left here into the store, so that they are not downloaded
 	defer saved.Release()
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
@@ -345,8 +350,8 @@ func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*snapshot.
 	return f.node.Fetch(ctx, at.Version, at.From, filter)
 }
 
-// sendLive sends versions of the live files, one at a time. A slow link results in fewer versions and does
-// not block the program.
+// sendLive sends updates of the files that match --live to the launcher, one at a time. A slow link
+// results in fewer updates and does not block the program.
 func (f *Follower) sendLive(ctx context.Context) {
 	send := func(v *snapshot.Version) error {
 		m := &wire.NewVersion{Job: f.Job, Of: f.Of, Version: f.node.Hold(v), Blobs: v.Blobs(ctx, maxInline)}
@@ -396,7 +401,7 @@ func (f *Follower) takeCheckpoints(ctx context.Context) {
 		v, err := f.checkpoints.Take(ctx, began)
 		f.queue(ctx, v, err)
 		pause := takePause
-		if v == nil { // limit unsuccessful checks to a small share of a core
+		if v == nil { // no new checkpoint: pause longer, so that checking uses only a small share of a core
 			pause = min(max(pause, 10*time.Since(began)), callBackoff.Max)
 		}
 		f.checkpoints.Pause(ctx, pause)
@@ -429,7 +434,8 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 	f.waiting <- f.newest // cannot block: there is no other sender
 }
 
-// announceCheckpoints announces each checkpoint, and the newest one again to a launcher that takes over.
+// announceCheckpoints reports each new checkpoint to the launcher. If another launcher takes over the job,
+// it reports the newest checkpoint again.
 func (f *Follower) announceCheckpoints(ctx context.Context) {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()

@@ -16,22 +16,24 @@ import (
 )
 
 const (
-	maxInline    = wire.MaxVersionCall - 1<<10 // bytes of live files in one request
-	fetchTimeout = 20 * time.Second            // how long a fetch may receive nothing from one holder
-	// TransferTimeout is the timeout of a call that waits for the transfer of a version.
+	maxInline    = wire.MaxVersionCall - 1<<10 // maximum bytes of --live files that are embedded in a request instead of being downloaded separately
+	fetchTimeout = 20 * time.Second            // how long a download may receive nothing from one source node
+	// TransferTimeout is the timeout of a request whose reply waits for the transfer of a
+	// [snapshot.Version].
 	TransferTimeout = 6 * time.Hour
 )
 
-// A Node is the part of an agent that holds versions. It is safe for concurrent use.
+// A Node stores and serves copies of running programs' files ([snapshot.Version]) in one pilot, hub or
+// launcher. It is safe for concurrent use.
 type Node struct {
 	Store *store.Store
 	// Endpoint must be set before the first stream arrives.
 	Endpoint *transport.Endpoint
-	// Needed is called with the time for which the node must keep running for its depots, even without
-	// contact with the launcher.
+	// Needed is called with the time for which the node must keep running, even without contact with the
+	// launcher, because it stores checkpoints for pilots.
 	Needed func(time.Duration)
 
-	depositing chan struct{} // semaphore that limits concurrent deposits
+	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
 	mu        sync.Mutex
 	depots    map[wire.Ticket]*depot
@@ -45,7 +47,8 @@ func New(dir string) *Node {
 		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), launchers: make(map[wire.JobID]launcherState)}
 }
 
-// Hold takes ownership of a version, and serves it under a new ticket.
+// Hold takes ownership of v, and serves it to any peer that knows its ticket, a new random ID that is part
+// of the result.
 func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 	name := wire.FileVersion{Root: v.Name.Root, Times: v.Name.Times}
 	rand.Read(name.Ticket[:])
@@ -53,7 +56,7 @@ func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 	return name
 }
 
-// HoldAs is like [Node.Hold], but uses the given ticket. It releases the version that had that ticket
+// HoldAs is like [Node.Hold], but serves v under the ID t. It releases the version that had that ID
 // before.
 func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	n.mu.Lock()
@@ -66,10 +69,10 @@ func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	old.Release()
 }
 
-// Drop releases a version, if the node holds it.
+// Drop stops serving the [snapshot.Version] with ID t and releases it, if the node has it.
 func (n *Node) Drop(t wire.Ticket) { n.HoldAs(t, nil) }
 
-// Held returns the version with ticket t, or nil.
+// Held returns the [snapshot.Version] that the node serves under the ID t, or nil.
 func (n *Node) Held(t wire.Ticket) *snapshot.Version {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -81,7 +84,7 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
 		}}
-	r.Timeout *= time.Duration(len(from)) // an unresponsive holder must leave time to try the next one
+	r.Timeout *= time.Duration(len(from)) // allow one timeout per source node, so that an unresponsive one leaves time to try the next
 	r.Stall = fetchTimeout
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {
@@ -95,8 +98,8 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 	return r
 }
 
-// Fetch downloads a version from the first node in from that can serve it. The caller must release the
-// version.
+// Fetch downloads a [snapshot.Version] from the first node in from that can serve it. The caller must
+// release the result.
 func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Address, filter snapshot.Filter) (*snapshot.Version, error) {
 	if v := n.Held(name.Ticket); v != nil && v.Intact(ctx, filter) {
 		return v.Clone(), nil
@@ -131,7 +134,8 @@ func (n *Node) encrypt(ctx context.Context, t wire.Ticket, key wire.Secret) (*sn
 	return nil, staging.ErrNotHeld
 }
 
-// Execute carries out a launcher's order to drop, encrypt or fetch versions, or to manage a depot.
+// Execute carries out a launcher's order to delete, encrypt or download checkpoints, or to manage this
+// hub's checkpoint storage for a job.
 func (n *Node) Execute(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
 	for _, t := range m.Drop {
 		n.Drop(t)
@@ -153,7 +157,8 @@ func (n *Node) Execute(ctx context.Context, m *wire.Replicate) (reply wire.Versi
 	return reply, err
 }
 
-// ErrUnknownAttempt is the error of a launcher's [AnswerFunc] for a peer that is not known to run an attempt.
+// ErrUnknownAttempt is returned by a launcher's [AnswerFunc] if, as far as the launcher knows, the peer
+// does not run the attempt that its message names.
 var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
 
 // An AnswerFunc answers one message of a peer.
@@ -171,7 +176,8 @@ func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Me
 	return n.Execute(ctx, order)
 }
 
-// Handle adds the node's streams to the handlers of an endpoint.
+// Handle adds to handlers the stream handlers that serve this node's stored files and pass requests to
+// answer.
 func (n *Node) Handle(handlers map[wire.StreamKind]transport.Handler, answer AnswerFunc) {
 	handlers[wire.StreamReplica] = func(ctx context.Context, s *transport.Stream) {
 		if staging.Serve(ctx, s, n.lookup) != nil {
@@ -203,7 +209,7 @@ func serve(ctx context.Context, s *transport.Stream, m wire.Message, answer Answ
 	})
 	reply, err := answer(ctx, s.Peer(), m)
 	if ctx.Err() != nil {
-		return // an error reply would look like a refusal
+		return // send no reply after a cancellation, because the peer would take an error for a refusal
 	}
 	if err != nil {
 		reply = wire.VersionReply{Error: wire.Text(err.Error()), Unknown: errors.Is(err, ErrUnknownAttempt)}

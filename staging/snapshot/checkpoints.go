@@ -26,10 +26,10 @@ const (
 	// complete. If a process is killed while it writes a file, the script that started it ends only a
 	// moment later.
 	settleTime = time.Second
-	// maxMarker is the size in bytes of the largest marker that is parsed as a step number.
+	// maxMarker is the largest size, in bytes, at which the file [MarkerName] is parsed as a step number.
 	maxMarker = 64
-	// maxMissed is the number of consecutive markers without a usable checkpoint at which an error is
-	// reported.
+	// maxMissed is how many times in a row the program may write the file [MarkerName] without yielding a
+	// usable checkpoint until an error is reported.
 	maxMissed = 3
 )
 
@@ -38,7 +38,8 @@ func InCheckpoint(globs glob.List) func(name string) bool {
 	return func(name string) bool { return name == MarkerName || globs.Match(name) && !isInternal(name) }
 }
 
-// StepOf returns the number in a checkpoint's marker, or [wire.NoStep].
+// StepOf returns the step number that the program wrote into the file [MarkerName] of checkpoint v, or
+// [wire.NoStep].
 func StepOf(ctx context.Context, v *Version) int64 {
 	if f := v.Find(MarkerName); f != nil && len(f.Chunks) == 1 && f.Size <= maxMarker {
 		text, _ := Read(ctx, v, f.Chunks[0])
@@ -52,14 +53,15 @@ func StepOf(ctx context.Context, v *Version) int64 {
 // Checkpoints captures consistent states of a program's files. It is not safe for concurrent use.
 type Checkpoints struct {
 	*scanner
-	last    state // the newest complete state
-	pending state // counts as complete if the program is still running at due
+	last    state // the newest complete checkpoint
+	pending state // a captured checkpoint that counts as complete if the program is still running at the time c.due
 	due     time.Time
-	marker  stamp // stamp of the marker at the last check
-	missed  int   // consecutive markers that gave no checkpoint
+	marker  stamp // metadata of the file MarkerName at the last check
+	missed  int   // consecutive writes of the file MarkerName that yielded no usable checkpoint
 }
 
-// A state is a version together with the stamps that its files had in the directory.
+// A state is a captured checkpoint, together with the metadata (size, times, inode) that its files had in
+// the directory.
 type state struct {
 	version *Version // nil if there is no such state
 	files   map[string]capturedFile
@@ -110,8 +112,8 @@ func (c *Checkpoints) Wait(ctx context.Context) {
 	}
 }
 
-// Pause sleeps for d. It returns early if a new marker appears, because that checkpoint's files must be
-// copied before they change.
+// Pause sleeps for d. It returns early if the program writes the file [MarkerName], because the files of
+// the new checkpoint must be copied before they change.
 func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
 	for end := time.Now().Add(d); backoff.Sleep(ctx, clockTick) && time.Now().Before(end); {
 		if info, err := os.Lstat(filepath.Join(c.Dir, MarkerName)); err == nil && stampOf(info) != c.marker {
@@ -135,7 +137,7 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 		return nil, nil
 	}
 	next := c.pending
-	c.pending, c.events.pending = state{}, true // more files may have been closed meanwhile
+	c.pending, c.events.pending = state{}, true // force another scan, because more files may have been closed meanwhile
 	if len(c.Processes()) == 0 {
 		next.version.Release()
 		return nil, nil
@@ -165,8 +167,9 @@ func (c *Checkpoints) TakeAfterFailure(ctx context.Context) (*Version, error) {
 	return c.commit(next), err
 }
 
-// takeMarked captures the files as they were when a new marker appeared. It returns no version if the
-// program has written to one of them since. The result marked reports whether the program uses the marker.
+// takeMarked captures a checkpoint if the program has written the file [MarkerName] since the last call.
+// It returns no version if the program has since written to a file of the checkpoint. The result marked
+// reports whether the program uses that marker file at all.
 func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, err error) {
 	info, err := os.Lstat(filepath.Join(c.Dir, MarkerName))
 	if err != nil || stampOf(info) == c.marker {
@@ -174,7 +177,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	}
 	c.pending.version.Release()
 	c.pending, c.marker = state{}, stampOf(info)
-	if info.Size() == 0 { // the marker is being written in place, or has no step
+	if info.Size() == 0 { // wait briefly, because an empty marker file may still be getting its step number
 		backoff.Sleep(ctx, 10*clockTick)
 	}
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
@@ -283,7 +286,8 @@ func (c *Checkpoints) replaced(name string, next state) bool {
 	return false
 }
 
-// commit makes a state the last complete one, and returns its version for the caller to release.
+// commit records next as the newest complete checkpoint, and returns its version for the caller to
+// release.
 func (c *Checkpoints) commit(next state) *Version {
 	if next.version == nil {
 		return nil
@@ -304,7 +308,7 @@ func (c *Checkpoints) RollBack(ctx context.Context) (bool, error) {
 type Restored struct {
 	Removed bool     // Restore removed files that are not in the checkpoint
 	Inputs  []string // entries that were left out because they would replace an input
-	Links   []string // entries that were left out by [WriteFiles]
+	Links   []string // links that lead out of the directory, and entries below links, which were left out
 }
 
 // Restore replaces the files that match the globs, except for unchanged inputs, with the files of a

@@ -59,8 +59,8 @@ func (v *Version) content() (chunks []wire.Chunk) {
 	return chunks
 }
 
-// Encrypt returns an encrypted copy of v, for a holder that must not read it. The copy takes no disk
-// space. The caller must release it.
+// Encrypt returns an encrypted copy of v, for a node that must store it without being able to read it. The
+// copy takes no disk space. The caller must release it.
 func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error) {
 	e := v.Clone()
 	e.encryption = &encryption{key, make(map[wire.Digest]wire.Digest), map[wire.Digest][]byte{v.Name.Root: v.manifest, v.Name.Times: v.times}}

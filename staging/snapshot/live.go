@@ -13,10 +13,11 @@ import (
 )
 
 const (
-	// openTimeout is how long a file may stay open before it is assumed to be a log and is taken as it is.
+	// openTimeout is how long a program may keep a file open before the file is assumed to be a log, and
+	// is copied although it is unfinished.
 	openTimeout = 5 * time.Second
-	// rewriteTimeout replaces openTimeout for a file that is being rewritten after a complete copy of it
-	// was taken.
+	// rewriteTimeout is how long a program may keep rewriting a file, of which a complete copy exists,
+	// before the unfinished file is copied.
 	rewriteTimeout = 10 * time.Minute
 	// largeFile is the size above which only the end of an open, growing file is read.
 	largeFile = 32 << 20
@@ -33,14 +34,14 @@ type Live struct {
 }
 
 // NewLive returns a Live for the files that match cfg.Globs. Call it before the program starts. Files that
-// exist then are taken only if they change.
+// exist then are captured only if they change.
 func NewLive(cfg Config) (*Live, error) {
 	t, err := newScanner(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isInternal(name) })
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err
 }
 
-// NewFinal is like [NewLive] for the files, anywhere in the directory, for which matches returns true. They
-// are taken once, by [Live.TakeAll]. NewFinal ignores cfg.Globs.
+// NewFinal is like [NewLive] for the files, anywhere in the directory, for which matches returns true.
+// They are captured once, by [Live.TakeAll]. NewFinal ignores cfg.Globs.
 func NewFinal(cfg Config, matches func(name string) bool) (l *Live, err error) {
 	if cfg.Globs, err = glob.ParseList([]string{"**"}); err != nil {
 		return nil, err
@@ -51,8 +52,8 @@ func NewFinal(cfg Config, matches func(name string) bool) (l *Live, err error) {
 }
 
 // PreviewFilter returns a function that reports whether a pilot may send a path before an attempt has a
-// result. It allows the live files. In a job with checkpoints, it also allows the result files that are
-// not part of a checkpoint. If outputs is empty, all files are result files.
+// result. It allows the files that match the globs in live. In a job with checkpoints, it also allows the
+// result files that are not part of a checkpoint. If outputs is empty, all files are result files.
 func PreviewFilter(live, outputs, checkpoint []string) (func(name string) bool, error) {
 	liveGlobs, err1 := glob.ParseList(live)
 	outputGlobs, err2 := glob.ParseList(outputs)
@@ -63,7 +64,8 @@ func PreviewFilter(live, outputs, checkpoint []string) (func(name string) bool, 
 	}, errors.Join(err1, err2, err3)
 }
 
-// TakeAll is [Live.Take] for a program that has ended: it takes each file as it is.
+// TakeAll is like [Live.Take] for a program that has ended. It captures every file without checking
+// whether the file is still being written.
 func (l *Live) TakeAll(ctx context.Context) (*Version, error) {
 	l.ended = true
 	return l.Take(ctx, time.Now())
@@ -82,7 +84,8 @@ func (l *Live) ResendAll() { l.sent = nil }
 // Close stops watching the directory.
 func (l *Live) Close() { l.events.close() }
 
-// Take returns a new version, or nil when nothing has changed since the last one.
+// Take captures the current state of the watched files. It returns nil if nothing has changed since the
+// last version.
 func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 	if !l.listening { // start watching late: most tasks end before the first scan
 		l.listening = true
@@ -164,7 +167,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 	})
 }
 
-// extends reports whether the file appears to be old with more data appended.
+// extends reports whether the file appears to be the earlier copy old with more data appended.
 func (e *entry) extends(old *capturedFile) bool {
 	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.inode != old.stamp.inode {
 		return false

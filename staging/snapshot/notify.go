@@ -7,9 +7,9 @@ import (
 
 // Intervals between two checks of a directory.
 const (
-	pollEvery   = time.Second          // without inotify
-	rescanEvery = 5 * time.Second      // with inotify, which misses writes through mmap and from other hosts
-	eventPause  = 5 * time.Millisecond // after irrelevant events
+	pollEvery   = time.Second          // polling interval when inotify is not available
+	rescanEvery = 5 * time.Second      // interval between scans when inotify is in use, because it misses writes through mmap and from other hosts
+	eventPause  = 5 * time.Millisecond // pause after inotify events that concern no watched file
 )
 
 // history records the latest inotify event for each relevant path.

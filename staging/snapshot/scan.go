@@ -62,7 +62,8 @@ func stampOf(info fs.FileInfo) stamp {
 	return s
 }
 
-// A capturedFile is a file of a version, with the stamp that it had when it was read.
+// A capturedFile is a file of a [Version], with the metadata (size, times, inode) that it had when it was
+// read.
 type capturedFile struct {
 	File
 	stamp    stamp
@@ -223,7 +224,7 @@ const clockTick = 10 * time.Millisecond
 // findWriters marks the files that the program has open for writing as incomplete. If the program is no
 // longer running it marks all files, because a program that dies also closes its files.
 func (t *scanner) findWriters(ctx context.Context, list []*entry) {
-	backoff.Sleep(ctx, clockTick) // ensure that any later write changes the stamp
+	backoff.Sleep(ctx, clockTick) // wait one clock tick, so that any later write changes the file's timestamps
 	pids := t.Processes()
 	written := beingWritten(t.Dir, pids)
 	for _, e := range list {
@@ -275,7 +276,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	return now.Size() >= e.Size, nil
 }
 
-// seal adds the files to v and seals it.
+// seal adds the files to v and calls [Version.Seal].
 func seal(v *Version, files map[string]capturedFile) error {
 	for _, f := range files {
 		v.Files = append(v.Files, f.File)

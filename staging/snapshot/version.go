@@ -78,7 +78,8 @@ func Stored(files ...File) (n int64) {
 // New returns an empty version whose chunks will be in s.
 func New(s *store.Store) *Version { return &Version{store: s, chunks: s.NewRefs()} }
 
-// Seal sorts the files and gives the version its name.
+// Seal completes the version: it sorts and validates the files, encodes the manifest, and sets v.Name to
+// its digests.
 func (v *Version) Seal() error {
 	slices.SortFunc(v.Files, func(a, b File) int { return wire.ComparePaths(a.Path, b.Path) })
 	var m wire.Manifest
@@ -149,7 +150,7 @@ func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter
 		return nil, err
 	}
 	defer blobs.Close()
-	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...) // an empty manifest and an empty list of times have the same digest
+	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...) // request a digest only once: an empty manifest and an empty list of modification times have the same one
 	if err != nil {
 		return nil, err
 	}

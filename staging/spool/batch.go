@@ -7,11 +7,13 @@ import (
 )
 
 const (
-	// manyWorkers is the size of the largest job in which each output has a permanently open stream.
+	// manyWorkers is the largest number of workers for which each stdout and stderr has a permanently open
+	// stream to the launcher.
 	manyWorkers = 256
-	// maxStreams is how many streams a sink accepts at once. Other spools retry later.
+	// maxStreams is how many streams a [Sink] accepts at once. Refused senders retry later.
 	maxStreams = 4 * manyWorkers
-	// batchBytes is the amount of buffered output that is sent without waiting for the pause to end.
+	// batchBytes is the amount of buffered output that is sent without waiting for [Options.Pause] to
+	// pass.
 	batchBytes = 1 << 20
 )
 
@@ -24,7 +26,8 @@ func PauseFor(workers int) time.Duration {
 	return time.Duration(workers) * time.Millisecond
 }
 
-// errBatchSent means that a stream was closed because the sink has received a batch.
+// errBatchSent means that a stream was closed because the launcher has received the current batch of
+// output.
 var errBatchSent = errors.New("the batch has been delivered")
 
 // awaitBatch waits until a batch is due. It returns false if there will be no more batches.

@@ -20,7 +20,7 @@ import (
 
 const (
 	handoverHead = 8 + 4
-	maxHandover  = 1 << 30 // limit in bytes; more than a spool ever buffers
+	maxHandover  = 1 << 30 // limit on the bytes of one output that a hub accepts; more than a [Spool] ever buffers
 )
 
 // HandOver writes the unacknowledged part of the output to w, for [TakeOver]. The output must have ended.
@@ -59,7 +59,7 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Lo
 		return nil, disk.Error(err)
 	}
 	s := &Spool{
-		key: key, o: Options{MaxSpill: size + 1, Log: log}, // each byte's file offset equals its stream offset
+		key: key, o: Options{MaxSpill: size + 1, Log: log}, // MaxSpill exceeds the size, so each byte's file offset equals its stream offset
 		data: make(chan struct{}, 1), space: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{}),
 		ring: ring{start: size, end: size}, spill: f, isEnd: true,
 	}

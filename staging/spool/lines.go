@@ -56,8 +56,8 @@ func (l *Lines) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// redrawn drops the states of the current line that the beginning of p overwrites, and returns the rest of
-// p.
+// redrawn discards the text of the current line that carriage returns in p overwrite, and returns the rest
+// of p.
 func (l *Lines) redrawn(p []byte) []byte {
 	text := p
 	if nl := bytes.IndexByte(p, '\n'); nl >= 0 {
@@ -104,7 +104,7 @@ func (l *Lines) consumeLine(p []byte) []byte {
 	}
 	l.part = append(l.part, p[:n]...)
 	keep := cut(l.part)
-	rest := append([]byte(nil), l.part[keep:]...) // at most three bytes
+	rest := append([]byte(nil), l.part[keep:]...) // the beginning of a split UTF-8 character: at most three bytes
 	l.part = l.part[:keep]
 	l.line(nil, LineBroken+"\n")
 	l.part = append(l.part, rest...)

@@ -24,7 +24,8 @@ const (
 // redialBackoff paces the attempts to open an output stream.
 var redialBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 5 * time.Second}
 
-// deliver sends the output to the sink, reopening the stream as needed, until all of it is acknowledged.
+// deliver sends the output to the launcher, reopening the stream as needed, until all of it is
+// acknowledged.
 func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	pause := redialBackoff.First
 	for {
@@ -81,7 +82,7 @@ func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (stagin
 	return s.send(ctx, stream)
 }
 
-// send runs the output protocol on one stream. It returns nil when the sink has the whole output.
+// send runs the output protocol on one stream. It returns nil when the launcher has the whole output.
 func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	resume, err := transport.Exchange[wire.Resume](ctx, stream, wire.StreamOutput, &s.key)
 	if err != nil {
@@ -102,8 +103,8 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 		}
 	}
 
-	// From here on there is no timeout, and only the overlay declares a stream dead. The user may pause
-	// the output for hours.
+	// From here on there is no timeout, because the user may pause the output for hours. Only the network
+	// layer's failure detection ends a dead stream.
 	g, ctx := errgroup.WithContext(ctx)
 	undo := context.AfterFunc(ctx, func() { stream.Close() })
 	defer undo()
@@ -152,8 +153,8 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	return g.Wait()
 }
 
-// awaitClose waits up to closeTimeout for the sink to close the stream. Closing it here first could discard
-// the end of the output while it is in flight.
+// awaitClose waits up to closeTimeout for the launcher to close the stream. Closing it here first could
+// discard the end of the output while it is in flight.
 func (s *Spool) awaitClose(stream staging.Stream) {
 	t := time.AfterFunc(closeTimeout, func() { stream.Close() })
 	defer t.Stop()

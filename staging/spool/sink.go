@@ -57,13 +57,13 @@ type sinkRank struct {
 	outputs [3]*sinkOutput // indexed by file descriptor
 }
 
-// sinkOutput is one output of a rank's newest attempt.
+// sinkOutput is the state of the stdout or stderr of a worker's newest attempt.
 type sinkOutput struct {
 	token chan struct{} // a lock, held by the stream that writes
-	begun bool          // the file belongs to this attempt; guarded by token
+	begun bool          // the file has been created or truncated for this attempt; guarded by the lock in token
 
 	// Sink.mu guards the following fields.
-	stream   staging.Stream // the newest stream, which holds or waits for the token
+	stream   staging.Stream // the newest stream, which holds or waits for the write lock
 	replaced chan struct{}  // closed when a newer stream arrives
 	wake     chan struct{}  // closed when the output changes; nil if there is no waiter
 	offset   int64          // bytes in the file
@@ -104,7 +104,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	}
 	o, replaced, err := k.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
-		_ = wire.WriteFrame(s, &wire.Resume{Refused: true}) // the returned error reports the refusal anyway
+		_ = wire.WriteFrame(s, &wire.Resume{Refused: true}) // ignore a write error, because Accept returns the refusal as an error anyway
 	}
 	if err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
@@ -183,7 +183,7 @@ func (k *Sink) advance(rank, attempt uint32) error {
 		old.stale = true
 		old.closeStream()
 		old.wakeWaiters()
-		// Share the token, so that the new attempt's stream waits until the old attempt's stream has
+		// Share the write lock, so that the new attempt's stream waits until the old attempt's stream has
 		// closed the file.
 		next.outputs[fd].token = old.token
 	}
@@ -199,7 +199,7 @@ func (o *sinkOutput) wakeWaiters() {
 	}
 }
 
-// receive reads blocks into the file. The caller must hold the output's token.
+// receive reads blocks of output from s into the output's file. The caller must hold the lock o.token.
 func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o *sinkOutput) (err error) {
 	file, err := k.begin(out, o)
 	if err != nil {
@@ -285,8 +285,8 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 	return nil
 }
 
-// acknowledge reports to the spool how many bytes are in the file. It does so immediately after each 256
-// KiB and at the end, and otherwise within 200 ms.
+// acknowledge reports to the sending pilot how many bytes are in the file. It does so immediately after
+// each 256 KiB and at the end, and otherwise within 200 ms.
 func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput, acked int64, progress <-chan struct{}) error {
 	t := time.NewTimer(ackDelay)
 	t.Stop()
@@ -393,7 +393,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 		r, closed := k.ranks[out.Rank], k.closed
 		var err error
 		var have int64
-		var token chan struct{} // nil, which blocks forever, unless the file must still be created
+		var token chan struct{} // the file's write lock if the file must still be created; otherwise nil, which blocks forever
 		o := r.outputs[out.FD]
 		if o.wake == nil {
 			o.wake = make(chan struct{})

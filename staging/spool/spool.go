@@ -50,19 +50,19 @@ type Spool struct {
 	o    Options
 
 	data  chan struct{} // signals that there may be more to send; capacity 1
-	space chan struct{} // signals free space, or a change of online; capacity 1
+	space chan struct{} // signals that buffer space was freed, or that a stream opened or closed; capacity 1
 	done  chan struct{}
 	ended chan struct{}
 
 	nextBatch time.Time // earliest time for the next batch; used only by the sender
 
 	mu         sync.Mutex
-	ring       ring     // buffered bytes that have not been spilled
-	spill      *os.File // bytes from acked to ring.start, at their offset modulo MaxSpill
+	ring       ring     // the output that is buffered in memory
+	spill      *os.File // the output that is buffered on disk: the bytes from acked to ring.start, at their offset modulo MaxSpill
 	acked      int64
 	isEnd      bool // ring.end is the end of the output
 	online     bool // a stream is open
-	noDisk     bool // spilling failed, so block instead
+	noDisk     bool // buffering on disk has failed, so block the worker when memory is full
 	superseded bool // a newer attempt exists, so further output is discarded
 }
 
@@ -100,10 +100,10 @@ func signal(c chan<- struct{}) {
 // It returns an error when ctx ends, or one that matches [staging.ErrSuperseded] when a newer attempt has
 // begun.
 //
-// The function open opens an output stream to the job's primary, and must return when its context ends. It
-// is called again, with exponential backoff, whenever a stream breaks.
+// The function open opens an output stream to the node that manages the job, and must return when its
+// context ends. It is called again, with exponential backoff, whenever a stream breaks.
 //
-// Run must be called only once. It closes the pipe and removes the spill file.
+// Run must be called only once. It closes the pipe and removes the file of buffered output.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	widenPipe(s.pipe)
 	g, ctx := errgroup.WithContext(ctx)
@@ -228,7 +228,7 @@ func (s *Spool) dropSpill() {
 	s.spill = nil
 }
 
-// ack discards the bytes before an offset, which the sink has acknowledged.
+// ack discards the buffered bytes before offset off, which the launcher has acknowledged.
 func (s *Spool) ack(off int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -27,8 +27,8 @@ import (
 // directory is used only if the user owns it and other users have no access.
 type Cache struct {
 	Dir      string
-	MaxBytes int64         // size limit in bytes; the least recently used segments are removed first
-	Lease    time.Duration // a segment unused for this long is ignored, and removed by the next Prune
+	MaxBytes int64         // size limit in bytes; the least recently used files are removed first
+	Lease    time.Duration // a cached file that is unused for this long is ignored, and removed by the next Prune
 }
 
 const (
@@ -38,11 +38,11 @@ const (
 	indexRecord = len(wire.Digest{}) + 4
 )
 
-// Further limits of a cache, which bound the cost of reading it.
+// Limits on the contents of a [Cache], which bound the cost of reading it.
 const (
-	maxSegments = 20_000  // the directory is listed in full
-	maxPacks    = 256     // each pack in use stays open
-	maxIndexed  = 250_000 // chunks; the indexes are read into memory
+	maxSegments = 20_000  // maximum number of cached files, because the directory is listed in full
+	maxPacks    = 256     // maximum number of packs (files that hold many small files), because each pack in use stays open
+	maxIndexed  = 250_000 // maximum number of chunks in all indexes, because the indexes are read into memory
 )
 
 func encodeIndex(chunks []wire.Chunk) []byte {
@@ -81,7 +81,7 @@ func decodeIndex(b []byte) (chunks []wire.Chunk) {
 
 // add puts a complete segment into the cache.
 func (c *Cache) add(name string, seg *segment) error {
-	os.Remove(c.path(name)) // an existing entry must have been unusable
+	os.Remove(c.path(name)) // remove any existing entry, which must be unusable because the content had to be downloaded
 	if err := os.Link(seg.path, c.path(name)); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -92,14 +92,14 @@ func (c *Cache) add(name string, seg *segment) error {
 	return os.WriteFile(c.path(name+indexSuffix), encodeIndex(seg.chunks), 0o600)
 }
 
-// renew restarts a segment's lease.
+// renew sets a cached file's modification time to now, which postpones its expiry.
 func (c *Cache) renew(name string) {
 	now := time.Now()
 	os.Chtimes(c.path(name), now, now) //nolint:errcheck // on failure the segment only expires sooner
 }
 
-// expired reports whether a segment's lease is over. A time far in the future comes from a wrong clock,
-// and also counts as expired.
+// expired reports whether a cached file has been unused for longer than c.Lease. A time far in the future
+// comes from a wrong clock, and also counts as expired.
 func (c *Cache) expired(info fs.FileInfo) bool { return time.Since(info.ModTime()).Abs() > c.Lease }
 
 func (c *Cache) remove(name string) (err error) {
@@ -132,7 +132,7 @@ func (c *Cache) list() (within []cached, over []string) {
 		case err != nil:
 		case !isIndex:
 			all = append(all, cached{FileInfo: info})
-		case last >= 0 && all[last].Name() == name: // entries are sorted
+		case last >= 0 && all[last].Name() == name: // ReadDir sorts by name, so an index directly follows its file
 			all[last].indexed = info.Size()
 		default:
 			over = append(over, e.Name())
@@ -155,8 +155,8 @@ func (c *Cache) list() (within []cached, over []string) {
 	return within, over
 }
 
-// Prune removes the segments that exceed the cache's limits or whose lease has expired. It removes the
-// directory too if that leaves it empty.
+// Prune removes the cached files that exceed the cache's limits or have been unused for longer than
+// c.Lease. It also removes the directory if that leaves it empty.
 func (c *Cache) Prune() (err error) {
 	within, over := c.list()
 	for _, name := range over {

@@ -34,7 +34,7 @@ type jobDir struct {
 	lock *os.File
 
 	mu    sync.Mutex
-	packs map[string]*segment // packs seen so far, by name; each lists only the chunks checked so far
+	packs map[string]*segment // shared files of small blobs seen so far, by name; each lists only the chunks checked so far
 }
 
 const (
@@ -51,7 +51,8 @@ func jobName(job wire.JobID) string {
 	return fmt.Sprintf("%s%x", jobPrefix, sum[:8])
 }
 
-// join returns a job's state, and its common directory or nil if there cannot be one.
+// join returns a job's state, and the job's directory that is shared with other pilots' stores, or nil if
+// there cannot be one.
 func (s *Store) join(ctx context.Context, job wire.JobID) (*jobState, *jobDir) {
 	s.mu.Lock()
 	h := s.jobStateOf(job)
@@ -88,7 +89,7 @@ func (d *jobDir) leave() error {
 func removeUnused(path string) error {
 	f, err := filelock.TryPath(path+lockSuffix, filelock.Exclusive)
 	if err != nil {
-		return nil // another store uses it
+		return nil // another pilot's store still uses the directory
 	}
 	defer filelock.Release(f)
 	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
@@ -136,7 +137,8 @@ func (d *jobDir) shareFile(name string, seg *segment) (hasContent bool) {
 	return err == nil && info.Mode().IsRegular() && info.Size() <= seg.size && os.Link(path, seg.path) == nil && info.Size() > 0
 }
 
-// sharePack lets other stores read a new pack.
+// sharePack hard-links a new pack (a file of many small blobs) into the job's shared directory, so that
+// other stores can read it.
 func (d *jobDir) sharePack(pack *segment) {
 	if d == nil {
 		return
@@ -146,7 +148,8 @@ func (d *jobDir) sharePack(pack *segment) {
 	}
 }
 
-// importPacks adds to a job the blobs that other stores have put into their packs since the last call.
+// importPacks adds to a job the small blobs that other pilots' stores have written to the shared directory
+// since the last call.
 func (s *Store) importPacks(ctx context.Context, h *jobState, d *jobDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -157,7 +160,7 @@ func (s *Store) importPacks(ctx context.Context, h *jobState, d *jobDir) {
 			continue
 		}
 		path := filepath.Join(d.path, name)
-		index, _ := os.ReadFile(path + indexSuffix) // read the index first: a network file system shows a pack as it was when opened
+		index, _ := os.ReadFile(path + indexSuffix) // read the index before opening the data file, because a network file system shows a file as it was when opened
 		if d.packs[name] == nil && len(d.packs) < maxPacks {
 			d.packs[name] = s.linkPack(h, path)
 		}
@@ -179,7 +182,8 @@ func (s *Store) linkPack(h *jobState, path string) *segment {
 	return pack
 }
 
-// importBlobs verifies the next blobs of another store's pack.
+// importBlobs verifies the next blobs in a file that another pilot's store has written, and adds the
+// intact ones to the job.
 func (s *Store) importBlobs(ctx context.Context, h *jobState, pack *segment, next []wire.Chunk) {
 	var buf []byte
 	for _, c := range next {
@@ -214,7 +218,8 @@ func (s *Store) Tree(ctx context.Context, job wire.JobID, fill func(dir string) 
 	return path, runFirstExclusively(ctx, path+lockSuffix, func() error { return makeTree(path, fill) })
 }
 
-// ownTree returns the path of a job's tree if there is no common directory.
+// ownTree returns the directory for a job's read-only files if the store shares no directory with other
+// stores.
 func (s *Store) ownTree(job wire.JobID) string {
 	return filepath.Join(s.dir, segmentPrefix+jobName(job))
 }

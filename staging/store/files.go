@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// SmallFile is the size of the largest files that go into a pack.
+// SmallFile is the size in bytes up to which files are stored together in one file on disk, called a pack.
 const SmallFile = 64 << 10
 
 // Verify reads all blobs that the store holds for a job. Damaged blobs count as missing from then on.
@@ -27,8 +27,9 @@ func (s *Store) Verify(ctx context.Context, job wire.JobID) {
 	}
 }
 
-// Expect adds references from a job to the content of a file. It returns the chunks that the caller must
-// still pass to [Store.Put]. A private file is never shared with other stores or added to a cache.
+// Expect prepares the store to receive a job's file, and references any of its content that is already
+// present. It returns the chunks that the caller must still pass to [Store.Put]. A private file is never
+// shared with other stores or added to a cache.
 func (s *Store) Expect(ctx context.Context, job wire.JobID, f *wire.File, private bool) (missing []wire.Chunk, err error) {
 	if f.Size > SmallFile || private && !f.Grouped() {
 		return s.expectWhole(ctx, job, f, private)
@@ -92,7 +93,7 @@ func (s *Store) findFile(name string) *segment {
 	return nil
 }
 
-// addFile records a complete whole file.
+// addFile adds a completely stored file and its chunks to the job.
 func (h *jobState) addFile(name string, seg *segment) {
 	h.files[name] = seg
 	for d, at := range seg.extents() {
@@ -127,7 +128,8 @@ func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool
 	return nil, nil
 }
 
-// putInFiles writes a verified chunk to its places in whole files. Two fetches may do that at once.
+// putInFiles writes a verified chunk to its offsets in the stored files that wait for it. Two downloads
+// may do that at once.
 func (s *Store) putInFiles(h *jobState, d wire.Digest, data []byte, parts []extent) error {
 	for _, at := range parts {
 		if at.size != int64(len(data)) {
@@ -141,7 +143,7 @@ func (s *Store) putInFiles(h *jobState, d wire.Digest, data []byte, parts []exte
 	return nil
 }
 
-// arrived records that a chunk has been written to a part of a whole file.
+// arrived records that a chunk has been written to its offset in a stored file.
 func (s *Store) arrived(h *jobState, d wire.Digest, at extent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -165,7 +167,7 @@ func (s *Store) arrived(h *jobState, d wire.Digest, at extent) {
 // LinkTo creates path as a hard link to the store's copy of a large file, and reports whether it did. The
 // caller must set the file's time and a mode without write permission.
 func (s *Store) LinkTo(path string, f *wire.File) bool {
-	if s.Cache != nil || f.Mode&0o400 == 0 { // a cache relies on the file's time, and the store must be able to read it
+	if s.Cache != nil || f.Mode&0o400 == 0 { // do not link if there is a cache, which relies on the file's time, or if the file's mode would keep the store from reading it
 		return false
 	}
 	seg := s.useFile(f)
@@ -237,7 +239,8 @@ func (seg *segment) copyTo(out *os.File) error {
 		return err
 	}
 	defer in.Close()
-	// The holes of a segment from another process have not been verified to read as zeros.
+	// Clone the blocks only if the file has no holes, because another process may have written data where
+	// the holes should be.
 	if !seg.hasHoles() && disk.ShareBlocks(out, in, 0) {
 		return nil
 	}

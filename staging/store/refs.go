@@ -16,7 +16,7 @@ type Refs struct {
 
 	// The store's mutex guards the maps.
 	blobs    map[wire.Digest]extent
-	segments map[*segment]bool // each counts as one of [segment.users]
+	segments map[*segment]bool // the files on disk that hold the blobs; each has its [segment.users] incremented once
 }
 
 // NewRefs returns an empty set of references. The caller must release it.

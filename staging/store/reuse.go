@@ -161,7 +161,7 @@ func (s *Store) takeCachedBlob(h *jobState, d wire.Digest) bool {
 	if !ok {
 		seg = s.link(h, b.segment)
 		v.linked[b.segment] = seg
-		if isPack(b.segment) { // a partly used whole file is an old version, so let it expire
+		if isPack(b.segment) { // postpone the expiry only of files of small blobs; a partly used large file is an old version and should expire
 			s.Cache.renew(b.segment)
 		}
 	}

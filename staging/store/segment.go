@@ -18,33 +18,34 @@ import (
 // packBuffer is how many bytes of small blobs are written at once.
 const packBuffer = 256 << 10
 
-// A segment is one file in a store's directory: a whole file, a pack or a single blob. The store's
-// mutex guards the fields that change.
+// A segment is one file in a store's directory. It holds one large file of a job, many small blobs (a
+// pack), or a single blob. The store's mutex guards the fields that change.
 type segment struct {
 	path     string
 	chunks   []wire.Chunk // its content, in order
-	size     int64        // including holes and unwritten bytes
+	size     int64        // size in bytes, including holes and bytes that are still only in memory
 	reserved int64        // bytes counted against the store's limit
 	users    int          // reference count: each [Refs] and each read in progress
 	damaged  bool         // a blob failed verification
-	single   bool         // the segment is in [Store.singles]
+	single   bool         // the segment holds exactly one blob, and is listed in [Store.singles]
 
-	// Whole files only.
+	// The following fields are only for a segment that holds one whole file.
 	cacheable bool  // the file may be added to a cache, and has not been yet
 	missing   int   // chunks that have not arrived
-	stamp     stamp // stamp from when the content was last known to be correct
+	stamp     stamp // size and modification time from when the content was last known to be correct
 
-	// Packs only.
-	file      *os.File // stays open
+	// The following fields are only for a segment that holds many small blobs (a pack).
+	file      *os.File // the pack's file, which stays open
 	unwritten []byte   // the end of the pack, which is still in memory
 	index     string   // path of the list of blobs, if other stores read the pack
-	indexed   int      // blobs in that list
+	indexed   int      // number of blobs that have been written to the index file
 }
 
 // maxBlob is the largest blob size that is accepted from an index.
 const maxBlob = max(wire.MaxChunk, wire.MaxManifest)
 
-// A stamp changes when a file is written to. It is zero for a file that does not exist.
+// A stamp is a file's size and modification time, for detecting writes. It is zero for a file that does
+// not exist.
 type stamp struct{ size, modified int64 }
 
 func stampOf(path string) stamp {
@@ -82,7 +83,7 @@ func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
 	}
 }
 
-// append adds a blob to a pack.
+// append adds a blob to the write buffer of a segment that holds many small blobs.
 func (seg *segment) append(d wire.Digest, data []byte) extent {
 	at := extent{seg, seg.size, int64(len(data)), checksum(data)}
 	seg.chunks = append(seg.chunks, wire.Chunk{Digest: d, Size: uint32(len(data))})
@@ -102,7 +103,8 @@ func (seg *segment) flush() error {
 	if seg.index == "" || seg.indexed == len(seg.chunks) {
 		return nil
 	}
-	// Closing any descriptor of the pack sends it to the server of a network file system.
+	// Open and close the file before updating its index, because a close sends the data to the server of a
+	// network file system.
 	if writeAt(seg.path, nil, 0) == nil && writeAt(seg.index, encodeIndex(seg.chunks[seg.indexed:]), int64(seg.indexed*indexRecord)) == nil {
 		seg.indexed = len(seg.chunks)
 	}
@@ -160,11 +162,11 @@ func (at extent) has(d wire.Digest, buf *[]byte) bool {
 	return err == nil
 }
 
-// write writes a chunk of a whole file.
+// write writes a chunk to its offset in a stored file.
 func (at extent) write(data []byte) error {
 	seg := at.segment
 	err := writeAt(seg.path, data, at.off)
-	if errors.Is(err, fs.ErrPermission) { // the file is linked into a read-only tree, and is being repaired
+	if errors.Is(err, fs.ErrPermission) { // a damaged file that is shared with workers as a read-only input: make it writable for the repair
 		if info, _ := os.Lstat(seg.path); info != nil && os.Chmod(seg.path, info.Mode()|0o200) == nil {
 			err = errors.Join(writeAt(seg.path, data, at.off), os.Chmod(seg.path, info.Mode()&^0o200))
 		}

@@ -58,14 +58,14 @@ type Store struct {
 // A jobState is the state of one job in a store.
 type jobState struct {
 	*Refs
-	awaited map[wire.Digest][]extent // parts of whole files whose chunks have not arrived
+	awaited map[wire.Digest][]extent // where each chunk that has not arrived yet belongs in the stored files
 	files   map[string]*segment      // whole files, complete or not, by their names in a cache
 	pack    *segment                 // receives the job's small blobs; nil before the first
-	cached  *cacheView               // nil until the cache is searched
+	cached  *cacheView               // in-memory copy of the cache's indexes; nil until the cache is searched
 
 	join    sync.Once
-	common  *jobDir    // nil if nothing is shared with other stores
-	filling sync.Mutex // held while the job's tree is written
+	common  *jobDir    // the job's directory that is shared with other stores; nil if there is none
+	filling sync.Mutex // held while the directory of [Store.Tree] is written
 }
 
 // Open opens a store in dir, which nothing else may use. It creates the directory with mode 0700
@@ -93,7 +93,7 @@ func OpenLazy(dir string, free func(dir string) (int64, error)) *Store {
 	return newStore(dir, func() int64 {
 		n, err := free(dir)
 		if err != nil {
-			return math.MaxInt64 // a write fails if the disk is full
+			return math.MaxInt64 // free space unknown: set no limit, and let a write fail if the disk is full
 		}
 		return n
 	})
@@ -108,7 +108,7 @@ func newStore(dir string, limit func() int64) *Store {
 	}
 }
 
-// makeDir creates the directory of a lazy store. The mutex is held.
+// makeDir creates the store's directory if [OpenLazy] has postponed that. The caller must hold s.mu.
 func (s *Store) makeDir() error {
 	if s.closed {
 		return fs.ErrClosed
@@ -136,7 +136,8 @@ func (s *Store) removeSegments() error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(s.dir, e.Name())
-		// Most entries are files, for which os.Remove is cheaper. The others are the trees of jobs.
+		// Most entries are files, for which os.Remove is cheaper. The rest are directories of jobs'
+		// read-only files.
 		if strings.HasPrefix(e.Name(), segmentPrefix) && os.Remove(path) != nil {
 			err = cmp.Or(err, disk.Remove(path))
 		}
@@ -217,7 +218,8 @@ func (s *Store) Put(job wire.JobID, d wire.Digest, data []byte) error {
 	return s.wrapError(s.putInFiles(h, d, data, parts))
 }
 
-// putInPack appends a blob to a job's pack, unless the store has it. The mutex is held.
+// putInPack appends a blob to the file that collects a job's small blobs, unless the store has it. The
+// caller must hold s.mu.
 func (s *Store) putInPack(h *jobState, d wire.Digest, data []byte) (err error) {
 	if h.hold(d) {
 		return nil
@@ -321,7 +323,7 @@ func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, b
 		defer s.mu.Unlock()
 		return append(buf[:0], at.segment.unwritten[skip:skip+at.size]...), nil
 	}
-	at.segment.users++ // the last reference may be released during the read
+	at.segment.users++ // take a reference, because all others may be released during the read
 	s.mu.Unlock()
 	defer s.done(at.segment)
 	buf, err := at.verified(d, buf)

@@ -29,12 +29,12 @@ func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, look
 	})
 }
 
-// A directFetch is the origin's estimate of the progress of a pilot that fetches without a swarm. The
-// job's mutex guards it.
+// A directFetch estimates the progress of a pilot that downloads a file set directly from this node,
+// instead of from other pilots. The job's mutex guards it.
 type directFetch struct {
 	streams int
 	root    wire.Digest // root of the set whose manifest was sent last
-	missing int64       // upper bound in bytes: the pilot may have parts from an earlier run
+	missing int64       // upper bound on the bytes that the pilot still lacks; it may have parts from an earlier run
 }
 
 // A countedSource counts the bytes that one stream sends for the most recently requested job. It is not

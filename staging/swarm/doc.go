@@ -5,10 +5,11 @@
 //	                   ─── roster ──►
 //	                   ─── pieces ──►
 //
-// The origin is the launcher, or the hub of a site for an input that is stored at that site. It is
-// also the tracker: it admits a pilot only while the pilot holds a grant of the job, and a pilot
-// serves only the neighbours that the origin has named. The origin observes the user's bandwidth
-// limits, and counts the traffic between each pair of sites.
+// The origin is the node that has the files: the launcher, or the hub of a site for an input that is
+// stored at that site. It is also the tracker, as in BitTorrent. It admits a pilot only while the
+// pilot is assigned work of the job, and sends it a roster, which lists the only neighbours that the
+// pilot may serve. The origin observes the user's bandwidth limits, and counts the traffic between
+// each pair of sites.
 //
 // A swarm is only an optimisation. [Member.Chunks] may return with any part of the set in the
 // store, and package staging then fetches the rest from the origin. That fetch also reports a

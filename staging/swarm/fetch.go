@@ -17,11 +17,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// A fetch drives a member's picker. It is owned by one goroutine, to which the downloads send events.
+// A fetch downloads the pieces of a file set that this pilot lacks, as its [picker.Picker] directs. One
+// goroutine owns it, and the goroutines of the streams send that goroutine events.
 type fetch struct {
 	*Member
 	picker    *picker.Picker
-	known     *wire.Roster // the roster last given to the picker
+	known     *wire.Roster // the list of neighbours that the picker last received
 	began     time.Time
 	lastPiece time.Duration
 	downloads map[wire.NodeID]*download
@@ -29,13 +30,14 @@ type fetch struct {
 	running   sync.WaitGroup
 }
 
-// An event is a call from a download to its fetch. It is ignored if the download has ended meanwhile.
+// An event is a function that a stream's goroutine asks the goroutine of its [fetch] to run. It is ignored
+// if the stream has ended meanwhile.
 type event struct {
 	of *download
 	do func(now time.Duration)
 }
 
-// A download is the client's end of a stream.
+// A download is the receiving end of a stream that carries pieces of a file set from one peer.
 type download struct {
 	from  wire.Neighbour
 	asks  chan wire.PieceWanted
@@ -43,8 +45,8 @@ type download struct {
 	end   context.CancelFunc
 }
 
-// errRefused means that a source did not send a piece that it claimed to have, or that the tracker does
-// not answer.
+// errRefused means that a peer did not send a piece that it claimed to have, or that the stream to the
+// swarm's tracker has ended.
 var errRefused = errors.New("refused")
 
 // fetch downloads the missing pieces, and returns nil when the store has all of them.
@@ -100,7 +102,7 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 	for _, a := range fx.Asks {
 		select {
 		case f.downloads[a.Source].asks <- a.PieceWanted:
-		default: // the source is not reading requests; the piece will be late
+		default: // drop the request, because the peer is not reading; the picker asks another peer when the piece is overdue
 		}
 	}
 }
@@ -166,8 +168,9 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	return g.Wait()
 }
 
-// maxRTT caps the measured round-trip time. The measurement can be too high, because the source may have
-// waited for its roster, and its answer may have been queued behind pieces for other members.
+// maxRTT caps the measured round-trip time to a peer. The measurement can be too high, because the peer
+// may have waited for its list of neighbours, and its answer may have been queued behind data for other
+// pilots.
 const maxRTT = 150 * time.Millisecond
 
 func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *staging.Watchdog) error {

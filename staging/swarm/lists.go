@@ -12,8 +12,8 @@ import (
 // A member requests manifests from its seniors, the neighbours that joined before it. They answer as soon
 // as they have the manifests. No member waits for a junior, so there is no cycle.
 const (
-	listTries   = 3                      // number of seniors that may fail before the origin is used
-	listTimeout = 500 * time.Millisecond // timeout for a senior that cannot be reached
+	listTries   = 3                      // number of neighbours that may fail before the manifests are requested from the node that offers the set
+	listTimeout = 500 * time.Millisecond // timeout for a download of manifests from a neighbour that cannot be reached
 )
 
 // Lists implements [staging.Swarm].
@@ -36,7 +36,8 @@ func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 	}
 }
 
-// senior returns a senior neighbour that has not failed, preferring one at this site.
+// senior returns a neighbour that joined the swarm before m and has not failed to send manifests. It
+// prefers one at this site.
 func (m *Member) senior() (best wire.Neighbour, ok bool) {
 	for _, n := range m.currentRoster().Neighbours {
 		if n.Senior && !slices.Contains(m.failed, n.ID) && (!ok || n.Site == m.Site) {
@@ -81,7 +82,8 @@ func (m *Member) Listed(digests []wire.Digest) {
 	})
 }
 
-// A listSource serves a member's manifests and times. It waits for those that have not arrived yet.
+// A listSource serves the manifests and lists of modification times that a [Member] has downloaded. It
+// waits for those that have not arrived yet.
 type listSource struct{ m *Member }
 
 func (s listSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {

@@ -27,33 +27,33 @@ type Config struct {
 	Origin wire.NodeID
 	Site   string
 	Hub    func(context.Context) wire.NodeID // returns the hub that relays for the pilot
-	// Open opens a swarm stream to a neighbour. For the origin, only the neighbour's ID is set.
+	// Open opens a swarm stream to a neighbour. If the neighbour is Config.Origin, only its ID is set.
 	Open func(context.Context, wire.Neighbour) (staging.Stream, error)
 	Go   func(func()) // starts a goroutine, which the caller waits for after the member's context ends
 	Log  *slog.Logger
 }
 
-// A Member is a pilot's part in the swarm of one set.
+// A Member is one pilot's state in a swarm, the group of pilots that pass one file set on to each other.
 type Member struct {
 	Config
 	node    *Node
 	ctx     context.Context
 	leave   context.CancelCauseFunc
 	entered sync.Once
-	failed  []wire.NodeID // seniors that failed to send manifests
-	rosters chan struct{} // signals a roster that the fetch has not seen yet
-	claimed sync.Map      // the latest picker.Bits that each source announced, by node ID
+	failed  []wire.NodeID // neighbours that failed to send manifests
+	rosters chan struct{} // signals that a new list of neighbours has arrived
+	claimed sync.Map      // the pieces (picker.Bits) that each peer last announced, by node ID
 	fetched chan struct{} // closed when the fetch has ended
 
 	mu      sync.Mutex
-	lists   map[wire.Digest]bool // the manifests and times that the store has
-	pieces  []piece              // nil until the store has all manifests
+	lists   map[wire.Digest]bool // digests of the manifests and lists of modification times that the store has
+	pieces  []piece              // the file set's units of transfer; nil until the store has all manifests
 	have    picker.Bits
 	missing int64
 	roster  *wire.Roster
-	changed chan struct{}       // closed and replaced when one of the fields above changes
+	changed chan struct{}       // closed and replaced when lists, pieces, have, missing or roster changes
 	in, out *throttle.Throttle  // bandwidth limits for traffic from and to other sites
-	traffic map[string]*counter // traffic received since the last status, by source site
+	traffic map[string]*counter // traffic received since the last progress report to the tracker, by sending site
 }
 
 // Join returns a member that lasts as long as ctx. The member opens no stream until a fetch needs it.
@@ -64,8 +64,8 @@ func (n *Node) Join(ctx context.Context, c Config) *Member {
 	return m
 }
 
-// Enter implements [staging.Swarm] by connecting to the tracker. If an earlier fetch of the set still has
-// a member in the swarm, m leaves instead.
+// Enter implements [staging.Swarm] by connecting to the tracker, the node that assigns neighbours. If this
+// pilot is still in the swarm from an earlier download of the same set, m leaves instead.
 func (m *Member) Enter() {
 	m.entered.Do(func() {
 		n, k := m.node, key{m.Job, m.Root}
@@ -159,14 +159,14 @@ func (m *Member) held() (picker.Bits, <-chan struct{}) {
 	return m.have, m.changed
 }
 
-// currentRoster returns the newest roster, or nil.
+// currentRoster returns the newest list of neighbours from the tracker, or nil.
 func (m *Member) currentRoster() *wire.Roster {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.roster
 }
 
-// neighbour looks for a node in a roster, which may be nil.
+// neighbour finds a node in the list of neighbours r, which may be nil.
 func neighbour(r *wire.Roster, id wire.NodeID) (wire.Neighbour, bool) {
 	if r != nil {
 		if i := slices.IndexFunc(r.Neighbours, func(n wire.Neighbour) bool { return n.ID == id }); i >= 0 {
@@ -203,8 +203,8 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	return u.run(ctx, limited, join.Compress)
 }
 
-// keepTrackerStream maintains a stream to the tracker until the member leaves. While there is no stream, the
-// last roster remains in effect.
+// keepTrackerStream maintains a stream to the tracker, the node that assigns neighbours, until the member
+// leaves the swarm. While there is no stream, the last list of neighbours remains in effect.
 func (m *Member) keepTrackerStream() {
 	retry := backoff.Policy{First: statusInterval, Max: idleTimeout}
 	for pause := retry.First; ; pause = retry.Next(pause) {
@@ -241,7 +241,7 @@ func (m *Member) track(ctx context.Context) error {
 
 func (m *Member) setRoster(r *wire.Roster) {
 	m.update(func() {
-		if m.roster == nil { // no piece is transferred before the first roster
+		if m.roster == nil { // create the bandwidth limits with the first list of neighbours; no data is transferred before it
 			limits := throttle.Limits{Bandwidth: r.Rate}
 			m.in, m.out = throttle.New(limits, m.ctx.Done()), throttle.New(limits, m.ctx.Done())
 		}
@@ -293,8 +293,8 @@ func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
 	return m.in.Take(n)
 }
 
-// counter returns the counter for traffic from a source. The origin counts its own traffic, so for the
-// origin the result is a dummy.
+// counter returns the counter for traffic from a peer. The node that offers the set (m.Origin) counts its
+// own traffic, so for that node the result is a dummy.
 func (m *Member) counter(from wire.Neighbour) *counter {
 	if from.ID == m.Origin {
 		return new(counter)

@@ -50,7 +50,7 @@ func (m *meter) Write(p []byte) (done int, err error) {
 // A counter counts the traffic over a link, with the same meaning as [wire.Traffic].
 type counter struct{ content, bytes atomic.Int64 }
 
-// A limit bounds the rate at which the origin sends to a site.
+// A limit bounds the rate at which this node sends a job's files to one site.
 type limit struct {
 	wire.SiteRate
 	site, total *throttle.Throttle

@@ -15,10 +15,10 @@ import (
 
 // Timeouts and intervals.
 const (
-	heartbeatInterval = 5 * time.Second  // heartbeat interval of an idle source
+	heartbeatInterval = 5 * time.Second  // interval between heartbeats on a stream that has no data to send
 	idleTimeout       = 30 * time.Second // a source that sends nothing for this long is abandoned
-	rosterWait        = 5 * time.Second  // how long a source waits for a roster that lists a new client; the client may get its roster first
-	pieceTimeout      = 2 * time.Minute  // a member leaves the swarm after this long without a piece
+	rosterWait        = 5 * time.Second  // how long a pilot waits for the tracker to list a connecting peer as its neighbour; the peer may learn that first
+	pieceTimeout      = 2 * time.Minute  // a pilot leaves the swarm after this long without receiving a piece of the file set
 	statusInterval    = time.Second
 )
 
@@ -31,15 +31,16 @@ type Peer struct {
 	Site string
 }
 
-// A Node is one process's part in all swarms. It is safe for concurrent use.
+// A Node holds one process's state in all swarms, the groups of nodes that pass a file set on to each
+// other. It is safe for concurrent use.
 type Node struct {
-	sending, receiving *buffers // separate pools, or two nodes could deadlock
+	sending, receiving *buffers // separate buffer pools, because with one pool two nodes that send to each other could deadlock
 
 	mu      sync.Mutex
 	members map[key]*Member
 	jobs    map[wire.JobID]*offeredJob
-	limits  map[string]limit   // by site
-	upload  *throttle.Throttle // limits all sites together
+	limits  map[string]limit   // bandwidth limits, by site name
+	upload  *throttle.Throttle // limits the upload rate to all sites together
 	own     string             // the site of this node, if it has one
 }
 
@@ -53,8 +54,8 @@ func New() *Node {
 	return &Node{sending: newBuffers(), receiving: newBuffers(), members: make(map[key]*Member), jobs: make(map[wire.JobID]*offeredJob)}
 }
 
-// Serve answers a swarm stream until it ends, and closes it. The function granted reports whether the peer
-// holds a grant of a job that this node manages.
+// Serve answers a swarm stream until it ends, and closes it. The function granted reports whether this
+// node has assigned work of the given job to the peer.
 func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted func(wire.JobID) bool) error {
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()

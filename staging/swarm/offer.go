@@ -37,7 +37,7 @@ func (n *Node) AddSites(ctx context.Context, sites []wire.SiteRate) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	limits := make(map[string]limit)
-	maps.Copy(limits, n.limits) // jobs read the old map without the lock
+	maps.Copy(limits, n.limits) // copy the map, because jobs read the old one without the lock
 	for _, s := range sites {
 		limits[s.Site] = limit{s, throttle.New(throttle.Limits{Bandwidth: s.Rate}, ctx.Done()), n.upload}
 		if s.Site == n.own {
@@ -47,22 +47,24 @@ func (n *Node) AddSites(ctx context.Context, sites []wire.SiteRate) {
 	n.limits = limits
 }
 
-// An offeredJob is the origin's state for the file sets of one job.
+// An offeredJob holds the file sets that this node distributes for one job, and the state of their
+// transfers.
 type offeredJob struct {
 	ctx    context.Context
 	end    context.CancelFunc
 	sites  map[string]limit
-	export atomic.Pointer[staging.Set] // set served without a grant; if nil, a grant is needed
+	export atomic.Pointer[staging.Set] // set served to any peer that knows its key; if nil, only pilots that are assigned work of the job are served
 
 	mu      sync.Mutex
 	size    int64
 	sets    map[wire.Digest]*staging.Set
-	origins map[wire.Digest]*origin // created for a set when the first pilot joins its swarm
+	origins map[wire.Digest]*origin // swarm state by the set's root digest; created when the first pilot joins
 	links   map[[2]string]*counter  // traffic by source site and destination site
 	direct  map[wire.NodeID]*directFetch
 }
 
-// Offer makes this node the origin of a set of a job, until [Node.Withdraw].
+// Offer makes this node the original source of a job's file set and the tracker of its swarm, until
+// [Node.Withdraw].
 func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	n.mu.Lock()
 	j := n.jobs[job]
@@ -80,8 +82,8 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	}
 }
 
-// Export is like [Node.Offer] for a hub, which has no knowledge of grants. It serves the set to any peer
-// that knows the secret key.
+// Export is like [Node.Offer] for a hub, which does not know which pilots work on a job. It serves the set
+// to any peer that knows the secret key.
 func (n *Node) Export(key wire.JobID, set *staging.Set) {
 	n.Offer(key, set)
 	n.job(key).export.Store(set)
@@ -103,7 +105,8 @@ func (n *Node) job(id wire.JobID) *offeredJob {
 	return n.jobs[id]
 }
 
-// origin returns the origin of a set, or nil.
+// origin returns the swarm state of the set with the given root digest, creating it if necessary. It
+// returns nil if the job has no such set.
 func (j *offeredJob) origin(root wire.Digest) *origin {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -126,20 +129,20 @@ func (j *offeredJob) counter(from, to string) *counter {
 // Progress describes the distribution of a job's files.
 type Progress struct {
 	Size    int64  // bytes needed to transfer one copy of all the job's sets
-	Waiting int    // pilots that lack pieces
-	Missing int64  // largest number of bytes that one of these pilots lacks
+	Waiting int    // number of pilots that still lack part of the files
+	Missing int64  // largest number of bytes that any one pilot still lacks
 	Links   []Link // sorted by To, then From
 }
 
-// A Link is the traffic that one site has received from another site, from its own members, or from the
-// origin.
+// A Link is the traffic that one site has received from another site, from its own pilots, or from the
+// node that offers the files.
 type Link struct {
-	From, To       string // From is empty for the origin
+	From, To       string // site names; From is empty for the node that offers the files
 	Content, Bytes int64  // see [wire.Traffic]
 }
 
-// Progress returns the origin's view of a job's progress. The traffic between pilots is as the pilots
-// report it.
+// Progress returns how far this node has distributed a job's files. The traffic between pilots is as the
+// pilots report it.
 func (n *Node) Progress(job wire.JobID) (p Progress) {
 	j := n.job(job)
 	if j == nil {

@@ -19,16 +19,16 @@ type origin struct {
 	pieces []piece
 
 	mu      sync.Mutex
-	seeders map[string]*picker.Seeder // one per metered site, which forwards nothing; "" for all other sites
+	seeders map[string]*picker.Seeder // by site name: one for each metered site, because such a site sends to no other; the key "" is for all other sites
 	tracker *picker.Tracker
 	members map[wire.NodeID]*tracked
 }
 
-// tracked is a member's stream to the tracker. A node is a member for as long as its newest such stream is
-// open.
+// tracked is the stream on which a pilot reports its progress and receives its neighbours. The pilot is in
+// the swarm for as long as its newest such stream is open.
 type tracked struct {
 	stream  staging.Stream
-	changed chan struct{} // signals that the member's roster has changed
+	changed chan struct{} // signals that the pilot's list of neighbours has changed
 	missing atomic.Int64
 }
 
@@ -56,7 +56,7 @@ func (o *origin) choose(site string, asked wire.PieceWanted) int {
 	return o.seeders[site].Answer(asked)
 }
 
-// track sends a member its rosters, and receives its progress reports.
+// track sends a pilot in the swarm each new list of its neighbours, and receives its progress reports.
 func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighbour, granted func() bool) error {
 	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
 	o.join(member, t)
@@ -73,7 +73,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 			o.count(member.Site, status.From)
 			t.missing.Store(min(status.Missing, o.set.Size()))
 			switch {
-			case status.Missing == 0: // the member remains a source, but sends no more reports
+			case status.Missing == 0: // the pilot has the whole set: it still serves others, but sends no more reports
 				w.Pause()
 			case granted():
 				w.Touch()
@@ -91,7 +91,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 			o.mu.Lock()
 			roster := o.tracker.Roster(member.ID)
 			o.mu.Unlock()
-			if ctx.Err() != nil { // send no roster, so that members keep their neighbours when the origin leaves
+			if ctx.Err() != nil { // send no update, so that the pilots keep their neighbours when this node leaves
 				return ctx.Err()
 			}
 			if err := wire.WriteFrame(s, roster); err != nil {
@@ -133,7 +133,7 @@ func (o *origin) leave(id wire.NodeID, t *tracked) {
 	}
 }
 
-// notify triggers the sending of the rosters that have changed. The caller must hold o.mu.
+// notify triggers the sending of the lists of neighbours that have changed. The caller must hold o.mu.
 func (o *origin) notify() {
 	for _, id := range o.tracker.Changed() {
 		select {

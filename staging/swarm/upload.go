@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// An upload is the sending end of a stream, on the origin or on a member.
+// An upload is the sending end of a stream that carries pieces of a file set to one peer.
 type upload struct {
 	buffers      *buffers
 	pieces       []piece
@@ -24,7 +24,7 @@ type upload struct {
 	count        *counter // counts the content sent
 	have         func() (pieces picker.Bits, changed <-chan struct{})
 	choose       func(wire.PieceWanted) int
-	clientPieces func() picker.Bits // pieces that the client has; nil if the source's pieces never change
+	clientPieces func() picker.Bits // returns the pieces that the client has; nil if this node has had all pieces from the start
 	allowed      func() bool        // reports whether the client may still be served
 
 	out       compress.Buffer

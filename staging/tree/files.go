@@ -46,9 +46,9 @@ func (w *Writer) WriteBytes(e *Entry, data []byte) error {
 	})
 }
 
-// Adopt lets link make the file as a hard link to a file outside the tree, and then sets its mode
-// and time. Link gets the full path and reports whether it has made the link. If it has not, Adopt
-// returns false and the caller must write the file in another way.
+// Adopt calls the function link to create e as a hard link to a file outside the tree, and then sets its
+// mode and time. That function gets the full path and reports whether it made the link. If it did not,
+// Adopt returns false and the caller must write the file in another way.
 func (w *Writer) Adopt(e *Entry, link func(path string) bool) (adopted bool, err error) {
 	err = w.in(e.dir, func(dir *disk.CachedDir) error {
 		path := filepath.Join(w.Root.Name(), filepath.FromSlash(join(e.dir, e.base)))
@@ -149,7 +149,7 @@ func (w *Writer) createFile(e *Entry, modified int64, write func(out *os.File) e
 	})
 }
 
-// update calls write with an existing file.
+// update opens an existing file for writing, calls write with it, and closes it.
 func update(dir *disk.CachedDir, base string, write func(out *os.File) error) error {
 	out, err := dir.OpenFile(base, os.O_WRONLY, 0)
 	if err != nil {
@@ -158,7 +158,8 @@ func update(dir *disk.CachedDir, base string, write func(out *os.File) error) er
 	return writeAndClose(out, write)
 }
 
-// writeAndClose also returns the error of Close, which is where NFS reports a full quota.
+// writeAndClose calls write and closes out. It also returns the error of Close, which is where NFS reports
+// a full quota.
 func writeAndClose(out *os.File, write func(out *os.File) error) error {
 	err := write(out)
 	return cmp.Or(err, out.Close())

@@ -32,13 +32,13 @@ type Writer struct {
 
 	cache    disk.DirCache
 	open     []directory // the listed directories that contain the last entry, outermost first
-	finished []directory // directories that can get no more entries, and wait for Flush
+	finished []directory // directories that can get no more entries, and whose times Flush will set
 
 	inodes    map[inode]string // the first name of each file with hard links; "" until Flush
-	originals []*Entry         // the entries that Flush enters into inodes
+	originals []*Entry         // first entries of hard-linked files, whose final names Flush records in w.inodes
 	hardLinks []*Entry         // hard links that Flush will create
 	symlinks  []*Entry         // symbolic links that Flush will create
-	unchecked []*Entry         // symbolic links that Finish must resolve
+	unchecked []*Entry         // symbolic links that Finish must check for leading out of the root
 }
 
 // An Entry is an entry of a manifest and its place in the tree.
@@ -241,7 +241,7 @@ func (w *Writer) Flush(writeCopy func(e *Entry, original string) error) error {
 func (w *Writer) hardLink(e *Entry, writeCopy func(e *Entry, original string) error) error {
 	original := w.inodes[inodeOf(e.File)]
 	err := w.create(e, func(_ *disk.CachedDir, base string) error { return w.Root.Link(original, join(e.dir, base)) })
-	if err != nil { // the file system has no hard links, or limits their number
+	if err != nil { // write a copy instead, because the file system may have no hard links, or limit their number
 		return writeCopy(e, original)
 	}
 	return nil
@@ -309,7 +309,7 @@ func (w *Writer) create(e *Entry, f func(dir *disk.CachedDir, base string) error
 	})
 }
 
-// named records that an entry has been created.
+// named sets e.Name after the entry has been created under the name base, and calls w.Created.
 func (w *Writer) named(e *Entry, base string) {
 	e.Name = join(e.dir, base)
 	if w.Created != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Bits is a set of pieces.
+// Bits is a bit set of piece numbers. A piece is the unit in which a swarm transfers a file set.
 type Bits []uint64
 
 // None returns an empty set with room for n pieces.
@@ -50,10 +50,12 @@ func (b Bits) Len() (n int) {
 // quarters is the number of bits in [wire.Quarters].
 const quarters = 4
 
-// maskOf returns the mask that selects the pieces of the quarters q in any word of a set.
+// maskOf returns the mask that selects, in any word of a [Bits], the pieces in the quarters q. Piece n is
+// in quarter n%4.
 func maskOf(q wire.Quarters) uint64 { return uint64(q&wire.AllQuarters) * 0x1111111111111111 }
 
-// counts holds a counter for each of the 64 pieces of a word. Element n holds bit n of all 64 counters.
+// counts holds a counter for each of the 64 pieces in one word of a [Bits]. Element n holds bit n of all
+// 64 counters.
 type counts [7]uint64
 
 // add increments the counter of each piece in word. It may be called up to [wire.MaxNeighbours] times.

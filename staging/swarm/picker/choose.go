@@ -9,9 +9,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// assign decides which quarters may be requested from each source, by the rules in the package comment.
+// assign decides which quarters of the file set may be requested from each source, so that each piece
+// enters a site only once. The package comment has the rules.
 func (p *Picker) assign(now time.Duration) {
-	var atSite, atSeniorSites wire.Quarters // quarters that working neighbours there will provide
+	var atSite, atSeniorSites wire.Quarters // quarters of the file set that responsive neighbours will provide, at this site and at sites that joined earlier
 	for _, s := range p.peers {
 		switch {
 		case !s.isWorking(now):
@@ -36,20 +37,20 @@ func (p *Picker) assign(now time.Duration) {
 	}
 }
 
-// awaitsSenior reports whether it is too early to request the first piece from another site, because a
-// senior at this site may have all pieces.
+// awaitsSenior reports whether it is too early to request the first piece from another site. That is so
+// while a stream is opening to a neighbour at this site that joined earlier, and may have all pieces.
 func (p *Picker) awaitsSenior(now time.Duration) bool {
 	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.isWorking(now) })
 }
 
 // opensLater reports whether opening the stream to a source can wait until the first piece has arrived.
-// That is so for a junior at this site, which gets its own pieces from members such as this one. The
-// streams that bring the first pieces then open sooner.
+// That is so for a neighbour at this site that joined later, and gets its own pieces from members such as
+// this one. The streams that bring the first pieces then open sooner.
 func (p *Picker) opensLater(now time.Duration, s *source) bool {
 	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < minLateTime
 }
 
-// fill asks a source for as many pieces as its window has room for.
+// fill requests pieces from a source until its limit of outstanding requests is reached.
 func (p *Picker) fill(now time.Duration, s *source) {
 	if s.state != open || s.use == 0 || !s.near && p.awaitsSenior(now) {
 		return

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	minSeniors = 2   // fewest seniors that a vertex should have
-	spareEdges = 4   // edges beyond the degree that are allowed for giving a vertex its seniors
+	minSeniors = 2   // fewest older neighbours that a vertex should have
+	spareEdges = 4   // edges beyond mesh.degree that are allowed in order to give a vertex enough older neighbours
 	draws      = 128 // random draws in the search for a vertex's neighbours
 )
 
@@ -100,7 +100,7 @@ func (v *vertex[T]) seniors() (n int) {
 	return n
 }
 
-// canUnlink reports whether the younger of two neighbours has enough seniors without the other.
+// canUnlink reports whether the younger of two neighbours has enough older neighbours without the other.
 func canUnlink[T any](a, b *vertex[T]) bool {
 	if a.joined < b.joined {
 		a = b

@@ -33,25 +33,25 @@ type Ask struct {
 	wire.PieceWanted
 }
 
-// A Picker decides which pieces one member requests, and from which source. It requests nothing before its
-// first roster.
+// A Picker decides which pieces of a file set one member of a swarm requests, and from which source. It
+// requests nothing before the first call to [Picker.SetRoster].
 type Picker struct {
 	site    string
 	rand    *rand.Rand
-	have    Bits // replaced on change, never modified in place
-	wanted  Bits // missing pieces that are not requested from a source that is on time
+	have    Bits // pieces that the member has; replaced on change, never modified in place
+	wanted  Bits // missing pieces that have not been requested, or whose request is overdue
 	missing int
 
 	peers     []*source
 	origin    *source
 	bannedIDs []wire.NodeID
-	listed    bool // a roster has arrived
+	listed    bool // the first list of neighbours has arrived
 	feeds     bool
 	imports   wire.Quarters
 
 	began     time.Duration
-	fresh     bool          // the origin may have pieces that no member has
-	repeatAt  time.Duration // earliest time to ask the origin for pieces that other sites have
+	fresh     bool          // the node that offers the set may have pieces that it has not sent to anyone
+	repeatAt  time.Duration // earliest time to ask the node that offers the set for pieces that other sites have
 	near, far pace
 
 	fx Effects
@@ -139,7 +139,8 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	}
 	isNew := piece != wire.AnyPiece && !p.have.Has(piece)
 	if !isNew && s.asks[0] == wire.AnyPiece && p.fresh {
-		// The last pieces that the origin sent are still spreading between the sites.
+		// The node that offers the set has sent every piece once. Delay asking it for repeats, because its
+		// last pieces are still spreading between the sites.
 		p.fresh, p.repeatAt = false, now+(now-p.began)/8
 	}
 	if piece != wire.AnyPiece {
@@ -200,7 +201,7 @@ func (p *Picker) Tick(now time.Duration) {
 	}
 }
 
-// sources yields the neighbours, and then the origin.
+// sources yields the neighbours, and then the node that offers the file set.
 func (p *Picker) sources(yield func(*source) bool) {
 	for _, s := range p.peers {
 		if !yield(s) {
@@ -248,7 +249,8 @@ func (p *Picker) release(s *source) {
 	}
 }
 
-// expect is the inverse of release.
+// expect removes the pieces that were requested from s from p.wanted, so that no other source is asked for
+// them.
 func (p *Picker) expect(s *source) {
 	for _, piece := range s.asks {
 		if piece != wire.AnyPiece {

@@ -6,7 +6,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Seeder chooses the pieces that the origin sends.
+// A Seeder chooses the pieces that the original source of a file set sends, so that it sends every piece
+// once before any piece twice.
 type Seeder struct{ unsent Bits }
 
 // NewSeeder returns a seeder for a set with the given number of pieces.

@@ -13,9 +13,9 @@ const MaxAsks = 128
 
 // How long a picker waits for a source.
 const (
-	lateFactor  = 6                    // a piece is late after this multiple of the usual time
-	minLateTime = 2 * time.Second      // shortest time after which a piece is late
-	stallTime   = 15 * time.Second     // a senior that is late for this long is no longer relied on
+	lateFactor  = 6                    // a requested piece is overdue after this multiple of the average time per piece
+	minLateTime = 2 * time.Second      // shortest time after which a requested piece is overdue
+	stallTime   = 15 * time.Second     // a neighbour whose answer takes this long is no longer relied on for pieces
 	minRTT      = 2 * time.Millisecond // lower bound on the round-trip time: the response time of a busy host
 )
 
@@ -29,17 +29,18 @@ const (
 	opening              // the source has not yet announced its pieces
 	open                 // pieces can be requested
 	late                 // the source's next answer is overdue
-	banned               // the source sent wrong data or a false claim
+	banned               // the source sent corrupt data, or lacked a piece that it had announced
 )
 
-// A source is a neighbour or the origin, as a picker sees it.
+// A source is a node from which a [Picker] can request pieces: a neighbour, or the node that offers the
+// file set.
 type source struct {
 	id       wire.NodeID
 	state    state
-	near     bool // at the same site
+	near     bool // the source is at this member's site
 	senior   bool
-	imports  wire.Quarters // quarters that the source imports into its site
-	use      wire.Quarters // quarters that may currently be requested from the source
+	imports  wire.Quarters // quarters of the file set that the source downloads from outside its site
+	use      wire.Quarters // quarters of the file set that may currently be requested from the source
 	has      Bits
 	asks     []int           // outstanding requests, oldest first
 	since    time.Duration   // when the wait for the next answer began
@@ -70,7 +71,8 @@ func (s *source) window(now time.Duration) int {
 	return min(max(len(s.recent), 1)+1, MaxAsks)
 }
 
-// pace is the moving average of the time that a piece takes. It is zero before the first piece.
+// pace is the moving average of the time that downloading one piece takes. It is zero before the first
+// piece.
 type pace time.Duration
 
 // add adds a sample to the moving average.

@@ -10,11 +10,12 @@ import (
 // The shape of a swarm.
 const (
 	siteDegree     = 10 // neighbours of a member at its site
-	importerDegree = 8  // neighbouring sites of each site
-	feeders        = 8  // oldest sites, which always fetch from the origin
-	quarterFeeders = 64 // oldest sites that fetch one quarter from the origin; the feeders alone are too slow
-	// manyPieces is the number of pieces from which a site has several importers. Their streams share the
-	// site's link, so each piece takes longer, which would be noticeable in a small set.
+	importerDegree = 8  // number of other sites with which each site exchanges pieces
+	feeders        = 8  // this many of the oldest sites always download from the node that offers the set
+	quarterFeeders = 64 // this many of the oldest sites download one quarter from the node that offers the set; the feeders alone are too slow
+	// manyPieces is the number of pieces from which several members of a site, instead of one, download
+	// from outside the site. Their streams share the site's link, so each piece takes longer, which would
+	// be noticeable in a small set.
 	manyPieces = 1024
 )
 
@@ -31,8 +32,8 @@ type Tracker struct {
 type site struct {
 	wire.SiteRate
 	members   mesh[*member]
-	importers []*member      // the site's oldest members
-	vertex    *vertex[*site] // nil if the site is metered
+	importers []*member      // the members that download from outside the site, which are its oldest
+	vertex    *vertex[*site] // the site's position in the graph of sites; nil if the site is metered and so sends to no other
 }
 
 type member struct {
@@ -41,8 +42,9 @@ type member struct {
 	changed bool
 }
 
-// NewTracker returns the tracker of an empty swarm. A site with a rate limit has one importer, which
-// enforces the limit. A metered site gets no neighbours at other sites.
+// NewTracker returns the tracker of an empty swarm. At a site with a rate limit, only one member downloads
+// from outside the site, and enforces the limit. A site with Metered set gets no neighbours at other
+// sites.
 func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
 	t := &Tracker{pieces: pieces, limits: make(map[string]wire.SiteRate), members: make(map[wire.NodeID]*member), sites: make(map[string]*site)}
 	t.wide = mesh[*site]{degree: importerDegree, rand: r, changed: t.changeImporters}
@@ -73,8 +75,8 @@ func (t *Tracker) Join(n wire.Neighbour) {
 	t.appoint(s)
 }
 
-// Leave removes a member. Its neighbours get new neighbours, and its site gets another importer if
-// necessary.
+// Leave removes a member. Its neighbours get new neighbours. If it downloaded from outside its site,
+// another member takes over that duty.
 func (t *Tracker) Leave(id wire.NodeID) {
 	m := t.members[id]
 	if m == nil {
@@ -96,8 +98,8 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	}
 }
 
-// appoint makes the oldest members of a site its importers. The first importer gets the quarters that no
-// other has.
+// appoint selects the oldest members of a site to download from outside the site, and divides the quarters
+// of the file set among them. The oldest gets the quarters that no other has.
 func (t *Tracker) appoint(s *site) {
 	oldest := s.members.oldest(quarters)
 	if t.pieces < manyPieces || s.Rate > 0 || s.Metered {
@@ -132,7 +134,8 @@ func (t *Tracker) appoint(s *site) {
 	}
 }
 
-// Changed returns the members whose roster has changed since the last call.
+// Changed returns the members that must be sent a new [Tracker.Roster] because of changes since the last
+// call.
 func (t *Tracker) Changed() (ids []wire.NodeID) {
 	for _, m := range t.changed {
 		m.changed = false
@@ -144,7 +147,8 @@ func (t *Tracker) Changed() (ids []wire.NodeID) {
 	return ids
 }
 
-// Roster returns the roster to send to a member. It is empty for a node that is not a member.
+// Roster returns a member's neighbours and duties, for sending to that member. It is empty for a node that
+// is not a member.
 func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	m := t.members[id]
 	if m == nil {
@@ -162,7 +166,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	if m.Imports == 0 || s.vertex == nil {
 		return r
 	}
-	for _, other := range s.importers { // the first importer must see whether the others are working
+	for _, other := range s.importers { // link the oldest member that downloads from outside the site to the others that do, so that it can notice their failure
 		if first := s.importers[0]; (m == first) != (other == first) && !slices.Contains(m.vertex.edges, other.vertex) {
 			add(other.Neighbour, other == first)
 		}

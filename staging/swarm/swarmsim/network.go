@@ -26,7 +26,8 @@ type flow struct {
 // approximates max-min fairness, which is what TCP aims at, and never exceeds a link's capacity.
 const rounds = 4
 
-// advanceFlows moves flows on by one step. It reorders and overwrites the list.
+// advanceFlows transfers one time step's worth of bytes for each flow. It reorders and overwrites the
+// slice flows.
 func advanceFlows(step int, flows []*flow) {
 	for _, f := range flows {
 		for _, l := range f.path {

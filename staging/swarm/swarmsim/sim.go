@@ -25,7 +25,7 @@ const (
 	farSteps  = 10
 )
 
-// Config describes a run.
+// Config describes one simulation.
 type Config struct {
 	Nodes, Sites int
 	Size         int64   // size of the single file, in bytes
@@ -33,7 +33,7 @@ type Config struct {
 	AllIsolated  bool    // no site can reach another; all reach the launcher
 	Isolated     int     // number of sites that reach only the launcher; the others reach each other
 	Faults       bool    // four faults each affect 1 in 20 nodes: joining late, dying, sending corrupt data and stalling
-	OriginLeaves bool    // the origin and tracker leave once the members together have all pieces
+	OriginLeaves bool    // the launcher leaves once the other nodes together have all pieces
 	Seed         uint64
 }
 

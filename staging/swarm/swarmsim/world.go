@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// A world is the state of a run. Time advances in fixed steps.
+// A world is the state of one simulation. Time advances in fixed steps.
 type world struct {
 	Config
 	rand    *rand.Rand
@@ -28,8 +28,8 @@ type world struct {
 	sending  []*stream
 	flows    []*flow
 
-	waiting    int         // live or not yet joined nodes that lack pieces
-	out        picker.Bits // pieces that members have received from the origin
+	waiting    int         // number of nodes that still lack pieces, including those yet to join and excluding dead ones
+	out        picker.Bits // pieces that nodes have received directly from the launcher
 	duplicates int
 	digest     uint64
 }
@@ -44,7 +44,7 @@ type node struct {
 	id               wire.NodeID
 	site             *site
 	up, down         link
-	picker           *picker.Picker // nil if the node has not joined, or is the origin
+	picker           *picker.Picker // nil if the node has not joined, or is the launcher
 	have             picker.Bits
 	sources, clients []*stream
 	dead             bool
