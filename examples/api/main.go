@@ -17,7 +17,7 @@ func main() {
 }
 
 func run(ctx context.Context, command []string) error {
-	session, err := launcher.Open(ctx, launcher.Config{}) // the sites of sites.toml, or this machine
+	session, err := launcher.Open(ctx, launcher.Config{}) // uses the sites file, or this machine
 	if err != nil {
 		return err
 	}

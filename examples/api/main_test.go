@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 )
 
-// TestMain makes the test binary the example and, under another name, the pilot.
+// TestMain lets the test binary act as the example and, under another name, as the pilot.
 func TestMain(m *testing.M) {
 	if status, ran := launcher.RunRole(os.Args); ran {
 		os.Exit(status)

@@ -1,16 +1,17 @@
-"""Proves at a real account that the provider ends instances which never end by themselves.
+"""Verifies in a real account that the provider terminates instances when their fleet expires.
 
     python3 prove_expiry.py ec2://eu-west-1 [SECONDS]
 
-It orders two t3.micro as a run does, one on demand and one spot, with user-data that does
-nothing and a lifetime of 300 seconds. That costs about a cent. zorilla-backend-ec2 must be on
-PATH. If this script is killed, "zorilla gc" removes the rest once the lifetime is over.
+The script launches two t3.micro instances as a run does, one on demand and one spot. They never
+terminate themselves, and their lifetime is SECONDS (default 300). This costs about one cent.
+zorilla-backend-ec2 must be on the PATH. If the script is killed, run "zorilla gc" after the
+lifetime to remove the remaining resources.
 """
 import base64, datetime, json, secrets, subprocess, sys, time
 
 if len(sys.argv) < 2:
     sys.exit(__doc__)
-SLACK = datetime.timedelta(minutes=5)  # a run reserves money for so long after the expiry
+SLACK = datetime.timedelta(minutes=5)  # a run reserves money for this long after the expiry
 backend = subprocess.Popen("zorilla-backend-ec2", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 backend.stdout.readline()
 ours = {"run": "proof" + secrets.token_hex(3), "site": "proof"}
@@ -25,7 +26,7 @@ def call(do, argument=None, **more):
     return answer["result"]
 
 
-def look(everything=False):
+def list_resources(everything=False):
     listing = call("list", dict(ours, all=everything))
     now = datetime.datetime.fromisoformat(listing["now"].replace("Z", "+00:00"))
     return now, [t for t in listing["things"] or [] if t.get("state") != "gone"]
@@ -33,7 +34,7 @@ def look(everything=False):
 
 def prove():
     offer = call("describe", {"types": ["t3.micro"], "priced": True})
-    expires = look()[0] + datetime.timedelta(seconds=int((sys.argv + [300])[2]))
+    expires = list_resources()[0] + datetime.timedelta(seconds=int((sys.argv + [300])[2]))
     tags, image = dict(ours, owner="prove_expiry", expires=expires.isoformat()), offer["images"]["amd64"]
     firewall = call("admit", dict(tags, network=offer["network"], allow=["192.0.2.1/32"]))
     for order in 1, 2:
@@ -44,7 +45,7 @@ def prove():
             sys.exit(answer["refusal"]["text"])
     before = 0
     while True:
-        now, instances = look()
+        now, instances = list_resources()
         if now < expires:
             before = len(instances)
         elif before != 2:
@@ -52,7 +53,7 @@ def prove():
         elif not instances:
             return print(f"proved: both instances were gone {now - expires} after the expiry")
         elif now > expires + SLACK:
-            sys.exit(f"NOT PROVED: these outlive their fleet: {instances}")
+            sys.exit(f"NOT PROVED: these instances outlived their fleet: {instances}")
         time.sleep(3)
 
 
@@ -61,14 +62,14 @@ try:
     prove()
 finally:
     for _ in range(100):
-        left = look(everything=True)[1]
+        left = list_resources(everything=True)[1]
         if not left:
             break
         for thing in left:
             try:
                 call("destroy", [thing])
             except RuntimeError:
-                pass  # disks and the security group wait for the instances
+                pass  # disks and the security group can be deleted only after the instances
         time.sleep(3)
     else:
-        sys.exit(f"LEFT BEHIND: {left}")
+        sys.exit(f"could not remove these resources: {left}")

@@ -1,7 +1,9 @@
 #!/bin/sh
-# dask.sh COMMAND...: every worker becomes a Dask worker. Worker 0 also runs the scheduler and COMMAND.
+# usage: dask.sh COMMAND...
+#
+# Starts a Dask worker in every Zorilla worker. Worker 0 also runs the Dask scheduler and COMMAND.
 address() { awk -v rank="$1" '$1 == rank {print $2}' "$ZORILLA_HOSTS"; }
-: "${ZORILLA_HOSTS:?run it with zorilla run -n 2 or more}"
+: "${ZORILLA_HOSTS:?start this script with zorilla run -n N, where N is at least 2}"
 me=$(address "$ZORILLA_RANK") port=${MASTER_PORT:-8786}
 export DASK_SCHEDULER_ADDRESS="tcp://$(address 0):$port"
 work() { dask worker --host "$me" --nthreads "${THREADS:-1}" --no-nanny --no-dashboard --death-timeout 600; }

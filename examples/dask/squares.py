@@ -12,5 +12,5 @@ def squares(start, step):
 
 
 parts = [client.submit(squares, i, len(workers), workers=[w]) for i, w in enumerate(workers)]
-total = client.submit(lambda lists: sum(map(sum, lists)), parts)  # the parts go from worker to worker
+total = client.submit(lambda lists: sum(map(sum, lists)), parts)  # Dask sends the parts directly between workers
 print(total.result(), "from", len(workers), "workers")

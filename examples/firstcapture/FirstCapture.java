@@ -1,9 +1,9 @@
 import java.util.*;
 import java.util.function.ToLongFunction;
 
-/** First Capture Go, as in main.go and game/game.go. A value is a number of positions, negative for a loss. */
+/** Solves First Capture Go, like main.go and game/game.go. A value is the number of positions searched, negated for a loss. */
 public final class FirstCapture {
-    /** One bit for each point, and eight for each row. Mine are the stones of the player to move. */
+    /** Sets of points, with one bit per point and eight bits per row. The player to move owns the stones in mine. */
     private final long board, mine, theirs;
 
     private FirstCapture(long board, long mine, long theirs) {
@@ -26,14 +26,14 @@ public final class FirstCapture {
                 else empty |= point;
             }
         }
-        if (!breathes(mine, empty) || !breathes(theirs, empty)) {
-            throw new IllegalArgumentException("board " + text + ": a stone is captured already");
+        if (!hasLiberties(mine, empty) || !hasLiberties(theirs, empty)) {
+            throw new IllegalArgumentException("board " + text + ": a stone is already captured");
         }
         return new FirstCapture(empty | mine | theirs, mine, theirs);
     }
 
-    /** Whether every group of stones has a liberty. */
-    static boolean breathes(long stones, long empty) {
+    /** Returns whether every group of stones has a liberty. */
+    static boolean hasLiberties(long stones, long empty) {
         for (long reached = empty; stones != 0; stones &= ~reached) {
             reached = (reached << 1 | reached >>> 1 | reached << 8 | reached >>> 8) & stones;
             if (reached == 0) return false;
@@ -43,15 +43,15 @@ public final class FirstCapture {
 
     long solve() { return fold(-1, null); }
 
-    /** Searches so many moves deep, and asks for the values of the positions there. */
+    /** Searches depth moves ahead, and calls valueOf for each position at that depth. */
     long fold(int depth, ToLongFunction<FirstCapture> valueOf) {
         if (depth == 0) return valueOf.applyAsLong(this);
         long empty = board & ~(mine | theirs), positions = 1;
         boolean win = false;
         for (long moves = empty; moves != 0; moves &= moves - 1) {
             long move = moves & -moves, next = 0;
-            if (!breathes(theirs, empty ^ move)) next = -1;
-            else if (breathes(mine | move, empty ^ move)) next = new FirstCapture(board, theirs, mine | move).fold(depth - 1, valueOf);
+            if (!hasLiberties(theirs, empty ^ move)) next = -1;
+            else if (hasLiberties(mine | move, empty ^ move)) next = new FirstCapture(board, theirs, mine | move).fold(depth - 1, valueOf);
             win |= next < 0;
             positions += Math.abs(next);
         }
@@ -79,8 +79,8 @@ public final class FirstCapture {
         if (System.getenv("ZORILLA_POOL") != null) {
             Pool pool = new Pool(System.getenv("ZORILLA_POOL"), System.getenv("ZORILLA_POOL_TOKEN_FILE"));
             List<Message.Result> results = new Worker(pool, tasks.size(), threads, task -> tasks.get(task).solve()).run();
-            if (results == null) return; // another worker tells
-            System.err.println(results.size() + " tasks by " + results.stream().map(r -> r.by).distinct().count() + " workers");
+            if (results == null) return; // another worker prints the results
+            System.err.println(results.size() + " tasks solved by " + results.stream().map(r -> r.by).distinct().count() + " workers");
             Iterator<Message.Result> inOrder = results.stream().sorted(Comparator.comparingInt(r -> r.task)).iterator();
             valueOf = task -> inOrder.next().value;
         }

@@ -37,7 +37,7 @@ final class Message {
         out.write((kind + " " + from + " " + ranges + b + "\n").getBytes());
     }
 
-    /** Reads a message about so many tasks. */
+    /** Reads a message, and checks that its task numbers are below tasks. */
     static Message read(InputStream in, int tasks) throws IOException {
         try {
             PrimitiveIterator.OfLong n = Arrays.stream(line(in, 16 << 20).split(" ")).mapToLong(Long::parseLong).iterator();
@@ -46,15 +46,15 @@ final class Message {
             while (n.hasNext()) m.results.add(new Result(below(tasks, n.next()), n.next(), n.next(), n.next()));
             return m;
         } catch (NumberFormatException | NoSuchElementException | IndexOutOfBoundsException e) {
-            throw new IOException("the line is no message about this job's tasks", e);
+            throw new IOException("invalid message from another worker", e);
         }
     }
 
-    /** Reads a whole line of at most so many bytes. */
-    static String line(InputStream in, int most) throws IOException {
+    /** Reads a line of at most limit bytes. Throws EOFException if the line is longer or has no newline. */
+    static String line(InputStream in, int limit) throws IOException {
         StringBuilder b = new StringBuilder();
         for (int c; (c = in.read()) != '\n'; b.append((char) c)) {
-            if (c < 0 || b.length() == most) throw new EOFException();
+            if (c < 0 || b.length() == limit) throw new EOFException();
         }
         return b.toString();
     }

@@ -1,7 +1,7 @@
 import java.io.*;
 import java.net.*;
 
-/** A member as it has joined: its data are "PORT SECRET". A connection to it begins with the secret on a line. */
+/** A member whose join event has the data "PORT SECRET". A connection to it starts with a line that contains the secret. */
 final class Peer {
     static final int TIMEOUT_MS = 10_000;
 
@@ -19,7 +19,7 @@ final class Peer {
         data = Pool.field(joined, "data").split(" ");
     }
 
-    /** Returns the reply, or null when the call has failed. */
+    /** Sends a request and returns the reply, or null if the call fails. */
     synchronized Message call(Message request, int tasks) throws IOException {
         try {
             if (socket == null || socket.isClosed()) {

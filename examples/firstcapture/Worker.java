@@ -5,9 +5,9 @@ import java.util.*;
 import java.util.concurrent.*;
 import java.util.function.IntToLongFunction;
 
-/** A member that shares numbered tasks with the others. steal/doc.go tells how. Its monitor guards all that changes. */
+/** A member that shares numbered tasks with the others, as steal/doc.go describes. Its monitor guards all mutable state. */
 final class Worker {
-    private static final int MAX_RESULTS = 10_000, FEW_TASKS = 32, MAX_DOUBTS = 30;
+    private static final int MAX_RESULTS = 10_000, FEW_TASKS = 32, MAX_FAILED_AUDITS = 30;
     private static final long LOAN_NANOS = 5_000_000_000L;
 
     private final Pool pool;
@@ -18,12 +18,13 @@ final class Worker {
 
     private Peer me, leader;
     private boolean terminated;
-    private int told, caller; // the newest member that the pool has told of, and the newest that has called
-    private int doubts; // audits in a row that have found tasks missing
+    private int newestMember; // the highest ID that the pool has announced
+    private int newestCaller; // the highest ID that has sent a request
+    private int failedAudits; // consecutive audits that found missing tasks
     private final List<Peer> near = new ArrayList<>(), far = new ArrayList<>();
     private final BitSet queue = new BitSet(), running = new BitSet(), done = new BitSet();
-    private final Map<BitSet, Long> loans = new IdentityHashMap<>(); // stolen tasks, and when
-    private final Map<Integer, BitSet> held = new HashMap<>(); // by the reports since the last audit
+    private final Map<BitSet, Long> loans = new IdentityHashMap<>(); // tasks stolen from this worker, and the time
+    private final Map<Integer, BitSet> held = new HashMap<>(); // each member's tasks, from the reports since the last audit
     private final List<Message.Result> results = new ArrayList<>();
 
     Worker(Pool pool, int tasks, int cores, IntToLongFunction solve) {
@@ -40,7 +41,7 @@ final class Worker {
             me = new Peer(pool.call("join", "{\"data\": \"" + server.getLocalPort() + " " + secret + "\"}"));
             pool.call("elect", "{\"name\": \"leader\"}");
         } catch (IOException e) {
-            if (String.valueOf(e.getMessage()).startsWith("410")) return null; // it came too late
+            if (String.valueOf(e.getMessage()).startsWith("410")) return null; // the pool has already terminated
             throw e;
         }
         start(() -> {
@@ -86,13 +87,13 @@ final class Worker {
         for (String e; (e = events.readLine()) != null; ) {
             String event = Pool.field(e, "event"), member = Pool.field(e, "member");
             if (event.equals("joined")) peers.put(member, new Peer(e));
-            hear(event, peers.get(member));
+            handleEvent(event, peers.get(member));
         }
-        if (!terminated) throw new IOException("the pool has given this worker up");
+        if (!terminated) throw new IOException("the pool has removed this worker");
     }
 
-    private synchronized void hear(String event, Peer peer) {
-        told = Math.max(told, peer.id);
+    private synchronized void handleEvent(String event, Peer peer) {
+        newestMember = Math.max(newestMember, peer.id);
         List<Peer> group = peer.site.equals(me.site) ? near : far;
         if (event.matches("joined|alive") && peer.id != me.id) group.add(peer);
         if (event.matches("left|died|maybe-dead")) group.remove(peer);
@@ -112,7 +113,7 @@ final class Worker {
             synchronized (this) {
                 running.clear(task);
                 record(new Message.Result(task, value, System.nanoTime() - began, me.id));
-                if (queue.isEmpty()) reportNow.release(); // it may have been the last task of all
+                if (queue.isEmpty()) reportNow.release(); // this may have been the job's last task
             }
         }
     }
@@ -167,12 +168,12 @@ final class Worker {
             s.setSoTimeout(0);
             for (;;) answer(Message.read(in, tasks)).write(s.getOutputStream());
         } catch (IOException e) {
-            // The caller has gone. The pool tells whether it has died.
+            // The connection has ended. If the caller has died, the pool reports that.
         }
     }
 
     private synchronized Message answer(Message m) {
-        caller = Math.max(caller, m.from);
+        newestCaller = Math.max(newestCaller, m.from);
         m.results.forEach(this::record);
         if (m.kind == Message.REPORT) held.put(m.from, m.tasks);
         Message reply = new Message(Message.REPLY, me.id);
@@ -186,7 +187,7 @@ final class Worker {
         return reply;
     }
 
-    /** Reports to the leader; the leader itself audits, and reports to its deputy. */
+    /** Sends reports to the leader. On the leader, it runs audits and sends reports to the deputy. */
     private void report() throws IOException, InterruptedException {
         Peer last = null;
         for (int reported = 0; ; reportNow.tryAcquire(1, TimeUnit.SECONDS)) {
@@ -208,14 +209,14 @@ final class Worker {
         }
     }
 
-    /** The other members, those of other sites first. */
+    /** Returns the other members, starting with those at other sites. */
     private Deque<Peer> others() {
         Deque<Peer> all = new ArrayDeque<>(far);
         all.addAll(near);
         return all;
     }
 
-    /** The tasks that this worker answers for. Stolen ones count for a while: the thief's report may be late. */
+    /** Returns the tasks that this worker is responsible for. They include recently stolen ones, because the thief's report may be late. */
     private BitSet holds() {
         BitSet all = (BitSet) queue.clone();
         all.or(running);
@@ -224,9 +225,9 @@ final class Worker {
         return all;
     }
 
-    /** Takes the tasks that are neither done nor held, when it knows all members and they have reported anew. */
+    /** Queues the tasks that are neither done nor held, if all members are known and have reported since the last audit. */
     private void audit() {
-        if (caller > told) return;
+        if (newestCaller > newestMember) return;
         BitSet known = holds();
         for (Peer peer : others()) {
             if (!held.containsKey(peer.id)) return;
@@ -236,8 +237,8 @@ final class Worker {
         boolean plenty = known.cardinality() > FEW_TASKS * (others().size() + 1);
         known.or(done);
         known.flip(0, tasks);
-        if (plenty && !known.isEmpty() && ++doubts < MAX_DOUBTS) return; // their holder may only be late
-        doubts = 0;
+        if (plenty && !known.isEmpty() && ++failedAudits < MAX_FAILED_AUDITS) return; // the holder's report may be late
+        failedAudits = 0;
         enqueue(known);
     }
 }

@@ -1,5 +1,5 @@
-// Command firstcapture finds out whether the player x, who is to move, can force the first capture.
-// Its workers share the search. Without a pool it is the sequential solver.
+// Command firstcapture decides whether the player x, who is to move, can force the first capture. Under
+// Zorilla, the workers share the search. Without a pool, the command searches sequentially.
 package main
 
 import (
@@ -17,8 +17,8 @@ import (
 )
 
 func main() {
-	depth := flag.Int("depth", 3, "each position after so many moves is a task")
-	threads := flag.Int("threads", 1, "tasks that a worker runs at a time")
+	depth := flag.Int("depth", 3, "make a task of each position after this many moves")
+	threads := flag.Int("threads", 1, "the number of tasks that a worker runs at a time")
 	flag.Parse()
 	if flag.NArg() == 0 || *depth < 0 || *threads < 1 {
 		fmt.Fprintln(os.Stderr, "usage: firstcapture [-depth N] [-threads N] BOARD...")
@@ -53,7 +53,8 @@ func run(texts []string, depth, threads int) error {
 	return nil
 }
 
-// share solves the tasks with the other workers, and returns a function that gives their values in turn.
+// share solves the tasks together with the other workers. It returns a function that yields the value of
+// the next task on each call.
 func share(pool *jel.Pool, tasks []game.Position, threads int) (func(game.Position) game.Value, error) {
 	results, err := steal.Run(context.Background(), pool, steal.Program{
 		Tasks:  len(tasks),
@@ -71,7 +72,7 @@ func share(pool *jel.Pool, tasks []game.Position, threads int) (func(game.Positi
 	for _, r := range results {
 		workers[r.By] = true
 	}
-	fmt.Fprintf(os.Stderr, "%d tasks by %d workers\n", len(results), len(workers))
+	fmt.Fprintf(os.Stderr, "%d tasks solved by %d workers\n", len(results), len(workers))
 	slices.SortFunc(results, func(a, b steal.Result) int { return a.Task - b.Task })
 	return func(game.Position) game.Value {
 		r := results[0]

@@ -36,7 +36,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// In this job the test takes the place of rank 0. Each rank goes on when its gate opens.
+// mixedJob is the script of the workers. The test process joins the pool with the credentials of rank 0.
+// Each rank waits until the test creates its file in $GATES.
 const mixedJob = `
 [ $ZORILLA_ATTEMPT = 1 ] || exit $ZORILLA_RANK
 [ $ZORILLA_RANK != 0 ] || echo "$ZORILLA_POOL $ZORILLA_POOL_TOKEN_FILE"
@@ -48,9 +49,10 @@ case $ZORILLA_RANK in
 esac
 `
 
-// The first leader dies with a task in hand. A worker in Java and one in Go, either of which
-// succeeds it, must find what the sequential solver finds on every position of 3 x 2 points.
-func TestMixedRunSurvivesItsLeader(t *testing.T) {
+// The first leader dies while it runs a task. The remaining workers, one in Java and one in Go, must
+// compute the same values as the sequential solver for every board of 3 by 2 points, whichever of them
+// becomes the next leader.
+func TestMixedRunSurvivesLossOfLeader(t *testing.T) {
 	if _, err := exec.LookPath("javac"); err != nil {
 		t.Skip(err)
 	}
@@ -77,8 +79,8 @@ func TestMixedRunSurvivesItsLeader(t *testing.T) {
 			b, gates := e2e.NewBench(t, nil), t.TempDir()
 			x := b.Start(workload.Job{App: b.Script(mixedJob), Args: boards, Workers: 3, Retries: 1,
 				WorkerOptions: wire.WorkerOptions{Env: []string{"GATES=" + gates, "CLASSES=" + classes, "FIRSTCAPTURE=" + self}}}, "[site.here]\nurl = \"local:\"\nslots = 3\n", nil)
-			said := x.Await("rank 0's pool", time.Minute, func(e record.Event) bool { _, ok := e.Data.(record.OutputWritten); return ok })
-			url, tokenFile, _ := strings.Cut(strings.TrimSpace(string(said.Data.(record.OutputWritten).Data)), " ")
+			output := x.Await("the pool address from rank 0", time.Minute, func(e record.Event) bool { _, ok := e.Data.(record.OutputWritten); return ok })
+			url, tokenFile, _ := strings.Cut(strings.TrimSpace(string(output.Data.(record.OutputWritten).Data)), " ")
 			pool, err := jel.OpenAt(url, tokenFile)
 			check(t, err)
 			lead(t, pool, tasks, func(joined int) {
@@ -93,8 +95,9 @@ func TestMixedRunSurvivesItsLeader(t *testing.T) {
 	}
 }
 
-// lead is a leader that never finishes its first task. It tells how many others have joined, from 0.
-func lead(t *testing.T, pool *jel.Pool, tasks int, tell func(joined int)) {
+// lead acts as a leader that never finishes its first task. It calls onJoin for each member that joins,
+// itself included, with the number of members that joined earlier.
+func lead(t *testing.T, pool *jel.Pool, tasks int, onJoin func(joined int)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	leads, ended := make(chan struct{}, tasks), make(chan error, 1)
@@ -115,7 +118,7 @@ func lead(t *testing.T, pool *jel.Pool, tasks int, tell func(joined int)) {
 	joined := 0
 	for e, err := range pool.Events(ctx, 0) {
 		if check(t, err); e.Kind == jel.Joined {
-			tell(joined)
+			onJoin(joined)
 			joined++
 		}
 	}

@@ -1,3 +1,3 @@
 #!/bin/sh
-# Says who it is. Each worker finds its rank and their number in its environment.
+# Prints the worker's rank and the number of workers, which Zorilla puts in the environment.
 echo "hello from worker $ZORILLA_RANK of $ZORILLA_SIZE on ${ZORILLA_HOSTNAME:-$(hostname)}"

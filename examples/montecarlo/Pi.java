@@ -3,14 +3,14 @@ import java.nio.file.Paths;
 import java.util.Locale;
 import java.util.SplittableRandom;
 
-/** Estimates pi: one worker's share of the points, thrown at random into the unit square. */
+/** Estimates pi from random points in the unit square. Each worker samples its share of the points. */
 public final class Pi {
     public static void main(String[] args) throws Exception {
         long points = args.length > 0 ? Long.parseLong(args[0]) : 10_000_000;
         int rank = Integer.parseInt(System.getenv("ZORILLA_RANK"));
         int size = Integer.parseInt(System.getenv("ZORILLA_SIZE"));
 
-        // Every rank has numbers of its own, and the same ones in each run.
+        // The rank is the seed, so each worker gets different numbers and runs are reproducible.
         SplittableRandom random = new SplittableRandom(rank);
         long mine = points / size + (rank < points % size ? 1 : 0);
         long inside = 0;

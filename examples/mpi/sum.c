@@ -1,5 +1,5 @@
-// Each rank adds its number to a vector that all share, and notes where it ran.
-// The argument is the vector's size in MB.
+// Sums a vector over all ranks with MPI_Allreduce. Each rank also writes its host's name to a file.
+// The optional argument is the vector's size in MB.
 #include <mpi.h>
 #include <stdio.h>
 #include <stdlib.h>

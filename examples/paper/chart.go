@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// nodesSVG draws the nodes over time.
+// nodesSVG returns a chart of the number of nodes over time.
 func (f *Figures) nodesSVG() string {
-	const width, height = 600, 300 // between the axes
+	const width, height = 600, 300 // the size of the plot area
 	seconds, nodes := max(1, f.Seconds*1.03), 1.0
 	for _, s := range f.NodesOverTime {
 		nodes = max(nodes, float64(s.Nodes)*1.1)
@@ -37,7 +37,7 @@ func (f *Figures) nodesSVG() string {
 	return b.String()
 }
 
-// tick returns a round distance for the marks on an axis.
+// tick returns a round interval for the tick marks on an axis of the given length.
 func tick(length float64) float64 {
 	step := math.Pow(10, math.Floor(math.Log10(length)))
 	if length < 4*step {

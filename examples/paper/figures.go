@@ -15,32 +15,33 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// Life is the time of one worker, from its request to join to its own end.
+// Life is the lifetime of one worker, from its request to join the pool until it exits or is killed.
 type Life struct {
 	Site          string
 	Joined, Ended time.Duration
 	Killed        bool
 }
 
-// Figures are what came of an experiment.
+// Figures are the results of an experiment.
 type Figures struct {
 	Experiment int     `json:"experiment"`
 	Scale      int     `json:"scale"`
 	Stretch    int     `json:"stretch"`
-	Seconds    float64 `json:"seconds"` // from the first worker's joining to the last one's end
+	Seconds    float64 `json:"seconds"` // from the first worker's join to the last worker's exit
 	Tasks      int     `json:"tasks"`
 	Killed     int     `json:"killed"`
-	// Efficiency is the time of the tasks whose results count, divided by cores x time of all lives.
+	// Efficiency is the total duration of the tasks whose results were used, divided by the sum of each
+	// worker's cores times its lifetime.
 	Efficiency    float64       `json:"efficiency"`
 	Paper         float64       `json:"paper_efficiency"`
-	Lost          int           `json:"lost"`       // tasks without the right result
-	Duplicated    int           `json:"duplicated"` // results that count a second time
+	Lost          int           `json:"lost"`       // the number of tasks without a correct result
+	Duplicated    int           `json:"duplicated"` // the number of extra results for tasks that already had one
 	Sites         []SiteFigures `json:"sites"`
 	NodesOverTime []Sample      `json:"nodes_over_time"`
 	Overlay       *sim.Overlay  `json:"-"`
 }
 
-// SiteFigures are those of a site that had workers.
+// SiteFigures are the results for one site that had workers.
 type SiteFigures struct {
 	Name       string  `json:"name"`
 	Nodes      int     `json:"nodes"`
@@ -48,14 +49,14 @@ type SiteFigures struct {
 	Efficiency float64 `json:"efficiency"`
 }
 
-// Sample says how many nodes work from a time on.
+// Sample is the number of working nodes from a point in time until the next sample.
 type Sample struct {
 	Seconds float64 `json:"seconds"`
 	Nodes   int     `json:"nodes"`
 }
 
-// Measure holds the leader's results against the trace, which was searched scale times. There is
-// at least one life.
+// Measure computes the figures of a run that searched the trace scale times. It checks the leader's
+// results against the trace. The map lives must not be empty.
 func (x *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []steal.Result) *Figures {
 	f := &Figures{Experiment: x.Number, Scale: scale, Stretch: x.Stretch, Paper: x.Paper, Tasks: scale * len(x.Tasks)}
 	f.Lost = f.Tasks
@@ -69,21 +70,21 @@ func (x *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []stea
 		}
 		seen[r.Task] = true
 	}
-	var allUsed, allHad time.Duration
+	var allUsed, allAvailable time.Duration
 	for _, s := range x.Sites {
-		var used, had time.Duration
+		var used, available time.Duration
 		nodes := 0
 		for id, l := range lives {
 			if l.Site == s.Name {
-				nodes, used, had = nodes+1, used+counted[id], had+time.Duration(s.Cores)*(l.Ended-l.Joined)
+				nodes, used, available = nodes+1, used+counted[id], available+time.Duration(s.Cores)*(l.Ended-l.Joined)
 			}
 		}
-		allUsed, allHad = allUsed+used, allHad+had
-		if had > 0 {
-			f.Sites = append(f.Sites, SiteFigures{s.Name, nodes, nodes * s.Cores, used.Seconds() / had.Seconds()})
+		allUsed, allAvailable = allUsed+used, allAvailable+available
+		if available > 0 {
+			f.Sites = append(f.Sites, SiteFigures{s.Name, nodes, nodes * s.Cores, used.Seconds() / available.Seconds()})
 		}
 	}
-	f.Efficiency = allUsed.Seconds() / allHad.Seconds()
+	f.Efficiency = allUsed.Seconds() / allAvailable.Seconds()
 	f.countNodes(slices.Collect(maps.Values(lives)))
 	return f
 }
@@ -106,9 +107,9 @@ func (f *Figures) countNodes(lives []*Life) {
 	}
 }
 
-// Recovery returns the nodes before the first loss, after it, and at most from then on, and how many
-// seconds it took to get there.
-func (f *Figures) Recovery() (before, after, again int, seconds float64) {
+// Recovery returns the number of nodes before the first loss, the number just after it, and the highest
+// number since. It also returns the seconds from the loss until that highest number was reached.
+func (f *Figures) Recovery() (before, after, recovered int, seconds float64) {
 	for i, drop := range f.NodesOverTime {
 		if drop.Nodes < before {
 			top := slices.MaxFunc(f.NodesOverTime[i:], func(a, b Sample) int { return a.Nodes - b.Nodes })
@@ -119,10 +120,10 @@ func (f *Figures) Recovery() (before, after, again int, seconds float64) {
 	return 0, 0, 0, 0
 }
 
-// String puts the paper's figures beside ours.
+// String returns a table that compares the figures with those of the paper.
 func (f *Figures) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "experiment %d at %d times the paper's size: %d tasks in %.1f s, their times stretched by %d\n", f.Experiment, f.Scale, f.Tasks, f.Seconds, f.Stretch)
+	fmt.Fprintf(&b, "experiment %d at %d times the paper's size: %d tasks in %.1f s, task durations multiplied by %d\n", f.Experiment, f.Scale, f.Tasks, f.Seconds, f.Stretch)
 	fmt.Fprintf(&b, "%-12s %6s %6s %11s   %s\n", "site", "nodes", "cores", "efficiency", "in the paper")
 	paper := make(map[string]string)
 	if f.Experiment == 1 {
@@ -138,15 +139,15 @@ func (f *Figures) String() string {
 		all.Nodes, all.Cores = all.Nodes+s.Nodes, all.Cores+s.Cores
 	}
 	row(all)
-	if before, after, again, seconds := f.Recovery(); f.Killed > 0 {
-		fmt.Fprintf(&b, "nodes: %d, then %d, and %d after %.1f s (in the paper: 40, 29, 40)\n", before, after, again, seconds)
+	if before, after, recovered, seconds := f.Recovery(); f.Killed > 0 {
+		fmt.Fprintf(&b, "nodes: %d, then %d, and %d after %.1f s (in the paper: 40, 29, 40)\n", before, after, recovered, seconds)
 	}
 	fmt.Fprintf(&b, "results: %d lost, %d counted twice\n", f.Lost, f.Duplicated)
 	return b.String()
 }
 
-// Draw writes the overlay (the paper's Figure 5) and the nodes over time (Figure 6) to a
-// directory, and returns the names of the files.
+// Draw writes two SVG files to dir, and returns their paths. They show the overlay network (the paper's
+// Figure 5) and the number of nodes over time (Figure 6).
 func (f *Figures) Draw(dir string) (overlay, nodes string, err error) {
 	base := filepath.Join(dir, fmt.Sprint("experiment", f.Experiment))
 	overlay, nodes = base+"-overlay.svg", base+"-nodes.svg"

@@ -1,11 +1,12 @@
 // Package paper repeats the two experiments of "Zorilla: a peer-to-peer middleware for real-world
 // distributed systems" (Drost et al., 2011, section 4).
 //
-// The one rule to know: workers do not compute. They sleep the times of a trace of the real solver,
-// stretched by one factor. Scheduling, pool and work stealing are the real code.
+// Workers do not compute. For each task they sleep for its duration in a trace of the real solver,
+// multiplied by a constant that is called the stretch. Scheduling, the pool and work stealing use the real
+// code.
 //
-// [Experiment.Simulate] runs one in the simulation. BenchmarkPaper of
-// launcher/e2e/numbers runs it on the testbed.
+// [Experiment.Simulate] runs an experiment in simulation. BenchmarkPaper in launcher/e2e/numbers runs it
+// on the testbed.
 package paper
 
 import (
@@ -15,42 +16,46 @@ import (
 	"github.com/zorilla-grid/zorilla/examples/paper/trace"
 )
 
-// DefaultStretch makes the first experiment last some three minutes.
+// DefaultStretch is the factor for task durations with which the first experiment lasts about three
+// minutes.
 const DefaultStretch = 50_000
 
-// Nearest is the cluster that the second experiment kills.
+// Nearest is the name of the cluster whose nodes the second experiment kills.
 const Nearest = "vu"
 
 // Site is a row of the paper's Table III.
 type Site struct {
 	Name         string
 	Middleware   string
-	Nodes, Cores int           // cores of each node
-	Home         time.Duration // the round trip from the desktop; the paper gives none
+	Nodes, Cores int           // Cores is per node
+	RTT          time.Duration // the round-trip time from the desktop; the paper gives none
 }
 
-// Experiment describes one of the two.
+// Experiment describes one of the paper's two experiments.
 type Experiment struct {
 	Number  int
 	Stretch int
 	Sites   []Site
-	Workers int           // one on a node
-	KillAt  time.Duration // after all workers have joined; 0: never
+	Workers int           // one per node
+	KillAt  time.Duration // the time from the last worker's join until Nearest is killed; 0 means never
 	Tasks   []trace.Task
 
-	// The paper's efficiency, and the least that we want.
+	// Paper is the efficiency that the paper reports, and Goal is the lowest efficiency that the tests
+	// accept.
 	Paper, Goal float64
 }
 
-// New returns the first experiment, on all 83 nodes, or the second, on 40 of which 11 are killed.
+// New returns experiment 1, which uses all 83 nodes, or experiment 2, which uses 40 nodes and kills 11 of
+// them. It returns an error for another number, or if stretch is not between 1 and 10,000,000.
 func New(number, stretch int) (*Experiment, error) {
 	if number != 1 && number != 2 {
-		return nil, fmt.Errorf("experiment %d: want 1 or 2", number)
+		return nil, fmt.Errorf("invalid experiment %d: must be 1 or 2", number)
 	}
 	if stretch < 1 || stretch > 10_000_000 {
-		return nil, fmt.Errorf("stretch %d: want 1 to 10000000", stretch)
+		return nil, fmt.Errorf("invalid stretch %d: must be between 1 and 10000000", stretch)
 	}
-	// A busy testbed adds some milliseconds to each round trip. VU must be the nearest all the same.
+	// A busy testbed adds a few milliseconds to each round trip. The times are far enough apart that VU is
+	// still the nearest cluster.
 	const ms = time.Millisecond
 	x := &Experiment{Number: number, Stretch: stretch, Tasks: trace.Tasks(stretch), Workers: 83, Paper: 0.87, Goal: 0.95, Sites: []Site{
 		{Nearest, "sge", 16, 4, ms / 2},
@@ -64,12 +69,12 @@ func New(number, stretch int) (*Experiment, error) {
 	}}
 	if number == 2 {
 		x.Sites[0].Nodes, x.Workers, x.Paper, x.Goal = 11, 40, 0.95, 0.97
-		x.KillAt = x.Work() / 400 // when 40 nodes have done about a third
+		x.KillAt = x.Work() / 400 // when 40 nodes have done about a third of the work
 	}
 	return x, nil
 }
 
-// Work returns the time of all tasks together.
+// Work returns the total duration of all tasks.
 func (x *Experiment) Work() (sum time.Duration) {
 	for _, t := range x.Tasks {
 		sum += t.Took

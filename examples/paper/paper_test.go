@@ -21,7 +21,7 @@ func check(t *testing.T, err error) {
 
 func TestExperiments(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine, and slow under the race detector")
+		t.Skip("uses only one goroutine, and is slow under the race detector")
 	}
 	t.Parallel()
 	for number := 1; number <= 2; number++ {
@@ -29,12 +29,12 @@ func TestExperiments(t *testing.T) {
 		check(t, err)
 		f, err := x.Simulate(1, 1, nil)
 		check(t, err)
-		before, after, again, _ := f.Recovery()
-		if f.Efficiency < x.Goal || f.Efficiency >= 1 || f.Lost+f.Duplicated > 0 || before != x.Workers || number == 2 && (after != 29 || again != 40) {
+		before, after, recovered, _ := f.Recovery()
+		if f.Efficiency < x.Goal || f.Efficiency >= 1 || f.Lost+f.Duplicated > 0 || before != x.Workers || number == 2 && (after != 29 || recovered != 40) {
 			t.Error(f)
 		}
 		if far := func(s SiteFigures) bool { return s.Name == "chicago" || s.Name == "amazon" }; number == 2 && slices.ContainsFunc(f.Sites, far) {
-			t.Errorf("the run takes far nodes while near ones are free:\n%v", f)
+			t.Errorf("the run used distant nodes although nearer ones were free:\n%v", f)
 		}
 		overlay, nodes, err := f.Draw(t.TempDir())
 		check(t, err)
@@ -46,7 +46,8 @@ func TestExperiments(t *testing.T) {
 	}
 }
 
-// Each of three sites is hit in turn, so the leader's is, and the deputy's.
+// Each fault is applied to each of three sites in turn, so that it also hits the sites of the leader and
+// the deputy.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	x, err := New(1, DefaultStretch)
@@ -67,24 +68,24 @@ func TestFaults(t *testing.T) {
 			s, err := x.newSimulation(1, 1, nil)
 			check(t, err)
 			s.session.After(x.Work()/24, func() { c.do(s, site.Name, x.Sites[(i+1)%3].Name) })
-			if f, err := s.play(); err != nil || f.Lost+f.Duplicated > 0 || f.Efficiency < c.efficiency {
+			if f, err := s.execute(); err != nil || f.Lost+f.Duplicated > 0 || f.Efficiency < c.efficiency {
 				t.Errorf("%s, at %s: %v\n%v", c.name, site.Name, err, f)
 			}
 		}
 	}
 }
 
-func TestMeasureSeesMistakes(t *testing.T) {
+func TestMeasureCountsLostAndDuplicateResults(t *testing.T) {
 	task := trace.Task{Value: 7, Took: time.Second}
 	x := Experiment{Sites: []Site{{Name: "a", Cores: 2}}, Tasks: []trace.Task{task, task, task}}
 	f := x.Measure(1, map[steal.ID]*Life{1: {Site: "a", Joined: time.Second, Ended: 3 * time.Second}},
 		[]steal.Result{{Value: 7, By: 1}, {Value: 7, By: 1}, {Task: 1, Value: -7, By: 1}})
 	if f.Lost != 2 || f.Duplicated != 1 || f.Efficiency != 0.25 {
-		t.Errorf("want 2 lost, 1 twice and 25 %%:\n%v", f)
+		t.Errorf("want 2 lost results, 1 duplicate and 25 %% efficiency, got:\n%v", f)
 	}
 }
 
-func TestTraceIsTheSolvers(t *testing.T) {
+func TestTraceMatchesSolver(t *testing.T) {
 	t.Parallel()
 	tasks, values := trace.Tasks(1), make(map[game.Position]int64)
 	for i, p := range trace.Board().Split(trace.Depth) {

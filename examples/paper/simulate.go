@@ -12,7 +12,8 @@ import (
 
 const (
 	maxScale = 100
-	// maxCopies bounds how often a larger world has each site; beyond that the sites grow.
+	// maxCopies limits the number of copies of each site in a scaled experiment. At larger scales, each
+	// copy gets more nodes.
 	maxCopies = 10
 )
 
@@ -23,14 +24,14 @@ type simulation struct {
 	seed    uint64
 	session *sim.Session
 	sites   []sim.Site
-	rows    map[string]Site // by the names of their copies
+	rows    map[string]Site // the paper's site for each name in sites
 	ids     map[wire.Attempt]steal.ID
 	workers map[steal.ID]*worker
 	lives   map[steal.ID]*Life
-	leader  *worker // that has terminated the pool
+	leader  *worker // the worker that terminated the pool
 }
 
-// worker does in the simulation what [steal.Run] does with sockets and threads.
+// worker is the simulated counterpart of [steal.Run].
 type worker struct {
 	*steal.Worker
 	Life
@@ -39,18 +40,20 @@ type worker struct {
 	stepAt  time.Duration
 }
 
-// Simulate runs the experiment with scale times the nodes and the tasks. Log may be nil.
+// Simulate runs the experiment with the numbers of nodes and tasks multiplied by scale, which must be
+// between 1 and 100. The function log may be nil. Simulate returns an error if the job does not finish or
+// violates an invariant of the simulation.
 func (x *Experiment) Simulate(scale int, seed uint64, log func(time.Duration, string)) (*Figures, error) {
 	s, err := x.newSimulation(scale, seed, log)
 	if err != nil {
 		return nil, err
 	}
-	return s.play()
+	return s.execute()
 }
 
 func (x *Experiment) newSimulation(scale int, seed uint64, log func(time.Duration, string)) (s *simulation, err error) {
 	if scale < 1 || scale > maxScale {
-		return nil, fmt.Errorf("scale %d: want 1 to %d", scale, maxScale)
+		return nil, fmt.Errorf("invalid scale %d: must be between 1 and %d", scale, maxScale)
 	}
 	s = &simulation{Experiment: x, scale: scale, seed: seed, rows: make(map[string]Site),
 		ids: make(map[wire.Attempt]steal.ID), workers: make(map[steal.ID]*worker), lives: make(map[steal.ID]*Life)}
@@ -62,14 +65,14 @@ func (x *Experiment) newSimulation(scale int, seed uint64, log func(time.Duratio
 				name = fmt.Sprint(name, "-", i)
 			}
 			s.rows[name] = row
-			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, RTT: row.Home})
+			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, RTT: row.RTT})
 		}
 	}
 	s.session, err = sim.NewSession(seed, s.sites, log)
 	return s, err
 }
 
-func (s *simulation) play() (*Figures, error) {
+func (s *simulation) execute() (*Figures, error) {
 	r := s.session.Run(s.scale*s.Workers, s.Work()/time.Duration(s.Workers)+5*time.Minute, s.start)
 	if len(r.Violations) > 0 || s.leader == nil {
 		return nil, fmt.Errorf("seed %d: the job's outcome is %s\n%s", s.seed, r.Jobs[0].Outcome, strings.Join(r.Violations, "\n"))
@@ -83,14 +86,14 @@ func (s *simulation) play() (*Figures, error) {
 func (s *simulation) start(p *sim.Process) {
 	row := s.rows[p.Site]
 	w := &worker{run: s, process: p, Life: Life{Site: row.Name, Joined: s.session.Now()}}
-	portAndSecret := strings.Repeat("x", 32) // as long as the real ones
+	portAndSecret := strings.Repeat("x", 32) // the same length as real data
 	p.Ask(wire.MembershipEvent{Kind: wire.MemberJoined, Host: fmt.Sprint("worker-", p.Member.Rank), Data: portAndSecret}, func(a wire.MembershipAnswer) {
 		if a.Refusal != 0 {
 			p.Exit(0)
 			return
 		}
 		id := steal.ID(a.Event)
-		w.Worker, p.OnEvents = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.hear
+		w.Worker, p.OnEvents = steal.New(id, s.scale*len(s.Tasks), row.Cores, s.seed), w.handleEvents
 		s.workers[id], s.lives[id] = w, &w.Life
 		p.Ask(wire.MembershipEvent{Kind: wire.MemberElected, Name: steal.Election}, nil)
 		if s.KillAt > 0 && len(s.workers) == s.scale*s.Workers {
@@ -113,7 +116,7 @@ func (s *simulation) kill(name string) {
 	}
 }
 
-func (w *worker) hear(first int, events []wire.MembershipEvent) {
+func (w *worker) handleEvents(first int, events []wire.MembershipEvent) {
 	s := w.run
 	for i, e := range events {
 		switch e.Kind {
@@ -139,7 +142,7 @@ func (w *worker) hear(first int, events []wire.MembershipEvent) {
 func (w *worker) step() {
 	s, p := w.run, w.process
 	now := s.session.Now()
-	w.Ended = now // so far
+	w.Ended = now // updated on each step
 	start, calls, next := w.Step(now)
 	for _, task := range start {
 		t := s.Tasks[task%len(s.Tasks)]
@@ -178,7 +181,7 @@ func (w *worker) call(c *steal.Call) {
 	var send func()
 	send = func() {
 		to := s.workers[c.To]
-		if to == nil { // it has not heard of its own joining yet, and takes the call then
+		if to == nil { // the receiver has not yet learned that it joined, so retry
 			if open {
 				w.process.After(20*time.Millisecond, send)
 			}

@@ -6,7 +6,7 @@ import java.nio.file.*;
 import java.util.Properties;
 import java.util.regex.*;
 
-/** A client of the pool, and a program that uses it: zorilla run -n 3 java Pool.java */
+/** A client for the pool, and an example of its use. To try it: zorilla run -n 3 java Pool.java */
 public class Pool {
     private final String url, token;
 
@@ -15,15 +15,15 @@ public class Pool {
         token = new String(Files.readAllBytes(Paths.get(tokenFile)), UTF_8);
     }
 
-    /** Returns the event that a request causes. A refusal is an exception that begins with its status. */
+    /** Sends a request and returns its event. If the pool rejects it, the exception's message starts with the HTTP status. */
     public String call(String request, String json) throws IOException {
         try (BufferedReader answer = open(request, json)) { return answer.readLine(); }
     }
 
-    /** Gives one event a line, until this member has left or the pool has terminated. */
+    /** Returns a reader with one event per line. It ends when this member has left or the pool has terminated. */
     public BufferedReader events(int after) throws IOException { return open("events?after=" + after, null); }
 
-    /** Returns a field of an event, or "". Properties reads the escapes of JSON, but for that of backspace. */
+    /** Returns a field of an event, or "". Properties decodes all JSON escapes except the one for backspace. */
     public static String field(String event, String name) throws IOException {
         Matcher m = Pattern.compile("[{,]\"" + name + "\":(?:(\\d+)|\"((?:[^\"\\\\]|\\\\.)*+))").matcher(event);
         if (!m.find()) return "";
@@ -49,10 +49,10 @@ public class Pool {
         BufferedReader events = pool.events(0);
         for (String e; (e = events.readLine()) != null; ) {
             String event = field(e, "event"), member = field(e, "member");
-            if (event.equals("closed")) pool.call("elect", "{\"name\": \"speaker\"}"); // all are there
-            if (event.matches("left|died")) System.out.println(me + " hears that " + member + " " + event);
-            if (event.equals("elected") && member.equals(me)) break; // it leaves, and the next one is elected
+            if (event.equals("closed")) pool.call("elect", "{\"name\": \"leader\"}"); // all workers have joined
+            if (event.matches("left|died")) System.out.println(me + " sees that " + member + " " + event);
+            if (event.equals("elected") && member.equals(me)) break; // exit, so the pool elects another worker
         }
-        System.out.println(me + " is the speaker");
+        System.out.println(me + " is the leader");
     }
 }

@@ -1,4 +1,4 @@
-"""A client of the pool, and a program that uses it: zorilla run -n 3 python3 pool.py"""
+"""A client for the pool, and an example of its use. To try it: zorilla run -n 3 python3 pool.py"""
 import json
 import os
 import urllib.request
@@ -10,7 +10,7 @@ class Pool:
             self.url, self.headers = url, {"Authorization": "Bearer " + f.read()}
 
     def call(self, request, **fields):
-        """Returns the event that a request causes. A refusal raises HTTPError."""
+        """Sends a request and returns the event that it caused. Raises HTTPError if the pool rejects it."""
         with self._open(request, json.dumps(fields).encode()) as answer:
             return json.load(answer)
 
@@ -27,10 +27,10 @@ if __name__ == "__main__":
     pool = Pool(os.environ["ZORILLA_POOL"], os.environ["ZORILLA_POOL_TOKEN_FILE"])
     me = pool.call("join", closed=True)["member"]
     for e in pool.events():
-        if e["event"] == "closed":  # all are there
-            pool.call("elect", name="speaker")
+        if e["event"] == "closed":  # all workers have joined
+            pool.call("elect", name="leader")
         elif e["event"] == "elected" and e["member"] == me:
-            print(me, "is the speaker")
-            break  # it leaves, and the next one is elected
+            print(me, "is the leader")
+            break  # this worker exits, so the pool elects another
         elif e["event"] in ("left", "died"):
-            print(me, "hears that", e["member"], e["event"])
+            print(me, "sees that", e["member"], e["event"])

@@ -1,22 +1,24 @@
 #!/bin/sh
-# ray.sh COMMAND...: every worker becomes a Ray node. Worker 0 is the head, and runs COMMAND.
+# usage: ray.sh COMMAND...
+#
+# Starts a Ray node in every Zorilla worker. Worker 0 is the head node, and runs COMMAND.
 address() { awk -v rank="$1" '$1 == rank {print $2}' "$ZORILLA_HOSTS"; }
-: "${ZORILLA_HOSTS:?run it with zorilla run -n 2 or more}"
+: "${ZORILLA_HOSTS:?start this script with zorilla run -n N, where N is at least 2}"
 head=$(address 0) port=${MASTER_PORT:-6379}
 listens() { python3 -c "import socket; socket.create_connection(('$head', $port))" 2>/dev/null; }
-start() { # one at a time on a host, or two nodes choose the same names for their sockets
+start() { # the lock prevents two nodes on one host from choosing the same socket names
 	flock -o "$temp/start.lock" ray start --node-ip-address "$(address "$ZORILLA_RANK")" --num-cpus "${THREADS:-1}" \
 		--min-worker-port 0 --max-worker-port 0 --disable-usage-stats "$@" >&2 && return
 	tail "$temp"/session_latest/logs/*.err >&2
 	exit 1
 }
-# Ray uses the head's path for temporary files on all nodes, and wants it short.
+# Ray uses the head node's path for temporary files on all nodes, and that path must be short.
 temp=/tmp/ray-$(echo "$ZORILLA_JOB" | cut -c1-12)
 if ln -sT "${TMPDIR:-$PWD}" "$temp" 2>/dev/null; then
 	trap 'rm -f "$temp"' EXIT
 	trap 'exit 143' TERM
 fi
-[ -n "$(find "$temp" -prune -user "$(id -u)")" ] || { echo "$temp is not yours" >&2; exit 1; }
+[ -n "$(find "$temp" -prune -user "$(id -u)")" ] || { echo "$temp is not owned by the current user" >&2; exit 1; }
 
 if [ "$ZORILLA_RANK" = 0 ]; then
 	start --head --port "$port" --temp-dir "$temp" --include-dashboard false

@@ -1,7 +1,7 @@
-"""How large does an epidemic get? Prints the share of people that it reaches.
+"""Simulates an epidemic, and prints the fraction of people who were infected.
 
-A thousand people meet others by chance. One has the illness, and passes it on to
-about --r0 others before being well again. With luck it ends soon; so one run tells little.
+A thousand people meet at random, and one of them is ill. Each ill person infects about --r0
+others and then recovers. An epidemic can end early by chance, so the results vary widely.
 """
 
 import argparse

@@ -8,5 +8,5 @@ results = {}
 with open(sys.argv[1], newline="") as table:
     for task in csv.DictReader(table):
         results.setdefault(task["r0"], []).append(float(task["result"]))
-for r0, shares in results.items():
-    print(r0, round(statistics.mean(shares), 2))
+for r0, fractions in results.items():
+    print(r0, round(statistics.mean(fractions), 2))

@@ -1,4 +1,4 @@
-"""Fits a line to noisy points, and prints its slope, which is 2 but for the noise."""
+"""Fits a line to noisy points, and prints its slope, which would be 2 without the noise."""
 
 import sys
 

@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/examples/firstcapture/game"
 )
 
-// captured reports whether a stone of a colour has no way to an empty point, on a board of 3 x 3
-// as it is written.
+// captured reports whether a group of the given colour has no liberty. The board has 3 by 3 points, in the
+// format of Parse.
 func captured(board []byte, colour byte) bool {
 	var free func(at, seen int) bool
 	free = func(at, seen int) bool {
@@ -26,8 +26,8 @@ func captured(board []byte, colour byte) bool {
 	return false
 }
 
-// byTheRules is a solver that shares no code with the real one.
-func byTheRules(board []byte, me, other byte) game.Value {
+// referenceSolve is a solver that shares no code with the real one.
+func referenceSolve(board []byte, me, other byte) game.Value {
 	v := game.Value{Positions: 1}
 	for at := range board {
 		if board[at] != '.' {
@@ -36,7 +36,7 @@ func byTheRules(board []byte, me, other byte) game.Value {
 		if board[at] = me; captured(board, other) {
 			v.Win, v.Positions = true, v.Positions+1
 		} else if !captured(board, me) {
-			next := byTheRules(board, other, me)
+			next := referenceSolve(board, other, me)
 			v.Win, v.Positions = v.Win || !next.Win, v.Positions+next.Positions
 		}
 		board[at] = '.'
@@ -44,7 +44,7 @@ func byTheRules(board []byte, me, other byte) game.Value {
 	return v
 }
 
-func TestEverySmallPosition(t *testing.T) {
+func TestSolveMatchesReferenceOnSmallBoards(t *testing.T) {
 	for n := range 19683 { // 3 to the 9th
 		board := []byte(".../.../...")
 		for i := range 9 {
@@ -57,16 +57,16 @@ func TestEverySmallPosition(t *testing.T) {
 		if err != nil || strings.Count(string(board), ".") > 5 {
 			continue
 		}
-		if want := byTheRules(board, 'x', 'o'); p.Solve() != want || p.Fold(2, game.Position.Solve) != want {
-			t.Fatalf("%s: %v, divided %v, want %v", board, p.Solve(), p.Fold(2, game.Position.Solve), want)
+		if want := referenceSolve(board, 'x', 'o'); p.Solve() != want || p.Fold(2, game.Position.Solve) != want {
+			t.Fatalf("%s: Solve = %v, Fold = %v, want %v", board, p.Solve(), p.Fold(2, game.Position.Solve), want)
 		}
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidBoards(t *testing.T) {
 	for _, text := range []string{"", "../.", ".?.", "........", "./././././././."} {
 		if _, err := game.Parse(text); err == nil {
-			t.Errorf("%q is taken for a board", text)
+			t.Errorf("Parse(%q) succeeded, want an error", text)
 		}
 	}
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// ID names a member by the number of the event in which it joined. 0 is nobody.
+// ID identifies a member by the sequence number of its join event. Zero means no member.
 type ID int32
 
-// Range is the tasks from First to before End.
+// Range is the tasks from First up to, but not including, End.
 type Range struct{ First, End int }
 
 // Result is the outcome of one task.
@@ -22,16 +22,16 @@ type Result struct {
 	By    ID
 }
 
-// Kind tells messages apart.
+// Kind is the type of a [Message].
 type Kind int
 
 // The kinds of messages.
 const (
-	Reply      Kind = iota // to any other, with the tasks that were stolen
-	StealAhead             // all cores of the thief are still busy
+	Reply      Kind = iota // the reply to any request; contains the stolen tasks, if any
+	StealAhead             // a steal by a thief whose cores are all still busy
 	Steal
-	ReportPart // more results follow
-	Report     // with the tasks that the sender holds
+	ReportPart // a partial report; more results follow
+	Report     // a report that also lists the tasks that the sender holds
 )
 
 // Message is a request or a reply. On a socket it is one line of decimal numbers:
@@ -55,9 +55,10 @@ func (m Message) String() string {
 	return string(b)
 }
 
-var errMessage = errors.New("the line is no message about this job's tasks")
+var errMessage = errors.New("invalid message from another worker")
 
-// parseMessage reads a message about so many tasks.
+// parseMessage parses one line. It returns errMessage if the line is malformed or has a task number that
+// is not below tasks.
 func parseMessage(line string, tasks int) (m Message, err error) {
 	var n []int64
 	for word := range strings.FieldsSeq(line) {

@@ -16,16 +16,17 @@ import (
 // Election is the name of the leader's election in the pool.
 const Election = "leader"
 
-// Program is what the workers compute.
+// Program describes the work to distribute. Its tasks are numbered from 0 to Tasks-1.
 type Program struct {
 	Tasks int
-	// Joined is called when this worker has joined, and returns how many tasks it runs at a time.
+	// Joined is called when this worker has joined the pool. It returns the number of tasks to run at a
+	// time.
 	Joined func(jel.Event) (cores int)
-	// Solve runs a task, on a goroutine of its own.
+	// Solve runs one task. Each call is made on its own goroutine.
 	Solve func(task int) (value int64, took time.Duration)
 }
 
-// member is a [Worker] with a pool, sockets and threads.
+// member connects a [Worker] to a pool, sockets and goroutines.
 type member struct {
 	Program
 	pool    *jel.Pool
@@ -33,16 +34,16 @@ type member struct {
 	began   time.Time
 	caller  caller
 	running sync.WaitGroup
-	changed chan struct{} // holds one: the worker wants a Step
+	changed chan struct{} // signals that the worker needs a Step; has capacity 1
 
 	mu     sync.Mutex
 	worker *Worker
 	peers  map[ID]peer
 }
 
-// Run works as a member of the pool until all tasks are done. It returns their results on the one
-// worker that has terminated the pool, and [jel.ErrTerminated] on all others. It does not wait for
-// a task that another worker has finished first.
+// Run joins the pool and works until all tasks are done. It returns the results on the worker that
+// terminates the pool, and [jel.ErrTerminated] on all others. It does not wait for a running task that
+// another worker has already finished.
 func Run(ctx context.Context, pool *jel.Pool, p Program) ([]Result, error) {
 	m := &member{Program: p, pool: pool, began: time.Now(), changed: make(chan struct{}, 1), peers: make(map[ID]peer),
 		caller: caller{tasks: p.Tasks, idle: make(map[ID]*conn)}}
@@ -77,7 +78,7 @@ func Run(ctx context.Context, pool *jel.Pool, p Program) ([]Result, error) {
 	}
 }
 
-// update changes the worker, and has its next step taken.
+// update calls change with the lock held, and schedules the next step.
 func (m *member) update(change func(now time.Duration)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -118,13 +119,13 @@ func (m *member) accept(ctx context.Context, l net.Listener, secret string) erro
 	for {
 		c, err := l.Accept()
 		if err != nil {
-			return fmt.Errorf("take calls of other workers: %w", err)
+			return fmt.Errorf("accept connections from other workers: %w", err)
 		}
 		m.running.Go(func() { newConn(ctx, c).serve(secret, m.Tasks, answer) })
 	}
 }
 
-// follow runs for leader, and tells the worker who is there until the pool ends.
+// follow enters the leader election, and passes membership events to the worker until the pool terminates.
 func (m *member) follow(ctx context.Context) error {
 	if _, err := m.pool.Elect(ctx, Election); err != nil {
 		return err
@@ -153,5 +154,5 @@ func (m *member) follow(ctx context.Context) error {
 			}
 		})
 	}
-	return errors.New("the pool has given this worker up")
+	return errors.New("the pool has removed this worker")
 }

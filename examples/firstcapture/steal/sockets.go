@@ -14,29 +14,29 @@ import (
 
 const (
 	maxLine = 16 << 20
-	maxIdle = 128 // connections that are kept for the next call
+	maxIdle = 128 // the most idle connections that are cached for reuse
 )
 
-// peer is a member as it has joined: its data are "PORT SECRET". Other users can reach that port,
-// so a connection begins with the secret on a line.
+// peer describes another member, whose join event has the data "PORT SECRET". Other users of the host can
+// reach that port, so each connection must start with a line that contains the secret.
 type peer struct {
 	id              ID
 	near            bool
 	address, secret string
 }
 
-// conn carries one request at a time, and its reply.
+// conn is a connection between two members. It carries one request and its reply at a time.
 type conn struct {
 	net.Conn
 	lines *bufio.Scanner
 	stop  func() bool
 }
 
-// newConn wraps a connection, which ends with ctx.
+// newConn wraps c, and closes it when ctx is done.
 func newConn(ctx context.Context, c net.Conn) *conn {
 	lines := bufio.NewScanner(c)
 	lines.Buffer(nil, maxLine)
-	lines.Split(func(data []byte, _ bool) (int, []byte, error) { return bufio.ScanLines(data, false) }) // no half lines
+	lines.Split(func(data []byte, _ bool) (int, []byte, error) { return bufio.ScanLines(data, false) }) // drop an unterminated last line
 	return &conn{c, lines, context.AfterFunc(ctx, func() { c.Close() })}
 }
 
@@ -56,23 +56,23 @@ func (c *conn) read(tasks int) (Message, error) {
 func (c *conn) serve(secret string, tasks int, answer func(Message) Message) {
 	defer c.close()
 	late := time.AfterFunc(Timeout, c.close)
-	said := make([]byte, len(secret)+1)
-	if _, err := io.ReadFull(c, said); !late.Stop() || err != nil || subtle.ConstantTimeCompare(said, []byte(secret+"\n")) != 1 {
+	received := make([]byte, len(secret)+1)
+	if _, err := io.ReadFull(c, received); !late.Stop() || err != nil || subtle.ConstantTimeCompare(received, []byte(secret+"\n")) != 1 {
 		return
 	}
 	for m, err := c.read(tasks); err == nil; m, err = c.read(tasks) {
-		fmt.Fprintln(c, answer(m)) // the next read tells of an error
+		fmt.Fprintln(c, answer(m)) // the next read reports a failure
 	}
 }
 
-// caller makes calls from any goroutine.
+// caller sends requests to other members. It is safe for concurrent use.
 type caller struct {
 	tasks int
 	mu    sync.Mutex
 	idle  map[ID]*conn
 }
 
-// call returns the reply, or nil.
+// call sends m to p and returns the reply, or nil if the call fails or times out.
 func (k *caller) call(ctx context.Context, p peer, m Message) *Message {
 	c := k.swap(p.id, nil)
 	if c == nil {
@@ -84,7 +84,7 @@ func (k *caller) call(ctx context.Context, p peer, m Message) *Message {
 		fmt.Fprintln(c, p.secret)
 	}
 	defer time.AfterFunc(Timeout, c.close).Stop()
-	fmt.Fprintln(c, m) // the read tells of an error
+	fmt.Fprintln(c, m) // the read below reports a failure
 	reply, err := c.read(k.tasks)
 	if err != nil {
 		c.close()
@@ -96,7 +96,8 @@ func (k *caller) call(ctx context.Context, p peer, m Message) *Message {
 	return &reply
 }
 
-// swap keeps a connection to a member, or none, and returns the one that is not kept any more.
+// swap replaces the cached connection to a member with c, which may be nil. It returns the connection that
+// the caller now owns: the previous one, or c if the cache is full.
 func (k *caller) swap(id ID, c *conn) *conn {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -7,32 +7,36 @@ import (
 	"time"
 )
 
-// Timeout is how long a call may take.
+// Timeout limits the duration of a call to another member.
 const Timeout = 10 * time.Second
 
 const (
 	reportEvery = time.Second
-	maxResults  = 10_000 // in one report
-	// loanTime is how long a victim still reports stolen tasks as its own: the thief's report may be late.
+	maxResults  = 10_000 // the most results in one report
+	// loanTime is how long a victim continues to report stolen tasks as its own, because the thief's
+	// report may be late.
 	loanTime = 5 * time.Second
-	// The holder of missing tasks may only be late, and would search them a second time. So the leader takes them
-	// after maxDoubts audits, or when the members hold no more than fewTasks each.
-	maxDoubts = 30
-	fewTasks  = 32
+	// A task may seem to be missing only because its holder's report is late. To avoid running such a task
+	// twice, the leader queues missing tasks only after maxFailedAudits audits, or when the members hold
+	// at most fewTasks tasks each on average.
+	maxFailedAudits = 30
+	fewTasks        = 32
 
-	// The pause after a steal that got nothing doubles between these bounds.
+	// After each failed steal, the pause before the next one doubles. It starts at firstPause, and is at
+	// most nearPause within a site and farPause between sites.
 	firstPause = 10 * time.Millisecond
 	nearPause  = 250 * time.Millisecond
 	farPause   = time.Second
 )
 
-// A Call is a request to another member. [Worker.Returned] ends it.
+// A Call is a request to another member. Pass its outcome to [Worker.Returned].
 type Call struct {
 	To      ID
 	Message Message
 }
 
-// A Worker decides what one member does. After any other method its caller calls [Worker.Step].
+// A Worker makes the decisions of one member. Call [Worker.Step] after every other method that changes it.
+// A Worker is not safe for concurrent use.
 type Worker struct {
 	me, leader   ID
 	tasks, cores int
@@ -41,27 +45,28 @@ type Worker struct {
 
 	queue   []Range
 	running []int
-	loans   []loan // the oldest first
+	loans   []loan // oldest first
 
-	results []Result // one for each task in done; only grows
+	results []Result // one for each task in done; append-only
 	done    taskSet
 
 	reportTo ID
-	reported int // results that reportTo has
+	reported int // the number of results that reportTo has acknowledged
 	report   *Call
 	reportAt time.Duration
 
-	held   map[ID][]Range // by the reports since the last audit
-	doubts int            // audits in a row that have found tasks missing
-	// The newest member that the pool has told of, and the newest that has called.
-	told, caller ID
+	held         map[ID][]Range // the tasks of each member, from the reports since the last audit
+	failedAudits int            // consecutive audits that found missing tasks
+	// newestMember is the highest ID that the pool has announced, and newestCaller is the highest ID that
+	// has sent a request.
+	newestMember, newestCaller ID
 }
 
-// thief steals from a group of members, one at a time.
+// thief steals from a group of members, with one request in flight at a time.
 type thief struct {
-	victims         []ID // ascending
-	call            *Call
-	at, pause, most time.Duration
+	victims             []ID // in ascending order
+	call                *Call
+	at, pause, maxPause time.Duration
 }
 
 type loan struct {
@@ -69,13 +74,14 @@ type loan struct {
 	until time.Duration
 }
 
-// taskSet has a bit for each task. It is sparse: only the leader has most of them.
+// taskSet is a set of task numbers. It is a sparse bitmap, because most workers know only a few of the
+// results.
 type taskSet map[int]uint64
 
 func (s taskSet) add(task int)      { s[task/64] |= 1 << (task % 64) }
 func (s taskSet) has(task int) bool { return s[task/64]>>(task%64)&1 != 0 }
 
-// firstMissing returns the first task from one on that is not in the set.
+// firstMissing returns the lowest number that is at least task and is not in the set.
 func (s taskSet) firstMissing(task int) int {
 	for ; ; task += 64 - task%64 {
 		if missing := ^s[task/64] >> (task % 64); missing != 0 {
@@ -84,15 +90,16 @@ func (s taskSet) firstMissing(task int) int {
 	}
 }
 
-// New returns a worker that knows nobody.
+// New returns a worker that runs up to cores tasks at a time, and knows no other member yet.
 func New(me ID, tasks, cores int, seed uint64) *Worker {
 	return &Worker{me: me, tasks: tasks, cores: cores, rand: rand.New(rand.NewPCG(seed, uint64(me))),
-		near: thief{most: nearPause}, far: thief{most: farPause}, done: make(taskSet), held: make(map[ID][]Range)}
+		near: thief{maxPause: nearPause}, far: thief{maxPause: farPause}, done: make(taskSet), held: make(map[ID][]Range)}
 }
 
-// Add tells of a member that has joined, or is alive again; near means at this site.
+// Add records that a member has joined or is alive again. The argument near is true if the member is at
+// this worker's site.
 func (w *Worker) Add(id ID, near bool) {
-	w.told = max(w.told, id)
+	w.newestMember = max(w.newestMember, id)
 	t := &w.far
 	if near {
 		t = &w.near
@@ -102,7 +109,8 @@ func (w *Worker) Add(id ID, near bool) {
 	}
 }
 
-// Remove tells of a member that has left, has died, or may be dead. Its tasks are searched again.
+// Remove records that a member has left, has died, or may be dead. The leader will run that member's tasks
+// again.
 func (w *Worker) Remove(id ID) {
 	delete(w.held, id)
 	for _, t := range []*thief{&w.near, &w.far} {
@@ -115,7 +123,7 @@ func (w *Worker) Remove(id ID) {
 	}
 }
 
-// Elect tells of each leader that the pool has had, in turn.
+// Elect records a new leader. It must be called for every leader that the pool has had, in order.
 func (w *Worker) Elect(id ID) {
 	if w.leader == 0 && id == w.me && w.tasks > 0 {
 		w.queue = []Range{{0, w.tasks}}
@@ -123,18 +131,19 @@ func (w *Worker) Elect(id ID) {
 	w.leader = id
 }
 
-// Results returns one result for each task, once this worker is the leader and has them all.
+// Results returns the known results. They are complete when this worker is the leader and has one result
+// for each task.
 func (w *Worker) Results() (_ []Result, complete bool) {
 	return w.results, w.leader == w.me && len(w.results) == w.tasks
 }
 
-// Finished takes the result of a task that Step has started.
+// Finished records the result of a task that [Worker.Step] returned.
 func (w *Worker) Finished(r Result) {
 	w.running = slices.DeleteFunc(w.running, func(task int) bool { return task == r.Task })
 	r.By = w.me
 	w.record(r)
 	if len(w.queue) == 0 {
-		w.reportAt, w.near.at = 0, 0 // it may have been the last task of all
+		w.reportAt, w.near.at = 0, 0 // report now, in case this was the job's last task
 	}
 }
 
@@ -147,7 +156,7 @@ func (w *Worker) record(r Result) {
 
 // Answer returns the reply to another member's request.
 func (w *Worker) Answer(now time.Duration, m Message) Message {
-	w.caller = max(w.caller, m.From)
+	w.newestCaller = max(w.newestCaller, m.From)
 	for _, r := range m.Results {
 		w.record(r)
 	}
@@ -170,7 +179,7 @@ func count(ranges []Range) (tasks int) {
 	return tasks
 }
 
-// give takes n tasks from the end of the queue.
+// give removes n tasks from the end of the queue, records them as loans, and returns them.
 func (w *Worker) give(now time.Duration, n int) (given []Range) {
 	for n > 0 {
 		last := &w.queue[len(w.queue)-1]
@@ -185,7 +194,7 @@ func (w *Worker) give(now time.Duration, n int) (given []Range) {
 	return given
 }
 
-// Returned takes the reply to a call, or nil when the call has failed.
+// Returned records the reply to a call. The reply is nil if the call failed.
 func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 	if reply != nil {
 		w.queue = append(w.queue, reply.Ranges...)
@@ -194,7 +203,7 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 		if t.call != c {
 			continue
 		}
-		t.pause = min(max(2*t.pause, firstPause), t.most)
+		t.pause = min(max(2*t.pause, firstPause), t.maxPause)
 		if len(w.queue) > 0 {
 			t.pause = 0
 		}
@@ -212,7 +221,7 @@ func (w *Worker) Returned(now time.Duration, c *Call, reply *Message) {
 	}
 }
 
-// Step returns the tasks to start, the calls to make, and when it wants to be called again.
+// Step returns the tasks to start, the calls to make, and the time at which to call Step again.
 func (w *Worker) Step(now time.Duration) (start []int, calls []*Call, next time.Duration) {
 	if w.leader == w.me {
 		w.audit(now)
@@ -277,7 +286,8 @@ func (w *Worker) beginReport(now time.Duration) *Call {
 	return w.report
 }
 
-// holds returns the tasks that this worker answers for.
+// holds returns the tasks that this worker is responsible for: those that are queued, running or recently
+// stolen from it.
 func (w *Worker) holds(now time.Duration) []Range {
 	held := slices.Clone(w.queue)
 	for _, task := range w.running {
@@ -290,10 +300,11 @@ func (w *Worker) holds(now time.Duration) []Range {
 	return held
 }
 
-// audit takes the tasks that are neither done nor held, when it knows all members and they have reported anew.
+// audit queues the tasks that are neither done nor held. It does nothing unless this worker knows all
+// members and each has reported since the last audit.
 func (w *Worker) audit(now time.Duration) {
 	others := len(w.near.victims) + len(w.far.victims)
-	if w.caller > w.told || len(w.held) < others || others == 0 && len(w.queue) > 0 {
+	if w.newestCaller > w.newestMember || len(w.held) < others || others == 0 && len(w.queue) > 0 {
 		return
 	}
 	held := append(w.holds(now), Range{w.tasks, w.tasks})
@@ -306,13 +317,14 @@ func (w *Worker) audit(now time.Duration) {
 	}
 	clear(w.held)
 	missing := w.missing(held)
-	w.doubts++
-	if len(missing) == 0 || w.doubts >= maxDoubts || count(held) <= fewTasks*(others+1) {
-		w.queue, w.doubts = append(w.queue, missing...), 0
+	w.failedAudits++
+	if len(missing) == 0 || w.failedAudits >= maxFailedAudits || count(held) <= fewTasks*(others+1) {
+		w.queue, w.failedAudits = append(w.queue, missing...), 0
 	}
 }
 
-// missing returns the tasks before the last of some ranges that are in none, and not done.
+// missing returns the tasks that are neither done nor in a range of held. It considers only tasks below
+// the start of the last range, and sorts held.
 func (w *Worker) missing(held []Range) (missing []Range) {
 	slices.SortFunc(held, func(a, b Range) int { return a.First - b.First })
 	task := 0

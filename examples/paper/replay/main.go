@@ -1,10 +1,11 @@
-// Command replay is the worker of the paper's experiments on the testbed. It is firstcapture, but it
-// sleeps the time that each task took in the trace.
+// Command replay is the worker for the paper's experiments on the testbed. It works like firstcapture, but
+// instead of solving a task it sleeps for the task's duration in the trace.
 //
 //	replay STRETCH SITE=CORES...
 //
-// It prints when it joins and when it ends, how much too long it has slept, and the time of its tasks.
-// The leader writes the results that count to results.json.
+// It prints a line when it joins the pool and a line when it ends. The second line includes the total time
+// that it overslept and the total duration of its tasks. The leader writes the final results to
+// results.json.
 package main
 
 import (

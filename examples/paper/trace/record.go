@@ -1,6 +1,7 @@
 //go:build ignore
 
-// Record prints trace.txt. A position's time is the least of some searches: others were disturbed.
+// Record prints the contents of trace.txt. It solves each position three times and records the shortest
+// duration, to reduce the effect of other load on the machine.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package trace holds one search of the real solver: the value of each task, and its time.
+// Package trace contains a recorded search of the real solver: the value and the duration of each task.
 package trace
 
 import (
@@ -13,17 +13,17 @@ import (
 // Depth is the number of moves after which each position is a task.
 const Depth = 5
 
-// Board returns the crosscut with which First Capture Go usually begins.
+// Board returns the usual opening position of First Capture Go, which is called the crosscut.
 func Board() game.Position {
 	p, err := game.Parse("..../.xo./.ox./....")
 	if err != nil {
-		panic(err) // a constant
+		panic(err) // the board is a constant
 	}
 	return p
 }
 
-// recorded has a value and nanoseconds for each task whose position no earlier task has.
-// "go run record.go" prints it.
+// recorded has a line for each distinct position, in the order of the tasks, with the position's
+// value and its duration in nanoseconds. "go run record.go" prints it.
 //
 //go:embed trace.txt
 var recorded string
@@ -34,14 +34,14 @@ type Task struct {
 	Took  time.Duration
 }
 
-// Tasks returns the tasks, with their times multiplied by stretch.
+// Tasks returns the tasks of the search, with their durations multiplied by stretch.
 func Tasks(stretch int) (tasks []Task) {
 	lines, known := strings.NewReader(recorded), make(map[game.Position]Task)
 	for _, p := range Board().Split(Depth) {
 		t, ok := known[p]
 		if !ok {
 			if _, err := fmt.Fscanln(lines, &t.Value, &t.Took); err != nil {
-				panic(err) // the file is part of the program
+				panic(err) // the file is embedded, so it cannot be invalid
 			}
 			t.Took *= time.Duration(stretch)
 			known[p] = t
