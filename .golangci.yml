@@ -18,7 +18,7 @@ linters:
   settings:
     errcheck:
       exclude-functions:
-        # The file may be gone already.
+        # The file may already have been removed.
         - os.Remove
         - os.RemoveAll
         - (*os.Root).Remove

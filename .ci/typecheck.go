@@ -1,6 +1,6 @@
-// Typecheck checks the types of this module's packages without compiling anything. Its arguments
-// are those of go list. Of other modules it reads only the declarations. With GOOS set, it
-// checks the files of another system in seconds, where compiling them takes minutes.
+// Typecheck type-checks this module's packages without compiling them. It takes the arguments
+// of go list. In other modules it checks only the declarations. With GOOS set, it checks the
+// files for another operating system in seconds, whereas compiling them takes minutes.
 package main
 
 import (
@@ -47,7 +47,8 @@ func main() {
 	}
 }
 
-// Import returns a package that p imports: go list names those first.
+// Import returns a package that p imports. That package is already checked, because go list
+// prints dependencies first.
 func (p listed) Import(path string) (*types.Package, error) {
 	return checked[cmp.Or(p.ImportMap[path], path)], nil
 }

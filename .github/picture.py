@@ -2,12 +2,12 @@
 # requires-python = ">=3.9"
 # dependencies = ["pyte", "rich"]
 # ///
-"""Runs a command in a terminal of its own and draws how that looked, as SVG.
+"""Runs a command in a pseudo-terminal and saves a screenshot as SVG.
 
     uv run .github/picture.py live.svg zorilla run --array 1-300 python3 sim.py {}
 
-The picture is the last screen on which the live view was, so it shows what a user sees
-a moment before the end. --at SECONDS takes the one of that moment.
+The screenshot is the last screen that contained the live view, just before the run ended.
+With --at SECONDS, it is the screen at that time instead.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from rich.console import Console
 from rich.style import Style
 from rich.text import Text
 
-LIVE = re.compile(r"\d+:\d\d ")  # begins the live view
+LIVE = re.compile(r"\d+:\d\d ")  # matches the first line of the live view
 COLOURS = {"default": None, "brown": "yellow"}
 
 
@@ -45,10 +45,10 @@ def main():
 
 
 def watch(command, width, height, at):
-    """Returns the lines of the chosen screen, and how the command ended."""
+    """Returns the lines of the chosen screen, and the command's wait status."""
     child, terminal = pty.fork()
     if child == 0:
-        time.sleep(0.1)  # until the terminal has its size
+        time.sleep(0.1)  # wait for the parent to set the terminal's size
         os.execvp(command[0], command)
     fcntl.ioctl(terminal, termios.TIOCSWINSZ, struct.pack("HHHH", height, width, 0, 0))
     screen = pyte.Screen(width, height)
@@ -57,7 +57,7 @@ def watch(command, width, height, at):
     while True:
         try:
             data = os.read(terminal, 1 << 16)
-        except OSError:  # the other end is closed
+        except OSError:  # the command has closed the terminal
             break
         if not data:
             break
@@ -69,7 +69,7 @@ def watch(command, width, height, at):
 
 
 def styled(screen):
-    """Copies a screen, with its colours."""
+    """Returns the lines of a screen, with their colours."""
     lines = []
     for y in range(screen.lines):
         line = Text()

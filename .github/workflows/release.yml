@@ -1,5 +1,5 @@
-# A tag such as v1.2.3 becomes a release: the program for each platform, with the pilots
-# for all sites inside, as archives and as Python wheels.
+# Pushing a tag such as v1.2.3 publishes a release. The release has the program for each platform,
+# as an archive and as a Python wheel. Each program contains the pilots for all architectures.
 name: release
 on:
   push:
@@ -22,7 +22,7 @@ jobs:
         env: {GH_TOKEN: "${{ github.token }}"}
       - uses: actions/upload-artifact@v4
         with: {name: wheels, path: "${{ runner.temp }}/dist/*.whl"}
-  # This job runs only if the repository's variable confirms that it owns the Python package's name.
+  # This job runs only if the variable PYTHON_PACKAGE confirms that the project owns the name on PyPI.
   wheels:
     if: vars.PYTHON_PACKAGE == 'zorilla-grid'
     needs: build
