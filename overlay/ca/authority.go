@@ -37,7 +37,7 @@ type issuer struct {
 	cert    *x509.Certificate
 	key     ed25519.PrivateKey
 	clock   clock
-	warrant []byte // the CA's warrant for a hub's signer; nil for the CA itself
+	warrant []byte // the CA's signed permission for a hub to admit pilots; nil if the issuer is the CA itself
 }
 
 // NewAuthority creates the CA of a session. Its certificates expire after validity at the latest. Zero
@@ -153,8 +153,8 @@ func (a *Authority) Identity(role wire.Role, site string) (*Identity, error) {
 	return newIdentity(key, []*x509.Certificate{leaf}, a.issuer.cert, a.issuer.clock.now(), a.issuer.prove(pub, role, site, a.session))
 }
 
-// Signer returns a signer that uses the CA's key to admit nodes of any role and site. It presents id,
-// which must belong to this session, to joining nodes.
+// Signer returns a [Signer] that uses the CA's key to admit nodes of any role and site. The Signer
+// authenticates itself to joining nodes as id, which must belong to this session.
 func (a *Authority) Signer(id *Identity) *Signer {
 	return newSigner(id, a.issuer, nil)
 }
@@ -181,7 +181,8 @@ func (i issuer) node(pub ed25519.PublicKey, role wire.Role, site string, session
 	}, pub)
 }
 
-// hub certifies a hub's second key as a signer of its own site's pilots.
+// hub issues the intermediate certificate with which a hub admits pilots of its own site. Pub is the hub's
+// signing key, which is separate from its node key.
 func (i issuer) hub(pub ed25519.PublicKey, site string, session wire.SessionID) (*x509.Certificate, error) {
 	end := i.clock.now().Add(HubValidity)
 	if end.After(i.cert.NotAfter) {

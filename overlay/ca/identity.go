@@ -81,7 +81,7 @@ func (c clock) now() time.Time {
 	return c.ca.Add(max(passed, 0))
 }
 
-// nodeURI and roleURI are the two names in a node's certificate.
+// nodeURI and roleURI return the two URIs in a node's certificate, which give the node's ID and its role.
 func nodeURI(site string, session wire.SessionID, id wire.NodeID) *url.URL {
 	return &url.URL{Scheme: "zorilla", Host: hostOf(site, session), Path: "/node/" + id.String()}
 }
@@ -210,8 +210,8 @@ func (id *Identity) Verify(cs tls.ConnectionState, protocol string) (Member, err
 	return verify(cs.PeerCertificates, id.ca, id.Session, id.Now())
 }
 
-// newIdentity completes an identity from the chain and the proof that a signer
-// sent.
+// newIdentity builds a node's identity from its key, and from the certificate chain and proof of
+// membership that it received when it was admitted.
 func newIdentity(key ed25519.PrivateKey, chain []*x509.Certificate, ca *x509.Certificate, at time.Time, proof []byte) (*Identity, error) {
 	session, err := sessionOf(ca)
 	if err != nil {

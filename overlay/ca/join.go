@@ -17,16 +17,16 @@ import (
 
 // Protocols of the TLS connection of a join (ALPN).
 const (
-	JoinProtocol     = "zorilla-join/1"          // served by any signer
+	JoinProtocol     = "zorilla-join/1"          // served by any node that admits others: a launcher or a hub
 	LauncherProtocol = "zorilla-join-launcher/1" // served only by the session's launcher
 )
 
 // JoinRequest holds the parameters of a join, which a process reads from its boot file.
 type JoinRequest struct {
-	Pin        Pin    // pin of the session's CA
+	Pin        Pin    // digest of the public key of the session's CA
 	Token      string // the token's name
 	Secret     []byte // the token's secret
-	WantSigner bool   // request a signer for pilots of the node's own site; for hubs only
+	WantSigner bool   // request a certificate with which the node can admit pilots of its own site; for hubs only
 	ByLauncher bool   // only the launcher may admit this node: it joins at a public hub
 	// Renew, if not nil, is an identity whose key is reused, so that the node keeps its ID. It is used to
 	// get a new certificate before the old one expires. A renewal uses up one of the token's joins only at
@@ -80,7 +80,7 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	c := tls.Client(raw, &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{protocol},
-		InsecureSkipVerify: true, // verified against the pin instead
+		InsecureSkipVerify: true, // VerifyConnection checks the peer against the pinned CA key instead
 		VerifyConnection:   func(cs tls.ConnectionState) error { return verifySigner(cs, req.Pin, protocol) },
 	})
 	if err := c.HandshakeContext(ctx); err != nil {

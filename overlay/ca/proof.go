@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A proof of membership is a compact form of a certificate that fits in a card. It has one of two layouts:
+// A proof of membership is a compact form of a certificate. It fits in a [wire.Card], a node's signed
+// description of itself. It has one of two layouts, with sizes in bytes:
 //
 //	key (32) expires (8) signature (64)                 by the session's CA
 //	key (32) expires (8) signature (64)                 by a hub for its site,
@@ -24,8 +25,8 @@ const (
 	memberSize  = warrantSize
 )
 
-// Domain separators prevent these signatures from being valid for any other purpose, and a member's proof
-// from being used as a signer's warrant.
+// These prefixes of the signed bytes (domain separators) make a signature valid for one purpose only. For
+// example, a node's proof of membership cannot be used as a hub's permission to admit pilots.
 const (
 	memberDomain  = "zorilla member 1\x00"
 	warrantDomain = "zorilla signer 1\x00"
@@ -69,7 +70,8 @@ func (i issuer) prove(pub ed25519.PublicKey, role wire.Role, site string, sessio
 	return append(p, i.warrant...)
 }
 
-// warrantFor creates the warrant with which nodes verify proofs issued by a hub's signer.
+// warrantFor creates a warrant: the CA's signed permission for the hub with the signing key pub to admit
+// pilots to a site. Other nodes need it to verify the proofs of membership that the hub issues.
 func (i issuer) warrantFor(pub ed25519.PublicKey, site string, session wire.SessionID, until time.Time) []byte {
 	end := uint64(until.Unix())
 	return appendProof(nil, pub, end, ed25519.Sign(i.key, warrantBytes(session, site, end, pub)))
@@ -81,8 +83,8 @@ func appendProof(b []byte, pub ed25519.PublicKey, end uint64, signature []byte) 
 	return append(b, signature...)
 }
 
-// Proof returns the node's proof of membership, for its cards. The caller must not modify it. A renewed
-// identity has a different proof.
+// Proof returns the node's proof of membership, a compact certificate that is sent with the messages that
+// the node signs. The caller must not modify it. A renewed identity has a different proof.
 func (id *Identity) Proof() []byte { return id.proof }
 
 func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
@@ -92,8 +94,8 @@ func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
 	return nil
 }
 
-// verifyProof returns the key that a card's proof binds to its identity, role and site, and the expiry
-// time of the proof.
+// verifyProof verifies the proof of membership in a node's card. It returns the public key that the proof
+// certifies for the card's ID, role and site, and the expiry time of the proof.
 func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error) {
 	refuse := func(why string) (ed25519.PublicKey, uint64, error) {
 		return nil, 0, fmt.Errorf("%w: membership proof of node %s: %s", ErrUntrusted, c.ID.Short(), why)
@@ -141,17 +143,19 @@ func splitProof(b []byte) (key ed25519.PublicKey, end uint64, signature []byte) 
 	return b[:k:k], binary.BigEndian.Uint64(b[k:]), b[k+8 : warrantSize]
 }
 
-// checkProof verifies that the identity's proof is valid and belongs to it.
+// checkProof verifies that the identity's proof of membership is valid and was issued for this identity.
 func (id *Identity) checkProof() error {
 	_, _, err := id.verifyProof(&wire.Card{ID: id.ID, Role: id.Role, Site: id.Site, Proof: id.proof})
 	return err
 }
 
-// maxCachedProofs limits the size of each of the two generations in a Verifier's cache.
+// maxCachedProofs limits the entries in each of the two maps, current and old, in which a Verifier caches
+// proofs of membership.
 const maxCachedProofs = 256
 
-// A Verifier verifies cards. It caches valid proofs, because nodes often sign new cards with the
-// same proof. It is not safe for concurrent use.
+// A Verifier verifies cards, the signed descriptions that nodes publish of themselves. It caches valid
+// proofs of membership, because nodes often sign new cards with the same proof. It is not safe for
+// concurrent use.
 type Verifier struct {
 	id           *Identity
 	current, old map[proofDigest]cachedProof
@@ -166,15 +170,15 @@ type cachedProof struct {
 	end uint64 // expiry, in seconds of the CA's time
 }
 
-// Verifier returns a verifier of cards of the identity's session.
+// Verifier returns a [Verifier] for the signatures of nodes in the identity's session.
 func (id *Identity) Verifier() *Verifier {
 	return &Verifier{id: id, current: make(map[proofDigest]cachedProof)}
 }
 
-// Verify reports whether the card's subject has signed the bytes, which are the card's
-// [wire.Card.AppendSigned], and is a member of the session in the card's role and site at the
-// CA's current time. A pilot may have been admitted by a hub of its own site, other nodes only by
-// the CA. Verify checks at most three signatures.
+// Verify reports whether the node that card c describes has signed the bytes, which are the card's
+// [wire.Card.AppendSigned], and is a member of the session in the card's role and site at the CA's current
+// time. A pilot may have been admitted by a hub of its own site, other nodes only by the CA. Verify checks
+// at most three signatures.
 func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	name := proofName(c)
 	known, ok := v.current[name]
@@ -194,7 +198,8 @@ func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	return verifySigned(known.key[:], c, signed) == nil
 }
 
-// cache stores a valid proof. When the current generation is full, it replaces the previous one.
+// cache stores a valid proof of membership. When the map v.current is full, it replaces v.old and a new
+// map is started.
 func (v *Verifier) cache(name proofDigest, known cachedProof) {
 	if len(v.current) >= maxCachedProofs {
 		v.current, v.old = make(map[proofDigest]cachedProof), v.current
@@ -210,7 +215,8 @@ func proofName(c *wire.Card) proofDigest {
 	return sha256.Sum256(append(b, c.Proof...))
 }
 
-// checkWarrant verifies that the CA has signed a warrant, and that it is for the hub's signing key pub.
+// checkWarrant verifies that the CA has signed a hub's permission to admit pilots, and that the permission
+// is for the hub's signing key pub.
 func (id *Identity) checkWarrant(warrant []byte, pub ed25519.PublicKey) error {
 	authority, _ := id.ca.PublicKey.(ed25519.PublicKey)
 	if len(warrant) != warrantSize || len(authority) != ed25519.PublicKeySize {

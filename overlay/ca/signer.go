@@ -22,7 +22,7 @@ import (
 // reason.
 var ErrRefused = errors.New("refused")
 
-// Limits of joins.
+// Limits of joins, the handshakes in which new nodes get their certificates.
 const (
 	JoinTimeout = 10 * time.Second // timeout for a whole join
 	MaxJoins    = 64               // concurrent joins per signer, and per hub that relays them
@@ -40,9 +40,9 @@ type Signer struct {
 
 // credentials are the key and certificates of a signer. They are immutable.
 type credentials struct {
-	id           *Identity // presented to joining nodes
+	id           *Identity // the identity with which the signer authenticates itself to joining nodes
 	issuer       issuer
-	intermediate *x509.Certificate // a hub's intermediate; nil for the CA
+	intermediate *x509.Certificate // a hub's intermediate CA certificate; nil if the signer is the session's CA
 }
 
 func newSigner(id *Identity, by issuer, own *x509.Certificate) *Signer {
@@ -61,7 +61,8 @@ func (s *Signer) credentials() credentials {
 	return s.current
 }
 
-// Renew replaces the signer's credentials with those of a newer signer. The tokens remain.
+// Renew replaces the signer's key and certificates with those of a newer signer. The join tokens that it
+// accepts do not change.
 func (s *Signer) Renew(newer *Signer) {
 	creds := newer.credentials()
 	s.mu.Lock()
@@ -199,7 +200,8 @@ func requestedKey(der []byte) (ed25519.PublicKey, error) {
 	return pub, nil
 }
 
-// joinProof ties a token's secret to one TLS session.
+// joinProof returns an HMAC that proves knowledge of a join token's secret, and is valid only in this TLS
+// session.
 func joinProof(secret []byte, cs tls.ConnectionState) ([]byte, error) {
 	exported, err := cs.ExportKeyingMaterial("EXPORTER-zorilla-join", nil, 32)
 	if err != nil {

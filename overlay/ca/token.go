@@ -8,14 +8,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Token admits up to Joins nodes. The token alone determines their role and site.
+// A Token is a named secret with which up to Joins nodes can join the session. The token alone determines
+// their role and site.
 type Token struct {
 	Name    string // public; 1 to 64 bytes
 	Secret  []byte // 16 to 64 bytes
 	Role    wire.Role
 	Site    string
-	Joins   int       // total number of nodes admitted; joining again with the same key does not count
-	Expires time.Time // in the CA's time; zero means valid as long as the signer
+	Joins   int       // number of nodes that the token may admit; joining again with the same key does not count
+	Expires time.Time // when the token expires, in the CA's time; zero means valid as long as the signer
 
 	admitted map[wire.NodeID]struct{} // nodes admitted so far; at most the initial value of Joins
 }

@@ -11,17 +11,17 @@ import (
 // Limits of a Board.
 const (
 	MaxOpen   = 1024 // maximum number of adverts
-	MaxOwn    = 256  // maximum number of adverts of one primary
-	MaxClosed = 1024 // maximum number of tombstones; the oldest are evicted
+	MaxOwn    = 256  // maximum number of adverts from one job-managing node (primary)
+	MaxClosed = 1024 // maximum number of ended jobs that are remembered; the oldest are evicted
 )
 
-// Board holds the newest advert of every job that a node knows to be open, and
-// tombstones of closed ones. The zero Board is empty.
+// Board holds the newest advert (request for slots) of every job that a node knows to be open, and a
+// record (tombstone) of each job that has ended. The zero Board is empty.
 type Board struct {
-	entries []boardEntry // by age of the job, oldest first
-	closed  []tombstone  // tombstones; a ring buffer once it is full
+	entries []boardEntry // adverts of the open jobs, oldest job first
+	closed  []tombstone  // jobs that have ended; a ring buffer once it is full
 	oldest  int          // index of the oldest entry of closed, once it is full
-	order   uint64       // the latest Order seen
+	order   uint64       // the highest Advert.Order seen or assigned; it orders jobs by age
 }
 
 type boardEntry struct {
@@ -29,15 +29,15 @@ type boardEntry struct {
 	expires time.Duration
 }
 
-// A tombstone records that a primary has announced the end of a job. It includes the primary, so that a node
-// cannot close another node's job.
+// A tombstone records that the node that manages a job (its primary) has announced the job's end. It
+// includes the primary, so that a node cannot close another node's job.
 type tombstone struct {
 	job     wire.JobID
 	primary wire.NodeID
 }
 
-// Post stores an advert and reports whether it is new and should be forwarded. An advert that is not
-// renewed within its job's lease expires.
+// Post stores a job's request for slots, and reports whether it is new and should be forwarded. An advert
+// that is not renewed within its job's lease expires.
 func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	b.order = max(b.order, ad.Order)
 	if !b.IsNew(ad) {
@@ -61,7 +61,7 @@ func (b *Board) IsNew(ad *wire.Advert) bool {
 	}
 	old := b.Advert(ad.Job)
 	if old != nil && (old.Mandate.ForSite() || ad.Mandate.ForSite()) && (old.Primary != ad.Primary || old.Order != ad.Order) {
-		return true // a manager takes over the job or hands it back
+		return true // a hub takes over the management of the job, or returns it to the launcher
 	}
 	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
@@ -71,8 +71,8 @@ func compareAge(a, b *wire.Advert) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), a.Job.Compare(b.Job))
 }
 
-// Close replaces the advert of a primary's job by a tombstone. It returns false if the tombstone already
-// exists.
+// Close records that a job managed by the node primary has ended, and removes the job's advert. It returns
+// false if the end was already recorded.
 func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	if b.Closed(job, primary) {
 		return false
@@ -87,14 +87,14 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	return true
 }
 
-// Withdraw removes the advert of a primary's job.
+// Withdraw removes a job's advert, if the node primary has posted it.
 func (b *Board) Withdraw(job wire.JobID, primary wire.NodeID) {
 	if i := b.index(job); i >= 0 && b.entries[i].ad.Primary == primary {
 		b.entries = slices.Delete(b.entries, i, i+1)
 	}
 }
 
-// Closed reports whether there is a tombstone for a primary's job.
+// Closed reports whether the node primary, which manages a job, is known to have ended that job.
 func (b *Board) Closed(job wire.JobID, primary wire.NodeID) bool {
 	return slices.Contains(b.closed, tombstone{job, primary})
 }
@@ -130,8 +130,8 @@ func (b *Board) Open(max int) []*wire.Advert {
 // Len returns how many jobs are known to be open.
 func (b *Board) Len() int { return len(b.entries) }
 
-// NextOrder returns the Order for a newly submitted job. It is higher than every Order that the node has
-// seen.
+// NextOrder returns the [wire.Advert] Order, which ranks jobs by age, for a newly submitted job. It is
+// higher than every Order that the node has seen.
 func (b *Board) NextOrder() uint64 {
 	b.order++
 	return b.order
@@ -162,7 +162,7 @@ func (b *Board) Next() (time.Duration, bool) {
 	return next, true
 }
 
-// countByPrimary counts the adverts of a primary.
+// countByPrimary counts the adverts of the jobs that the node primary manages.
 func (b *Board) countByPrimary(primary wire.NodeID) int {
 	n := 0
 	for _, p := range b.entries {

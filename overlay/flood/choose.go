@@ -9,16 +9,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits that bound the run time of Choose to tens of milliseconds for 64 workers among thousands of
-// places.
+// Limits that bound the run time of Choose to tens of milliseconds for 64 workers among thousands of hubs.
 const (
-	maxCentres = 512 // places tried as the centre of a set
-	maxStarts  = 8   // best initial sets that are then improved
-	maxNearby  = 128 // places near a centre that an improvement may use
-	maxSwaps   = 256 // moves for each initial set
+	maxCentres = 512 // hubs tried as the centre of a placement of workers
+	maxStarts  = 8   // number of initial placements, the best ones, that are then improved
+	maxNearby  = 128 // hubs near the centre to which an improvement may move workers
+	maxSwaps   = 256 // moves of one worker to another hub, for each initial placement
 )
 
-// unknownRTT is the assumed round-trip time to a place without a coordinate.
+// unknownRTT is the assumed round-trip time to a hub without a network coordinate.
 const unknownRTT = 500 * time.Millisecond
 
 // A Place is a hub with its pilots. Depending on its use, Workers is the number of workers that fit there
@@ -26,12 +25,12 @@ const unknownRTT = 500 * time.Millisecond
 type Place struct {
 	Hub        wire.NodeID
 	Site       string
-	Coordinate *wire.Coordinate // nil if unknown
+	Coordinate *wire.Coordinate // the hub's network coordinate; nil if unknown
 	Links      []wire.HubLink   // measured links to other hubs, sorted by ID
 	Workers    int
 }
 
-// Between estimates the round-trip time between workers of two places.
+// Between estimates the round-trip time between a worker at hub a and a worker at hub b.
 func Between(a, b *Place) time.Duration {
 	switch {
 	case a.Hub == b.Hub || a.Site != "" && a.Site == b.Site:
@@ -54,10 +53,10 @@ func Between(a, b *Place) time.Duration {
 // have more.
 const fewLinks = 4
 
-// relayed returns the round-trip time over the best common neighbour of two places, if one of them is
-// behind a firewall. Otherwise it returns 0. Their traffic takes that route. Their coordinates are
-// unreliable because they are based on too few links: two sites that are equally far from the launcher may
-// appear close to each other.
+// relayed returns the round-trip time between two hubs over their best common neighbour, if one of the two
+// is behind a firewall. Otherwise it returns 0. Traffic between such hubs takes that route. Their
+// coordinates are unreliable because they are based on too few links: two sites that are equally far from
+// the launcher may appear close to each other.
 func relayed(a, b *Place) (best time.Duration) {
 	if len(b.Links) < len(a.Links) {
 		a, b = b, a
@@ -145,13 +144,14 @@ func centres(places, existing []Place, want int) []int {
 	return list
 }
 
-// A placeDistance is the index of a place and its distance in milliseconds.
+// A placeDistance is the index of a [Place] and its distance from the centre of a placement, in
+// milliseconds.
 type placeDistance struct {
 	place    int
 	distance float64
 }
 
-// nearest returns up to limit places that have room, sorted by distance from centre.
+// nearest returns up to limit hubs that have free slots, sorted by distance from the hub places[centre].
 func nearest(buf []placeDistance, places []Place, centre, limit int) []placeDistance {
 	list := buf[:0]
 	for i := range places {
@@ -179,14 +179,14 @@ func nearest(buf []placeDistance, places []Place, centre, limit int) []placeDist
 	return list
 }
 
-// A placement is a placement of workers around a centre that is being improved.
+// A placement is a candidate assignment of workers to the hubs (places) around one central hub.
 type placement struct {
-	indexes  []int       // indexes of the places that the set may use
-	capacity []int       // capacity of each place, in workers
-	assigned []int       // workers assigned to each place
-	distance [][]float64 // distance between each pair of places, in milliseconds
-	sums     []float64   // total distance from each place to all workers, including existing ones
-	fixed    []float64   // total distance from each place to the existing workers
+	indexes  []int       // indexes of the hubs that the placement may use, in the list given to Choose
+	capacity []int       // number of workers that fit at each hub
+	assigned []int       // number of workers assigned to each hub
+	distance [][]float64 // distance between each pair of hubs, in milliseconds
+	sums     []float64   // total distance from each hub to all of the job's workers, including existing ones
+	fixed    []float64   // total distance from each hub to the workers that the job already has
 }
 
 func newPlacement(places, existing []Place, centre, want int) *placement {
@@ -231,7 +231,7 @@ func (s *placement) add(i, workers int) {
 	}
 }
 
-// improve moves workers until no move gains anything.
+// improve moves workers between hubs until no move reduces the total distance, at most maxSwaps times.
 func (s *placement) improve() {
 	for range maxSwaps {
 		from, to, gain := -1, -1, 1e-6

@@ -50,8 +50,8 @@ func HasTimeFor(needs *wire.Requirements, left time.Duration) bool {
 	return needs.Walltime == 0 || left == 0 || left >= needs.Walltime
 }
 
-// RoundTimeLeft rounds the remaining time of slots down for a table. It uses two steps for each doubling,
-// so that the table rarely changes.
+// RoundTimeLeft rounds down the remaining time of slots for a hub's table of free slots. It uses two steps
+// for each doubling, so that the table rarely changes.
 func RoundTimeLeft(left time.Duration) time.Duration {
 	if left == 0 {
 		return 0
@@ -66,8 +66,8 @@ func AcceptsPlatform(needs *wire.Requirements, platform string) bool {
 	return len(needs.Platforms) == 0 || slices.Contains(needs.Platforms, platform)
 }
 
-// Fit estimates how many workers with the given requirements fit in the free slots of a table. It is an
-// estimate because one worker cannot use free slots of different pilots.
+// Fit estimates how many workers with the given requirements fit in the free slots that a hub reports in
+// t. It is an estimate because one worker cannot use free slots of different pilots.
 func Fit(t *wire.Table, needs *wire.Requirements) int {
 	total := 0
 	for i := range t.Classes {
@@ -85,8 +85,8 @@ func Fit(t *wire.Table, needs *wire.Requirements) int {
 	return min(total, wire.MaxRanks)
 }
 
-// RoundOffer returns an offer as it is published in a table. Memory and disk are rounded down by at most an
-// eighth, so that similar hosts fall into one class.
+// RoundOffer returns a pilot's resources as a hub publishes them in its table of free slots. Memory and
+// disk are rounded down by at most an eighth, so that similar hosts share one entry (class) of the table.
 func RoundOffer(o wire.Offer) wire.Offer {
 	o.Memory, o.Disk = round(o.Memory), round(o.Disk)
 	return o

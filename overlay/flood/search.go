@@ -10,35 +10,36 @@ import (
 
 // Timeouts and sizes of a Search.
 const (
-	RingFirst = 8  // hubs in the first ring; a session with no more is searched all at once
+	RingFirst = 8  // number of nearest hubs that a search asks first; a session with no more hubs is searched all at once
 	fewPilots = 64 // up to this many pilots can all be asked for each job
 
-	maxRounds       = 3                       // rounds of asking hubs with known free slots before the advert is opened
-	roundTimeout    = 1500 * time.Millisecond // timeout of a round, in addition to the longest round trip
-	ringTimeout     = 500 * time.Millisecond  // timeout of a ring, in addition to the longest round trip
-	findTimeout     = time.Second             // timeout for a pilot's hub to return its tables
+	maxRounds       = 3                       // rounds of asking hubs with known free slots, before the search also includes other hubs
+	roundTimeout    = 1500 * time.Millisecond // timeout for the hubs asked in one round to supply slots, in addition to the longest round trip
+	ringTimeout     = 500 * time.Millisecond  // time before a search widens to more distant hubs, in addition to the longest round trip
+	findTimeout     = time.Second             // timeout for a pilot's hub to send the requested tables of free slots
 	workersPerSpare = 16                      // one spare worker is requested for every workersPerSpare workers
 )
 
-// A Search is the state of a primary's search for one job's slots.
+// A Search is the state of the search for one job's slots. It runs on the node that manages the job (the
+// primary).
 //
 // The search first asks hubs that are known to have free slots. It picks hubs whose pilots are close
 // together, and asks for a few more slots than needed.
 //
 // If slots are still missing, it searches in growing rings around the primary, nearest hubs first, as in
 // the iterative flooding of the original system (Drost et al., Zorilla, section 3.3). Each ring extends
-// the previous one, so no hub is searched twice. If the tables show that there are not enough slots, it
-// instead advertises everywhere at once, so that the job is in every pilot's queue.
+// the previous one, so no hub is searched twice. If the hubs' tables of free slots show that there are not
+// enough, it instead advertises the job everywhere at once, so that the job is in every pilot's queue.
 type Search struct {
 	rounds   int
 	requests []hubRequest
-	deadline time.Duration // deadline of the current round, ring or request for tables
+	deadline time.Duration // when the search stops waiting for slots from the hubs asked last, or for tables of free slots
 
-	found   bool // the primary is a pilot, and its hub has returned the tables
+	found   bool // this node is a pilot, and its hub has sent the requested tables of free slots
 	finding bool
-	opened  []wire.NodeID // the frontier: hubs where the advert is open, in the order reached
-	claimed int           // workers claimed since the search opened
-	flooded bool          // the advert is open everywhere
+	opened  []wire.NodeID // hubs that store the job's request for slots (the frontier), in the order reached
+	claimed int           // number of workers for which pilots have offered slots in this search
+	flooded bool          // the job's request for slots is sent to all nodes
 }
 
 type hubRequest struct {
@@ -52,16 +53,17 @@ type hubRequest struct {
 type View struct {
 	Tables          *Tables
 	IgnoreFreeSlots bool // ignore the reported free slots, and search in rings
-	Stale           bool // other jobs take and free slots faster than the tables are updated
+	Stale           bool // other jobs take and free slots faster than the hubs' reports of free slots are updated
 	Needs           *wire.Requirements
-	Existing        []Place                              // where the job has workers or claims already
+	Existing        []Place                              // hubs at which the job already has workers or reserved slots
 	Links           func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
-	From            Place                                // location of the primary
-	NeedsTables     bool                                 // the tables must be requested from the primary's hub; see Step.Find
+	From            Place                                // location of the node that manages the job
+	NeedsTables     bool                                 // the tables of free slots must be requested from this node's hub; see Step.Find
 }
 
-// shouldFlood reports whether the advert should go to all nodes at once. Asking where a stale table shows free
-// slots costs a whole round, and gains nothing when there are no places to choose among.
+// shouldFlood reports whether the job's request for slots should go to all nodes at once. Asking a hub
+// whose report of free slots is stale costs a whole round, and gains nothing when there are no hubs to
+// choose among.
 func (v *View) shouldFlood(want int) bool {
 	choice := v.Tables.Len() > 1 && (want > 1 || len(v.Existing) > 0)
 	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
@@ -69,16 +71,16 @@ func (v *View) shouldFlood(want int) bool {
 
 // A Step is the action that a search requests next.
 type Step struct {
-	To         []wire.Ask    // send the advert to these hubs
-	Flood      bool          // send the advert to all nodes instead
-	Find       bool          // ask the node's hub for tables, and call Found
-	Spare      int           // number of workers to accept claims for beyond those wanted
+	To         []wire.Ask    // send the job's request for slots (advert) to these hubs
+	Flood      bool          // send the job's request for slots to all nodes, and ignore To
+	Find       bool          // ask this node's hub for the tables of free slots, and call Search.Found when they arrive
+	Spare      int           // number of extra workers, beyond those the job needs, for which slots may be accepted
 	Until      time.Duration // when to call Next again with a new advert; 0 means when the job changes
-	Distrusted []wire.NodeID // hubs that this step distrusted for the first time
+	Distrusted []wire.NodeID // hubs newly found to supply fewer slots than they report
 }
 
-// Open reports whether the advert is open anywhere, in which case its recipients must be notified of
-// changes.
+// Open reports whether any hub stores the job's request for slots (advert). If so, the recipients must be
+// notified when the request changes.
 func (s *Search) Open() bool { return s.flooded || len(s.opened) > 0 }
 
 // Next returns the next step for a job that needs want more workers. Call it for every new state of the
@@ -96,7 +98,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		return step
 	}
 	if v.Needs != nil && len(v.Needs.Sites) > 0 {
-		s.flooded = true // the tables do not show the site of each pilot
+		s.flooded = true // ask all nodes, because the tables of free slots do not show the site of each pilot
 	}
 	if s.flooded {
 		step.Flood = true
@@ -131,14 +133,15 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	return step
 }
 
-// Found records that the node's hub has returned its tables.
+// Found records that this node's hub has sent the requested tables of free slots (see Step.Find), so the
+// search can continue.
 func (s *Search) Found() {
 	if s.finding {
 		s.found, s.finding, s.deadline = true, false, 0
 	}
 }
 
-// Claimed records that slots for a number of workers were claimed at a hub.
+// Claimed records that pilots of a hub have offered slots for a number of workers.
 func (s *Search) Claimed(hub wire.NodeID, workers int) {
 	s.claimed += workers
 	for i := range s.requests {
@@ -148,8 +151,9 @@ func (s *Search) Claimed(hub wire.NodeID, workers int) {
 	}
 }
 
-// endRound ends a round. It distrusts, for a while, each hub that supplied less than half of the requested
-// workers but still reports room for the rest. It returns the hubs that are distrusted for the first time.
+// endRound ends a round of asking hubs for slots. It distrusts, for a while, each hub that supplied less
+// than half of the requested workers but still reports room for the rest. It returns the hubs that are
+// distrusted for the first time.
 func (s *Search) endRound(now time.Duration, v View) []wire.NodeID {
 	var distrusted []wire.NodeID
 	for _, a := range s.requests {
@@ -182,7 +186,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	}
 	spare := min(freeWorkers-want, (want+workersPerSpare-1)/workersPerSpare)
 	if want < workersPerSpare/2 {
-		spare = 0 // a missing claim costs only one more round, which no gang waits long for
+		spare = 0 // ask for no spare slots: a missing slot costs only one more round, which is a short delay for a small job
 	}
 	counts := Choose(places, v.Existing, want+spare)
 	if counts == nil {
@@ -202,8 +206,8 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	return true
 }
 
-// ring adds the nearest remaining hubs to the frontier. It estimates how many are needed from the claims
-// so far, but at most doubles the frontier.
+// ring widens the search to the nearest hubs that it has not reached yet. It estimates how many are needed
+// from the slots offered so far, but at most doubles the number of hubs reached.
 func (s *Search) ring(now time.Duration, want int, v View) Step {
 	places := v.Tables.Places(now, v.Needs)
 	places = slices.DeleteFunc(places, func(p Place) bool { return slices.Contains(s.opened, p.Hub) })
@@ -230,7 +234,8 @@ func (s *Search) ring(now time.Duration, want int, v View) Step {
 	return step
 }
 
-// frontier returns the hubs where the advert is open, or nil if it is open everywhere.
+// frontier returns the hubs that store the job's request for slots, or nil if the request is sent to all
+// nodes.
 func (s *Search) frontier() []wire.Ask {
 	if s.flooded {
 		return nil

@@ -11,11 +11,11 @@ import (
 // Limits of a Seen.
 const (
 	MaxSeen = 4096            // maximum number of adverts; the oldest are evicted
-	seenTTL = 2 * time.Minute // longer than any advert is in transit
+	seenTTL = 2 * time.Minute // how long a job's request for slots is remembered; longer than any is in transit
 )
 
-// A Query is a 128-bit identifier of one state of one job's advert. All copies of that advert have the
-// same Query, whatever route they take.
+// A Query is a 128-bit identifier of one version of a job's request for slots (advert). All copies of that
+// advert have the same Query, whatever route they take.
 type Query [16]byte
 
 // QueryOf returns the Query of an advert.

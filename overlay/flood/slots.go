@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// OfferTimeout is how long slots stay offered without an answer.
+// OfferTimeout is how long a pilot reserves the slots that it has offered to a job, if it gets no answer.
 const OfferTimeout = 5 * time.Second
 
 // A State is the allocation state of a slot.
@@ -17,8 +17,8 @@ type State uint8
 // The states of a slot.
 const (
 	Free      State = iota // not reserved
-	Offered                // a claim for the slot has been sent
-	Held                   // reserved by a primary that is gathering a gang
+	Offered                // offered to a job, which has not answered yet
+	Held                   // reserved for a job that is collecting slots for workers that must start together
 	Committed              // assigned to a worker
 	Withheld               // reserved for the machine's owner
 )
@@ -32,13 +32,13 @@ func (s State) String() string {
 type Claim struct {
 	Job      wire.JobID
 	Epoch    uint32
-	Order    uint64 // the job's age
+	Order    uint64 // rank of the job by age; lower is older
 	Primary  wire.NodeID
-	Mandate  *wire.Mandate // set if the primary is not a launcher
+	Mandate  *wire.Mandate // a launcher's signed permission for Primary to manage the job; set if Primary is not a launcher
 	Seq      uint64
 	State    State // Offered or Held
 	Expires  time.Duration
-	Wounded  bool // the primary has been asked to release the claim for an older job
+	Wounded  bool // the job has been asked to release these slots for an older job
 	Borrowed bool // the claim includes slots that the machine's owner uses; see [Slots.Borrow]
 	slots    []int
 	per      int
@@ -51,7 +51,7 @@ func (c *Claim) Workers() int { return len(c.slots) / c.per }
 type Slots struct {
 	offer    wire.Offer
 	states   []State
-	claims   []*Claim // sorted by Seq
+	claims   []*Claim // reservations of slots for jobs, sorted by Seq
 	last     uint64   // Seq of the latest claim
 	withhold int      // number of slots that the machine's owner wants to keep
 }
@@ -96,8 +96,8 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 }
 
 // Borrowable returns how many workers of the advert's job, with per slots for each, [Slots.Borrow] would
-// make room for. Borrowing only lets a job start: it never raises the number of slots that jobs use above
-// what the job's smallest gang needs.
+// make room for. Borrowing slots from the machine's owner only lets a job start: it never raises the
+// number of slots that jobs use above what the job's smallest group of workers (gang) needs.
 func (s *Slots) Borrowable(ad *wire.Advert, per int) int {
 	free := s.Count(Free)
 	available := free + s.Count(Withheld)
@@ -109,8 +109,8 @@ func (s *Slots) Borrowable(ad *wire.Advert, per int) int {
 	return workers
 }
 
-// Borrow is like [Slots.Offer], but also reserves withheld slots. They are withheld again when they are
-// released. It returns nil if [Slots.Borrowable] returns 0.
+// Borrow is like [Slots.Offer], but also uses slots that are withheld for the machine's owner. Those are
+// withheld again when they are released. It returns nil if [Slots.Borrowable] returns 0.
 func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
 	workers := s.Borrowable(ad, per)
 	if workers == 0 {
@@ -131,7 +131,7 @@ func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
 // Contended reports whether jobs have slots that the machine's owner wants.
 func (s *Slots) Contended() bool { return s.Count(Withheld) < s.withhold }
 
-// Find returns a claim, or nil.
+// Find returns the job's reservation of slots with the given sequence number, or nil.
 func (s *Slots) Find(job wire.JobID, seq uint64) *Claim {
 	for _, c := range s.claims {
 		if c.Seq == seq && c.Job == job {
@@ -160,14 +160,15 @@ func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration
 	}
 }
 
-// Wound records that the primary of a claim has been asked to release it. Without an answer, the claim
-// expires within [OfferTimeout].
+// Wound records that the job that has reserved the slots of c was asked to release them for an older job.
+// Without an answer, the claim expires within [OfferTimeout].
 func (s *Slots) Wound(now time.Duration, c *Claim) {
 	c.Wounded = true
 	c.Expires = min(c.Expires, now+OfferTimeout)
 }
 
-// Renew extends the lease of the claims that are held for a primary's job, except wounded ones.
+// Renew extends the reservations of slots that are held for a job managed by the node primary, except
+// those that the job was asked to release.
 func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
 	for _, c := range s.claims {
 		if c.Job == job && c.Primary == primary && c.State == Held && !c.Wounded {
@@ -188,7 +189,8 @@ func (s *Slots) Commit(c *Claim, workers int) [][]int {
 	return slices.Collect(slices.Chunk(keep, c.per))
 }
 
-// shrink frees the slots of a claim that the given number of workers do not need, and returns the others.
+// shrink frees the slots of a claim that the given number of workers do not need, and returns the slots
+// that remain reserved.
 func (s *Slots) shrink(c *Claim, workers int) []int {
 	n := min(max(workers, 0)*c.per, len(c.slots))
 	for _, i := range c.slots[n:] {
@@ -287,7 +289,7 @@ func olderThan(ad *wire.Advert, c *Claim) bool {
 	return ad.Order < c.Order || (ad.Order == c.Order && ad.Job.Compare(c.Job) < 0)
 }
 
-// Next returns when the first claim expires; false means never.
+// Next returns when the earliest reservation of slots expires, or false if there is none.
 func (s *Slots) Next() (time.Duration, bool) {
 	if len(s.claims) == 0 {
 		return 0, false

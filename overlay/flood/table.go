@@ -10,13 +10,13 @@ import (
 
 // Limits of a Tables.
 const (
-	MaxHubs = 4096 // maximum number of hubs with a table
+	MaxHubs = 4096 // maximum number of hubs whose table of free slots is stored
 
-	TableInterval = 30 * time.Second              // interval at which an unchanged table is sent again
-	TableTTL      = 3*TableInterval + time.Second // lifetime of a table that is not refreshed
+	TableInterval = 30 * time.Second              // interval at which a hub sends its unchanged table of free slots again
+	TableTTL      = 3*TableInterval + time.Second // lifetime of a table of free slots that is not refreshed
 )
 
-// distrustBackoff is how long a hub is not asked after its table proved wrong.
+// distrustBackoff is how long a hub is not asked for slots after it supplied fewer than it reported.
 var distrustBackoff = backoff.Policy{First: 30 * time.Second, Max: 15 * time.Minute}
 
 // Tables holds a node's copy of every hub's table of free slots. The zero Tables is empty.
@@ -24,21 +24,22 @@ var distrustBackoff = backoff.Policy{First: 30 * time.Second, Max: 15 * time.Min
 // The tables are unverified reports from other nodes. A hub that reports slots that it lacks costs a
 // search one round. The hub is then distrusted, for longer each time, and the search continues elsewhere.
 type Tables struct {
-	rows []*row // sorted by hub
+	rows []*row // the hubs' tables of free slots, sorted by hub
 }
 
 type row struct {
 	table   *wire.Table
-	written time.Duration // when the table was written, by this node's clock
+	written time.Duration // when the hub wrote this table of free slots, by this node's clock
 	strikes int
-	trustAt time.Duration // the hub is not asked before this time
+	trustAt time.Duration // the hub is not asked for slots before this time
 }
 
 func (t *Tables) index(hub wire.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(t.rows, hub, func(r *row, id wire.NodeID) int { return r.table.Hub.Compare(id) })
 }
 
-// Update stores a table of the given age, and reports whether it is new and should be forwarded.
+// Update stores a hub's table of free slots, which has the given age. It reports whether the table is new
+// and should be forwarded.
 func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration) bool {
 	if age >= TableTTL {
 		return false
@@ -62,7 +63,7 @@ func (t *Tables) Expire(now time.Duration) {
 	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableTTL })
 }
 
-// Get returns a hub's table, or nil.
+// Get returns a hub's table of free slots, or nil.
 func (t *Tables) Get(hub wire.NodeID) *wire.Table {
 	if i, found := t.index(hub); found {
 		return t.rows[i].table
@@ -81,7 +82,8 @@ func (t *Tables) pilots() (n int) {
 	return n
 }
 
-// Rows returns the tables of the given hubs in wire format, sorted by hub. A nil list selects all hubs.
+// Rows returns the given hubs' tables of free slots in wire format, sorted by hub. A nil list selects all
+// hubs.
 func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
 	var list []wire.Row
 	for _, r := range t.rows {

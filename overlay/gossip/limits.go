@@ -11,21 +11,23 @@ import (
 
 // Limits against peers that flood or forge.
 const (
-	// Gap is the minimum time between two exchanges that one peer may start.
+	// Gap is the minimum time between two gossip exchanges that one peer may start with this node.
 	Gap = Period / 2
 	// maxAnswers limits the number of incoming exchanges that are answered in a Period.
 	maxAnswers = 128
-	// maxAccepted limits the entries of one exchange that may enter the moving half. It is a quarter of that
-	// half at the default size. Both sides use the same limit, so the entries that one side evicts are
-	// those that the other side has accepted.
+	// maxAccepted limits the entries of one gossip exchange that may enter the frequently replaced
+	// (moving) half of the [view]. It is a quarter of that half at the default size. Both sides use the
+	// same limit, so the entries that one side evicts are those that the other side has accepted.
 	maxAccepted = 4
-	// floodThreshold is the average number of incoming exchanges in a Period above which a flood is assumed,
-	// since each node starts one on average. During a flood, only one unsolicited entry in each Period may
-	// enter the moving half.
+	// floodThreshold is the average number of incoming gossip exchanges in a Period above which a flooding
+	// attack is assumed, since each node starts one on average. During a flood, only one unsolicited entry
+	// in each Period may enter the moving half of the [view].
 	floodThreshold = 2
-	// Budget limits the number of unsolicited cards that are verified in a Period.
+	// Budget limits the number of unsolicited node descriptions (cards) whose signatures are verified in a
+	// Period.
 	Budget = 32
-	// BanTime is how long a peer is ignored after it has forwarded a forged card.
+	// BanTime is how long a peer is ignored after it has forwarded a node description (card) with an
+	// invalid signature.
 	BanTime = 5 * time.Minute
 
 	maxBanned     = 64
@@ -34,12 +36,12 @@ const (
 
 // limits holds the rate limits that a node applies to its peers in the current round.
 type limits struct {
-	accepts, verifications int     // quotas left in this round for unsolicited entries
+	accepts, verifications int     // how many more unsolicited node descriptions may be accepted and verified in this round
 	served                 int32   // incoming exchanges answered in this round
 	meanServed             float32 // moving average of served over about eight rounds
 	callers                stamps  // peers that started an exchange within Gap
 	banned                 stamps  // peers that are ignored for BanTime
-	tombstones             stamps  // removed peers, whose entries are refused for Expire
+	tombstones             stamps  // peers that have left; gossip about them is refused for the duration Expire
 	verified               cardCache
 }
 
@@ -116,8 +118,8 @@ func (g *limits) hasTombstone(now time.Duration, id wire.NodeID) bool {
 	return g.tombstones.has(now, id, Expire)
 }
 
-// verify checks a card's signature, and returns when the card was signed and whether it is authentic. It
-// bans a peer that forwards a forged card.
+// verify checks the signature of a node's description of itself (card), and returns when the card was
+// signed and whether it is authentic. It bans a peer that forwards a forged card.
 func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budget *int) (moment, bool) {
 	b := make([]byte, 0, 512)
 	for _, x := range s.view.salt {
@@ -146,8 +148,9 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 	return issued, true
 }
 
-// cardCache is a cache of verified cards, keyed by digest. It is four-way set-associative, and evicts the
-// least recently used card of a set. Twice as many sets would save only one verification in fifty.
+// cardCache is a cache of verified node descriptions (cards), keyed by digest. It is four-way
+// set-associative, and evicts the least recently used card of a set. Twice as many sets would save only
+// one verification in fifty.
 type cardCache struct {
 	sets *[cacheSets][4]cachedCard
 }

@@ -13,15 +13,15 @@ import (
 // Intervals and timeouts of the protocol.
 const (
 	Period       = 5 * time.Second  // interval between a node's exchanges, with 10% jitter
-	ReplyTimeout = Period / 2       // timeout for an answer, after which a fallback partner is tried
-	SignInterval = 30 * time.Second // interval at which a node signs its own card again
-	Expire       = 3 * time.Minute  // age at which an entry is removed
+	ReplyTimeout = Period / 2       // timeout for the answer to a gossip exchange, after which another peer is tried
+	SignInterval = 30 * time.Second // interval at which a node signs its description of itself (card) again
+	Expire       = 3 * time.Minute  // age at which a node's description is removed from the gossip view
 )
 
 // Sizes of the protocol.
 const (
-	DefaultView     = 32 // entries in a view
-	DefaultExchange = 10 // entries in a message, including the sender's card
+	DefaultView     = 32 // number of peers that a node knows through gossip
+	DefaultExchange = 10 // node descriptions in a gossip message, including the sender's own
 	fallbackSize    = 8  // size of the cache of recent partners that answered
 )
 
@@ -35,11 +35,11 @@ const (
 	Linked              // over an open link
 )
 
-// A Verifier authenticates cards.
+// A Verifier authenticates cards, the signed descriptions that nodes publish of themselves.
 type Verifier interface {
-	// Verify reports whether the card's subject is a member of the session with the card's role and site,
-	// and has signed the given bytes, which are the card's [wire.Card.AppendSigned]. It must not retain
-	// the slice.
+	// Verify reports whether the node that c describes is a member of the session with the card's role and
+	// site, and has signed the given bytes, which are the card's [wire.Card.AppendSigned]. It must not
+	// retain the slice.
 	//
 	// It is not called again for a card while that card is cached. It is called at most [Budget] times in
 	// a Period for unsolicited cards.
@@ -53,14 +53,14 @@ type Config struct {
 	// Sign signs bytes with the node's key, and returns [wire.SignatureSize] bytes.
 	Sign   func(signed []byte) []byte
 	Verify Verifier
-	// Reach returns how the subject of a card can currently be reached.
+	// Reach returns how the node that c describes can currently be reached.
 	Reach func(c *wire.Card) Path
 
-	View     int // 0 means DefaultView; at least 4
-	Exchange int // 0 means DefaultExchange; from 2 to wire.MaxEntries
+	View     int // number of peers to know through gossip; 0 means DefaultView; at least 4
+	Exchange int // node descriptions in a gossip message; 0 means DefaultExchange; from 2 to wire.MaxEntries
 
-	// Seed is the only source of randomness. It must be secret, because it determines which peers the
-	// steady half holds.
+	// Seed is the only source of randomness. It must be secret, because it determines which peers stay in
+	// the attack-resistant (steady) half of the gossip view.
 	Seed uint64
 }
 
@@ -68,21 +68,21 @@ type Config struct {
 type Send struct {
 	To  wire.NodeID
 	Msg wire.Message
-	// Via lists the hubs that relay to To according to its card, best first. It is empty if a link is
-	// open, or if the message is a reply that returns along the request's route.
+	// Via lists the hubs that relay to the node To, as that node has published them, best first. It is
+	// empty if a link is open, or if the message is a reply that returns along the request's route.
 	Via []wire.NodeID
 }
 
 // Stats holds counters since the Sampler was created.
 type Stats struct {
 	Begun    uint64 // exchanges that this node started
-	Retried  uint64 // started exchanges that used a fallback partner
+	Retried  uint64 // exchanges that this node started with another peer after the first did not answer
 	Answered uint64 // started exchanges that were answered
 	Served   uint64 // incoming exchanges that were answered
 	Limited  uint64 // incoming exchanges that were dropped because of a limit
-	Verified uint64 // cards verified
-	Forged   uint64 // cards that failed verification
-	Signed   uint64 // own cards signed
+	Verified uint64 // node descriptions (cards) whose signature was checked
+	Forged   uint64 // node descriptions (cards) with an invalid signature
+	Signed   uint64 // times that this node signed its description of itself
 }
 
 // A Sampler holds one node's view of the session and runs its side of the gossip protocol. Its methods
@@ -97,9 +97,9 @@ type Sampler struct {
 	view     view
 	limits   limits
 	stats    Stats
-	card     *wire.Card // the node's signed card, or nil
+	card     *wire.Card // this node's latest signed description of itself, or nil
 	signed   time.Duration
-	changed  *wire.Card // content of the next card; nil means unchanged
+	changed  *wire.Card // this node's next description of itself, not signed yet; nil means unchanged
 
 	round    time.Duration // start time of the next round
 	rounds   uint64
@@ -116,7 +116,7 @@ type exchange struct {
 	started time.Duration
 	retry   bool          // the exchange is a retry with a fallback partner
 	late    bool          // ReplyTimeout has passed
-	sent    []wire.NodeID // subjects of the entries that were sent
+	sent    []wire.NodeID // the nodes whose descriptions were sent in this exchange
 }
 
 // Limits on the lengths of Sampler.pending and Sampler.newLinks.
@@ -125,8 +125,8 @@ const (
 	maxNewLinks = 16
 )
 
-// linkRound is the interval, in rounds, at which the partner is a peer with an open link. Attackers cannot
-// choose those peers, so a view that starts with only attackers' entries recovers.
+// linkRound is the interval, in gossip rounds, at which this node gossips with a peer that it has an open
+// link to. Attackers cannot choose those peers, so a node that at first knows only attackers recovers.
 const linkRound = 8
 
 // New returns a Sampler with an empty view.
@@ -141,15 +141,16 @@ func New(cfg Config, now time.Duration) *Sampler {
 	return s
 }
 
-// Describe updates the node's card: its hubs, offer, free slots, coordinate and proof. The new card is
-// sent with the next exchange, but at most one card is signed in a Period.
+// Describe updates this node's description of itself (card): its hubs, offer, free slots, coordinate and
+// proof. The new card is sent with the next exchange, but at most one card is signed in a Period.
 func (s *Sampler) Describe(initial wire.Card) {
 	now := s.About()
 	initial.ID, initial.Role, initial.Site = now.ID, now.Role, now.Site
 	s.changed = &initial
 }
 
-// About returns the node's newest card, which may not be signed yet. The caller must not modify it.
+// About returns this node's newest description of itself, which may not be signed yet. The caller must not
+// modify it.
 func (s *Sampler) About() *wire.Card { return cmp.Or(s.changed, s.card) }
 
 // LinkUp records a newly opened link. New links are used first for gossip, because that is how a node
@@ -174,8 +175,8 @@ func (s *Sampler) LinkDown(id wire.NodeID) {
 	s.newLinks = slices.DeleteFunc(s.newLinks, is)
 }
 
-// Remove deletes a peer that has left permanently. Entries for it are refused for [Expire], which is as
-// long as they can circulate.
+// Remove deletes a peer that has left permanently. Gossip about that peer is refused for [Expire], which
+// is as long as it can circulate.
 func (s *Sampler) Remove(now time.Duration, id wire.NodeID) {
 	s.view.remove(id)
 	s.fallback = slices.DeleteFunc(s.fallback, func(c *wire.Card) bool { return c.ID == id })
@@ -275,8 +276,8 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		s.stats.Answered++
 		quota, budget := maxAccepted, len(m.Entries)
 		if slices.Contains(s.links, from) {
-			// Many nodes have links to the same hub. If its view were copied to all of them, some subjects
-			// would be overrepresented.
+			// Accept entries from a linked peer only into unused space. Many nodes have links to the same
+			// hub, and if all of them copied the hub's view, the peers in it would be overrepresented.
 			quota = s.view.half - len(s.view.moving)
 		}
 		s.merge(now, from, m.Entries, given, &quota, &budget)
@@ -321,7 +322,8 @@ func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 	return s.pick(list, now, s.view.steady, steady, peer)
 }
 
-// pick appends n random entries of half to list, omitting the peer's own entry.
+// pick appends n random entries from one half of the gossip view to list, omitting the entry that
+// describes the recipient, peer.
 func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n int, peer wire.NodeID) []wire.Entry {
 	for _, i := range s.rand.Perm(len(half))[:n] {
 		if h := &half[i]; h.card.ID != peer {
@@ -331,7 +333,7 @@ func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n
 	return list
 }
 
-// ownCard returns the node's own card, and signs a new one if that is due.
+// ownCard returns this node's signed description of itself, and signs a new one if that is due.
 func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 	if age := now - s.signed; s.card == nil || age >= SignInterval || s.changed != nil && age >= Period {
 		c := *s.About()
@@ -346,10 +348,11 @@ func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 	return wire.Entry{Card: s.card, Age: now - s.signed}
 }
 
-// Len returns how many peers the view holds.
+// Len returns how many peers this node knows through gossip.
 func (s *Sampler) Len() int { return s.view.len() }
 
-// Peers returns the view, the steady half first.
+// Peers returns the peers that this node knows through gossip, those in the steady half of the [view]
+// first.
 func (s *Sampler) Peers(now time.Duration) []wire.Entry {
 	s.view.expire(now)
 	list := make([]wire.Entry, 0, s.view.len())
@@ -360,7 +363,7 @@ func (s *Sampler) Peers(now time.Duration) []wire.Entry {
 	return list
 }
 
-// Card returns a peer's card; nil when the view does not hold it.
+// Card returns a peer's signed description of itself, or nil if the peer is not in the gossip view.
 func (s *Sampler) Card(id wire.NodeID) *wire.Card {
 	if h := s.view.find(id); h != nil {
 		return h.card

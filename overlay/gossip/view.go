@@ -9,15 +9,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// viewEntry is an entry of the view.
+// A viewEntry is a peer that this node knows through gossip.
 type viewEntry struct {
 	card   *wire.Card
-	issued moment // estimated time at which the card was signed
+	issued moment // estimated time at which the peer signed its description (card)
 	tried  moment // when this node last started an exchange with the peer; initially issued
 }
 
-// A view holds each subject at most once. The steady half has the subjects with the lowest rank among all
-// that were received. The moving half has the most recently received ones.
+// A view is the set of peers that a node knows through gossip. It has two halves. The steady half has the
+// peers with the lowest [view.rank] among all that were received. The moving half has the most recently
+// received ones.
 type view struct {
 	salt   [2]uint64
 	half   int // capacity of each half
@@ -59,7 +60,7 @@ func (v *view) expire(now time.Duration) {
 	v.promote()
 }
 
-// promote fills the steady half from the moving one.
+// promote fills vacancies in v.steady with the lowest-ranked entries of v.moving.
 func (v *view) promote() {
 	for len(v.steady) < v.half && len(v.moving) > 0 {
 		best := 0
@@ -73,7 +74,7 @@ func (v *view) promote() {
 	}
 }
 
-// rank orders subjects pseudo-randomly, in an order that no other node knows. A cryptographic hash is not
+// rank orders peers pseudo-randomly, in an order that no other node knows. A cryptographic hash is not
 // needed: an ID is the digest of a key that was admitted to the session, so an attacker has few IDs to
 // choose from.
 func (v *view) rank(id wire.NodeID) uint64 {
@@ -109,9 +110,9 @@ func swapDelete(list []viewEntry, i int) []viewEntry {
 	return list[:last]
 }
 
-// merge adds the entries that a peer sent to the view. Quota is the number of entries that may still enter
-// the moving half, and budget the number of cards that may still be verified. Given lists the subjects
-// that were sent to the peer, which are evicted first.
+// merge adds the node descriptions that a peer sent to the gossip view. Quota is the number of entries
+// that may still enter the view's moving half, and budget the number of signatures that may still be
+// verified. Given lists the nodes whose descriptions were sent to the peer, which are evicted first.
 func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entry, given []wire.NodeID, quota, budget *int) {
 	v := &s.view
 	for _, e := range entries {
@@ -154,7 +155,8 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 	}
 }
 
-// addMoving puts an entry into the moving half.
+// addMoving puts an entry into the moving half of the [view]. If that half is full, the entry replaces one
+// of the nodes in given, or else a random one.
 func (s *Sampler) addMoving(h viewEntry, given []wire.NodeID) {
 	v := &s.view
 	if len(v.moving) < v.half {
@@ -233,7 +235,7 @@ func (s *Sampler) random(now time.Duration) *viewEntry {
 	return nil
 }
 
-// isUsable reports whether a card's subject is reachable and not banned.
+// isUsable reports whether the node that c describes is reachable and not banned.
 func (s *Sampler) isUsable(now time.Duration, c *wire.Card) bool {
 	return s.reach(c) != Nowhere && !s.limits.isBanned(now, c.ID)
 }
@@ -257,7 +259,7 @@ func (s *Sampler) fallbackPartner(now time.Duration, exclude wire.NodeID) (wire.
 	return best.ID, s.via(best), true
 }
 
-// via returns the hubs that a message to a card's subject has to go through.
+// via returns the hubs through which a message must go to the node that c describes.
 func (s *Sampler) via(c *wire.Card) []wire.NodeID {
 	if s.reach(c) == Linked {
 		return nil

@@ -14,7 +14,7 @@ type batches struct {
 	dead      []wire.NodeID
 	reason    wire.Reason // cause of the first death
 	since     time.Duration
-	undecided map[wire.NodeID]time.Duration // suspects that any node has announced, with the time of announcement
+	undecided map[wire.NodeID]time.Duration // nodes that any hub has announced as suspected of being dead, with the time of announcement
 }
 
 // declareDead declares members dead and announces that. They are either this node's own pilots, or hubs that
@@ -31,7 +31,8 @@ func (d *Detector) declareDead(dead, by []wire.NodeID, reason wire.Reason) {
 	d.recordDeaths(dead, reason)
 }
 
-// applyDeaths applies the deaths in another node's notice, if that node may declare them.
+// applyDeaths records the deaths that another node has announced in n, if that node has the authority to
+// declare them.
 func (d *Detector) applyDeaths(n *wire.Notice) {
 	var dead []wire.NodeID
 	origin := d.member(n.Origin)
@@ -71,7 +72,8 @@ func (d *Detector) recordDeaths(dead []wire.NodeID, reason wire.Reason) {
 	d.reportBatch()
 }
 
-// reportBatch reports the batch of deaths, unless it should wait briefly for a decision on other suspects.
+// reportBatch reports the collected deaths of nodes as one change, unless it should wait briefly for a
+// decision on other suspected nodes.
 func (d *Detector) reportBatch() {
 	b := &d.batch
 	if len(b.dead) == 0 || d.time < b.due() {

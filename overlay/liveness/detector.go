@@ -36,20 +36,20 @@ const (
 // Timing constants of the protocol that do not depend on the Config.
 const (
 	timerTolerance       = 50 * time.Millisecond  // timer lateness that is tolerated
-	lateThreshold        = 250 * time.Millisecond // timer lateness that costs one health point
-	stallThreshold       = time.Second            // timer lateness that costs a second health point
-	recoveryInterval     = 2 * time.Second        // time to recover one health point
-	slowBeatInterval     = 2 * time.Second        // interval of beats from a hub to a pilot, and from a pilot to a hub other than its own
+	lateThreshold        = 250 * time.Millisecond // timer lateness that worsens this node's health score by one point
+	stallThreshold       = time.Second            // timer lateness that worsens this node's health score by a second point
+	recoveryInterval     = 2 * time.Second        // time after which this node's health score improves by one point
+	slowBeatInterval     = 2 * time.Second        // interval of heartbeats from a hub to a pilot, and from a pilot to a hub other than its own
 	routedProbeInterval  = 2 * time.Second        // interval of probes to a hub without a link
 	suspectProbeInterval = time.Second            // interval of probes to a suspect
-	beatsAfterStall      = 3                      // number of beats sent in quick succession after this node has stalled
-	fastScanInterval     = 100 * time.Millisecond // interval of scans while there are suspects
-	gapDecay             = 16                     // a subject's longest silence decays by its age divided by this
+	beatsAfterStall      = 3                      // number of heartbeats sent in quick succession after this node has stalled
+	fastScanInterval     = 100 * time.Millisecond // interval at which monitored nodes are checked while any is suspected of being dead
+	gapDecay             = 16                     // the recorded longest silence of a node shrinks by the time since then divided by this number
 	maxIndirectTime      = time.Minute            // how long reports from other pilots can keep a pilot alive
-	closedLinkTTL        = 30 * time.Second       // how long a closed link counts as evidence
-	maxClosedTimeout     = 8 * time.Second        // how far this node's bad health can extend the timeout after a link has closed
+	closedLinkTTL        = 30 * time.Second       // how long a closed link counts as evidence that the peer is dead
+	maxClosedTimeout     = 8 * time.Second        // longest timeout to which overload of this node can extend the wait for a peer whose link has closed
 	maxCountedStall      = time.Second            // how much of one stall of this node counts towards maxClosedTimeout
-	batchWait            = 500 * time.Millisecond // how long a decision waits for this node's other suspects
+	batchWait            = 500 * time.Millisecond // how long declaring a node dead waits for other suspected nodes that are about to time out
 	mergeWait            = time.Second            // how long the report of a death waits for other hubs' decisions
 )
 
@@ -59,8 +59,8 @@ type Config struct {
 	Role wire.Role
 	Site string
 
-	// Period is the time between a pilot's beats to its hub, and between hubs.
-	// 0 means defaultPeriod.
+	// Period is the interval of heartbeats from a pilot to its hub, and between hubs. 0 means
+	// defaultPeriod.
 	Period time.Duration
 	// Pause is how long a live node may be completely silent. A node that is silent for Pause plus three
 	// Periods is dead. 0 means defaultPause.
@@ -117,9 +117,9 @@ type Effects struct {
 type Stats struct {
 	Suspicions uint64 // suspicions of nodes that this node watches
 	Refuted    uint64
-	Late       uint64 // times that this node ran late
-	Inquiries  uint64 // inquiries sent
-	Notices    uint64 // notices that this node originated
+	Late       uint64 // times that this node's timer fired late
+	Inquiries  uint64 // requests sent to other nodes to probe a suspected node
+	Notices    uint64 // announcements of suspicions and deaths that this node originated
 	Batches    uint64
 }
 
@@ -140,14 +140,14 @@ type Detector struct {
 	scanAt          time.Duration
 	healthChangedAt time.Duration // when health was last changed
 	health          int32
-	urgent          int32 // beats still to send in quick succession, because this node was stalled
+	urgent          int32 // heartbeats still to send in quick succession, because this node was stalled
 	inc             uint32
 	probeSeq        uint64
 
 	members     []*member               // sorted by ID
 	index       map[wire.NodeID]*member // members by ID; nil while there are few
-	watched     []*member               // sorted by ID
-	orphanAt    time.Duration           // at or before the earliest expiry of an orphan's lease; 0 means never
+	watched     []*member               // the members that this node monitors, sorted by ID
+	orphanAt    time.Duration           // at or before the earliest deadline of a pilot that has lost its hub; 0 means never
 	links       links
 	closedLinks []closedLink
 	departed    nodeSet
@@ -155,7 +155,7 @@ type Detector struct {
 	checks    []check
 	inquiries []inquiry
 	hubs      hubSet
-	flood     *flood // nil for a pilot
+	flood     *flood // state for forwarding announcements of suspicions and deaths; nil for a pilot
 	batch     batches
 }
 
@@ -165,14 +165,14 @@ type member struct {
 	inc              uint32
 	linked           bool          // a link to the member is open
 	unreachable      bool          // the member is a hub to which there is no route
-	orphanTimeout    uint16        // an orphan's timeout in seconds; 0 means the lease
+	orphanTimeout    uint16        // seconds that the pilot has to reconnect after losing its hub; 0 means Config.Lease
 	lastSeen         time.Duration // when the member was last heard, or when it joined
 	lastSeenDirect   time.Duration // when the member was last heard over a link, not through other nodes
 	beatAt           time.Duration
 	lastBeatReceived time.Duration // on a pilot: when the last Beat came from this hub; 0 means never
 	downAt           time.Duration // when the member's link closed; 0 if it has not
 	orphanDeadline   time.Duration // when the member is declared dead for lack of a hub; 0 if it has one
-	gap              *gap          // nil if the member was never silent for long
+	gap              *gap          // the longest silence that the member has recovered from; nil if it was never silent for long
 	suspect          *suspicion
 }
 
@@ -281,7 +281,7 @@ func (d *Detector) finishCall() {
 }
 
 // Tick performs the work that is due. Call it at [Detector.Next]. Extra calls are harmless. A late call is
-// taken as a sign that this node is starving.
+// taken as a sign that this node is overloaded or was suspended.
 func (d *Detector) Tick(now time.Duration) {
 	d.advanceClock(now)
 	if d.time >= d.scanAt {

@@ -13,8 +13,8 @@ type hubSet struct {
 	ids   []wire.NodeID // sorted; includes this node if it is a hub
 	rings [][]wire.NodeID
 
-	accusers   map[wire.NodeID][]wire.NodeID // hubs that consider a hub dead, by subject
-	suspecters map[wire.NodeID][]wire.NodeID // hubs that have announced a suspicion, by subject
+	accusers   map[wire.NodeID][]wire.NodeID // for each accused hub, the hubs that consider it dead
+	suspecters map[wire.NodeID][]wire.NodeID // for each suspected hub, the hubs that have announced their suspicion
 }
 
 func (c *hubSet) join(id wire.NodeID, role wire.Role) bool {
@@ -46,8 +46,8 @@ func (c *hubSet) leave(id wire.NodeID) bool {
 // majority returns the number of hubs needed for a decision: more than half of them.
 func (c *hubSet) majority() int { return len(c.ids)/2 + 1 }
 
-// observers returns the hubs that watch subject, at most [observerCount]. If there are no more hubs than
-// that, all of them watch it. The order of the list has no meaning.
+// observers returns the hubs that monitor the hub subject, at most [observerCount]. If there are no more
+// other hubs than that, all of them monitor it. The order of the list has no meaning.
 func (c *hubSet) observers(subject wire.NodeID) []wire.NodeID {
 	if len(c.ids) <= observerCount+1 {
 		return slices.DeleteFunc(slices.Clone(c.ids), func(id wire.NodeID) bool { return id == subject })
@@ -73,7 +73,7 @@ func (c *hubSet) observers(subject wire.NodeID) []wire.NodeID {
 	return list
 }
 
-// compareOnRing orders two hubs on a ring.
+// compareOnRing orders two hubs by their hashes for the given ring of a [hubSet].
 func compareOnRing(ring uint64, a, b wire.NodeID) int {
 	return cmp.Or(cmp.Compare(mix(a, ring), mix(b, ring)), a.Compare(b))
 }
@@ -84,7 +84,8 @@ func (c *hubSet) observes(observer, subject wire.NodeID) bool {
 	return found && observer != subject && c.ids[i] == observer && slices.Contains(c.observers(subject), observer)
 }
 
-// addSuspicion records that hub by suspects subject, and returns the number of hubs that suspect it.
+// addSuspicion records that the hub by suspects that the hub subject is dead, and returns the number of
+// hubs that suspect this.
 func (c *hubSet) addSuspicion(by, subject wire.NodeID) int {
 	if c.suspecters == nil {
 		c.suspecters = make(map[wire.NodeID][]wire.NodeID)
@@ -95,7 +96,7 @@ func (c *hubSet) addSuspicion(by, subject wire.NodeID) int {
 	return len(c.suspecters[subject])
 }
 
-// addAccusation records that hub by considers subject dead.
+// addAccusation records that the hub by considers the hub subject dead.
 func (c *hubSet) addAccusation(by, subject wire.NodeID) {
 	if c.accusers == nil {
 		c.accusers = make(map[wire.NodeID][]wire.NodeID)
@@ -105,8 +106,8 @@ func (c *hubSet) addAccusation(by, subject wire.NodeID) {
 	}
 }
 
-// isCorroborated reports whether this node has itself received accusations of subject from at least two of the
-// hubs in by. Two are required so that no hub can declare another dead alone.
+// isCorroborated reports whether this node has itself received, from at least two of the hubs in by, the
+// accusation that the hub subject is dead. Two are required so that no hub can declare another dead alone.
 func (c *hubSet) isCorroborated(subject wire.NodeID, by []wire.NodeID) bool {
 	count := 0
 	for _, id := range c.accusers[subject] {
@@ -117,7 +118,7 @@ func (c *hubSet) isCorroborated(subject wire.NodeID, by []wire.NodeID) bool {
 	return count >= 2
 }
 
-// accuse announces that this hub considers the subjects dead.
+// accuse announces that this hub considers the given hubs dead.
 func (d *Detector) accuse(subjects []wire.NodeID) {
 	if len(subjects) == 0 {
 		return
@@ -129,8 +130,8 @@ func (d *Detector) accuse(subjects []wire.NodeID) {
 	d.countAccusations(subjects)
 }
 
-// withdrawAccusation withdraws an accusation, because the subject was heard again. It does not undo a
-// decision that has already counted the accusation.
+// withdrawAccusation announces that this hub no longer considers the hub subject dead, because it was
+// heard again. It does not undo a decision that has already counted the accusation.
 func (d *Detector) withdrawAccusation(subject wire.NodeID) {
 	d.hubs.removeAccusation(d.cfg.ID, subject)
 	d.announce(func(n *wire.Notice) { n.Recants = append(n.Recants, subject) })
@@ -142,9 +143,9 @@ func (c *hubSet) removeAccusation(by, subject wire.NodeID) {
 	}
 }
 
-// countAccusations evaluates the accusations against the subjects. A subject that a majority accuses is
-// declared dead. Otherwise this hub adds its own accusation if enough of the subject's observers have
-// accused it and this hub has not heard it recently.
+// countAccusations evaluates the accusations that the given hubs are dead. A hub that a majority accuses
+// is declared dead. Otherwise this hub adds its own accusation, if enough of the accused hub's monitors
+// have accused it and this hub has not heard it recently.
 func (d *Detector) countAccusations(subjects []wire.NodeID) {
 	var join, dead, by []wire.NodeID
 	for _, id := range subjects {
@@ -168,8 +169,9 @@ func (d *Detector) countAccusations(subjects []wire.NodeID) {
 					accusing++
 				}
 			}
-			// An observer without a link probes rarely. It therefore follows two accusers, which have
-			// waited longer than any node may pause, once it has waited that long too.
+			// A hub that monitors another without a link probes it rarely. It therefore joins the
+			// accusation as soon as two other hubs have made it, provided that it has itself heard nothing
+			// for Config.Pause.
 			follows := len(list) >= 2 && slices.Contains(watching, d.cfg.ID) && d.time-m.lastSeen >= d.cfg.Pause
 			if accusing*observerCount >= highWatermark*len(watching) || follows {
 				join = append(join, id)

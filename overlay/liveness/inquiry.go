@@ -7,16 +7,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of indirect checks (SWIM, section 3.1).
+// Limits of indirect probing, in which one node probes a suspected node for another (SWIM, section 3.1).
 const (
-	maxInquiries         = 256             // unanswered inquiries that this node has sent
-	maxChecks            = 256             // checks in progress for other nodes
+	maxInquiries         = 256             // unanswered requests from this node to probe a suspected node
+	maxChecks            = 256             // probes in progress on behalf of other nodes
 	checkTimeout         = time.Second     // timeout after which a node that does not answer counts as silent
-	inquiryTimeout       = 3 * time.Second // timeout after which a missing finding counts against this node's health
-	missingFindingsLimit = 3               // number of findings missing at once that costs a health point
+	inquiryTimeout       = 3 * time.Second // timeout after which an unanswered request to probe a node counts against this node's health score
+	missingFindingsLimit = 3               // number of probe requests timing out at once that worsens this node's health score by one point
 )
 
-// An inquiry is a request that this node has sent to an observer.
+// An inquiry is a request that this node has sent to another node (the observer) to probe a suspected
+// node.
 type inquiry struct {
 	seq      uint64
 	observer wire.NodeID
@@ -30,7 +31,7 @@ type check struct {
 	subject  wire.Subject
 	probeSeq uint64
 	deadline time.Duration
-	linked   bool // the subject was probed over a link
+	linked   bool // the suspected node was probed over a direct link
 	result   result
 }
 
@@ -43,8 +44,8 @@ const (
 	noRoute
 )
 
-// sendInquiries asks up to K other pilots of this hub about a suspect. For the same set of pilots it always
-// picks the same ones.
+// sendInquiries asks up to observerCount other pilots of this hub to probe the suspected pilot m. For the
+// same set of pilots it always picks the same ones.
 func (d *Detector) sendInquiries(m *member) {
 	var candidates []*member
 	for _, o := range d.watched {
@@ -71,7 +72,7 @@ func (d *Detector) sendInquiries(m *member) {
 	}
 }
 
-// handleInquiry starts the checks that another node's inquiry requests.
+// handleInquiry starts probing the suspected nodes that another node asks about.
 func (d *Detector) handleInquiry(from wire.NodeID, m *wire.Inquiry) {
 	if l := d.links.role(from); l == 0 || l == wire.RolePilot {
 		return
@@ -113,7 +114,7 @@ func (d *Detector) otherRelay(exclude wire.NodeID) wire.NodeID {
 	return wire.NodeID{}
 }
 
-// handleCheckReply handles a subject's answer to a check.
+// handleCheckReply handles the reply of a suspected node that this node probed on behalf of another node.
 func (d *Detector) handleCheckReply(from wire.NodeID, b *wire.Beat) {
 	for i := range d.checks {
 		p := &d.checks[i]
@@ -126,14 +127,14 @@ func (d *Detector) handleCheckReply(from wire.NodeID, b *wire.Beat) {
 	}
 }
 
-// answerInquiries answers each inquiry whose checks have all finished. It also expires this node's own
-// unanswered inquiries.
+// answerInquiries answers each request to probe suspected nodes whose probes have all finished. It also
+// expires this node's own unanswered requests of that kind.
 func (d *Detector) answerInquiries() {
 	if len(d.checks) > 0 {
 		for i := range d.checks {
 			p := &d.checks[i]
 			if p.result == waiting && d.time >= p.deadline {
-				// An unanswered probe through hubs is no evidence about the subject.
+				// An unanswered probe through hubs is no evidence that the suspected node is dead.
 				p.result = noRoute
 				if p.linked {
 					p.result = silent
@@ -185,7 +186,7 @@ func (d *Detector) sendFinding(to wire.NodeID, seq uint64) {
 	d.send(to, f)
 }
 
-// handleFinding handles an observer's answer to an inquiry.
+// handleFinding handles the answer of a node that this node has asked to probe a suspected node.
 func (d *Detector) handleFinding(from wire.NodeID, f *wire.Finding) {
 	i := slices.IndexFunc(d.inquiries, func(q inquiry) bool { return q.seq == f.Seq && q.observer == from })
 	if i < 0 {
@@ -200,7 +201,7 @@ func (d *Detector) handleFinding(from wire.NodeID, f *wire.Finding) {
 		if !m.linked {
 			d.markSeenIndirectly(m, s.Incarnation)
 		} else {
-			// The link is open but silent, and the node is alive.
+			// The pilot's link is open but silent, and another node reports that the pilot is alive.
 			m.inc, m.lastSeen = max(m.inc, s.Incarnation), d.time
 		}
 	}

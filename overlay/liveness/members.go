@@ -126,7 +126,8 @@ func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, reachable bool)
 	d.finishCall()
 }
 
-// setHubLost starts the leases of a hub's pilots if lost is set, and cancels them otherwise.
+// setHubLost starts the timeout within which a hub's pilots must reconnect if lost is set, and cancels it
+// otherwise.
 func (d *Detector) setHubLost(hub wire.NodeID, lost bool) {
 	for _, m := range d.members {
 		switch {
@@ -139,7 +140,7 @@ func (d *Detector) setHubLost(hub wire.NodeID, lost bool) {
 	}
 }
 
-// startLease starts the lease of a pilot that has lost its hub.
+// startLease starts the timeout (Config.Lease) within which a pilot that has lost its hub must reconnect.
 func (d *Detector) startLease(m *member) {
 	m.orphanTimeout = 0
 	d.setOrphanDeadline(m, d.time+d.cfg.Lease)

@@ -7,24 +7,26 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of the flooding of notices.
+// Limits of the flooding of notices, in which hubs announce suspected and dead nodes.
 const (
 	gatherDelay   = 200 * time.Millisecond // delay to combine suspicions, because links to nodes that die together do not close at the same instant
 	resendTimeout = time.Second            // timeout after which an unacknowledged notice is sent again
 	maxResends    = 10
 	maxPending    = 256              // notices queued for one neighbour
-	maxLogged     = 128              // death notices stored for new neighbours
+	maxLogged     = 128              // announcements of deaths that are stored to send to new neighbours
 	logTTL        = 30 * time.Minute // how long a death notice is stored
-	maxOrigins    = 2048             // origins tracked for duplicate detection
+	maxOrigins    = 2048             // authors of notices that are tracked for duplicate detection
 	maxVouches    = 256
-	window        = 1024 // number of an origin's latest notices tracked for duplicate detection
+	window        = 1024 // number of one author's latest notices that are tracked for duplicate detection
 )
 
-// Signer signs the notices of a node and verifies those of others.
+// Signer signs a node's announcements of suspected and dead nodes (notices), and verifies those of other
+// nodes.
 type Signer interface {
 	// Sign fills in the Author of a notice that this node originates.
 	Sign(*wire.Notice)
-	// Verify reports whether a notice that a neighbour has forwarded was signed by its origin.
+	// Verify reports whether a notice that a neighbour has forwarded was signed by the node that it names
+	// as its Origin.
 	Verify(from wire.NodeID, m *wire.Notice) bool
 }
 
@@ -36,12 +38,13 @@ func (d *Detector) SetSigner(n Signer) {
 	}
 }
 
-// flood is the state for forwarding notices between hubs and launchers.
+// flood is the state for forwarding announcements of suspected and dead nodes (notices) between hubs and
+// launchers.
 type flood struct {
 	signer Signer // nil if notices are not signed
 	seq    uint64
-	draft  *wire.Notice  // unpublished notice of this call, or of suspicions waiting to be combined
-	since  time.Duration // when the draft was begun
+	draft  *wire.Notice  // this node's next announcement, which collects suspicions and deaths until it is sent
+	since  time.Duration // when the first item was added to the unsent notice in draft
 	peers  []*floodPeer  // sorted by ID
 	seen   map[wire.NodeID]*seen
 	log    []logged
@@ -60,7 +63,7 @@ type floodPeer struct {
 
 type pending struct {
 	n     *wire.Notice
-	at    time.Duration // when it is to be sent, or sent again
+	at    time.Duration // when the notice is to be sent, or sent again
 	tries int
 }
 
@@ -69,7 +72,7 @@ type logged struct {
 	at time.Duration
 }
 
-// seen records which notices of one origin have arrived.
+// seen records the sequence numbers of the notices that have arrived from one author.
 type seen struct {
 	top  uint64
 	bits [window / 64]uint64
@@ -113,7 +116,8 @@ func (d *Detector) announce(add func(*wire.Notice)) {
 	}
 }
 
-// publish signs the draft and queues it for all neighbours.
+// publish signs this node's pending announcement of suspicions and deaths, and queues it for all
+// neighbours.
 func (d *Detector) publish() {
 	if d.flood == nil {
 		return
@@ -132,7 +136,7 @@ func (d *Detector) publish() {
 	d.forward(n, wire.NodeID{})
 }
 
-// forward queues a notice for all neighbours other than exclude and the notice's origin.
+// forward queues a notice for all neighbours other than exclude and the notice's author.
 func (d *Detector) forward(n *wire.Notice, exclude wire.NodeID) {
 	if len(n.Dead) > 0 {
 		d.flood.log = slices.DeleteFunc(d.flood.log, func(l logged) bool { return d.time-l.at > logTTL })
@@ -256,7 +260,7 @@ func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 	}
 	for _, n := range m.List {
 		if n.Origin != d.cfg.ID && !d.knowsOrigin(n.Origin) {
-			continue // not acknowledged, so it is resent and accepted once the origin is known
+			continue // do not acknowledge the notice, so that it is resent and accepted once its author is known
 		}
 		if !p.dropPending(n) {
 			d.flood.unsent = true
@@ -297,9 +301,9 @@ func (d *Detector) knowsHub(id wire.NodeID) bool {
 	return m != nil && m.Role == wire.RoleHub
 }
 
-// adoptSuspicion records another hub's suspicion of a hub. Two such suspicions count like a closed link of
-// this node. An observer without a link then probes at once, and waits no longer than the observers that
-// had a link.
+// adoptSuspicion records that the hub origin suspects the hub m of being dead. Two such suspicions count
+// as if this node's own link to m had closed. A monitoring hub without a link then probes at once, and
+// waits no longer than those that had a link.
 func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	if d.hubs.addSuspicion(origin, m.ID) >= 2 && !m.linked && m.downAt == 0 && d.watches(m) {
 		m.downAt = d.time
@@ -307,7 +311,7 @@ func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	}
 }
 
-// applyNotice applies a notice from another hub or launcher.
+// applyNotice applies the suspicions, accusations and deaths that another hub or launcher has announced.
 func (d *Detector) applyNotice(n *wire.Notice) {
 	for _, s := range n.Suspects {
 		d.batch.addUndecided(s.ID, d.time)
@@ -350,7 +354,8 @@ func (d *Detector) applyNotice(n *wire.Notice) {
 	d.applyDeaths(n)
 }
 
-// vouch announces that a linked node, which other nodes suspect, has answered with a higher incarnation.
+// vouch announces that a linked node, which other nodes suspect of being dead, is alive. The node must
+// have answered with a higher incarnation number than the suspected one.
 func (d *Detector) vouch(id wire.NodeID, inc uint32) {
 	if d.flood == nil {
 		return

@@ -18,7 +18,7 @@ func (d *Detector) watches(m *member) bool {
 	case d.cfg.Role == wire.RolePilot || m.linked:
 		return true
 	case m.Role == wire.RoleHub && m.downAt != 0:
-		return true // until the hub is cleared or declared dead
+		return true // keep monitoring a hub whose link has closed, until it is heard again or declared dead
 	}
 	return d.hubs.observes(d.cfg.ID, m.ID)
 }
@@ -85,7 +85,7 @@ func (d *Detector) markSeenIndirectly(m *member, inc uint32) {
 	d.rewatch(m)
 }
 
-// refute ends a suspicion.
+// refute ends the suspicion that a member is dead, and reports that the member was heard again.
 func (d *Detector) refute(m *member) {
 	if m.suspect != nil {
 		d.stats.Refuted++
@@ -94,7 +94,7 @@ func (d *Detector) refute(m *member) {
 	}
 }
 
-// clearSuspicion forgets a suspicion.
+// clearSuspicion ends the suspicion that a member is dead, and withdraws this node's announcements of it.
 func (d *Detector) clearSuspicion(m *member) {
 	if m.suspect == nil {
 		return
@@ -109,7 +109,7 @@ func (d *Detector) clearSuspicion(m *member) {
 	m.suspect = nil
 }
 
-// startSuspicion begins a suspicion.
+// startSuspicion marks a member as suspected of being dead.
 func (d *Detector) startSuspicion(m *member) {
 	if m.suspect != nil {
 		return
@@ -136,8 +136,8 @@ func (d *Detector) suspectAfter(m *member) time.Duration {
 	return d.scaleByHealth(d.suspectTimeout())
 }
 
-// scaleByHealth extends a silence timeout according to this node's health score. On a healthy node it returns
-// after unchanged.
+// scaleByHealth extends a silence timeout according to this node's health score. On a healthy node it
+// returns the timeout unchanged.
 func (d *Detector) scaleByHealth(after time.Duration) time.Duration {
 	return after + time.Duration(d.health)*d.suspectTimeout()
 }
@@ -174,7 +174,7 @@ func log2(n int) int {
 	return 100*exponent + 100*(n-1<<exponent)/(1<<exponent)
 }
 
-// scan sends the beats that are due and checks all watched members.
+// scan sends the heartbeats that are due and checks all monitored members.
 func (d *Detector) scan() {
 	if d.health > 0 && d.time-d.healthChangedAt >= recoveryInterval {
 		d.health--
@@ -208,7 +208,7 @@ func (d *Detector) scan() {
 	}
 }
 
-// sendBeat sends a member the beat that is due.
+// sendBeat sends a member a heartbeat, if one is due.
 func (d *Detector) sendBeat(m *member, beat *wire.Beat) {
 	if d.time < m.beatAt && (d.urgent == 0 || m.Role == wire.RolePilot) {
 		return
@@ -292,7 +292,7 @@ func (d *Detector) probe(m *member) {
 // handleBeat handles a heartbeat.
 func (d *Detector) handleBeat(from wire.NodeID, b *wire.Beat) {
 	m := d.member(from)
-	role := d.links.role(from) // 0 if the beat came through hubs
+	role := d.links.role(from) // the sender's role; 0 if the heartbeat came through hubs
 	linked := role != 0
 	if !linked && m == nil && b.Ask == 0 && b.Answer == 0 {
 		return

@@ -17,7 +17,8 @@ type change struct {
 	from   wire.NodeID
 }
 
-// queueChange queues a change for the next message. Pilots report no changes.
+// queueChange queues the arrival or departure of a peer for the next PeersChanged message. On a pilot it
+// does nothing.
 func (ps *peers) queueChange(x change) {
 	if ps.Config.Role == wire.RolePilot {
 		return
@@ -81,7 +82,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		}
 		l := ps.Link(p.ID)
 		if l != nil && len(l.hubs) > 0 && !slices.Contains(l.hubs, from) {
-			continue // the peer's own list of hubs takes precedence
+			continue // ignore the report, because the peer itself does not list the reporting hub among its hubs
 		}
 		if ps.Config.Role == wire.RoleLauncher && (l == nil || l.Peer.Role == wire.RolePilot) {
 			ps.up(now, &p, from, from)

@@ -18,13 +18,13 @@ type coordinates struct {
 	routing *router
 	cards   *cards
 
-	own        *vivaldi.Node // nil until the first coordinate is set, and without gossip
+	own        *vivaldi.Node // this node's coordinate state; nil until the first coordinate is set, and without gossip
 	rand       *rand.Rand
 	measureAt  time.Duration
 	pending    []measurement // measurements started by this node's probes or replies
 	probeLimit Bucket
 
-	*explorer // nil except on hubs
+	*explorer // state for requesting direct links to other hubs; nil except on hubs
 }
 
 // measurement is a probe that was not answered yet.
@@ -52,7 +52,7 @@ func (co *coordinates) init(now time.Duration) {
 	co.measureAt = now + vivaldi.DefaultInterval + time.Duration(co.rand.Int64N(int64(vivaldi.DefaultInterval)))
 	co.probeLimit = NewBucket(probeBurst, now)
 	if co.Config.Role != wire.RolePilot {
-		co.start(now, nil) // pilots start from this node's coordinate
+		co.start(now, nil) // hubs and launchers start at the origin; a pilot waits for a neighbour's coordinate
 	}
 	if co.Config.Role == wire.RoleHub {
 		co.explorer = new(explorer)
@@ -109,7 +109,7 @@ func (co *coordinates) lookup(id wire.NodeID) (vivaldi.Peer, bool) {
 	return co.own.Find(id)
 }
 
-// wallTime converts a time for package vivaldi.
+// wallTime converts a time on this node's clock to the time.Time that package vivaldi expects.
 func wallTime(now time.Duration) time.Time { return time.Unix(0, 0).Add(now) }
 
 func (co *coordinates) tick(now time.Duration) {

@@ -28,7 +28,7 @@ func (r *router) updateHubs() {
 	if len(hubs) > 0 {
 		gateway = hubs[0]
 	} else if i := slices.IndexFunc(r.list, func(l *Link) bool { return l.Peer.Role == wire.RoleLauncher }); i >= 0 && r.Config.Role == wire.RoleHub {
-		gateway = r.list[i].Peer.ID // the launcher knows every node
+		gateway = r.list[i].Peer.ID // a hub's default route is the launcher, which knows every node
 	}
 	if gateway != r.defaultRoute {
 		r.defaultRoute, r.fx.DefaultRoute = gateway, &gateway

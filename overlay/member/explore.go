@@ -10,14 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Interval and limits of the exploration by hubs.
+// Interval and limits with which a hub requests direct links to other hubs, to measure their distance.
 const (
 	exploreInterval = 5 * time.Second
 	exploreLinks    = 12  // with this many direct links, a hub requests links only to nearer hubs
 	exploreMaxLinks = 20  // with this many direct links, a hub requests no more
 	exploreNear     = 6   // a hub counts as nearer if it would be among this many nearest linked hubs
-	minDirectLinks  = 4   // with this many direct links, only measurements on them count
-	exploreHubs     = 128 // no exploring in larger sessions: the graph of hubs would have too many links
+	minDirectLinks  = 4   // with this many direct links, a hub updates its coordinate only from measurements on direct links
+	exploreHubs     = 128 // with more hubs than this, no links are requested for measuring: the graph of hubs would have too many
 )
 
 // explorer is a hub's state for [coordinates.explore].
@@ -104,8 +104,9 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// isDirect reports whether a measurement to a node counts. A hub with enough direct links to other hubs
-// counts only measurements on direct links, because a route over other hubs is a poor measure of distance.
+// isDirect reports whether a round-trip time measured to a node should update this node's coordinate. A
+// hub with enough direct links to other hubs uses only measurements on direct links, because a route over
+// other hubs is a poor measure of distance.
 func (co *coordinates) isDirect(id wire.NodeID) bool {
 	if co.explorer == nil || co.directLinks < minDirectLinks {
 		return true

@@ -9,13 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// cards holds a node's gossip state: its own card and those of other nodes.
+// cards holds a node's gossip state: the signed descriptions (cards) of this node and of other nodes.
 type cards struct {
 	*linkTable
 	routing *router
 
 	sampler  *gossip.Sampler // nil if the node does not gossip
-	updateAt time.Duration   // earliest time at which a changed coordinate alone causes a new card
+	updateAt time.Duration   // earliest time at which this node signs a new description of itself only because its coordinate changed
 }
 
 func (g *cards) init(now time.Duration) {
@@ -26,7 +26,7 @@ func (g *cards) init(now time.Duration) {
 	g.sampler = gossip.New(gossip.Config{Card: initial, Sign: g.Config.Sign, Verify: g.Config.Verify, Reach: g.reach, Seed: g.Config.Seed}, now)
 }
 
-// card returns the card of a node; nil when there is none.
+// card returns a node's signed description of itself, or nil if none is known.
 func (g *cards) card(id wire.NodeID) *wire.Card {
 	if g.sampler == nil {
 		return nil
@@ -34,7 +34,7 @@ func (g *cards) card(id wire.NodeID) *wire.Card {
 	return g.sampler.Card(id)
 }
 
-// reach returns how a message can reach the subject of a card.
+// reach returns how a message can reach the node that c describes.
 func (g *cards) reach(c *wire.Card) gossip.Path {
 	switch {
 	case g.Link(c.ID) != nil:
@@ -45,11 +45,12 @@ func (g *cards) reach(c *wire.Card) gossip.Path {
 	return gossip.Nowhere
 }
 
-// coordinateInterval is the minimum interval between cards that differ only in the coordinate. Coordinates
-// change constantly at first, and every recipient must verify each new card.
+// coordinateInterval is the minimum interval between two signed descriptions (cards) of this node that
+// differ only in the coordinate. Coordinates change constantly at first, and every recipient must verify
+// each new card.
 const coordinateInterval = gossip.SignInterval / 2
 
-// update refreshes this node's card if its content has changed.
+// update refreshes the description that this node gossips about itself, if its content has changed.
 func (g *cards) update(now time.Duration, free int, own *vivaldi.Node) {
 	published := g.sampler.About()
 	c := *published

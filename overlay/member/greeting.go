@@ -47,7 +47,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
-		return n.peers.wasRequeued(id) // a requeued pilot must not act on the adverts
+		return n.peers.wasRequeued(id) // hide the job adverts in a Welcome from the caller if the sender is a pilot that was replaced
 	case *wire.PeersChanged:
 		if fromRelay {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
@@ -74,7 +74,8 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 	return true
 }
 
-// hubAlive records when a neighbouring hub or launcher last heard from the nodes that this node works for.
+// hubAlive extends this node's lease, given how long ago (quiet) a neighbouring hub or launcher last heard
+// from a launcher or from a node that manages a job.
 func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 	if l.Peer.Role != wire.RolePilot {
 		n.lastContact = max(n.lastContact, now-quiet)
@@ -129,8 +130,9 @@ func (n *Node) tickGreetings(now time.Duration) {
 	n.Quiet(now)
 }
 
-// ping sends the neighbours the time since this node last heard from the nodes that they work for. A hub
-// also repeats its list of reachable peers periodically, since messages may be lost.
+// ping sends the neighbours the time since this node last heard from a launcher or from a node that
+// manages a job, which extends their leases. A hub also repeats its list of reachable peers periodically,
+// since messages may be lost.
 func (n *Node) ping(now time.Duration) {
 	n.routing.pingSeq++
 	n.routing.pingedAt = now

@@ -27,12 +27,12 @@ type router struct {
 
 	locality     *wire.Locality // this node's site and hubs; replaced, never modified
 	defaultRoute wire.NodeID    // next hop for streams without a known route
-	deputy       wire.NodeID    // the pilot that relays in place of the hub; zero if there is none
+	deputy       wire.NodeID    // the pilot that relays for the site while its hub is gone; zero if there is none
 	routes       map[wire.NodeID][]wire.NodeID
 	suspected    map[wire.NodeID]bool // hubs and launchers that are silent on their links
 	dropped      uint64               // datagrams without a route
 
-	otherHubs   []wire.HubHint // other hubs, from the Advice of this pilot's hub
+	otherHubs   []wire.HubHint // fallback hubs that this pilot's own hub has recommended
 	linkCheckAt time.Duration
 	dialled     dialled
 	*relayState // nil for a pilot that has never relayed
@@ -40,9 +40,9 @@ type router struct {
 
 // relayState is the additional state of a node that relays for others.
 type relayState struct {
-	advised  []wire.NodeID // the deputies in the latest advice
-	advice   *wire.Advice  // the latest advice
-	stale    bool          // the graph has changed since the latest advice
+	advised  []wire.NodeID // the pilots last named as replacements for this hub if it fails
+	advice   *wire.Advice  // the latest message that tells this hub's pilots which nodes to use if it fails
+	stale    bool          // the graph of hubs has changed since the Advice message for pilots was built
 	adviseAt time.Duration
 	pingSeq  uint64
 	pingedAt time.Duration                // when the latest pings were sent
@@ -146,8 +146,8 @@ func (r *router) hasHub() bool {
 	})
 }
 
-// hubsChanged updates a pilot's substitute with whether the site has a hub, and whether the pilot has a
-// link that leaves the site.
+// hubsChanged informs a pilot's [routing.Substitute], which replaces a failed hub, whether the site has a
+// hub, and whether the pilot has a link that leaves the site.
 func (r *router) hubsChanged(now time.Duration) {
 	if r.sub == nil {
 		return
@@ -209,7 +209,8 @@ func (r *router) next(now time.Duration) time.Duration {
 	return next
 }
 
-// applyRoutingEffects carries out the effects of the graph and the substitute.
+// applyRoutingEffects carries out the effects of the [routing.Graph] and the [routing.Substitute]:
+// messages, dials and changed routes.
 func (n *Node) applyRoutingEffects(now time.Duration) {
 	if n.routing.sub != nil {
 		fx := n.routing.sub.Ready()
@@ -352,7 +353,7 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 				}
 			}
 		}
-		if len(r.locality.Hubs) < wire.MaxHubs { // a pilot with two hubs needs no substitute
+		if len(r.locality.Hubs) < wire.MaxHubs { // a pilot with two hubs needs no links to pilots that could replace its hub
 			for _, id := range r.sub.Wants() {
 				r.dial(now, wire.Address{ID: id, Hubs: r.locality.Hubs})
 			}

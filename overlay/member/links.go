@@ -11,25 +11,25 @@ import (
 type linkTable struct {
 	Config Config // read-only, except for Proof
 	fx     Effects
-	events []Event               // see Events
-	toSelf []wire.Message        // see ToSelf
-	list   []*Link               // sorted by identity
+	events []Event               // events that Node.Events has not returned yet
+	toSelf []wire.Message        // messages that this node has sent to itself; see ToSelf
+	list   []*Link               // the open links, sorted by the peer's ID
 	index  map[wire.NodeID]*Link // the links by ID; nil when there are few
 
-	lastContact         time.Duration // time of the latest sign of life from the nodes that this node works for
+	lastContact         time.Duration // time of the latest sign of life from a launcher or from a node that manages a job; see Config.Lease
 	lastLauncherContact time.Duration // time of the latest message from a launcher over a link
 	lastRemoteContact   time.Duration // on a launcher: time of the latest message from another machine
 }
 
 // A Link is an open link to another node. Callers must not modify it.
 type Link struct {
-	Peer      *wire.Peer    // replaced, never modified
+	Peer      *wire.Peer    // description of the node at the other end; replaced, never modified
 	hubs      []wire.NodeID // hubs that relay to the peer, as the peer reports them
 	lastSeen  time.Duration // when the latest message came, or the link was opened
 	probedAt  time.Duration // time of the latest probeRoutedLink
 	rateLimit Bucket
 	rttMicros uint32 // smoothed round-trip time in microseconds; 0 if unknown
-	forgedAt  uint32 // second of the latest forgery, plus 1; see SignedBy
+	forgedAt  uint32 // time of the latest invalid signature on this link, in seconds plus 1; 0 if none; see SignedBy
 	Welcomed  bool   // the peer has answered our Hello
 	Routed    bool   // the link goes through hubs
 	advised   bool

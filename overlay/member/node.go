@@ -16,7 +16,7 @@ const (
 	maxDown   = 64       // departed nodes listed in a Welcome
 	maxRecent = maxKnown // departed nodes that are remembered; all known peers may leave at once
 
-	maxChanges = 4 * wire.MaxPeers // changes sent at once
+	maxChanges = 4 * wire.MaxPeers // arrivals and departures of peers that are sent at once
 	fewLinks   = 16                // with more links than this, a map indexes them
 
 	changeDelay     = 50 * time.Millisecond // delay to combine changes into one message
@@ -42,8 +42,8 @@ type Config struct {
 	Role     wire.Role
 
 	// Lease is how long a pilot or hub keeps running without a sign of life from the nodes that it works
-	// for. These are a launcher, directly or through hubs, and the primary of any job for which it has
-	// workers. 0 means [DefaultLease].
+	// for. These are a launcher, directly or through hubs, and the node that manages any job for which it
+	// has workers. 0 means [DefaultLease].
 	Lease time.Duration
 	// Alone is how long a pilot's workers keep running without contact. On a launcher that hears no node
 	// beyond its own machine, it is how long the launcher assumes that it is itself cut off. If Alone is
@@ -69,15 +69,15 @@ type Config struct {
 	Seed uint64
 }
 
-// A Send is a message for the transport. If there is no link to the node, the shell opens one, directly or
-// through hubs, and reports it to the Node. Until then the shell may drop messages for that node.
+// A Send is a message for the transport. If there is no link to the node, the caller opens one, directly
+// or through hubs, and reports it to the Node. Until then the caller may drop messages for that node.
 type Send struct {
 	To  wire.NodeID
 	Msg wire.Message // must not be modified, because other Sends may share it
 }
 
-// Node is one member of the overlay. Each part uses the parts before it. Its methods
-// must be called by one goroutine at a time, with a now that never decreases.
+// Node is one member of the overlay. Each of its component fields uses those declared before it. Its
+// methods must be called by one goroutine at a time, with a now that never decreases.
 type Node struct {
 	linkTable
 	routing     router
@@ -85,12 +85,12 @@ type Node struct {
 	coordinates coordinates
 	watch       watch
 	peers       peers
-	Board       flood.Board // adverts of the open jobs
+	Board       flood.Board // the requests for slots (adverts) of the open jobs
 
 	pingAt   time.Duration
 	helloAt  time.Duration         // when to repeat Hello; 0 if every Hello was answered
 	retireAt time.Duration         // when to repeat Retire; 0 if no node is being asked to leave
-	orders   map[string]siteOrders // by site; "" is all sites
+	orders   map[string]siteOrders // a launcher's join tokens and orders to leave, by site; "" is all sites
 }
 
 // New returns a node that has just started.
@@ -116,7 +116,8 @@ func New(cfg Config, now time.Duration) *Node {
 	return n
 }
 
-// Quiet returns the time since the last sign of life from the nodes that this node works for.
+// Quiet returns the time since the last sign of life from a launcher or from a node that manages a job
+// (see Config.Lease).
 func (n *Node) Quiet(now time.Duration) time.Duration {
 	if n.Config.Role == wire.RoleLauncher {
 		n.lastContact = now
@@ -124,7 +125,8 @@ func (n *Node) Quiet(now time.Duration) time.Duration {
 	return min(now-n.lastContact, wire.MaxTime)
 }
 
-// ExtendLease records a sign of life from a node that this node works for.
+// ExtendLease records a sign of life from a launcher or from a node that manages a job, so that this node
+// keeps running.
 func (n *Node) ExtendLease(now time.Duration) { n.lastContact = now }
 
 // LauncherQuiet returns the time since this node last heard directly from a launcher, or since it started.
@@ -132,8 +134,8 @@ func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
 	return now - ls.lastLauncherContact
 }
 
-// LeaseEnds returns when the lease expires if there is no further sign of life from the nodes that this
-// node works for.
+// LeaseEnds returns when this node's lease expires if there is no further sign of life from a launcher or
+// from a node that manages a job.
 func (n *Node) LeaseEnds() time.Duration { return n.lastContact + n.Config.Lease }
 
 // Hubs returns the hubs that relay to this node, the best one first.
@@ -182,7 +184,7 @@ func (n *Node) Place() (wire.Coordinate, bool) { return n.coordinates.place() }
 // has links to.
 func (n *Node) Peers() []wire.Peer { return n.peers.peers() }
 
-// Effects is the work that a node asks of its shell. The shell handles the fields in the order of
+// Effects is the I/O that a Node asks its caller to perform. The caller handles the fields in the order of
 // their declaration. For the lines that list roles, see the Effects type of package pilot/core.
 type Effects struct {
 	// Routes replaces the routing table, unless it is nil. It maps each hub to the hubs that
@@ -194,7 +196,7 @@ type Effects struct {
 	// Roles: all.
 	DefaultRoute *wire.NodeID
 
-	// Dials are the nodes to which the shell should try to open a direct link.
+	// Dials are the nodes to which the caller should try to open a direct link.
 	// Roles: all.
 	Dials []wire.Address
 
@@ -202,8 +204,8 @@ type Effects struct {
 	// Roles: all.
 	Locations []wire.Address
 
-	// Unresponsive are the nodes that have stopped answering. The shell closes relayed links
-	// to them. A pilot also connects to its hub again.
+	// Unresponsive are the nodes that have stopped answering. The caller closes relayed links to them. A
+	// pilot also connects to its hub again.
 	// Roles: all, pilot.
 	Unresponsive []wire.NodeID
 
@@ -224,7 +226,7 @@ func (n *Node) Ready() Effects {
 }
 
 // Tick performs the work that is due. Call it at [Node.Next]. Free is the number of free slots, which the
-// node publishes in its card.
+// node publishes by gossip.
 func (n *Node) Tick(now time.Duration, free int) {
 	n.tickGreetings(now)
 	n.watch.tick(now)

@@ -18,7 +18,7 @@ type Overview struct {
 type NodeView struct {
 	wire.Peer
 	Hubs  []wire.NodeID    // known hubs that relay to the node, best first
-	Place *wire.Coordinate // nil if unknown
+	Place *wire.Coordinate // the node's network coordinate; nil if unknown
 	Lost  bool             // the node is currently unreachable
 }
 

@@ -19,20 +19,20 @@ type peers struct {
 	coordinates *coordinates
 	watch       *watch
 
-	known     map[wire.NodeID]*peer // nil on pilots
+	known     map[wire.NodeID]*peer // the known members of the session, by ID; nil on pilots
 	departed  recentSet             // nodes that are gone
 	changes   []change
-	changesAt time.Duration // when to send the changes; 0 if there are none
+	changesAt time.Duration // when to report the queued arrivals and departures of peers; 0 if there are none
 	lostAt    time.Duration // at or before the earliest lostAt of a peer; 0 if there is none
 	leaveAt   time.Duration // at or before the earliest leaveBy of a peer; 0 if there is none
 }
 
 type peer struct {
-	*wire.Peer                    // replaced, never modified
+	*wire.Peer                    // description of the peer; replaced, never modified
 	via             wire.NodeID   // the hub that reported the peer; zero if it is known by a link
 	lostAt          time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
 	reportedRemains bool          // the peer has reported the files that it leaves behind
-	leaveBy         time.Duration // deadline for a pilot whose job was requeued; 0 if it was not
+	leaveBy         time.Duration // deadline by which a pilot whose scheduler job was restarted must leave; 0 if it was not restarted
 }
 
 // markLost marks the nodes behind a link as unreachable. The failure detector decides when they are dead.

@@ -114,8 +114,8 @@ func (w *watch) tick(now time.Duration) {
 	}
 }
 
-// hubSilenceTimeout is how long a pilot's hub may be silent before the pilot asks the shell to reconnect. A hub
-// sends a message every two seconds.
+// hubSilenceTimeout is how long a pilot's hub may be silent before the pilot reconnects. A hub sends a
+// message every two seconds.
 const hubSilenceTimeout = 4 * time.Second
 
 // applyDetectorEffects carries out the effects of the failure detector.

@@ -12,7 +12,7 @@ type Candidate struct {
 	ID   wire.NodeID
 	Site string
 	RTT  time.Duration // round-trip time to the hub; 0 if unknown
-	Cuts []wire.NodeID // as in [wire.HubHint]
+	Cuts []wire.NodeID // nodes whose failure would cut this hub off; see [wire.HubHint]
 }
 
 // Choose returns up to n hubs that a node should have links to, best first. It prefers hubs of the node's
@@ -71,8 +71,9 @@ func sharedCuts(a, b Candidate) int {
 	return count
 }
 
-// Advice returns the message that prepares a hub's pilots for its failure. It lists the deputies (see
-// [Deputies]) and other hubs to connect to. Hubs that do not depend on this one come first.
+// Advice returns the message that prepares a hub's pilots for its failure. It lists the pilots that can
+// relay in its place (see [Deputies]) and other hubs to connect to. Hubs that do not depend on this one
+// come first.
 func (g *Graph) Advice(deputies []wire.NodeID) *wire.Advice {
 	var list []Candidate
 	for _, v := range g.order {

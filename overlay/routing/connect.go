@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// An End is the description that one end of a hole punch sends to the other. Its content is unverified, so
-// the caller must check each address before dialling it.
+// An End is the description of its addresses that one node sends to another for NAT hole punching. Its
+// content is unverified, so the caller must check each address before dialling it.
 type End struct {
 	// Local lists the addresses of the end's interfaces, each with its network prefix.
 	Local []netip.Prefix
-	// Port is the local port that the end listens on, if it listens. Bound calls also dial from it.
+	// Port is the local port that the node listens on, if it listens. The node also dials from it for each
+	// [Call] that has Bound set.
 	Port uint16
 	// Observed lists the distinct addresses at which other nodes see Port, one for each node asked. It is
 	// empty if no node could be asked.
@@ -41,7 +42,7 @@ func (m Method) String() string {
 	return "invalid"
 }
 
-// A Call is one dial attempt of an end during a punch.
+// A Call is one dial attempt of a node during NAT hole punching.
 type Call struct {
 	To    netip.AddrPort
 	After time.Duration // delay from the start time that both ends have agreed on
@@ -51,13 +52,13 @@ type Call struct {
 	Bound bool
 }
 
-// Timing and limits of the stages of a punch. A stage starts when the previous one has had time to
-// succeed. Earlier stages continue meanwhile.
+// Timing and limits of the stages of NAT hole punching. A stage starts when the previous one has had time
+// to succeed. Earlier stages continue meanwhile.
 const (
 	lanLead      = 100 * time.Millisecond // delay before public addresses are tried
 	publicLead   = 300 * time.Millisecond // delay before the other end dials
 	reverseLead  = 400 * time.Millisecond // delay before both ends dial at once
-	maxStage     = 6                      // calls of one end in one stage
+	maxStage     = 6                      // dial attempts of one node in one stage
 	maxEndpoints = 3                      // observed endpoints used to determine a NAT's mapping
 )
 

@@ -8,13 +8,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of the exchange with one neighbour.
+// Limits of the exchange of link-state announcements with one neighbour.
 const (
-	listTimeout  = time.Second            // wait for a new neighbour's list of statements before sending all
+	listTimeout  = time.Second            // how long to wait for a new neighbour to list the link states that it has, before sending it all of them
 	sendPause    = 100 * time.Millisecond // pause after a message, to batch the next one
-	window       = 4 * wire.MaxStates     // maximum number of unacknowledged statements
-	maxForgeries = 8                      // forgeries after which a neighbour is ignored
-	banTime      = 30 * time.Second       // how long such a neighbour is ignored
+	window       = 4 * wire.MaxStates     // maximum number of link states sent to a neighbour and not yet acknowledged
+	maxForgeries = 8                      // number of forged link states after which a neighbour is ignored
+	banTime      = 30 * time.Second       // how long a neighbour that has sent too many forged link states is ignored
 	maxSeq       = 1 << 61                // limit on accepted sequence numbers; the wire format allows higher ones
 )
 
@@ -24,26 +24,26 @@ var resendBackoff = backoff.Policy{First: time.Second, Max: 8 * time.Second}
 // neighbour is the other end of a link.
 type neighbour struct {
 	Peer
-	relays bool // the neighbour is a vertex; a pilot becomes one when it declares links
+	relays bool // the neighbour relays for other nodes; a pilot starts to when it announces links
 
-	rtt      uint32 // in microseconds; 0 if unknown
+	rtt      uint32 // round-trip time to the neighbour in microseconds; 0 if unknown
 	samples  [4]uint32
 	declared uint32
 
-	*exchange // nil for a pilot that has made no statement
+	*exchange // state of the link-state exchange; nil for a pilot that has sent no link state
 }
 
-// exchange is the state of the exchange of statements with a neighbour.
+// exchange is the state of the exchange of link-state announcements with a neighbour.
 type exchange struct {
-	listed       bool // the neighbour has listed its statements
+	listed       bool // the neighbour has listed the link states that it has, or this node has stopped waiting for that list
 	listDeadline time.Duration
-	has          map[wire.NodeID]uint64 // the neighbour's sequence numbers by origin; used until met is set
-	pending      map[wire.NodeID]sent   // statements that the neighbour may lack
+	has          map[wire.NodeID]uint64 // for each announcing node, the sequence number of the link state that the neighbour has; used until listed is set
+	pending      map[wire.NodeID]sent   // link states that the neighbour may lack, by announcing node
 	queue        []wire.NodeID          // keys of pending in order; may include removed keys
-	inFlight     int                    // number of pending statements that are sent but not acknowledged
+	inFlight     int                    // number of link states sent to the neighbour but not acknowledged
 	acks         []wire.Held
-	ready        bool          // there may be something to send
-	wakeAt       time.Duration // when something is next due to be sent; 0 means never
+	ready        bool          // there may be link states to send to the neighbour
+	wakeAt       time.Duration // when the next message to the neighbour is due; 0 means never
 	scheduled    bool          // the neighbour is in Graph.scheduled
 	nextSendAt   time.Duration // earliest time for the next message
 	forged       int
@@ -51,15 +51,16 @@ type exchange struct {
 }
 
 type sent struct {
-	seq   uint64 // 0 if not sent yet
+	seq   uint64 // sequence number of the link state that was sent; 0 if not sent yet
 	at    time.Duration
 	tries int
 }
 
-// due returns when the statement should be sent again.
+// due returns when an unacknowledged link-state announcement should be sent again.
 func (p sent) due() time.Duration { return p.at + resendBackoff.Delay(p.tries-1) }
 
-// sample records a round-trip time in microseconds, and reports whether the link should be declared again.
+// sample records a round-trip time in microseconds, and reports whether it has changed enough to announce
+// the link again.
 func (n *neighbour) sample(rtt uint32) bool {
 	copy(n.samples[1:], n.samples[:])
 	n.samples[0] = rtt
@@ -96,7 +97,7 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 				g.handleStatement(now, n, s)
 			}
 			if waiting && !n.listed {
-				g.finishListing(n) // the neighbour's list of statements was sent earlier and got lost
+				g.finishListing(n) // the neighbour sent its list of known link states earlier, but that message was lost
 			}
 		}
 	case *wire.LinksHeld:
@@ -112,7 +113,7 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 	return true
 }
 
-// handleStatement handles a statement that a neighbour has forwarded.
+// handleStatement handles a link-state announcement that a neighbour has sent or forwarded.
 func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
 	if s.Origin == g.cfg.ID {
 		g.handleOwnStatement(now, n, s)
@@ -122,9 +123,9 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 	if v != nil && v.state != nil && v.state.Seq >= s.Seq {
 		g.stats.Old++
 		if v.state.Seq > s.Seq {
-			g.offer(n, v) // the neighbour's copy is out of date
+			g.offer(n, v) // send the newer link state, because the neighbour's copy is out of date
 		} else if g.acknowledged(n, v, s.Seq) {
-			return // the two copies crossed, so no acknowledgement is needed
+			return // both nodes sent each other the same link state at the same time, so no acknowledgement is needed
 		}
 		g.queueAck(n, wire.Held{Origin: s.Origin, Seq: v.state.Seq})
 		return
@@ -137,7 +138,7 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 		return
 	}
 	if !g.mayAccept(now, n, v, s) {
-		g.stats.Limited++ // not acknowledged, so the neighbour will resend it
+		g.stats.Limited++ // drop the link state without acknowledging it, so that the neighbour resends it
 		return
 	}
 	if g.cfg.Verify != nil && !g.cfg.Verify(s) {
@@ -161,8 +162,8 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 	g.spread(v, n)
 }
 
-// mayAccept reports whether a statement may be accepted: its origin is within its rate limit, and the graph has
-// room for it.
+// mayAccept reports whether a link-state announcement may be accepted: its author is within its rate
+// limit, and the graph has room for it.
 func (g *Graph) mayAccept(now time.Duration, n *neighbour, v *vertex, s *wire.LinkState) bool {
 	if v != nil {
 		ok, _ := v.acceptLimit.take(now, acceptBurst, acceptInterval)
@@ -192,8 +193,8 @@ func (g *Graph) recordForgery(now time.Duration, n *neighbour) {
 	}
 }
 
-// handleOwnStatement handles a statement that names this node as its origin. If statements are unsigned, it
-// overrides a forged one by issuing a statement with a higher sequence number.
+// handleOwnStatement handles a received link-state announcement that names this node as its author. If
+// announcements are unsigned, it overrides a forged one by issuing one with a higher sequence number.
 func (g *Graph) handleOwnStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
 	own := g.self.state
 	switch {
@@ -216,7 +217,8 @@ func (g *Graph) handleOwnStatement(now time.Duration, n *neighbour, s *wire.Link
 	}
 }
 
-// spread offers a statement to all neighbours but the one it came from.
+// spread sends v's newest link-state announcement to every neighbour that relays, except the one it came
+// from.
 func (g *Graph) spread(v *vertex, from *neighbour) {
 	for _, n := range g.sortedNeighbours {
 		if n != from && n.relays {
@@ -225,7 +227,8 @@ func (g *Graph) spread(v *vertex, from *neighbour) {
 	}
 }
 
-// offer sends a statement to a neighbour until it is acknowledged.
+// offer queues v's newest link-state announcement for a neighbour. It is sent repeatedly until it is
+// acknowledged.
 func (g *Graph) offer(n *neighbour, v *vertex) {
 	if v.state == nil {
 		return
@@ -244,15 +247,15 @@ func (g *Graph) offer(n *neighbour, v *vertex) {
 	g.markReady(n)
 }
 
-// acknowledged records that a neighbour has a statement, and reports whether this node had already sent
-// that statement to it.
+// acknowledged records that a neighbour has v's link-state announcement with the number seq, and reports
+// whether this node had already sent that announcement to it.
 func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	if !n.listed && n.has != nil {
 		n.has[v.ID] = max(n.has[v.ID], seq)
 	}
 	p, found := n.pending[v.ID]
 	if !found || seq < max(p.seq, v.state.Seq) {
-		return false // nothing is pending, or the neighbour's copy is older than the pending one
+		return false // no link state of v is queued for the neighbour, or the neighbour's copy is older than the queued one
 	}
 	delete(n.pending, v.ID)
 	if len(n.pending) == 0 {
@@ -288,7 +291,8 @@ func (g *Graph) scheduleFlush(n *neighbour) {
 	}
 }
 
-// sendHeld sends a new neighbour the list of statements that this node has.
+// sendHeld sends a new neighbour the authors and sequence numbers of the link-state announcements that
+// this node has.
 func (g *Graph) sendHeld(n *neighbour) {
 	m := new(wire.LinksHeld)
 	for _, v := range g.order {
@@ -308,7 +312,7 @@ func (g *Graph) sendHeld(n *neighbour) {
 	n.has = make(map[wire.NodeID]uint64)
 }
 
-// handleHeld handles a neighbour's list of the statements that it has.
+// handleHeld handles a neighbour's list of the link-state announcements that it has.
 func (g *Graph) handleHeld(n *neighbour, m *wire.LinksHeld) {
 	for _, h := range m.Held {
 		if v := g.vertices[h.Origin]; v != nil && v.state != nil {
@@ -320,7 +324,8 @@ func (g *Graph) handleHeld(n *neighbour, m *wire.LinksHeld) {
 	}
 }
 
-// finishListing ends the initial exchange with a neighbour, and queues the statements that it has not listed.
+// finishListing ends the initial exchange with a neighbour, and queues the link-state announcements that
+// the neighbour has not listed as known.
 func (g *Graph) finishListing(n *neighbour) {
 	n.listed = true
 	g.markReady(n)

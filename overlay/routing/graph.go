@@ -12,20 +12,20 @@ import (
 const (
 	MaxVertices    = 1024             // nodes that relay, this one included
 	maxServing     = 16               // neighbours that are pilots and relay
-	pilotLinks     = 8                // links that such a pilot declares
+	pilotLinks     = 8                // links that a relaying pilot may announce
 	UnreachableTTL = 10 * time.Minute // how long a node that cannot be reached is remembered
 )
 
 // Delays and rate limits of a graph.
 const (
-	gatherDelay        = 200 * time.Millisecond // delay to declare several new links together
-	redundantLinkDelay = 5 * time.Second        // delay to declare a link to a node that is already reachable, so that its round-trip time is known by then
-	firstRTTDelay      = 2 * time.Second        // delay to declare a link's first round-trip time
-	rttUpdateDelay     = 20 * time.Second       // delay for a statement that only updates a round-trip time
-	issueBurst         = 8                      // burst size for this node's statements
-	issueInterval      = 2 * time.Second        // time to regain one statement of issueBurst
-	acceptBurst        = 2 * issueBurst         // burst size for accepting one origin's statements
-	acceptInterval     = issueInterval / 2      // time to regain one statement of acceptBurst
+	gatherDelay        = 200 * time.Millisecond // delay to announce several new links together
+	redundantLinkDelay = 5 * time.Second        // delay to announce a link to a node that is already reachable, so that its round-trip time is known by then
+	firstRTTDelay      = 2 * time.Second        // delay to announce a link's first round-trip time
+	rttUpdateDelay     = 20 * time.Second       // delay for a link-state announcement that only updates a round-trip time
+	issueBurst         = 8                      // number of link-state announcements that this node may issue in a burst
+	issueInterval      = 2 * time.Second        // sustained interval between this node's link-state announcements
+	acceptBurst        = 2 * issueBurst         // number of link-state announcements accepted from one node in a burst
+	acceptInterval     = issueInterval / 2      // sustained interval at which one node's link-state announcements are accepted
 	expiryInterval     = time.Minute
 )
 
@@ -37,7 +37,7 @@ const (
 	unknownRTT   = 50_000     // assumed for a link that has not been measured
 	hopCost      = 250        // added to each link's round-trip time
 	launcherCost = 10_000_000 // added for crossing a launcher, which may be a laptop on a slow line
-	maxRTTChange = 4          // a round-trip time is declared again when it changes by 1/maxRTTChange
+	maxRTTChange = 4          // a round-trip time is announced again when it changes by 1/maxRTTChange
 )
 
 // Peer is a node that relays, or has a link to one.
@@ -50,12 +50,13 @@ type Peer struct {
 // Config configures a [Graph].
 type Config struct {
 	Peer // the node itself
-	// Sign fills in the Proof and Signature of this node's statement. If Sign is nil, they are left empty.
+	// Sign fills in the Proof and Signature of this node's link-state announcement. If Sign is nil, they
+	// are left empty.
 	Sign func(*wire.LinkState)
-	// Verify reports whether a statement was signed by its origin, and whether the origin is a member of
-	// the session with the stated role and site. If Verify is nil, forwarded statements are accepted
-	// unverified. It is called at most once for each accepted statement, after all limits are checked, and
-	// must not retain the statement.
+	// Verify reports whether a link-state announcement was signed by its Origin, and whether that node is
+	// a member of the session with the stated role and site. If Verify is nil, forwarded announcements are
+	// accepted unverified. It is called at most once for each accepted announcement, after all limits are
+	// checked, and must not retain its argument.
 	Verify func(*wire.LinkState) bool
 }
 
@@ -77,11 +78,11 @@ type Effects struct {
 
 // Stats holds counters since the Graph was created.
 type Stats struct {
-	Issued   uint64 // statements that this node issued
-	Accepted uint64 // received statements that were new
-	Old      uint64 // received statements that were not new
-	Limited  uint64 // statements dropped by the rate limit or the limits on nodes
-	Forged   uint64 // statements that were forged, or that the neighbour may not forward
+	Issued   uint64 // link-state announcements that this node issued
+	Accepted uint64 // received link-state announcements that were new
+	Old      uint64 // received link-state announcements that were not new
+	Limited  uint64 // link-state announcements dropped by the rate limit or the limits on nodes
+	Forged   uint64 // link-state announcements that were forged, or that the neighbour may not forward
 	Computed uint64 // how often all routes were computed
 }
 
@@ -98,7 +99,7 @@ type Graph struct {
 	self       *vertex
 	closed     bool
 	issueLimit bucket
-	issueAt    time.Duration // when this node's next statement is due; 0 if none is
+	issueAt    time.Duration // when this node's next link-state announcement is due; 0 if none is
 	expireAt   time.Duration
 
 	neighbours       map[wire.NodeID]*neighbour
@@ -115,7 +116,7 @@ type Graph struct {
 // A vertex is the graph's state for one node.
 type vertex struct {
 	Peer
-	state       *wire.LinkState // the newest statement; nil for a neighbour that has issued none
+	state       *wire.LinkState // the node's newest link-state announcement; nil for a neighbour that has issued none
 	acceptLimit bucket
 	index       int // position in Graph.order
 	route       []wire.NodeID
@@ -185,7 +186,7 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 		g.sortedNeighbours = slices.Insert(g.sortedNeighbours, i, n)
 	}
 	if v := g.vertices[p.ID]; v != nil && v.state != nil && len(v.state.Links) > 0 {
-		n.relays = true // a pilot that has declared links before
+		n.relays = true // the peer has announced links before, so it relays even if it is a pilot
 	}
 	if n.relays {
 		n.exchange = new(exchange)
@@ -194,11 +195,11 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 	g.settle(now)
 }
 
-// startExchange starts the exchange of statements with a neighbour that relays.
+// startExchange starts the exchange of link-state announcements with a neighbour that relays.
 func (g *Graph) startExchange(now time.Duration, n *neighbour) {
 	n.listDeadline = now + listTimeout
 	if g.cfg.Role == wire.RolePilot {
-		n.listDeadline = now // neighbours treat a pilot as a relay only after its statement, so do not wait
+		n.listDeadline = now // do not wait for the neighbour's list: it treats a pilot as a relay only after the pilot has announced its links
 	}
 	if len(g.vertices) < MaxVertices || g.vertices[n.ID] != nil {
 		g.vertex(n.Peer, now)
@@ -252,7 +253,7 @@ func (g *Graph) Measured(now time.Duration, id wire.NodeID, rtt time.Duration) {
 	g.settle(now)
 }
 
-// declare schedules this node's next statement for no later than at.
+// declare schedules this node's next link-state announcement for no later than at.
 func (g *Graph) declare(at time.Duration) {
 	if g.issueAt == 0 || at < g.issueAt {
 		g.issueAt = max(at, 1)
@@ -272,8 +273,8 @@ func (g *Graph) Ready() Effects {
 	return fx
 }
 
-// settle runs after every input. It issues a statement if one is due, recomputes routes, sends messages,
-// and schedules the next Tick.
+// settle runs after every input. It issues a link-state announcement if one is due, recomputes routes,
+// sends messages, and schedules the next Tick.
 func (g *Graph) settle(now time.Duration) {
 	if g.issueAt != 0 && now >= g.issueAt {
 		g.issueStatement(now)
@@ -306,7 +307,7 @@ func (g *Graph) settle(now time.Duration) {
 	g.next = max(g.next, now+1)
 }
 
-// issueStatement creates this node's statement and offers it to the neighbours.
+// issueStatement creates this node's link-state announcement and queues it for the neighbours.
 func (g *Graph) issueStatement(now time.Duration) {
 	if ok, at := g.issueLimit.take(now, issueBurst, issueInterval); !ok {
 		g.issueAt = at
@@ -330,8 +331,8 @@ func (g *Graph) issueStatement(now time.Duration) {
 	g.dirty = true
 }
 
-// declarable returns the neighbours whose links should be declared, sorted by ID. If there are too many,
-// it keeps the nearest.
+// declarable returns the neighbours to list in this node's link-state announcement, sorted by ID. If there
+// are too many, it keeps the nearest.
 func (g *Graph) declarable() []*neighbour {
 	if g.closed {
 		return nil
@@ -360,8 +361,8 @@ func (g *Graph) Hubs() []Peer {
 	return list
 }
 
-// Links returns the links that a node has declared, and whether it has issued a statement. The caller must
-// not modify the list.
+// Links returns the links that a node has announced, and whether any announcement of that node is known.
+// The caller must not modify the list.
 func (g *Graph) Links(id wire.NodeID) ([]wire.HubLink, bool) {
 	v := g.vertices[id]
 	if v == nil || v.state == nil {

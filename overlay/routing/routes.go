@@ -88,7 +88,8 @@ func (g *Graph) compute(now time.Duration) {
 	g.fx.Routes = g.routes
 }
 
-// edges lists the links that both ends declare.
+// edges fills g.scratch with the graph's edges. A link between two other nodes counts only if both have
+// announced it.
 func (g *Graph) edges() {
 	p := &g.scratch
 	p.edges, p.first = p.edges[:0], p.first[:0]

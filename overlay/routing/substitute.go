@@ -9,20 +9,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Timeouts of the agreement on a substitute.
+// Timeouts of the protocol in which pilots agree on one of them to relay when their hub is gone.
 const (
 	SubstituteDelay = 2 * time.Second        // time without a hub before another pilot is asked to relay
-	requestInterval = 600 * time.Millisecond // interval of requests to the same deputy, including renewals
-	deputyTimeout   = 3 * time.Second        // timeout for a deputy to connect and answer, before the next is asked
-	roundPause      = 5 * time.Second        // pause after all deputies have been asked, before starting again
-	followerTimeout = 10 * time.Second       // time without a request after which a follower is dropped
+	requestInterval = 600 * time.Millisecond // interval at which a pilot repeats its request to another pilot to relay for it
+	deputyTimeout   = 3 * time.Second        // timeout for a pilot that is asked to relay to connect and answer, before the next is asked
+	roundPause      = 5 * time.Second        // pause after all candidates to replace the hub have been asked, before starting again
+	followerTimeout = 10 * time.Second       // time without a request after which this pilot stops relaying for another pilot
 )
 
-// Limits of the agreement.
+// Limits of the protocol in which pilots replace their hub.
 const (
 	maxKnown     = 64  // pilots of the site that are remembered
 	maxFollowers = 256 // pilots that one pilot relays for
-	standbyLinks = 2   // deputies that a pilot has links to while its hub works
+	standbyLinks = 2   // number of candidates to replace the hub that a pilot has links to while the hub works
 )
 
 // Deputies returns up to [wire.MaxDeputies] pilots of a site that can replace its hub, in the order in
@@ -35,7 +35,7 @@ func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, uplink func(wi
 		out  bool
 		rank [sha256.Size]byte
 	}
-	var list []ranked // the best ones so far, best first
+	var list []ranked // the best-ranked pilots so far, best first
 	for _, id := range pilots {
 		b := append([]byte("zorilla substitute 1\x00"), hub[:]...)
 		b = append(b, id[:]...)
@@ -87,13 +87,13 @@ type Substitute struct {
 	lost      bool
 	hasUplink bool
 	term      uint32
-	named     []wire.NodeID // deputies that the hub named
-	known     []wire.NodeID // pilots of the site that are known from other sources
-	deputies  []wire.NodeID // deputies in the order in which they are asked, excluding this pilot
+	named     []wire.NodeID // the pilots that the hub has named to replace it
+	known     []wire.NodeID // pilots of the site that are known from gossip, in case the hub has named no replacement
+	deputies  []wire.NodeID // candidates to replace the hub, in the order in which they are asked, excluding this pilot
 	links     []wire.NodeID // pilots with an open link
-	since     time.Duration // time of the term's start or of the last answer
+	since     time.Duration // when this pilot began asking the current candidate to relay, or last got its answer
 	requestAt time.Duration
-	chosen    wire.NodeID // the deputy that relays; zero until one has answered
+	chosen    wire.NodeID // the pilot that relays for this one; zero until one has agreed
 	followers map[wire.NodeID]time.Duration
 }
 
@@ -102,7 +102,7 @@ func NewSubstitute(self wire.NodeID, site string) *Substitute {
 	return &Substitute{self: self, site: site}
 }
 
-// Advised sets the deputies that the hub has named. It retains the slice.
+// Advised sets the pilots (deputies) that the hub has named to replace it. It retains the slice.
 func (s *Substitute) Advised(deputies []wire.NodeID) {
 	s.named = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if s.othersNamed() {
@@ -110,13 +110,13 @@ func (s *Substitute) Advised(deputies []wire.NodeID) {
 	}
 }
 
-// othersNamed reports whether the hub has named anybody but this pilot.
+// othersNamed reports whether the hub has named any pilot other than this one to replace it.
 func (s *Substitute) othersNamed() bool {
 	return slices.ContainsFunc(s.named, func(id wire.NodeID) bool { return id != s.self })
 }
 
-// Known adds pilots of the site that are known from other sources. They are asked if the hub has named no
-// deputies. Pilots beyond maxKnown are ignored.
+// Known adds pilots of the site that are known from sources other than the hub. They are asked to relay if
+// the hub has named no replacement. Pilots beyond maxKnown are ignored.
 func (s *Substitute) Known(pilots ...wire.NodeID) {
 	if s.othersNamed() {
 		return
@@ -128,8 +128,8 @@ func (s *Substitute) Known(pilots ...wire.NodeID) {
 	}
 }
 
-// Wants returns the deputies that the pilot should connect to in advance, while the hub can still
-// introduce them.
+// Wants returns the candidates to replace the hub that this pilot should connect to in advance, while the
+// hub can still introduce them.
 func (s *Substitute) Wants() []wire.NodeID {
 	list := slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 	return list[:min(len(list), standbyLinks)]
@@ -187,7 +187,8 @@ func (s *Substitute) LinkDown(now time.Duration, id wire.NodeID) {
 
 func (s *Substitute) linked(id wire.NodeID) bool { return slices.Contains(s.links, id) }
 
-// currentDeputy returns the deputy of the present term; zero when none is asked.
+// currentDeputy returns the pilot that is currently asked to relay in place of the hub, or zero if none
+// is.
 func (s *Substitute) currentDeputy() wire.NodeID {
 	if s.term == 0 || len(s.deputies) == 0 {
 		return wire.NodeID{}
@@ -216,7 +217,7 @@ func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message
 	return true
 }
 
-// serve answers a request.
+// serve answers another pilot's request to relay for it.
 func (s *Substitute) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
 	_, old := s.followers[from]
 	accept := s.hasUplink && (old || len(s.followers) < maxFollowers)
@@ -246,7 +247,8 @@ func (s *Substitute) choose(id wire.NodeID) {
 	}
 }
 
-// nextTerm begins the next term.
+// nextTerm moves on to the next candidate to replace the hub. After the last candidate, it pauses before
+// starting again.
 func (s *Substitute) nextTerm(now time.Duration) {
 	s.choose(wire.NodeID{})
 	s.beginTerm(now, s.term+1)
@@ -310,7 +312,7 @@ func (s *Substitute) settle(now time.Duration) {
 	}
 	if len(s.deputies) == 0 {
 		s.term = 0
-		s.lostAt = now // try again later, when some pilots may be known
+		s.lostAt = now // try again later, when some pilots that could replace the hub may be known
 		s.next = min(s.next, now+SubstituteDelay)
 		return
 	}

@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// A Lane is one direction of a path between two places. The zero Lane is ready to use.
+// A Lane is one direction of a simulated network path between two hosts. The zero Lane is ready to use.
 type Lane struct {
 	last time.Duration // arrival time of the latest in-order message
 }
@@ -23,7 +23,7 @@ func (l *Lane) Arrive(k *Kernel, p Path) time.Duration {
 
 // A Queue models the backlog at the entrance of a link with limited bandwidth. The zero Queue is empty.
 type Queue struct {
-	bytes int64 // backlog at the time at
+	bytes int64 // bytes that were waiting at the time in the field at
 	at    time.Duration
 }
 

@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// A Path describes the delay and reliability of messages between two places.
+// A Path describes the delay and reliability of messages between two simulated hosts.
 type Path struct {
 	Delay  time.Duration // base delay of each message
 	Jitter time.Duration // maximum additional random delay
@@ -11,8 +11,8 @@ type Path struct {
 	Late   float64       // probability that a message is delayed, so that later ones overtake it
 }
 
-// A Network carries messages between numbered places. Messages from one place to another arrive in order,
-// unless [Path].Late is set.
+// A Network carries messages between places, which are simulated hosts identified by number. Messages from
+// one place to another arrive in order, unless [Path].Late is set.
 type Network struct {
 	k      *Kernel
 	path   func(from, to int) Path
@@ -21,7 +21,7 @@ type Network struct {
 	group  func(place int) int
 	Sent   uint64 // number of messages sent
 	Lost   uint64
-	Queued int // highest number of messages in transit between two places so far
+	Queued int // highest number of messages in transit from one host to another so far
 }
 
 type lane struct {
@@ -29,18 +29,19 @@ type lane struct {
 	queued int
 }
 
-// NewNetwork returns a network that calls path to get the Path between two places.
+// NewNetwork returns a network that calls path to get the Path between two numbered hosts.
 func NewNetwork(k *Kernel, path func(from, to int) Path) *Network {
 	return &Network{k: k, path: path, lanes: make(map[[2]int]*lane), cut: make(map[int]bool)}
 }
 
-// Cut disconnects a place. Messages in transit to or from it are lost.
+// Cut disconnects a simulated host. Messages in transit to or from it are lost.
 func (n *Network) Cut(place int) { n.cut[place] = true }
 
-// Heal reconnects a place after Cut.
+// Heal reconnects a simulated host after Cut.
 func (n *Network) Heal(place int) { delete(n.cut, place) }
 
-// Partition lets messages pass only between places of the same group; nil ends it.
+// Partition lets messages pass only between hosts for which group returns the same value. A nil group ends
+// the partition.
 func (n *Network) Partition(group func(place int) int) { n.group = group }
 
 // connected reports whether a message could pass now.

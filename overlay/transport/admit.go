@@ -15,10 +15,10 @@ import (
 // A new hub cannot dial the launcher. The launcher therefore dials the hub, and opens a stream on which
 // the hub takes the joining side.
 
-// OfferAdmission offers a new admission to a hub over an existing carrier, as [Options].Admit does for a
-// new carrier. A hub's signer is valid for one day. To keep admitting pilots, the hub needs an offer well
-// before the second half of that day ends. It is not an error if the hub does not need one yet.
-// OfferAdmission times out after 10 seconds.
+// OfferAdmission offers a hub new certificates over an existing connection, as [Options].Admit does for a
+// new connection. A hub's certificate for admitting pilots is valid for one day. To keep admitting pilots,
+// the hub needs an offer well before the second half of that day ends. It is not an error if the hub does
+// not need one yet. OfferAdmission times out after 10 seconds.
 func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	id, signer := e.self()
 	if id == nil || signer == nil {
@@ -66,10 +66,12 @@ func (e *Endpoint) admit(ctx context.Context, signer *ca.Signer, conn net.Conn) 
 	return nil
 }
 
-// renewBefore is how long before its signer expires a hub starts to accept offers to join again.
+// renewBefore is how long before its certificate for admitting pilots expires a hub starts to accept
+// offers to renew it.
 const renewBefore = ca.HubValidity / 2
 
-// serveAdmission joins the session of a signer that has connected to this node.
+// serveAdmission accepts a peer's offer to admit this node to its session, or to renew this node's
+// certificates.
 func (c *carrier) serveAdmission(st *mux.Stream) error {
 	e := c.e
 	select {
@@ -114,8 +116,8 @@ func (c *carrier) serveAdmission(st *mux.Stream) error {
 	return nil
 }
 
-// afterAdmission waits for any admission in progress, and returns the node's identity and signer. The wait
-// is needed because the signer's side of an admission finishes first.
+// afterAdmission waits for any admission of this node that is in progress, and returns the node's identity
+// and signer. The wait is needed because the admitting node finishes first, and may already open streams.
 func (e *Endpoint) afterAdmission() (*ca.Identity, *ca.Signer) {
 	select {
 	case e.admitting <- struct{}{}:
@@ -125,7 +127,8 @@ func (e *Endpoint) afterAdmission() (*ca.Identity, *ca.Signer) {
 	return e.self()
 }
 
-// serveJoin admits the peer of a stream. If this node has no signer, it forwards the join.
+// serveJoin admits the peer of a stream to the session. If this node cannot issue certificates, it
+// forwards the request to a node that can.
 func (c *carrier) serveJoin(st *mux.Stream, o *wire.Open, signer *ca.Signer) error {
 	id, _ := c.e.self()
 	if id == nil {

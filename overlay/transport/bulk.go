@@ -16,32 +16,32 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of lanes.
+// Limits of lanes, the separate connections that each carry the data of one stream.
 const (
-	maxLanes        = 256              // per carrier
-	laneTimeout     = 10 * time.Second // timeout from issuing a ticket until the lane is connected
+	maxLanes        = 256              // separate data connections that one multiplexed connection may authorise at a time
+	laneTimeout     = 10 * time.Second // timeout for negotiating and connecting a separate data connection
 	laneDialTimeout = 5 * time.Second  // timeout for dialling the connection
-	laneRetry       = time.Minute      // how long a carrier requests no lanes after a failure
+	laneRetry       = time.Minute      // how long no separate data connection to a peer is requested after a failure
 )
 
-// laneMagic starts a connection that is to become a lane, and is followed by the ticket. Its first byte
-// differs from that of TLS and of the multiplexer.
+// laneMagic is the first bytes of a separate data connection (a [lane]), and is followed by the one-time
+// secret that authorises it. Its first byte differs from that of TLS and of the multiplexer.
 const laneMagic = "Zlane/1\n"
 
 type ticket [wire.TicketSize]byte
 
-// bulk is an endpoint's state for lanes and flows.
+// bulk is an endpoint's state for streams that carry much data; see [lane] and [flow].
 type bulk struct {
 	held atomic.Int64 // bytes buffered for reordering, in all flows
 
-	pieces sync.Pool // of *piece
+	pieces sync.Pool // reusable frame buffers, of type *piece
 
 	mu      sync.Mutex
 	tickets map[ticket]*pendingLane
-	flows   map[flowKey]*flow // flows that peers have opened
+	flows   map[flowKey]*flow // the bulk data streams that peers have opened
 }
 
-// A pendingLane is a lane whose connection has not arrived yet.
+// A pendingLane is a separate data connection (a [lane]) that the peer has not dialled yet.
 type pendingLane struct {
 	c    *carrier
 	conn chan net.Conn
@@ -49,8 +49,8 @@ type pendingLane struct {
 
 var errNoLane = errors.New("no separate connection is available for the stream")
 
-// expect registers a ticket until forget is called. The channel delivers the connection that presents the
-// ticket.
+// expect registers the one-time secret t for a separate data connection, until forget is called. The
+// channel delivers the connection that presents the secret.
 func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()) {
 	w := &pendingLane{c: c, conn: make(chan net.Conn, 1)}
 	b.mu.Lock()
@@ -71,8 +71,8 @@ func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()
 	}
 }
 
-// redeem passes a connection to the goroutine that waits for its ticket. A ticket is valid once, and only
-// on the kind of listener that its carrier uses.
+// redeem passes a new data connection to the goroutine that waits for its secret t. A secret is valid
+// once, and only on a listener of the same kind as the connection on which it was agreed.
 func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,8 +85,9 @@ func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	return nil
 }
 
-// classifyConn classifies an accepted connection by its first byte. It passes a lane to redeem and returns nil.
-// It returns any other connection with the first byte still readable.
+// classifyConn classifies an accepted connection by its first byte. It passes a separate data connection
+// (a [lane]) to redeem and returns nil. It returns any other connection with the first byte still
+// readable.
 func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout))
 	var first [1]byte
@@ -112,7 +113,7 @@ func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, erro
 type firstConn struct {
 	net.Conn
 	first   []byte
-	protect func() // protects the connection from eviction; set for [Config].Request
+	protect func() // keeps the connection from being closed to make room for others; set for [Config].Request
 }
 
 func (c *firstConn) Read(p []byte) (int, error) {
@@ -154,24 +155,25 @@ func (c *carrier) setDialer(dial func(context.Context) (io.ReadWriteCloser, erro
 	c.dial = dial
 }
 
-// canOpenLane reports whether the carrier may request a lane. It also returns this end's dial function, which
-// is nil if the peer must dial.
+// canOpenLane reports whether a separate data connection (a [lane]) to the peer may be requested. It also
+// returns this end's dial function, which is nil if the peer must dial.
 func (c *carrier) canOpenLane() (dial func(context.Context) (io.ReadWriteCloser, error), ok bool) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	return c.dial, len(c.lanes) < maxLanes && time.Now().After(c.laneRetryAt)
 }
 
-// laneFailed records that the carrier failed to get a lane.
+// laneFailed records that opening a separate data connection to the peer has failed, so that none is
+// requested for the duration laneRetry.
 func (c *carrier) laneFailed() {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
 	c.laneRetryAt = time.Now().Add(laneRetry)
 }
 
-// openLane opens a stream on this carrier whose bytes go over a lane. The caller must still read the
-// answer to o from the lane. An error that matches [errNoLane] means that the stream must use the carrier
-// instead.
+// openLane opens a stream whose bytes go over a separate connection (a [lane]). The caller must still read
+// the answer to o from the lane. An error that matches [errNoLane] means that the stream must use the
+// multiplexed connection c instead.
 func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	dial, ok := c.canOpenLane()
 	if !ok {
@@ -187,7 +189,7 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	l, err := c.negotiateLane(limited, st, o, dial)
 	if err != nil {
 		st.Reset()
-		if ctx.Err() == nil { // a cancellation by the caller is not a failure of the lane
+		if ctx.Err() == nil { // a cancellation by the caller does not count as a failure to connect
 			c.laneFailed()
 		}
 		return nil, fmt.Errorf("%w: %w", errNoLane, err)
@@ -196,7 +198,7 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	return l, nil
 }
 
-// negotiateLane negotiates a lane with the peer and connects it.
+// negotiateLane negotiates a separate data connection (a [lane]) with the peer and connects it.
 func (c *carrier) negotiateLane(ctx context.Context, st *mux.Stream, o *wire.Open, dial func(context.Context) (io.ReadWriteCloser, error)) (*lane, error) {
 	var t ticket
 	rand.Read(t[:])
@@ -246,7 +248,8 @@ func connectLane(ctx context.Context, dial func(context.Context) (io.ReadWriteCl
 	return mux.Conn(rwc), nil
 }
 
-// sendTicket sends the ticket on a new lane connection. The write is small enough not to block.
+// sendTicket sends the one-time secret that authorises a new data connection. The write is small enough
+// not to block.
 func sendTicket(conn net.Conn, t ticket) error {
 	if _, err := conn.Write(append([]byte(laneMagic), t[:]...)); err != nil {
 		conn.Close()
@@ -269,7 +272,7 @@ func readLane(st io.Reader) error {
 	return fmt.Errorf("%w: got %T in answer to a lane request", wire.ErrInvalid, m)
 }
 
-// acceptLane sets up the lane that an incoming stream requests.
+// acceptLane sets up the separate data connection (a [lane]) that an incoming stream requests.
 func (c *carrier) acceptLane(st *mux.Stream, o *wire.Open) (*lane, error) {
 	dial, ok := c.canOpenLane()
 	if !ok || o.Call && dial == nil {

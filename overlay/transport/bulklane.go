@@ -11,7 +11,7 @@ import (
 )
 
 // A pipe carries the bytes of one stream between two neighbours. It is a stream of a multiplexer, or a
-// lane.
+// separate connection (a [lane]).
 type pipe interface {
 	net.Conn
 	// EndWrite closes the sending direction.
@@ -23,8 +23,8 @@ type pipe interface {
 	ClosedCleanly() bool
 }
 
-// A lane is a connection between two neighbours that carries only the bytes of one stream. It ends with
-// the carrier that authorised it.
+// A lane is a connection between two neighbours that carries only the bytes of one stream. It is closed
+// when the multiplexed connection (carrier) on which it was negotiated ends.
 type lane struct {
 	net.Conn
 	c           *carrier
@@ -35,7 +35,7 @@ type lane struct {
 	read, write *time.Timer // the emulated deadlines, if noDeadlines is set
 }
 
-// addLane registers a negotiated connection as a lane.
+// addLane registers a negotiated data connection as a [lane], so that it is closed when c ends.
 func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	tuneLane(conn)
 	l := &lane{Conn: conn, c: c}
@@ -55,7 +55,7 @@ func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	return l, nil
 }
 
-// endLanes resets all lanes of a carrier that has ended.
+// endLanes resets the separate data connections that were negotiated on c, after c has ended.
 func (c *carrier) endLanes() {
 	c.e.mu.Lock()
 	lanes := c.lanes

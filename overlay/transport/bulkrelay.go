@@ -15,8 +15,8 @@ import (
 // kernel.
 const spliceBuffer = 64 << 10
 
-// forward opens the next hop of a relayed stream. It uses a lane if the stream arrived on one and a lane can
-// be made.
+// forward opens the next hop of a relayed stream. It uses a separate connection (a [lane]) if the stream
+// arrived on one and another can be made.
 func (c *carrier) forward(ctx context.Context, o *wire.Open) (pipe, error) {
 	lane := len(o.Ticket) > 0
 	o.Ticket, o.Call = nil, false
@@ -39,8 +39,8 @@ func (c *carrier) forward(ctx context.Context, o *wire.Open) (pipe, error) {
 }
 
 // splice copies bytes in both directions between two pipes until both are closed. A reset of one pipe
-// resets the other. Between two lanes the kernel does the copying, where possible. Bulk data is throttled
-// to the endpoint's limits.
+// resets the other. Between two unmultiplexed connections the kernel does the copying, where possible.
+// Bulk data is throttled to the endpoint's limits.
 func (e *Endpoint) splice(ctx context.Context, a, b pipe, bulk bool) {
 	defer context.AfterFunc(ctx, func() { a.Reset(); b.Reset() })()
 	var wg sync.WaitGroup

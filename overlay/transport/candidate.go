@@ -18,20 +18,20 @@ import (
 
 const (
 	maxLocal       = 8               // interface addresses sent to the peer
-	maxObservers   = 3               // listeners that are asked for this end's observed address
-	observeTimeout = 2 * time.Second // timeout for all of those requests
+	maxObservers   = 3               // number of peers that are asked at which address they see this node
+	observeTimeout = 2 * time.Second // timeout for asking peers at which address they see this node
 	observeHold    = punchTimeout    // how long a connection is held to keep a NAT's port mapping alive
-	maxObserved    = 200             // connections held for that purpose; further ones are closed at once
-	firstPort      = 1024            // lower ports belong to other programs
+	maxObserved    = 200             // connections held open to keep NAT port mappings alive; further ones are closed at once
+	firstPort      = 1024            // lowest port that a peer may ask this node to dial; lower ports belong to other programs
 )
 
-// alpnObserve is the protocol in which an acceptor reports the address from which a client connects. It is
-// authenticated like a carrier.
+// alpnObserve is the TLS protocol name (ALPN) of a connection on which the server reports the address from
+// which the client connects. Both ends authenticate as members of the session.
 const alpnObserve = "zorilla-observe/1"
 
-// describe returns this end's description for a punch. If ask is set, it asks other nodes for its observed
-// addresses. The returned function closes the connections to those nodes, which keep the NAT's port
-// mappings alive until then.
+// describe returns this node's addresses for NAT hole punching. If ask is set, it asks other nodes at
+// which addresses they see this node. The returned function closes the connections to those nodes, which
+// keep the NAT's port mappings alive until then.
 func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (routing.End, func()) {
 	end := routing.End{Port: port, Listens: listens}
 	local, err := r.e.config.Network.Addresses()
@@ -74,8 +74,9 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	}
 }
 
-// observers returns listeners that this end has dialled, each at a different IP address, because a NAT may
-// use a different port for each address.
+// observers returns the listeners to ask for this node's external address. They are listeners that this
+// node has dialled, each at a different IP address, because a NAT may use a different port for each
+// address.
 func (r *puncher) observers() []netip.AddrPort {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// authTimeout is how long a carrier may exist before its peer has authenticated.
+// authTimeout is how long a multiplexed connection may exist before its peer has authenticated.
 const authTimeout = 30 * time.Second
 
 // Reasons why an incoming stream is refused.
@@ -38,11 +38,11 @@ type carrier struct {
 	// Guarded by the endpoint's mutex.
 	peer        Peer
 	bulk        bool
-	punched     bool           // created by a punch that this end started
+	punched     bool           // the connection was made by NAT hole punching that this node started
 	acceptor    netip.AddrPort // address of the listener that this end dialled
-	rtt         time.Duration  // smoothed; zero before it is measured
+	rtt         time.Duration  // smoothed round-trip time to the peer; zero before it is measured
 	lanes       map[*lane]struct{}
-	laneRetryAt time.Time                                         // no lane is requested before this time
+	laneRetryAt time.Time                                         // no separate data connection is requested before this time
 	dial        func(context.Context) (io.ReadWriteCloser, error) // opens a further connection; nil if only the peer can
 
 	once   sync.Once
@@ -74,7 +74,7 @@ func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, wi
 			return nil, err
 		}
 	}
-	if !e.spawn(c.acceptLoop) { // only after setPeer, or the first streams would count as unauthenticated
+	if !e.spawn(c.acceptLoop) { // start accepting only after setPeer, or the first streams would count as unauthenticated
 		c.close(ErrClosed)
 		return nil, ErrClosed
 	}
@@ -105,7 +105,7 @@ func (c *carrier) currentPeer() Peer {
 	return c.peer
 }
 
-// setPeer records the authenticated peer of a carrier. A carrier's peer never changes.
+// setPeer records the authenticated peer of the connection c. A connection's peer never changes.
 func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 	p.Direct = true
 	if c.kind == Local {
@@ -273,9 +273,10 @@ func (c *carrier) openOn(ctx context.Context, st *mux.Stream, id *ca.Identity, o
 	return s, nil
 }
 
-// authenticate authenticates the two ends of a pipe on this carrier. If they are the carrier's own ends and the
-// carrier's protection covers the pipe, nothing more is needed. Otherwise it runs TLS on the pipe. A lane
-// shares the protection of a local carrier, but not the TLS of a TCP carrier.
+// authenticate authenticates the two ends of a stream that runs on p. If they are the two ends of the
+// connection c, and c's protection covers p, nothing more is needed. Otherwise it runs TLS on p. A
+// separate data connection (a [lane]) shares the protection of a local connection, but not the TLS of a
+// TCP connection.
 func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca.Identity, client bool) (channel, error) {
 	_, isLane := p.(*lane)
 	peer := c.currentPeer()
@@ -298,7 +299,7 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 	return channel{pipe: p, tls: conn, peer: other, rtt: time.Since(begin)}, nil
 }
 
-// newStream wraps a channel in a Stream.
+// newStream wraps an authenticated byte stream in a [Stream].
 func (c *carrier) newStream(ch channel, o *wire.Open, id *ca.Identity, opener bool) (*Stream, error) {
 	s := &Stream{raw: ch.pipe, peer: ch.peer, self: id.ID, site: id.Site, kind: o.Stream, spawn: c.e.spawn, log: c.e.once, gone: make(chan struct{})}
 	switch {
@@ -357,8 +358,8 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		return c.serveLink(st, o, id)
 	}
 
-	// All other streams need an authenticated carrier. The link that authenticates it may still be in
-	// progress.
+	// All other kinds of stream need an authenticated connection. Wait for that, because the control
+	// stream that authenticates the peer may still be in its handshake.
 	timer := time.NewTimer(openTimeout)
 	defer timer.Stop()
 	select {
@@ -405,9 +406,9 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	return c.serveStream(p, o, id, release)
 }
 
-// quota returns the semaphore that limits streams of a kind. User programs decide how many connections,
-// and so how many stripes, there are. Those have a separate quota, to leave room for links, files and
-// output.
+// quota returns the semaphore that limits streams of a kind. The users' programs decide how many network
+// connections they open, and so how many parallel data connections (stripes) there are. These two kinds
+// have a separate quota, to leave room for control links, files and output.
 func (e *Endpoint) quota(kind wire.StreamKind) chan struct{} {
 	if kind == wire.StreamNetwork || kind == wire.StreamStripe {
 		return e.programStreams
@@ -457,14 +458,14 @@ func (c *carrier) acceptPipe(p pipe, o *wire.Open, id *ca.Identity) (channel, er
 	if err := accept(p); err != nil {
 		return channel{}, fmt.Errorf("accept a stream: %w", err)
 	}
-	_ = p.SetDeadline(time.Now().Add(dialTimeout)) // a round trip through all hubs
+	_ = p.SetDeadline(time.Now().Add(dialTimeout)) // the handshake needs a round trip through all hubs
 	ctx, cancel := context.WithTimeout(c.e.ctx, dialTimeout)
 	defer cancel()
 	return c.authenticate(ctx, p, o, id, false)
 }
 
-// serveLink accepts a link, or the stream that marks a carrier as bulk. A link without a destination comes
-// from the carrier's peer, and authenticates that peer.
+// serveLink accepts a control link, or the stream that reserves the connection c for bulk data. A link
+// without a destination comes from the peer of c, and authenticates that peer.
 func (c *carrier) serveLink(st *mux.Stream, o *wire.Open, id *ca.Identity) error {
 	s, err := c.acceptOn(st, o, id)
 	if err != nil {

@@ -25,7 +25,7 @@ type connPool struct {
 	active   []*poolEntry         // oldest first
 	waiting  []*poolEntry         // oldest first
 	count    map[netip.Prefix]int // number of active connections, by source
-	evicting bool                 // a connection was closed and has not left yet
+	evicting bool                 // an evicted connection was closed and has not left the pool yet
 	timer    *time.Timer
 }
 
@@ -33,7 +33,7 @@ type connPool struct {
 type poolEntry struct {
 	source   netip.Prefix
 	admitted chan struct{}
-	since    time.Time // time of admission
+	since    time.Time // when the connection entered the pool
 	evict    context.CancelCauseFunc
 	evicted  bool
 }

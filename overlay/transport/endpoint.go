@@ -18,15 +18,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A CarrierKind determines how a carrier is secured.
+// A CarrierKind determines how a carrier, the multiplexed connection between two processes, is secured.
 type CarrierKind uint8
 
 const (
-	// TCP carriers cross networks: mutual TLS 1.3 first, streams on top of it.
+	// TCP is for connections that cross networks: mutual TLS 1.3 first, streams on top of it.
 	TCP CarrierKind = 1
-	// Local carriers rely on the protection of the underlying connection, such as the user's own Unix
+	// Local connections rely on the protection of the underlying transport, such as the user's own Unix
 	// socket or SSH. They have no TLS of their own, so bulk data is not encrypted twice. The nodes
-	// authenticate on the link's stream. Until then, only admission is served.
+	// authenticate on the stream of their control link. Until then, only requests to join the session are
+	// served.
 	Local CarrierKind = 2
 	// Public is for listeners only, and accepts TCP carriers from anywhere. It accepts only nodes that the
 	// launcher itself has admitted, and only the launcher serves joins on it. Its connections wait in a
@@ -46,7 +47,8 @@ type Handler func(ctx context.Context, s *Stream)
 type Config struct {
 	// Identity is the node's identity, or nil if it has not joined yet.
 	Identity *ca.Identity
-	// Signer serves joins. If it is nil, joins are forwarded towards the launcher.
+	// Signer issues certificates to nodes that ask to join the session. If it is nil, their requests are
+	// forwarded towards the launcher.
 	Signer *ca.Signer
 	// Join is the request that a node without an identity, such as a new hub, sends to a signer that
 	// connects to it. See [Options].Admit.
@@ -60,9 +62,9 @@ type Config struct {
 	Request func(conn net.Conn) error
 	// Logger receives the endpoint's log. If it is nil, nothing is logged.
 	Logger *slog.Logger
-	// Keepalive is how long a carrier may be silent before it is pinged. Zero means 5 seconds.
+	// Keepalive is how long a connection may be silent before it is pinged. Zero means 5 seconds.
 	Keepalive time.Duration
-	// DeadAfter is how long a carrier may receive no bytes at all before it is closed. Zero means 20
+	// DeadAfter is how long a connection may receive no bytes at all before it is closed. Zero means 20
 	// seconds.
 	DeadAfter time.Duration
 	// Network makes direct connections. If it is nil, the node neither requests nor accepts them.
@@ -83,13 +85,13 @@ type Config struct {
 // Limits of an endpoint.
 const (
 	maxEvents    = 256  // buffered events; when the buffer is full, links are not read
-	maxPending   = 1000 // unauthenticated connections in each phase, see [listenerLimits]
+	maxPending   = 1000 // unauthenticated connections in each phase of their setup, see [listenerLimits]
 	acceptRate   = 500  // sustained handshakes per second
-	maxPublic    = 64   // maxPublic and publicRate are the same two limits for a public listener
+	maxPublic    = 64   // maxPublic and publicRate replace maxPending and acceptRate for a public listener
 	publicRate   = 50
-	publicJoins  = 16  // joins forwarded to the launcher at a time
-	maxSetups    = 128 // streams of one carrier that are being set up
-	maxCarriers  = 16  // carriers to one peer
+	publicJoins  = 16  // requests to join the session that are forwarded to the launcher at a time
+	maxSetups    = 128 // streams of one multiplexed connection that are being set up
+	maxCarriers  = 16  // multiplexed connections to one peer
 	maxLinks     = 8   // links to one peer, of which one is in use
 	closeTimeout = 2 * time.Second
 )
@@ -109,10 +111,10 @@ type Endpoint struct {
 	siteLimits     *listenerLimits // unauthenticated connections on the session's own listeners
 	publicLimits   *listenerLimits // unauthenticated connections on public listeners
 	streams        chan struct{}
-	programStreams chan struct{} // like streams, but for user programs; see quota
+	programStreams chan struct{} // semaphore that limits the open streams of the users' programs; see quota
 	joins          chan struct{}
-	siteJoins      *connPool // joins that a signer of the site serves
-	launcherJoins  *connPool // joins that the launcher serves
+	siteJoins      *connPool // limits concurrent requests to join the session that a hub of the site may serve
+	launcherJoins  *connPool // limits concurrent requests to join the session that only the launcher may serve
 	admitting      chan struct{}
 	puncher        *puncher
 	bulk           bulk
@@ -260,7 +262,8 @@ func (e *Endpoint) Peers() []Peer {
 
 // Options configure the carrier that [Endpoint.Connect] creates.
 type Options struct {
-	// Bulk makes the carrier an additional one for bulk streams. No link is opened over it.
+	// Bulk makes the connection an additional one, reserved for streams that carry much data. No control
+	// link is opened over it.
 	Bulk bool
 	// Admit first offers admission to the other end, using Config.Signer. A node that already has an
 	// identity declines, which is not an error.
@@ -278,7 +281,7 @@ type Options struct {
 	// socket for local carriers.
 	Path wire.Path
 
-	want wire.NodeID // the expected peer of a punched connection; otherwise zero
+	want wire.NodeID // the expected peer of a connection made by NAT hole punching; otherwise zero
 }
 
 // Connect turns a connection that this end has dialled into a carrier, opens a link over it, and returns
@@ -340,15 +343,16 @@ func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind Ca
 	return p, nil
 }
 
-// introduce performs the first steps on a new carrier: the offer of admission, if requested, and the
-// stream that authenticates the peer.
+// introduce performs the first steps on a new multiplexed connection: it offers to admit the peer to the
+// session, if requested, and opens the stream that authenticates the peer.
 func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, signer *ca.Signer, o Options) (Peer, error) {
 	var refused error
 	if o.Admit {
 		if signer == nil {
 			return Peer{}, errors.New("cannot offer admission: this node has no signer")
 		}
-		// A failure is not fatal: a link is still possible to a hub that could not renew.
+		// A failed offer is not fatal: a link is still possible to a hub that could not renew its
+		// certificates.
 		refused = c.offerAdmission(ctx, id, signer)
 	}
 	kind := wire.StreamLink
@@ -375,9 +379,9 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 	return s.peer, e.attach(s, true)
 }
 
-// OpenStream opens a stream to a node, over a carrier to it or through hubs. It gives up after 20 seconds,
-// or when ctx ends. The error matches [ErrNoRoute] if there is no route, and [ErrRefused] if the node or a
-// hub refuses.
+// OpenStream opens a stream to a node, over a direct connection or through hubs. It gives up after 20
+// seconds, or when ctx ends. The error matches [ErrNoRoute] if there is no route, and [ErrRefused] if the
+// node or a hub refuses.
 func (e *Endpoint) OpenStream(ctx context.Context, dst wire.NodeID, kind wire.StreamKind) (*Stream, error) {
 	switch kind {
 	case wire.StreamLink, wire.StreamJoin, wire.StreamAdmit, wire.StreamBulk, wire.StreamReach:

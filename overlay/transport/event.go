@@ -9,7 +9,7 @@ import (
 
 // Errors that callers branch on.
 var (
-	// ErrNoRoute means that no carrier and no route leads to a node.
+	// ErrNoRoute means that there is no direct connection to a node, and no route to it through hubs.
 	ErrNoRoute = errors.New("no route")
 	// ErrOverflow means that a link's queue was full. The link is closed.
 	ErrOverflow = errors.New("the send queue is full")
@@ -20,7 +20,7 @@ var (
 	ErrReset = errors.New("stream reset")
 	// ErrClosed means that the endpoint or the stream is closed on this side.
 	ErrClosed = errors.New("closed")
-	// ErrSilent means that a carrier received no bytes for [Config].DeadAfter.
+	// ErrSilent means that a connection received no bytes for [Config].DeadAfter.
 	ErrSilent = errors.New("the peer has sent no data")
 	// ErrNotAdmitted means that this node has no identity yet.
 	ErrNotAdmitted = errors.New("the node is not admitted yet")
@@ -32,8 +32,8 @@ type Peer struct {
 	ID     wire.NodeID
 	Role   wire.Role
 	Site   string
-	Direct bool      // the peer is connected by a carrier, without a hub in between
-	Path   wire.Path // how that carrier was made
+	Direct bool      // the peer is connected directly, without a hub in between
+	Path   wire.Path // how the connection to the peer was made
 }
 
 func peerOf(m ca.Member) Peer { return Peer{ID: m.ID, Role: m.Role, Site: m.Site} }
@@ -42,8 +42,8 @@ func peerOf(m ca.Member) Peer { return Peer{ID: m.ID, Role: m.Role, Site: m.Site
 // any number of Received, LinkDown.
 type Event interface{ event() }
 
-// LinkUp reports that a link to a peer is in use. A later change of path, from a hub to a direct carrier
-// or back, is not reported. [Endpoint.Peers] returns the current path.
+// LinkUp reports that a link to a peer is in use. A later change of path, from a hub to a direct
+// connection or back, is not reported. [Endpoint.Peers] returns the current path.
 type LinkUp struct{ Peer Peer }
 
 // LinkDown reports that there is no longer a link to a peer. Without a preceding LinkUp, it reports that a
@@ -63,7 +63,7 @@ type Received struct {
 // Joined reports that a node that was waiting for admission now has an identity.
 type Joined struct {
 	Identity *ca.Identity
-	Signer   *ca.Signer // nil unless the node asked to become a signer
+	Signer   *ca.Signer // admits other nodes to the session; nil unless this node asked for that right
 }
 
 func (LinkUp) event()   {}

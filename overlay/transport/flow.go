@@ -12,14 +12,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The number of bytes after which a flow requests its first stripe. A swarm's flow requests it with its
-// first piece, because other flows fill the same network link, and bulk data on a carrier yields to them.
+// The number of bytes after which a bulk stream requests its first separate connection (a [stripe]). A
+// stream of peer-to-peer file distribution (a swarm) requests it almost at once, because other streams
+// fill the same network link, and bulk data on a multiplexed connection yields to them.
 const (
 	firstStripe      = 256 << 10
 	firstSwarmStripe = 16 << 10
 )
 
-// stripeJoinTimeout is the timeout for a stripe that the peer already uses to be set up on this side.
+// stripeJoinTimeout is how long a reader waits for an additional data connection that the peer already
+// uses to be set up on this side.
 const stripeJoinTimeout = 10 * time.Second
 
 type (
@@ -31,7 +33,8 @@ type (
 )
 
 // A flow is a bulk stream, sent as frames with offsets. It starts on the stream that was opened, and moves
-// to stripes once it has carried much data. Each stripe is a separately authenticated stream.
+// to additional connections (stripes) once it has carried much data. Each stripe is a separately
+// authenticated stream.
 //
 // While one stripe is in use, frames arrive in order and are read directly into the caller's buffer. With
 // several stripes they are reordered first. Frames are sent in order of their offsets and each stripe
@@ -48,8 +51,8 @@ type flow struct {
 	cancel context.CancelFunc
 
 	mu            sync.Mutex
-	stripes       []*stripe     // in order of joining; the first is the stream itself
-	joined        chan struct{} // closed and replaced when a stripe joins
+	stripes       []*stripe     // the connections that carry the data, in order of joining; the first is the original stream
+	joined        chan struct{} // closed and replaced when a connection is added to stripes
 	opening       bool
 	readDeadline  time.Time
 	writeDeadline time.Time
@@ -73,7 +76,7 @@ type flow struct {
 	deadline deadline
 }
 
-// newFlow starts a flow on a channel that was opened for bulk data.
+// newFlow starts the framed transfer of bulk data (a [flow]) on a newly opened, authenticated stream.
 func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bool) (*flow, error) {
 	name, err := c.name(o)
 	if err != nil {
@@ -105,7 +108,7 @@ func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bo
 	return f, nil
 }
 
-// end stops the flow and returns its stripes.
+// end stops the transfer and returns its connections, for the caller to close.
 func (f *flow) end() []*stripe {
 	f.cancel()
 	if !f.opener {
@@ -134,7 +137,7 @@ func (f *flow) Reset() {
 	}
 }
 
-// join adds a stripe that both ends have agreed on.
+// join adds a data connection (a [stripe]) that both ends have agreed on to the flow.
 func (f *flow) join(s *stripe) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -165,7 +168,8 @@ func (f *flow) stripeLocked(number uint8) *stripe {
 	return nil
 }
 
-// await returns the stripe with the given number, and waits for it to join if necessary.
+// await returns the flow's data connection with the given number, and waits for it to be set up if
+// necessary.
 func (f *flow) await(number uint8) (*stripe, error) {
 	timer := time.NewTimer(stripeJoinTimeout)
 	defer timer.Stop()
@@ -186,7 +190,7 @@ func (f *flow) await(number uint8) (*stripe, error) {
 	}
 }
 
-// lanes returns the stripes other than the stream itself.
+// lanes returns the flow's additional data connections, without the original stream.
 func (f *flow) lanes() []*stripe {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -226,7 +230,7 @@ func (f *flow) Write(p []byte) (int, error) {
 	return done, nil
 }
 
-// switchStripes switches to the stripes that have joined since the last frame.
+// switchStripes starts sending on the data connections that were added since the last frame.
 func (f *flow) switchStripes() error {
 	lanes := f.lanes()
 	if len(lanes) == 0 || f.spread != nil && len(lanes) == f.spread.stripes {
@@ -253,7 +257,7 @@ func (f *flow) switchStripes() error {
 	return nil
 }
 
-// maybeAddStripes requests more stripes if they are likely to raise the throughput.
+// maybeAddStripes requests more parallel data connections if they are likely to raise the throughput.
 func (f *flow) maybeAddStripes(begin time.Time) error {
 	want := 0
 	if f.out.number == 0 {
@@ -367,7 +371,8 @@ func (f *flow) handleFrame(h frame) error {
 	return nil
 }
 
-// handleStripeRequest opens the stripes that the peer requests, because only the opener knows the route.
+// handleStripeRequest opens the additional data connections that the peer requests. Only the node that
+// opened the stream can do that, because only it knows the route.
 func (f *flow) handleStripeRequest(h frame) error {
 	if !f.opener || h.length == 0 || h.length > wire.MaxStripes {
 		return fmt.Errorf("%w: invalid request for %d stripes", errFrame, h.length)

@@ -13,30 +13,31 @@ import (
 const (
 	maxGather    = 16 << 20         // bytes in one flow
 	maxGatherAll = 128 << 20        // bytes in all flows of an endpoint
-	gapTimeout   = 10 * time.Second // timeout for a missing frame that no stripe can deliver any more
+	gapTimeout   = 10 * time.Second // timeout for a missing frame that none of the stream's connections can deliver any more
 )
 
-// A gatherer reorders the frames of several stripes. It always accepts the next frame in order. Later
-// frames are buffered up to a limit. Beyond that they stay unread on their stripe, which applies back
-// pressure.
+// A gatherer reorders the frames of a stream that arrive over several parallel connections (stripes). It
+// always accepts the next frame in order. Later frames are buffered up to a limit. Beyond that they stay
+// unread on their stripe, which applies back pressure.
 type gatherer struct {
 	ready chan struct{} // capacity 1; signals that the reader may be able to proceed
 
 	mu         sync.Mutex
 	room       *sync.Cond
-	held       map[uint64]*piece // by offset
+	held       map[uint64]*piece // frames buffered for reordering, by offset
 	current    *piece            // the frame being read, removed from held
 	bytes      int               // total size of the buffered frames
 	nextOffset uint64            // offset of the next frame for the reader
 	end        uint64            // final offset of the flow; valid if ended is set
 	ended      bool
-	readers    int  // number of stripes being read
-	waiting    int  // number of those stripes that wait for buffer space
+	readers    int  // number of connections being read
+	waiting    int  // number of connections whose reader waits for buffer space
 	closed     bool // the flow has ended
 	err        error
 }
 
-// startGather starts reading all stripes except the stream itself, which carries no more data.
+// startGather starts reading and reordering the frames of all additional data connections. The original
+// stream carries no more data.
 func (f *flow) startGather() {
 	g := &gatherer{ready: make(chan struct{}, 1), held: make(map[uint64]*piece), nextOffset: f.received}
 	g.room = sync.NewCond(&g.mu)
@@ -57,7 +58,7 @@ func (f *flow) startGather() {
 	})
 }
 
-// read starts a goroutine that reads a stripe.
+// read starts a goroutine that reads frames from one of the stream's connections.
 func (g *gatherer) read(f *flow, s *stripe) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -67,13 +68,14 @@ func (g *gatherer) read(f *flow, s *stripe) {
 	}
 }
 
-// run reads frames from a stripe until it ends. It always returns an error, even for a clean end.
+// run reads frames from one of the stream's connections until it ends. It always returns an error, even
+// for a clean end.
 func (g *gatherer) run(f *flow, s *stripe) error {
-	var last uint64 // frames of a stripe come in order
+	var last uint64 // end offset of the previous data frame; the frames of one connection come in order
 	for {
 		h, err := s.next()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			_ = s.pipe.SetReadDeadline(time.Time{}) // a deadline left over from before the flow was spread
+			_ = s.pipe.SetReadDeadline(time.Time{}) // clear a deadline that was set before the stream moved to several connections
 			continue
 		}
 		if err != nil {
@@ -105,7 +107,7 @@ func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	g.mu.Lock()
 	for g.err == nil && h.offset > g.nextOffset && (g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll) {
 		g.waiting++
-		g.wake() // let the reader check whether all stripes are waiting
+		g.wake() // let the stream's reader check whether all connections are waiting for buffer space
 		g.room.Wait()
 		g.waiting--
 	}
@@ -160,8 +162,8 @@ func (g *gatherer) finishAt(end uint64) error {
 	return nil
 }
 
-// finish records that a stripe has ended. A clean end is not an error while other stripes remain, because
-// stripes close one by one after all data is sent.
+// finish records that one of the stream's connections has ended. A clean end is not an error while others
+// remain, because they close one by one after all data is sent.
 func (g *gatherer) finish(f *flow, s *stripe, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -173,7 +175,8 @@ func (g *gatherer) finish(f *flow, s *stripe, err error) {
 	g.wake()
 }
 
-// clearLocked frees all frames once the flow has ended and no stripe is being read.
+// clearLocked frees all buffered frames once the stream has ended and none of its connections is being
+// read.
 func (g *gatherer) clearLocked(f *flow) {
 	if !g.closed || g.readers > 0 {
 		return
@@ -198,7 +201,7 @@ func (g *gatherer) failLocked(err error) {
 
 // Read reads the flow's data in order. Only the flow's reader may call it.
 func (g *gatherer) Read(f *flow, p []byte) (int, error) {
-	var gap *time.Timer // runs while no stripe can deliver the next frame
+	var gap *time.Timer // runs while no connection can deliver the next frame
 	defer func() { stop(gap) }()
 	for {
 		next, stuck, err := g.next()
@@ -226,8 +229,8 @@ func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 	}
 }
 
-// next returns the frame to read from, if it is available, or else any error. Stuck means that all stripes
-// are waiting for buffer space and none has delivered that frame.
+// next returns the frame to read from, if it is available, or else any error. Stuck means that all of the
+// stream's connections are waiting for buffer space and none has delivered that frame.
 func (g *gatherer) next() (p *piece, stuck bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -4,8 +4,8 @@ import (
 	"sync"
 )
 
-// A spreader sends the frames of a flow over several stripes. Each stripe takes the next frame when it has
-// written the previous one.
+// A spreader sends the frames of a bulk stream over several parallel connections (stripes). Each stripe
+// takes the next frame when it has written the previous one.
 type spreader struct {
 	f       *flow
 	stripes int
@@ -13,11 +13,12 @@ type spreader struct {
 	wg      sync.WaitGroup
 
 	once   sync.Once
-	broken chan struct{} // closed when a stripe has failed
+	broken chan struct{} // closed when one of the parallel connections has failed
 	err    error
 }
 
-// A piece is a buffered data frame, or a request to the opener for more stripes.
+// A piece is a buffered data frame, or a frame that asks the node that opened the stream for more parallel
+// connections.
 type piece struct {
 	frame
 	read int // bytes of data that have been read
@@ -38,7 +39,7 @@ func newSpreader(f *flow) *spreader {
 	return &spreader{f: f, frames: make(chan *piece), broken: make(chan struct{})}
 }
 
-// addStripes starts using the stripes that have newly joined.
+// addStripes starts a writer for each connection in lanes that does not have one yet.
 func (s *spreader) addStripes(lanes []*stripe) {
 	for _, lane := range lanes[s.stripes:] {
 		limitSendQueue(lane.pipe)
@@ -51,7 +52,7 @@ func (s *spreader) addStripes(lanes []*stripe) {
 	s.stripes = len(lanes)
 }
 
-// run writes frames to one stripe.
+// run writes queued frames to one of the stream's parallel connections.
 func (s *spreader) run(lane *stripe) {
 	for {
 		select {
@@ -94,7 +95,7 @@ func (s *spreader) send(p []byte, offset uint64) (int, error) {
 	return n, s.enqueue(next)
 }
 
-// requestStripes asks the opener for stripes.
+// requestStripes asks the node that opened the stream to open parallel connections, up to a total of want.
 func (s *spreader) requestStripes(want int) error {
 	next := s.f.e.bulk.piece()
 	next.frame = frame{frameMore, want, 0}

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// requestStripes opens stripes in the background until there are want of them.
+// requestStripes opens additional data connections (stripes) in the background until there are want of
+// them.
 func (f *flow) requestStripes(want int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,7 +29,7 @@ func (f *flow) requestStripes(want int) {
 	})
 }
 
-// grow opens the missing stripes concurrently.
+// grow concurrently opens additional data connections until there are want of them.
 func (f *flow) grow(want int) error {
 	f.mu.Lock()
 	var numbers []uint8
@@ -55,7 +56,7 @@ func (f *flow) grow(want int) error {
 	return all.Wait()
 }
 
-// openStripe opens a stripe to the other end of the flow.
+// openStripe opens an additional data connection to the other end of the stream.
 func (f *flow) openStripe(number uint8) (*stripe, error) {
 	ctx, cancel := context.WithTimeout(f.ctx, dialTimeout)
 	defer cancel()
@@ -80,7 +81,8 @@ func (f *flow) openStripe(number uint8) (*stripe, error) {
 	return s, nil
 }
 
-// introduce authenticates the ends of a lane, and sends the peer the ID of the lane's flow.
+// introduce authenticates the ends of a new data connection, and sends the peer the ID of the stream that
+// the connection belongs to.
 func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open, number uint8) (*stripe, error) {
 	if err := readAccepted(l); err != nil {
 		return nil, err
@@ -104,7 +106,8 @@ func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open
 	return s, nil
 }
 
-// serveStripe adds an incoming stripe to its flow, and waits for the flow to end.
+// serveStripe adds an incoming data connection to the bulk stream that it names, and waits for that stream
+// to end.
 func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release func()) error {
 	ch, err := c.acceptPipe(p, o, id)
 	if err != nil {
@@ -121,7 +124,7 @@ func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release fun
 	if f == nil {
 		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stripe's stream does not exist"})
 		_ = p.Close()
-		return nil // the flow may just have ended
+		return nil // not an error, because the stream may just have ended
 	}
 	if err := accept(s); err != nil {
 		return err

@@ -18,12 +18,12 @@ const (
 	drainTimeout = 30 * time.Second // time for the peer to finish a link that is no longer in use
 )
 
-// A node is an endpoint's state for one peer. It exists while there is a carrier, a link or a queued
+// A node is an endpoint's state for one peer. It exists while there is a connection, a link or a queued
 // message. It is guarded by the endpoint's mutex.
 type node struct {
 	id       wire.NodeID
 	carriers []*carrier
-	next     int // carrier for the next bulk stream
+	next     int // round-robin counter that selects the connection for the next bulk stream
 	links    []*link
 	pending  int   // links being set up, which the peer may already be using
 	link     *link // the link in use
@@ -81,8 +81,8 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// carrier picks a carrier to the node, skipping closed ones. For bulk streams it uses the bulk carriers in
-// turn.
+// carrier picks a multiplexed connection to the node, skipping closed ones. For bulk streams it uses the
+// connections reserved for bulk data in turn.
 func (n *node) carrier(bulk bool) *carrier {
 	if bulk {
 		for range n.carriers {
@@ -92,7 +92,7 @@ func (n *node) carrier(bulk bool) *carrier {
 			}
 		}
 	}
-	// Prefer the newest carrier, because an older one may have failed unnoticed.
+	// Prefer the newest connection, because an older one may have failed unnoticed.
 	for _, c := range slices.Backward(n.carriers) {
 		if !c.bulk && !c.mux.Session.IsClosed() {
 			return c
@@ -140,7 +140,7 @@ func (l *link) wakeWriter() {
 func (e *Endpoint) attach(s *Stream, opener bool) error {
 	err := e.attachLink(s, opener)
 	if err != nil {
-		s.raw.Reset() // may block on the carrier, so it must run without the lock
+		s.raw.Reset() // Reset may block on the connection, so it must run without the lock
 	}
 	return err
 }
@@ -233,9 +233,9 @@ func (e *Endpoint) endLink(l *link, err error) {
 	down()
 }
 
-// endEpochLocked ends a node's epoch if no link exists or is being set up. It returns a function that emits
-// LinkDown, which the caller must call without the lock. Messages queued for a link that failed to open
-// get their own epoch: a LinkDown without a LinkUp.
+// endEpochLocked ends the period in which a node counts as linked (an [epoch]), if no link exists or is
+// being set up. It returns a function that emits LinkDown, which the caller must call without the lock.
+// Messages queued for a link that failed to open get their own epoch: a LinkDown without a LinkUp.
 func (e *Endpoint) endEpochLocked(n *node, err error) (down func()) {
 	if len(n.links) > 0 || n.pending > 0 {
 		return func() {}
@@ -270,7 +270,8 @@ func (e *Endpoint) endEpochLocked(n *node, err error) (down func()) {
 	}
 }
 
-// failLocked starts an epoch for a link that failed to open.
+// failLocked starts an [epoch] without a LinkUp, so that a link that failed to open is reported by a
+// LinkDown.
 func (n *node) failLocked() {
 	n.epoch = &epoch{before: n.epoch, down: make(chan struct{})}
 }

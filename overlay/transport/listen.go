@@ -113,7 +113,8 @@ func newIncoming(parent context.Context, conn net.Conn) *incoming {
 	return &incoming{conn: conn, parent: parent, ctx: parent, leave: func() {}}
 }
 
-// move waits for a place in the next pool, until ctx ends, and then leaves the current one.
+// move waits for room in the pool of the connection's next setup phase, until ctx ends, and then leaves
+// the current pool.
 func (v *incoming) move(ctx context.Context, to *connPool) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -174,7 +175,8 @@ func (e *Endpoint) serveConn(conn net.Conn, kind CarrierKind) error {
 	return e.serveIncoming(v, kind, e.siteLimits)
 }
 
-// serveIncoming turns an accepted connection into a carrier, or serves a join on it.
+// serveIncoming serves an accepted connection. Depending on its first bytes, it becomes a multiplexed
+// connection or a separate data connection, or carries one request, such as a request to join the session.
 func (e *Endpoint) serveIncoming(v *incoming, kind CarrierKind, from *listenerLimits) error {
 	conn := v.conn
 	if kind == Local {
@@ -270,7 +272,7 @@ func checkListenerAccess(m ca.Member, kind CarrierKind) error {
 	return nil
 }
 
-// dialCarrier starts a carrier as the end that has dialled.
+// dialCarrier secures and starts multiplexing a connection that this end has dialled.
 func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierKind, id *ca.Identity) (*carrier, error) {
 	if kind == Local {
 		return e.startCarrier(conn, Local, true, mux.LocalWindow, nil)
@@ -292,8 +294,8 @@ func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierK
 	return e.startCarrier(c, TCP, true, mux.WindowFor(time.Since(start)), &p)
 }
 
-// alpnCarrier is the ALPN name of a carrier's TLS connection. A stream's ALPN name includes its kind, so
-// that a hub cannot substitute one kind for another.
+// alpnCarrier is the TLS protocol name (ALPN) of a multiplexed connection. A stream's ALPN name includes
+// its kind, so that a hub cannot substitute one kind for another.
 const alpnCarrier = "zorilla/1"
 
 func alpnStream(k wire.StreamKind) string { return fmt.Sprintf("zorilla-stream-%d/1", k) }

@@ -77,11 +77,11 @@ func (e *Endpoint) HubsOf(id wire.NodeID) []wire.NodeID {
 	return slices.Clone(e.hubTable.get(id))
 }
 
-// A nextHop is the carrier and route by which a stream leaves this node.
+// A nextHop is the connection and route by which a stream leaves this node.
 type nextHop struct {
 	carrier *carrier
 	hubs    []wire.NodeID // hubs of the destination
-	route   []wire.NodeID // hubs to cross after the carrier's other end
+	route   []wire.NodeID // hubs to cross after the next hop
 }
 
 // open returns the first frame of a stream that this node opens along w.
@@ -112,9 +112,9 @@ func (e *Endpoint) findLocked(dst wire.NodeID, kind wire.StreamKind) (nextHop, b
 	return e.nextHopLocked(search{dst: dst, kind: kind, hubs: e.hubTable.get(dst), hops: wire.MaxHops})
 }
 
-// nextHopLocked finds the next hop. It tries, in order: a carrier to the destination, the route that came
-// with the stream, a route to a hub of the destination, and the default route. The stream's own route is
-// replaced if its next hub is no longer a neighbour.
+// nextHopLocked finds the next hop. It tries, in order: a direct connection to the destination, the route
+// that came with the stream, a route to a hub of the destination, and the default route. The stream's own
+// route is replaced if its next hub is no longer a neighbour.
 func (e *Endpoint) nextHopLocked(s search) (nextHop, bool) {
 	if s.dst.IsZero() || e.identity == nil {
 		return nextHop{}, false
@@ -186,7 +186,8 @@ func (s *search) fits(route []wire.NodeID) bool {
 	return true
 }
 
-// neighbourLocked returns a carrier to a node, unless the stream came from that node.
+// neighbourLocked returns a direct connection to a node, or nil if there is none or the stream came from
+// that node.
 func (e *Endpoint) neighbourLocked(id wire.NodeID, s search) *carrier {
 	n := e.nodes[id]
 	if n == nil || !s.previous.IsZero() && id == s.previous {

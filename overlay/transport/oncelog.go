@@ -18,7 +18,7 @@ type onceLog struct {
 // Limits of an onceLog. At maxSeen entries, it forgets all of them.
 const (
 	maxSeen  = 512
-	maxTexts = 8 // per kind and host
+	maxTexts = 8 // different warning texts logged for each kind of warning and remote host
 )
 
 func newOnceLog(log *slog.Logger) *onceLog {

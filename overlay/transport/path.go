@@ -20,8 +20,9 @@ func (e *Endpoint) Path(id wire.NodeID) (wire.Path, bool) {
 	return w.carrier.peer.Path, true
 }
 
-// RTT returns the smoothed round-trip time of the newest measured carrier to a node, or false if there is
-// none. A carrier is measured when it is created and when it is idle, at most once per [Config].Keepalive.
+// RTT returns the smoothed round-trip time of the newest measured direct connection to a node, or false if
+// there is none. A connection is measured when it is created and when it is idle, at most once per
+// [Config].Keepalive.
 func (e *Endpoint) RTT(id wire.NodeID) (time.Duration, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 )
 
 // A duplex is a byte stream whose end is marked in the data. It is a TLS connection, or a plainConn if the
-// carrier already has TLS to the right node.
+// underlying connection already has TLS to the right node.
 type duplex interface {
 	io.ReadWriter
 	CloseWrite() error

@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	maxCallers    = 16              // accepted connections of a punch that have not sent the secret yet
+	maxCallers    = 16              // accepted connections during NAT hole punching that have not sent the agreed secret yet
 	secretTimeout = 2 * time.Second // timeout for sending the secret
 	minSourcePort = 20000           // start of the source port range for an end that does not listen
 	maxSourcePort = 60000
 	redialDelay   = 150 * time.Millisecond // delay before retrying a refused simultaneous dial
 )
 
-// punch is one end of a hole punch.
+// A punch is this node's state in one attempt at NAT hole punching.
 type punch struct {
 	e              *Endpoint
 	port           uint16
@@ -40,7 +40,8 @@ type punch struct {
 	peerSecret     []byte // the secret expected from the other end
 }
 
-// prepare sets up this end of a punch and exchanges descriptions with the peer.
+// prepare sets up this node's side of NAT hole punching, and exchanges addresses and secrets with the
+// peer.
 func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	id, _ := r.e.self()
 	a := &punch{e: r.e, closeObservers: func() {}, sameSite: id.Site == s.Peer().Site, ownSecret: make([]byte, wire.ReachSecret)}
@@ -58,7 +59,7 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	return a, nil
 }
 
-// listen opens the punch's listening socket.
+// listen opens the socket on which the peer may connect during hole punching.
 func (a *punch) listen() error {
 	l, err := a.e.config.Network.Listen(0)
 	if err != nil {
@@ -73,7 +74,7 @@ func (a *punch) listen() error {
 	return nil
 }
 
-// exchange sends this end's description and reads the peer's.
+// exchange sends this node's addresses and secret, and reads the peer's.
 func (a *punch) exchange(s io.ReadWriter) error {
 	if err := wire.WriteFrame(s, &wire.Reach{Secret: a.ownSecret, Port: a.port, Listens: a.own.Listens, Local: a.own.Local, Observed: a.own.Observed}); err != nil {
 		return err
@@ -96,7 +97,8 @@ func (a *punch) close() {
 	}
 }
 
-// A punchedConn is a connection whose other end knows the punch's secret.
+// A punchedConn is a connection made by NAT hole punching, whose other end has presented the agreed
+// secret.
 type punchedConn struct {
 	conn   net.Conn
 	method routing.Method
@@ -112,9 +114,9 @@ func (f punchedConn) path() wire.Path {
 	return wire.PathDirect
 }
 
-// run dials the given calls and accepts the peer's connections, which must use the method accepted or be
-// simultaneous. It yields the established connections until ctx ends, and closes those that it does not
-// yield.
+// run makes the given dial attempts and accepts the peer's connections, which must use the method in the
+// parameter accepted or be simultaneous. It yields the established connections until ctx ends, and closes
+// those that it does not yield.
 func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.Method) iter.Seq[punchedConn] {
 	return func(yield func(punchedConn) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -157,7 +159,8 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 	}
 }
 
-// call waits for the call's start time, dials, and sends the secret.
+// call makes one dial attempt of a hole punch: it waits for the attempt's start time, dials, and exchanges
+// the secrets. It returns nil on failure.
 func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	if !backoff.Sleep(ctx, c.After) {
 		return nil

@@ -31,14 +31,14 @@ type Network interface {
 
 // Limits of hole punches.
 const (
-	maxConcurrentPunches = 8                // concurrent punches, both requested and answered
-	punchTimeout         = 20 * time.Second // timeout for the whole punch, including the messages before and after dialling
+	maxConcurrentPunches = 8                // concurrent attempts at NAT hole punching, both requested and answered
+	punchTimeout         = 20 * time.Second // timeout for a whole hole punch, including the messages before and after dialling
 	punchDialTimeout     = 5 * time.Second  // timeout for dialling
 	punchTLSTimeout      = 4 * time.Second  // timeout for TLS on an established connection
 	maxRedials           = 64               // concurrent requests by neighbours for further connections
-	minAnswerInterval    = 5 * time.Second  // minimum interval between answered punches of one peer
-	maxPunchPeers        = 4096             // peers that are remembered
-	maxDirect            = 128              // carriers made for bulk streams
+	minAnswerInterval    = 5 * time.Second  // minimum interval between hole punches that one peer may request
+	maxPunchPeers        = 4096             // peers whose history of hole punches is remembered
+	maxDirect            = 128              // direct connections made by hole punching, above which none is made for bulk streams
 )
 
 // Reasons why a node declines a hole punch.
@@ -54,7 +54,7 @@ var punchBackoff = backoff.Policy{First: time.Minute, Max: 30 * time.Minute}
 type puncher struct {
 	e *Endpoint
 
-	semaphore chan struct{} // limits concurrent punches
+	semaphore chan struct{} // limits concurrent hole punches
 	redials   chan struct{} // limits concurrent requests for further connections
 	observed  chan struct{} // limits the connections that serveObserve holds
 	mu        sync.Mutex
@@ -66,16 +66,16 @@ func newPuncher(e *Endpoint) *puncher {
 		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*punchHistory)}
 }
 
-// punchHistory records the outcome of the punches with one peer.
+// punchHistory records the outcome of the attempts at NAT hole punching with one peer.
 type punchHistory struct {
-	inProgress bool      // a punch started by this end is in progress
+	inProgress bool      // a hole punch started by this node is in progress
 	failures   int       // consecutive failures
-	next       time.Time // earliest time for the next punch
-	answered   time.Time // start time of the peer's last punch
+	next       time.Time // earliest time for the next hole punch
+	answered   time.Time // when the peer last requested a hole punch that this node answered
 }
 
-// peerLocked returns the history of a peer. It returns nil if the table is full and no entry can be
-// evicted yet.
+// peerLocked returns the history of hole punches with a peer. It returns nil if the map r.peers is full
+// and no entry can be evicted yet.
 func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	p := r.peers[id]
 	if p != nil {
@@ -96,8 +96,8 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	return p
 }
 
-// tryStart reports whether a punch may start. If so, the caller must call done. If near is set, the peer
-// is already a neighbour and the backoff does not apply.
+// tryStart reports whether a hole punch to a node may start. If so, the caller must call done. If near is
+// set, the peer is already a neighbour and the backoff does not apply.
 func (r *puncher) tryStart(id wire.NodeID, now time.Time, near bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +114,7 @@ func (r *puncher) tryStart(id wire.NodeID, now time.Time, near bool) bool {
 	return true
 }
 
-// done records the outcome of a punch.
+// done records the outcome of a hole punch, and when the next may start.
 func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -163,22 +163,22 @@ func (r *puncher) answerNeighbour() (free func(), err error) {
 	}
 }
 
-// Improve requests a direct carrier to a reachable node, and returns at once. Any link to the node moves
-// to the direct carrier as soon as one exists.
+// Improve requests a direct connection to a reachable node by NAT hole punching, and returns at once. Any
+// link to the node moves to the direct connection as soon as one exists.
 //
 // Improve may be called as often as desired. It does nothing if [Config].Network is nil, if a punch to the
 // node is in progress, or if eight punches are running. It also starts no punch within a minute of the
 // last one to the node. That delay doubles after each failure, up to half an hour.
 //
-// A bulk stream that goes through hubs requests a direct carrier automatically. Later streams use that
-// carrier, but the link does not.
+// A bulk stream that goes through hubs requests a direct connection automatically. Later streams use that
+// connection, but the link does not.
 func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 
-// Approach requests a direct carrier to a node, as a bulk stream does, and waits at most wait for it. Use
-// it before opening a long-lived stream, because a stream keeps the path that it starts on.
+// Approach requests a direct connection to a node, as a bulk stream does, and waits at most wait for it.
+// Use it before opening a long-lived stream, because a stream keeps the path that it starts on.
 func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
-	// Poll, because either end's punch may create the carrier, and the limit on punches may be reached at
-	// first.
+	// Poll, because a hole punch from either node may create the connection, and the limit on concurrent
+	// punches may be reached at first.
 	const pollInterval = 10 * time.Millisecond
 	for end := time.Now().Add(wait); e.config.Network != nil && !e.puncher.neighbour(id); {
 		e.puncher.improve(id, Options{Bulk: true})
@@ -216,7 +216,7 @@ func (r *puncher) improve(id wire.NodeID, o Options) {
 	}
 }
 
-// punchedCarriers returns how many carriers this end's punches have made.
+// punchedCarriers returns how many open connections were made by hole punches that this node started.
 func (r *puncher) punchedCarriers() int {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
@@ -229,7 +229,7 @@ func (r *puncher) punchedCarriers() int {
 	return n
 }
 
-// neighbour reports whether there is a carrier to a node.
+// neighbour reports whether there is a direct connection to a node.
 func (r *puncher) neighbour(id wire.NodeID) bool {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
@@ -245,7 +245,7 @@ func (r *puncher) linkedByHubs(id wire.NodeID) bool {
 	return n != nil && n.link != nil && !n.link.peer.Direct
 }
 
-// moveLink opens a link over the existing carrier to a node.
+// moveLink opens a link over the existing direct connection to a node, to replace a link through hubs.
 func (r *puncher) moveLink(ctx context.Context, id wire.NodeID, _ Options) error {
 	s, err := r.e.openTo(ctx, id, wire.StreamLink)
 	if err != nil {
@@ -258,7 +258,7 @@ func (r *puncher) moveLink(ctx context.Context, id wire.NodeID, _ Options) error
 	return r.e.attach(s, true)
 }
 
-// punch negotiates a direct connection with a node and turns it into a carrier.
+// punch negotiates a direct connection with a node by NAT hole punching, and starts multiplexing it.
 func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
@@ -301,15 +301,15 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	return lastErr
 }
 
-// securePunched turns a connection into a carrier. Its timeout is short, because other connections may be
-// waiting.
+// securePunched authenticates a connection made by hole punching, and starts multiplexing it. Its timeout
+// is short, because other connections may be waiting.
 func (r *puncher) securePunched(ctx context.Context, f punchedConn, o Options) (Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, punchTLSTimeout)
 	defer cancel()
 	return r.e.connect(ctx, f.conn, TCP, o)
 }
 
-// measure returns the round-trip time to the peer of a punch.
+// measure returns the round-trip time to the peer of a hole punch, over the stream s.
 func measure(s *Stream) (time.Duration, error) {
 	begin := time.Now()
 	if err := wire.WriteFrame(s, &wire.Punch{}); err != nil {
@@ -326,7 +326,7 @@ func readPunch(r io.Reader) (*wire.Punch, error) { return wire.ReadAs[*wire.Punc
 // maxRTTProbes limits the round-trip measurements that the requesting end may make.
 const maxRTTProbes = 4
 
-// serveReach handles the answering end of a punch.
+// serveReach handles a peer's request for a direct connection by NAT hole punching.
 func (r *puncher) serveReach(ctx context.Context, s *Stream) {
 	free, err := func() {}, errors.New("direct connections are disabled on this node")
 	switch {

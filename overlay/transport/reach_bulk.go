@@ -14,12 +14,12 @@ import (
 
 const (
 	redialTimeout = 2 * time.Second // timeout for dialling a further connection
-	idleTimeout   = 2 * time.Minute // idle time after which a carrier made for bulk is closed
+	idleTimeout   = 2 * time.Minute // idle time after which a direct connection made for bulk data is closed
 )
 
-// dialAgain opens a further connection, for one stream, to a node that has a direct carrier. The two ends
-// negotiate over that carrier. They exchange only their local addresses, without asking other nodes for
-// observed ones.
+// dialAgain opens a further connection, for one stream, to a node that is already connected directly. The
+// two ends negotiate over the existing connection. They exchange only their local addresses, without
+// asking other nodes for observed ones.
 func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
 	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
@@ -50,8 +50,8 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 	return nil, errors.New("no connection attempt succeeded")
 }
 
-// closeWhenIdle closes a carrier that was made for bulk streams once it has been idle for idleTimeout. One
-// check earlier, it hides the carrier from new streams, so that none is interrupted.
+// closeWhenIdle closes a direct connection that was made for bulk streams once it has been idle for
+// idleTimeout. One check earlier, it hides the connection from new streams, so that none is interrupted.
 func (e *Endpoint) closeWhenIdle(c *carrier) {
 	const looks = 8
 	tick := time.NewTicker(idleTimeout / looks)

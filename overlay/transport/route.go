@@ -31,7 +31,7 @@ func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
 	e.fallback = via
 }
 
-// closeDelay is how long a carrier may take to close after its connection broke.
+// closeDelay is how long the multiplexer may take to close after its underlying connection broke.
 const closeDelay = 100 * time.Millisecond
 
 // relay forwards a stream towards its destination.
@@ -68,9 +68,9 @@ func (e *Endpoint) openNextHop(ctx context.Context, from *carrier, o *wire.Open)
 	}
 }
 
-// refuseDetour rejects a swarm stream that would pass through the launcher or a third site, because a
-// swarm exists to spare their bandwidth. A hub that rejects a stream tries to get a direct path for the
-// next one.
+// refuseDetour rejects a stream of peer-to-peer file distribution (a swarm) that would pass through the
+// launcher or a third site, because a swarm exists to spare their bandwidth. A hub that rejects a stream
+// tries to get a direct path for the next one.
 func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
 	self, _ := e.self()
 	switch {
@@ -89,8 +89,8 @@ func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
 	return errors.New("the two sites have no direct connection, and files are not relayed through the launcher or a third site")
 }
 
-// closesSoon reports whether a carrier has closed after an operation on it failed. It waits up to
-// closeDelay, which is enough if the connection is broken. A closed carrier is no longer chosen for
+// closesSoon reports whether the connection c has closed after an operation on it failed. It waits up to
+// closeDelay, which is enough if the connection is broken. A closed connection is no longer chosen for
 // routes.
 func (c *carrier) closesSoon(ctx context.Context) bool {
 	timer := time.NewTimer(closeDelay)
@@ -104,9 +104,9 @@ func (c *carrier) closesSoon(ctx context.Context) bool {
 	return false
 }
 
-// next returns the carrier on which a neighbour's stream continues, and the first frame to send there. A
-// hub of the destination that has no carrier to it removes itself from the stream's list of hubs, so that
-// each is tried once. Only the first hub fills in that list if the opener left it empty.
+// next returns the connection on which a neighbour's stream continues, and the first frame to send there.
+// A hub of the destination that has no connection to it removes itself from the stream's list of hubs, so
+// that each is tried once. Only the first hub fills in that list if the opener left it empty.
 func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -140,8 +140,8 @@ func (e *Endpoint) next(o *wire.Open, from wire.NodeID) (*carrier, *wire.Open, e
 	return w.carrier, &next, nil
 }
 
-// pipeJoin forwards a join to a node that is nearer to the signer. It copies opaque bytes in both
-// directions, within the limits of one join.
+// pipeJoin forwards a request to join the session towards a node that can issue certificates. It copies
+// opaque bytes in both directions, within the limits of one join.
 func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, previous wire.NodeID, hops uint8, answer func(error)) error {
 	select {
 	case e.joins <- struct{}{}:
@@ -173,8 +173,8 @@ func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, previous wire.Node
 	return err
 }
 
-// offerJoin opens a join stream to the launcher if there is a carrier to it, and over the default route
-// otherwise.
+// offerJoin opens a stream for a request to join the session. The stream goes to the launcher if there is
+// a direct connection to it, and over the default route otherwise.
 func (e *Endpoint) offerJoin(ctx context.Context, previous wire.NodeID, hops uint8) (*mux.Stream, error) {
 	by, o := e.nextHopToSigner(previous, hops)
 	if by == nil {
@@ -192,9 +192,9 @@ func (e *Endpoint) offerJoin(ctx context.Context, previous wire.NodeID, hops uin
 	return out, nil
 }
 
-// nextHopToSigner returns the carrier on which a join continues, and the first frame to send there. A neighbour
-// serves or forwards the join itself. If the default route's node is farther away, the join is routed to
-// it like any other stream.
+// nextHopToSigner returns the connection on which a request to join the session continues, and the first
+// frame to send there. A neighbour serves or forwards the request itself. If the default route's node is
+// farther away, the request is routed to it like any other stream.
 func (e *Endpoint) nextHopToSigner(previous wire.NodeID, hops uint8) (*carrier, *wire.Open) {
 	if hops == 0 {
 		return nil, nil

@@ -58,8 +58,8 @@ func checkOwner(conn net.Conn) error {
 	return nil
 }
 
-// tuneLane disables Nagle's algorithm and makes a dead path fail quickly. It leaves the buffer sizes to
-// the kernel, because a lane carries only bulk data.
+// tuneLane configures a separate data connection: it disables Nagle's algorithm and makes a dead path fail
+// quickly. It leaves the buffer sizes to the kernel, because the connection carries only bulk data.
 func tuneLane(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -75,7 +75,7 @@ func tuneLane(conn net.Conn) {
 	})
 }
 
-// laneTCP returns the TCP connection below a lane, or nil.
+// laneTCP returns the socket of p if p is a separate TCP connection (a [lane]), or nil.
 func laneTCP(p pipe) syscall.RawConn {
 	l, ok := p.(*lane)
 	if !ok {
@@ -92,8 +92,8 @@ func laneTCP(p pipe) syscall.RawConn {
 	return raw
 }
 
-// limitSendQueue keeps the kernel's queue short on one of several stripes, so that none lags far behind
-// the others.
+// limitSendQueue keeps the kernel's queue short on one of a stream's parallel connections, so that none
+// lags far behind the others.
 func limitSendQueue(p pipe) {
 	if raw := laneTCP(p); raw != nil {
 		_ = raw.Control(func(fd uintptr) {
@@ -102,7 +102,8 @@ func limitSendQueue(p pipe) {
 	}
 }
 
-// laneStats returns the kernel's statistics for a lane, or zeros if the pipe is not a TCP lane.
+// laneStats returns the kernel's statistics for p, or zeros if p is not a separate TCP connection (a
+// [lane]).
 func laneStats(p pipe) (path laneInfo) {
 	raw := laneTCP(p)
 	if raw == nil {

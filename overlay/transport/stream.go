@@ -28,7 +28,7 @@ const (
 	tlsPiece    = 16<<10 - 64      // payload whose TLS record fits in one frame
 )
 
-// A rawStream is the layer below a Stream: a pipe, or a flow over several pipes.
+// A rawStream is the layer below a Stream: one [pipe], or a [flow] of bulk data over several.
 type rawStream interface {
 	Close() error
 	Reset()
@@ -37,7 +37,7 @@ type rawStream interface {
 	SetWriteDeadline(time.Time) error
 }
 
-// tlsStream is a TLS connection on one pipe, as a duplex.
+// tlsStream adapts a TLS connection on one [pipe] to the interface [duplex].
 type tlsStream struct{ *tls.Conn }
 
 // Write writes records that each fit a frame of the multiplexer.
@@ -70,7 +70,8 @@ type Stream struct {
 	kind wire.StreamKind
 	gone chan struct{} // closed when the stream is over on this side
 
-	// spawn runs the stream's last goroutine unless the endpoint is closed.
+	// spawn runs the goroutine that closes or resets the stream. It returns false if the endpoint is
+	// closed.
 	spawn func(func()) bool
 	log   *onceLog
 	limit *throttle.Throttle // throttle for bulk data; may be nil

@@ -12,8 +12,8 @@ type streamRule struct {
 	// callers are the roles that may open the stream. The endpoint resets a stream from any
 	// other role before its handler runs.
 	callers []wire.Role
-	// bulk is set for streams that carry much data. They use a bulk carrier, or wait for the pacer's
-	// credit.
+	// bulk is set for streams that carry much data. They use a connection reserved for bulk data, or are
+	// paced so that they do not delay control messages.
 	bulk bool
 
 	maxRequest     int           // size of the request in bytes; zero means wire.MaxFrame
@@ -66,7 +66,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
-	// The hub must be appointed to manage the job.
+	// The calling hub must have been appointed by the launcher to manage the job.
 	wire.StreamManagerFiles: {
 		callers:        hubs,
 		maxRequest:     8 << 10,
@@ -78,13 +78,14 @@ var streamRules = map[wire.StreamKind]streamRule{
 		callers:        members,
 		requestTimeout: 10 * time.Second,
 	},
-	// The caller must be the job's primary, or a pilot of the hub's site.
+	// The caller must be the node that manages the job, or a pilot of the hub's site.
 	wire.StreamRetain: {
 		callers:        members,
 		requestTimeout: 5 * time.Minute,
 		replyTimeout:   5 * time.Minute, // a hub may have to fetch the results first
 	},
-	// The caller must have the right to read the job's files. This holds for the next two as well.
+	// The caller must have the right to read the job's files. This also holds for StreamFetch and
+	// StreamSwarm.
 	wire.StreamPackages: {
 		callers:        members,
 		requestTimeout: time.Minute,
@@ -100,12 +101,13 @@ var streamRules = map[wire.StreamKind]streamRule{
 		maxRequest:     32 << 10,
 		requestTimeout: 30 * time.Second,
 	},
-	// The caller must know the secret ticket of the version.
+	// The caller must know the secret (ticket) of the snapshot of a program's files that it requests.
 	wire.StreamReplica: {
 		callers: members,
 		bulk:    true,
 	},
-	// Only a launcher may give orders. Other requests need a running attempt or a depot's ticket.
+	// Only a launcher may order a node to store checkpoints. Other requests need a running attempt, or the
+	// secret (ticket) of a hub's checkpoint store.
 	wire.StreamVersions: {
 		callers:        members,
 		maxRequest:     wire.MaxVersionCall,
@@ -117,7 +119,8 @@ var streamRules = map[wire.StreamKind]streamRule{
 		maxRequest:     512,
 		requestTimeout: 20 * time.Second,
 	},
-	// The caller must run the attempt that it names. This holds for the next three as well.
+	// The caller must run the attempt (one start of a worker) that it names. This also holds for
+	// StreamNetwork, StreamChannel and StreamInputs.
 	wire.StreamOutput: {
 		callers:        members,
 		bulk:           true,
@@ -145,7 +148,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: time.Minute,
 		replyTimeout:   time.Minute,
 	},
-	// Each operation has its own callers; see package pilot/access.
+	// The handler checks the permitted callers for each operation; see package pilot/access.
 	wire.StreamAccess: {
 		callers:        members,
 		bulk:           true,

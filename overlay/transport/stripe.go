@@ -13,24 +13,24 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The frames of a flow. A header has one byte for the kind, three for the length and eight for the offset,
-// all big-endian. In a data frame the payload follows.
+// The kinds of frame in a bulk stream (a [flow]). A header has one byte for the kind, three for the length
+// and eight for the offset, all big-endian. In a data frame the payload follows.
 const (
 	frameData   = 1 // length bytes of data at offset
 	frameEnd    = 2 // the data ends at offset
-	frameSwitch = 3 // from offset on, all frames use the stripe whose number is in length
-	frameSpread = 4 // from offset on, frames use all stripes and may arrive in any order
-	frameMore   = 5 // asks the opener to open stripes, up to a total of length
+	frameSwitch = 3 // from offset on, all frames use the data connection whose number is in length
+	frameSpread = 4 // from offset on, frames use all data connections and may arrive in any order
+	frameMore   = 5 // asks the node that opened the stream for more data connections, up to a total of length
 
 	flowHeader  = 12
 	maxPiece    = 256 << 10 // maximum bytes in a data frame
-	spreadPiece = 32 << 10  // maximum bytes in a data frame when frames are spread
-	laneBuffer  = 64 << 10  // read buffer size for a lane without TLS
+	spreadPiece = 32 << 10  // maximum bytes in a data frame when frames are spread over several connections
+	laneBuffer  = 64 << 10  // read buffer size for a separate data connection without TLS
 	tlsRecord   = 16 << 10
 	sshPacket   = 32 << 10
 )
 
-// A frame is the header of one frame of a flow.
+// A frame is the header of one frame of a bulk stream.
 type frame struct {
 	kind   byte
 	length int
@@ -47,15 +47,15 @@ func parseFrame(b []byte) frame {
 	return frame{byte(x >> 24), int(x & 0xffffff), binary.BigEndian.Uint64(b[4:])}
 }
 
-// A channel is a pipe whose two ends are authenticated.
+// A channel is a byte stream (a [pipe]) whose two ends are authenticated.
 type channel struct {
 	pipe pipe
-	tls  *tls.Conn // nil if the carrier's protection is enough
+	tls  *tls.Conn // TLS on the stream; nil if the protection of the underlying connection is enough
 	peer Peer
-	rtt  time.Duration // approximate; zero if unknown
+	rtt  time.Duration // approximate round-trip time to the peer; zero if unknown
 }
 
-// name returns the name of the flow that starts on a channel. Only the two ends know it, and no hub
+// name returns the secret ID of the bulk stream that starts on c. Only the two ends know it, and no hub
 // between them.
 func (c *channel) name(o *wire.Open) (flowName, error) {
 	if len(o.Flow) != wire.FlowSize {
@@ -72,7 +72,8 @@ func (c *channel) name(o *wire.Open) (flowName, error) {
 	return flowName(b), nil
 }
 
-// stripe is one channel of a flow. One goroutine at a time reads, one writes.
+// A stripe is one of the authenticated connections that carry a bulk stream (a [flow]). One goroutine at a
+// time reads, one writes.
 type stripe struct {
 	channel
 	number uint8
@@ -84,7 +85,7 @@ type stripe struct {
 
 	w      io.Writer
 	whead  [flowHeader]byte
-	record *recordConn // the connection below TLS; set only on a lane with TLS
+	record *recordConn // the connection below TLS; set only on a separate data connection with TLS
 	buf    []byte      // buffer for a frame that is written in one call
 }
 

@@ -6,23 +6,23 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Parameters with which a flow chooses its number of stripes.
+// Parameters with which a bulk stream chooses its number of parallel connections (stripes).
 const (
-	sampleInterval  = 500 * time.Millisecond // measurement period, extended to at least sampleTrips round trips
+	sampleInterval  = 500 * time.Millisecond // period over which throughput is measured, extended to at least sampleTrips round trips
 	sampleTrips     = 4
-	trialPeriod     = time.Second // warm-up time for new stripes, and then their measurement period; at least trialTrips round trips
+	trialPeriod     = time.Second // warm-up time for new parallel connections, and then their measurement period; at least trialTrips round trips
 	trialTrips      = 10
 	minStripedRTT   = 5 * time.Millisecond // on shorter paths one connection is enough
-	fullWindow      = 1 << 20              // bytes in flight per stripe above which losses are not the bottleneck
+	fullWindow      = 1 << 20              // bytes in flight per connection above which packet losses are not the bottleneck
 	lossWindow      = 10 * time.Second
-	minBusyFraction = 0.7                  // fraction of time that the sender must spend waiting for the path
-	minGain         = 1.15                 // factor by which more stripes must raise the rate
-	queueTime       = 3 * time.Millisecond // delay, plus a quarter of the minimum round-trip time, that indicates queueing
-	stripeTimeout   = 5 * time.Second      // timeout for requested stripes to appear
-	stripeRetry     = 30 * time.Second     // pause after more stripes did not help or could not be opened
+	minBusyFraction = 0.7                  // fraction of time that the sender must spend waiting for the network before connections are added
+	minGain         = 1.15                 // factor by which added connections must raise the throughput for more to be added
+	queueTime       = 3 * time.Millisecond // increase of the round-trip time over 1.25 times its minimum that indicates queueing
+	stripeTimeout   = 5 * time.Second      // timeout for requested parallel connections to be opened
+	stripeRetry     = 30 * time.Second     // pause after more parallel connections did not help or could not be opened
 )
 
-// A flowSample is a snapshot of a flow's sending statistics.
+// A flowSample is a snapshot of a bulk stream's sending statistics.
 type flowSample struct {
 	at          time.Time
 	sent        uint64        // bytes sent
@@ -49,13 +49,14 @@ type stripePolicy struct {
 	warmUntil   time.Time
 	lost        uint64
 	lossAt      time.Time
-	rate        float64 // bytes per second before the last stripes were added
-	requested   int     // number of stripes requested
+	rate        float64 // bytes per second before the last parallel connections were added
+	requested   int     // number of parallel connections requested
 	requestedAt time.Time
 	resume      time.Time
 }
 
-// update processes a snapshot, and returns the total number of stripes to request. Zero means no change.
+// update processes a snapshot of the sending statistics, and returns the total number of parallel
+// connections to request. Zero means no change.
 func (w *stripePolicy) update(c flowSample) int {
 	if c.lost > w.lost {
 		w.lost, w.lossAt = c.lost, c.at
@@ -84,11 +85,11 @@ func (w *stripePolicy) update(c flowSample) int {
 	case c.rtt < minStripedRTT || busy < minBusyFraction || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
 		return 0
 	case w.requested > c.stripes:
-		if c.at.Sub(w.requestedAt) >= stripeTimeout { // the stripes apparently cannot be opened
+		if c.at.Sub(w.requestedAt) >= stripeTimeout { // give up for a while, because the requested connections apparently cannot be opened
 			w.requested, w.rate, w.resume = 0, 0, c.at.Add(stripeRetry)
 		}
 		return 0
-	case w.rate > 0 && rate < minGain*w.rate: // the last stripes did not help
+	case w.rate > 0 && rate < minGain*w.rate: // the connections added last did not raise the throughput
 		w.rate, w.resume = 0, c.at.Add(stripeRetry)
 		return 0
 	case !lossy && !blind || full:
@@ -102,8 +103,8 @@ func (w *stripePolicy) update(c flowSample) int {
 	return w.requested
 }
 
-// sample accounts for a frame whose sending started at begin, and returns the number of stripes that the
-// policy requests.
+// sample accounts for a frame whose sending started at begin, and returns the total number of parallel
+// connections to request, or 0 for no change.
 func (f *flow) sample(begin time.Time) int {
 	now := time.Now()
 	f.waited += now.Sub(begin)
@@ -119,7 +120,7 @@ func (f *flow) sample(begin time.Time) int {
 		c.lost += path.lost
 	}
 	if f.out.peer.Direct {
-		c.rtt = c.firstHopRTT // the kernel's estimate is better than that from one handshake
+		c.rtt = c.firstHopRTT // use the kernel's round-trip time, which is more accurate than that of one handshake
 	}
 	return f.policy.update(c)
 }

@@ -70,8 +70,8 @@ func (s packedRTT) milliseconds() float64 {
 	return float64(math.Float32frombits((rttBase + uint32(s)) << rttShift))
 }
 
-// localities stores each distinct locality once, because most peers of a site have the same hubs. A peer
-// refers to its locality by index plus one; 0 means unknown.
+// localities stores each distinct combination of a site and its hubs once, because most peers of a site
+// have the same hubs. A peer refers to its [wire.Locality] by index plus one; 0 means unknown.
 type localities []*wire.Locality
 
 func (l localities) get(number uint16) *wire.Locality {
@@ -81,8 +81,9 @@ func (l localities) get(number uint16) *wire.Locality {
 	return l[number-1]
 }
 
-// localityNumber returns the number of locality at, adding it if necessary. The caller must store the
-// number in a sample or candidate, or it may be reused for another locality.
+// localityNumber returns the number under which the site and hubs in at are stored, adding them if
+// necessary. The caller must store the number in a peer's [sample] or [candidate], or it may be reused for
+// another locality.
 func (n *Node) localityNumber(at *wire.Locality) uint16 {
 	if at == nil {
 		return 0
@@ -108,7 +109,7 @@ func (n *Node) localityNumber(at *wire.Locality) uint16 {
 	return uint16(i + 1)
 }
 
-// prune removes the localities that no sample or candidate refers to.
+// prune removes the entries of n.localities that no known peer refers to.
 func (n *Node) prune() {
 	used := make([]bool, len(n.localities)+1)
 	for i := range n.samples {

@@ -16,21 +16,21 @@ type Neighbour struct {
 	RTT time.Duration // measured round-trip time, after filtering
 }
 
-// Hint is information about a third node that one node sends to another. It contains durations rather than
-// absolute times.
+// A Hint is the coordinate of a third node, which one node sends to another so that it can find near
+// peers. It contains durations rather than absolute times.
 type Hint struct {
 	Peer Peer
 	Age  time.Duration // age of the coordinate
 	RTT  time.Duration // round-trip time from the sender; 0 if not measured
 }
 
-// candidate is a peer that is known from hints but has not been measured.
+// A candidate is a peer whose coordinate another node has reported, but that this node has not measured.
 type candidate struct {
 	id      wire.NodeID
 	packed  packedCoordinate
-	bound   packedRTT // round-trip time via a peer that knows both nodes
-	at      uint16    // locality number
-	updated tick      // time at which packed was current
+	bound   packedRTT // upper bound of the round-trip time: the time via a peer that has measured both nodes
+	at      uint16    // number of the peer's site and hubs in Node.localities
+	updated tick      // time at which the coordinate in packed was current
 }
 
 // Best returns up to limit of the nearest measured peers, nearest first. It omits the peers of the node's
@@ -45,7 +45,7 @@ func (n *Node) Best(limit int) []Neighbour {
 	return best
 }
 
-// nearest returns the indices of the samples, nearest first.
+// nearest returns the indices of the measured peers in n.samples, nearest first.
 func (n *Node) nearest() []int {
 	order := make([]int, len(n.samples))
 	for i := range order {
@@ -55,7 +55,7 @@ func (n *Node) nearest() []int {
 	return order
 }
 
-// neighbourLimit returns the round-trip time of the farthest of the nearestCount nearest samples.
+// neighbourLimit returns the round-trip time to the farthest of the nearestCount nearest measured peers.
 func (n *Node) neighbourLimit() packedRTT {
 	var buf [MaxSamples]packedRTT
 	all := buf[:0]
@@ -114,10 +114,10 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 
 // Parameters for choosing the peer to probe.
 const (
-	minSamples        = 6 // samples needed before candidates are probed
+	minSamples        = 6 // number of measured peers needed before peers that only other nodes have reported are probed
 	randomProbes      = 4 // probes to random peers, out of every randomProbesOutOf
 	randomProbesOutOf = 10
-	estimateMargin    = 1.5 // factor by which a candidate may be nearer than estimated
+	estimateMargin    = 1.5 // factor by which an unmeasured peer may be nearer than estimated
 )
 
 // oldNeighbour returns the neighbour with the oldest measurement, if that is older than 32 probe
@@ -160,8 +160,8 @@ func (c *candidate) distance(own *wire.Coordinate) float64 {
 	return math.Min(flat, c.bound.milliseconds())
 }
 
-// ReceiveHints processes, in order, the hints that peer from sent about other nodes or itself. It ignores
-// invalid hints and all but the first [MaxHints].
+// ReceiveHints processes, in order, the coordinates that the peer from has sent of other nodes or of
+// itself. It ignores invalid entries and all but the first [MaxHints].
 func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 	n.tick(now)
 	via := 0.0 // round-trip time to the sender
@@ -188,8 +188,8 @@ func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 	}
 }
 
-// consider adds or updates a candidate. If the table is full, c replaces the farthest of three random
-// entries, so near candidates tend to remain.
+// consider adds or updates a peer that has not been measured yet. If n.candidates is full, c replaces the
+// farthest of three random entries, so near peers tend to remain.
 func (n *Node) consider(c candidate, at *wire.Locality) {
 	if i := slices.IndexFunc(n.candidates, func(o candidate) bool { return o.id == c.id }); i >= 0 {
 		o := &n.candidates[i]
@@ -219,8 +219,9 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 	n.candidates[victim] = c
 }
 
-// Hints returns up to [MaxHints] hints for the peer to. A quarter are the peers nearest to its coordinate,
-// a quarter are this node's nearest neighbours, and the rest are random.
+// Hints returns the coordinates of up to [MaxHints] other nodes, to send to the peer to. A quarter are the
+// nodes nearest to that peer's coordinate, a quarter are this node's nearest neighbours, and the rest are
+// random.
 func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	all := make([]Hint, 0, len(n.samples)+len(n.candidates))
 	for i := range n.samples {

@@ -14,10 +14,10 @@ import (
 
 // Limits on the state of a node, which takes about 6 KiB when all are reached.
 const (
-	MaxSamples    = 72  // peers with measurements
-	maxCandidates = 32  // peers known from hints but not measured
+	MaxSamples    = 72  // peers whose round-trip time was measured
+	maxCandidates = 32  // peers that other nodes have reported but this node has not measured
 	nearestCount  = 8   // nearest measured peers, which are not evicted
-	MaxHints      = 16  // hints in one message
+	MaxHints      = 16  // coordinates of other nodes in one message
 	maxTried      = 256 // recently probed peers, which are not proposed again as candidates
 )
 
@@ -48,16 +48,16 @@ type Node struct {
 	rand     *rand.Rand
 	began    time.Time // time of tick 0
 
-	salt       uint64 // salt for mark
+	salt       uint64 // salt for the hashes of peer IDs in tried
 	self       position
 	published  wire.Coordinate // published coordinate; updated when self has changed enough
 	samples    []sample
 	candidates []candidate
 	localities
-	tried   []uint16 // ring buffer of the marks of recently probed peers
+	tried   []uint16 // ring buffer of hashes of the IDs of recently probed peers
 	turn    uint8    // next index to overwrite in tried
 	probes  uint8    // number of probes proposed, modulo 256
-	version uint16   // incremented when published changes
+	version uint16   // incremented when the published coordinate changes
 	next    tick     // earliest time of the next probe
 }
 
@@ -71,10 +71,10 @@ type position struct {
 type sample struct {
 	id          wire.NodeID
 	packed      packedCoordinate
-	window      [3]packedRTT // last measurements, newest first
+	window      [3]packedRTT // last round-trip times measured to the peer, newest first
 	sentVersion uint16       // version of our coordinate last sent to the peer
-	at          uint16       // locality number
-	updated     tick         // time at which packed was current
+	at          uint16       // number of the peer's site and hubs in Node.localities
+	updated     tick         // time at which the peer's coordinate in packed was current
 	measured    tick         // when the node last measured the peer
 }
 
@@ -171,15 +171,15 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	s := n.sampleFor(p.ID)
 	s.packed, s.updated, s.measured = packCoordinate(&p.Coordinate), n.tick(now), n.tick(now)
 	s.at = cmp.Or(n.localityNumber(p.At), s.at)
-	s.sentVersion = n.version // the probe carried our coordinate
+	s.sentVersion = n.version // mark the peer as up to date, because the probe carried this node's coordinate
 	s.add(packRTT(milliseconds(rtt)))
 	n.fit(now)
 	n.publish()
 	return nil
 }
 
-// sampleFor returns the sample for id, creating it if necessary. If the table is full, the new sample
-// replaces an existing one.
+// sampleFor returns the measurement record of a peer, creating it if necessary. If n.samples is full, the
+// new record replaces an existing one.
 func (n *Node) sampleFor(id wire.NodeID) *sample {
 	n.dropCandidate(id)
 	if s := n.sample(id); s != nil {
@@ -207,7 +207,7 @@ func (n *Node) sampleFor(id wire.NodeID) *sample {
 		}
 		victim = i
 	}
-	if victim < 0 { // all are equally near
+	if victim < 0 { // all tried peers are among the nearest, so evict any
 		victim = n.rand.IntN(len(n.samples))
 	}
 	n.samples[victim] = fresh
@@ -221,7 +221,7 @@ func (n *Node) sample(id wire.NodeID) *sample {
 	return nil
 }
 
-// Find returns the last known coordinate and locality of a measured peer or a candidate.
+// Find returns the last known coordinate, site and hubs of a peer that this node has measured or heard of.
 func (n *Node) Find(id wire.NodeID) (Peer, bool) {
 	if s := n.sample(id); s != nil {
 		return peerAt(id, n.localities.get(s.at), s.packed.coordinate()), true
@@ -233,7 +233,7 @@ func (n *Node) Find(id wire.NodeID) (Peer, bool) {
 	return Peer{}, false
 }
 
-// Forget removes the sample or candidate for a peer, for example a dead one.
+// Forget removes the measurements and coordinate of a peer, for example a dead one.
 func (n *Node) Forget(id wire.NodeID) {
 	n.samples = slices.DeleteFunc(n.samples, func(s sample) bool { return s.id == id })
 	n.dropCandidate(id)
@@ -280,7 +280,7 @@ func (s *sample) median() packedRTT {
 	return max(min(a, b), min(max(a, b), c))
 }
 
-// rtt returns the median in milliseconds.
+// rtt returns the median of the last round-trip times to the peer, in milliseconds.
 func (s *sample) rtt() float64 { return s.median().milliseconds() }
 
 func clamp(x, low, high float64) float64 { return math.Max(low, math.Min(high, x)) }

@@ -14,19 +14,19 @@ const (
 	stepFraction = 0.5                  // fraction of each step that is applied, because peers move too
 	damping      = 1.0                  // weight of the current position, relative to the total sample weight
 	errorFloor   = 0.05                 // added to the claimed errors of peers
-	outlier      = 0.05                 // minimum relative residual at which a sample is down-weighted
-	maxMove      = 250.0                // maximum move per observation at error 1, in milliseconds
+	outlier      = 0.05                 // lower bound of the outlier threshold: the relative residual above which a sample is down-weighted
+	maxMove      = 250.0                // maximum move of the coordinate per observation when the node's relative error is 1, in milliseconds
 	halfLife     = 90 * DefaultInterval // half-life of a sample's weight
-	minHeight    = 0.01                 // milliseconds
+	minHeight    = 0.01                 // lower bound of the height of a coordinate, in milliseconds
 	minRTT       = 1.0                  // milliseconds added to round trips in weights, to damp noise from near peers
 	minError     = 0.02                 // lower bound of the node's own error
-	unknowns     = wire.Dimensions + 1  // the position and the height
+	unknowns     = wire.Dimensions + 1  // number of variables that the solver fits: the position and the height
 )
 
 // constraint is a sample in the form that the solver uses.
 type constraint struct {
-	x           [wire.Dimensions]float64 // milliseconds
-	height, rtt float64                  // milliseconds
+	x           [wire.Dimensions]float64 // the peer's position, in milliseconds
+	height, rtt float64                  // the peer's height and the measured round-trip time, in milliseconds
 	weight      float64                  // weight before outliers are down-weighted
 }
 
@@ -73,7 +73,8 @@ func (n *Node) limitMove(before *position) {
 		}
 		n.self.height = before.height + f*(n.self.height-before.height)
 	}
-	// Gravity keeps the space as a whole from drifting away.
+	// Pull the position slightly towards the origin (gravity), so that the coordinates of all nodes do not
+	// drift away together.
 	square := 0.0
 	for _, x := range n.self.x {
 		square += x * x

@@ -6,7 +6,7 @@ import "slices"
 // pilot/access defines its protocol.
 const StreamAccess StreamKind = 40
 
-// MaxReversePorts is how many ports a job may share.
+// MaxReversePorts is how many ports of the launcher's machine a job's workers may reach.
 const MaxReversePorts = 64
 
 // ReversePorts lists ports of the launcher's machine that workers can reach on their own localhost.
@@ -42,7 +42,8 @@ func (o *Once) validate() error {
 	return checkText("name of mpirun", o.MPI, MaxPath)
 }
 
-// Unfit marks a failed start after which further starts would fail too.
+// Unfit is the scope, one pilot or a whole site, in which further starts of a job's workers would fail
+// after one has failed.
 type Unfit uint8
 
 // The scopes in which further starts would fail.

@@ -11,12 +11,12 @@ import (
 type Author struct {
 	Role      Role   `cbor:"1,keyasint"`
 	Site      string `cbor:"2,keyasint,omitempty"`
-	Proof     []byte `cbor:"3,keyasint,omitempty"` // as in [Card]
+	Proof     []byte `cbor:"3,keyasint,omitempty"` // compact certificate of the author's membership of the session, as in [Card]
 	Signature []byte `cbor:"4,keyasint,omitempty"` // signature of the message's AppendSigned bytes
 }
 
-// Card returns the author as a card for a card verifier. Only the identity, role, site, proof and
-// signature are set.
+// Card returns the author in the form of a [Card], so that the verifier of cards can check the author's
+// signature. Only the identity, role, site, proof and signature are set.
 func (a *Author) Card(id NodeID) *Card {
 	return &Card{ID: id, Role: a.Role, Site: a.Site, Proof: a.Proof, Signature: a.Signature}
 }
@@ -87,7 +87,7 @@ func (b signed) author(a *Author) []byte {
 }
 
 // AppendSigned appends the bytes that the author of an advert signs. It omits To and Hops, which control
-// forwarding, and the mandate, which has its own signature. The advert must be valid.
+// forwarding, and the Mandate field, which has its own signature. The advert must be valid.
 func (m *Advert) AppendSigned(b []byte) []byte {
 	s := signed(append(b, advertDomain...))
 	s = append(append(s, m.Job[:]...), m.Primary[:]...)
@@ -114,16 +114,15 @@ func (m *Advert) AppendSigned(b []byte) []byte {
 	return s.text(m.Needs.Runtime).nodes(m.Hubs).author(m.Author)
 }
 
-// AppendSigned appends the bytes that the primary of an ended job signs. It omits the mandate, and Ack,
-// which differs between receivers.
+// AppendSigned appends the bytes that the node that manages a job signs to announce the job's end. It
+// omits the Mandate field, which has its own signature, and Ack, which differs between receivers.
 func (m *Closed) AppendSigned(b []byte) []byte {
 	s := signed(append(b, closedDomain...))
 	s = append(append(s, m.Job[:]...), m.Primary[:]...)
 	return s.number(uint64(m.Epoch)).author(m.Author)
 }
 
-// AppendSigned appends the bytes that a hub signs: the whole table. It must be
-// valid.
+// AppendSigned appends the bytes that a hub signs: its whole table of free slots. The table must be valid.
 func (t *Table) AppendSigned(b []byte) []byte {
 	s := signed(append(b, tableDomain...))
 	s = append(s, t.Hub[:]...).text(t.Site).number(t.Seq, uint64(t.Pilots), uint64(len(t.Classes)))
@@ -154,21 +153,22 @@ func (s signed) reason(r Reason) signed {
 // Mandate is a launcher's signed authorization for another node to manage a job. A pilot accepts work only
 // from a launcher or from the node that a mandate names.
 type Mandate struct {
-	Node    NodeID   `cbor:"1,keyasint"` // the node that may be the primary
+	Node    NodeID   `cbor:"1,keyasint"` // the node that may manage the job
 	Job     JobID    `cbor:"2,keyasint"`
 	Program [32]byte `cbor:"3,keyasint"` // [Program.Sum] of the only program that the workers may run
 	Size    uint32   `cbor:"4,keyasint"` // maximum number of ranks
 	Until   int64    `cbor:"5,keyasint"` // expiry in Unix seconds, by the clock of the session's CA
-	By      NodeID   `cbor:"6,keyasint"` // the launcher that issued the mandate
+	By      NodeID   `cbor:"6,keyasint"` // the launcher that issued the permission
 	Author  *Author  `cbor:"7,keyasint"` // the launcher's signature
 
-	// The following fields are set only for a manager, which takes the launcher's place in a sweep.
-	Site   string `cbor:"8,keyasint,omitempty"`  // the only site whose nodes follow the manager
-	Place  uint8  `cbor:"9,keyasint,omitempty"`  // position in the site's order of succession, starting at 1
-	Pilots uint32 `cbor:"10,keyasint,omitempty"` // number of pilots that the manager may submit to the site's scheduler
+	// The following fields are set only for a manager: a hub that manages a sweep at its own site while
+	// the launcher is away.
+	Site   string `cbor:"8,keyasint,omitempty"`  // the only site whose nodes accept work from the authorized hub
+	Place  uint8  `cbor:"9,keyasint,omitempty"`  // position of the hub in the order in which the site's hubs take over the job, starting at 1
+	Pilots uint32 `cbor:"10,keyasint,omitempty"` // number of pilots that the authorized hub may submit to the site's scheduler
 }
 
-// ForSite reports whether m is non-nil and is the mandate of a site's manager.
+// ForSite reports whether m is non-nil and authorizes a hub to manage a sweep at its own site only.
 func (m *Mandate) ForSite() bool { return m != nil && m.Site != "" }
 
 // AppendSigned appends the bytes that the launcher signs: the whole mandate.
@@ -190,8 +190,9 @@ func (m *Mandate) validate() error {
 	return firstError(checkText("site", m.Site, MaxName), m.Author.validate())
 }
 
-// Sum returns the SHA-256 digest by which a mandate identifies the program. It covers the command, the
-// environment, the files and how they are handled. It omits Holders, which changes while a job runs.
+// Sum returns the SHA-256 digest by which a launcher's signed permission (a [Mandate]) identifies the
+// program. It covers the command, the environment, the files and how they are handled. It omits Holders,
+// which changes while a job runs.
 func (p *Program) Sum() [32]byte {
 	fixed := *p
 	fixed.Holders = nil

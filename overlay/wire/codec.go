@@ -225,8 +225,8 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	return b, nil
 }
 
-// Clip converts an arbitrary string to valid UTF-8 no longer than most bytes, so that it fits in a
-// message. A truncated string ends in "...".
+// Clip converts an arbitrary string to valid UTF-8 of at most limit bytes, so that it fits in a message. A
+// truncated string ends in "...".
 func Clip(s string, limit int) string {
 	s = strings.ToValidUTF8(s, "?")
 	if len(s) <= limit {

@@ -10,9 +10,9 @@ import (
 // milliseconds.
 const (
 	Dimensions  = 4    // dimensions of a position
-	MaxPosition = 2000 // milliseconds from the origin, along each axis
-	MaxHeight   = 1000 // milliseconds
-	MaxRTT      = 3000 // milliseconds
+	MaxPosition = 2000 // largest distance of a position from the origin along each axis, in milliseconds
+	MaxHeight   = 1000 // largest Height of a coordinate, in milliseconds
+	MaxRTT      = 3000 // largest round-trip time, in milliseconds
 	MinError    = 0.01 // lowest relative error that a node may claim
 	MaxError    = 1.5  // relative error of a node without measurements
 )
@@ -59,10 +59,11 @@ func (c *Coordinate) Validate() error {
 	return nil
 }
 
-// coordinateSize is how many bytes a coordinate takes on a card.
+// coordinateSize is the size in bytes of the encoding that [Coordinate.Bytes] returns.
 const coordinateSize = 4 * (Dimensions + 2)
 
-// Bytes returns the encoding of c that cards use: each number in order, as a big-endian IEEE 754 single.
+// Bytes returns the encoding of c for a node's signed description of itself (a [Card]): each number in
+// order, as a big-endian IEEE 754 single.
 func (c *Coordinate) Bytes() []byte {
 	b := make([]byte, 0, coordinateSize)
 	for _, x := range append(c.Position[:], c.Height, c.Error) {
@@ -106,7 +107,7 @@ const (
 	KindPlaced     Kind = 0x57
 )
 
-// maxHints is the largest number of hints in one message.
+// maxHints is the largest number of other nodes' coordinates in one message.
 const maxHints = 16
 
 // Hint gives the location of a third node. The receiver uses it only to decide whether to probe that node.
@@ -122,7 +123,7 @@ type Hint struct {
 // immediately with [ProbeReply].
 type Probe struct {
 	Seq        uint64     `cbor:"1,keyasint"`           // unpredictable number that the reply echoes
-	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's locality
+	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's site and hubs
 	Coordinate Coordinate `cbor:"3,keyasint"`
 	Hints      []Hint     `cbor:"4,keyasint,omitempty"`
 }
@@ -152,7 +153,7 @@ func (m *ProbeReply) Validate() error { return checkPlace(m.At, &m.Coordinate, m
 // sender has moved.
 type Placed struct {
 	Seq        uint64     `cbor:"1,keyasint,omitempty"` // PlacedSeq of the ProbeReply; 0 if this completes no measurement
-	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's locality
+	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's site and hubs
 	Coordinate Coordinate `cbor:"3,keyasint"`
 }
 

@@ -3,7 +3,7 @@ package wire
 // KindDatagram is the kind of [Datagram].
 const KindDatagram Kind = 0x54
 
-// maxBody is the maximum size of the message in a datagram, in bytes. The largest exchange of cards fits.
+// maxBody is the maximum size of the message in a datagram, in bytes. The largest gossip message fits.
 const maxBody = 32 << 10
 
 // Datagram carries one small message between two nodes over any hubs between them, so the nodes need no
@@ -67,7 +67,7 @@ func AllowedInDatagram(k Kind) bool {
 // Body is the message in a datagram. It is encoded with the datagram, and decoded only when [Body.Message]
 // is called. A Body must not be modified.
 type Body struct {
-	msg Message // set on the original sender
+	msg Message // the message itself; set only on the original sender
 	raw []byte  // encoded message; set on relays and the receiver
 }
 

@@ -13,11 +13,11 @@ const (
 
 // Limits of the gossip protocol.
 const (
-	MaxEntries    = 32  // entries in one message
+	MaxEntries    = 32  // node descriptions in one message
 	MaxHubs       = 2   // hubs of one node
 	MaxCoordinate = 64  // bytes of a network coordinate
 	MaxProof      = 256 // bytes of a proof of membership
-	SignatureSize = 64  // bytes of a card's signature
+	SignatureSize = 64  // bytes of a node's signature
 )
 
 // Card is a node's signed description of itself, for nodes that have no link to it. A signed card is
@@ -28,9 +28,9 @@ type Card struct {
 	Hubs       []NodeID `cbor:"4,keyasint,omitempty"` // hubs that relay to the node, best first
 	Offer      Offer    `cbor:"5,keyasint"`
 	Role       Role     `cbor:"2,keyasint"`
-	Free       uint32   `cbor:"6,keyasint,omitempty"` // slots of Offer that were free at signing
+	Free       uint32   `cbor:"6,keyasint,omitempty"` // number of the node's slots that were free when it signed this description
 	Coordinate []byte   `cbor:"7,keyasint,omitempty"` // encoded network coordinate; not interpreted here
-	Seq        uint64   `cbor:"8,keyasint"`           // starts at 1
+	Seq        uint64   `cbor:"8,keyasint"`           // version of the node's description, starting at 1
 	Proof      []byte   `cbor:"9,keyasint,omitempty"` // proves to a verifier that ID and Role belong to the session; not interpreted here
 	Signature  []byte   `cbor:"10,keyasint"`          // signature of the [Card.AppendSigned] bytes
 }
@@ -80,15 +80,15 @@ func (c *Card) Validate() error {
 	return firstError(checkHubs(c.ID, c.Hubs), checkText("site", c.Site, MaxName), c.Offer.Validate())
 }
 
-// Entry is a card in a gossip message, with the time since it was signed. It uses an age so that the
-// hosts' clocks need not agree. The age is not signed.
+// An Entry is a node's signed description of itself in a gossip message, with the time since it was
+// signed. It uses an age so that the hosts' clocks need not agree. The age is not signed.
 type Entry struct {
 	Card *Card         `cbor:"1,keyasint"`
 	Age  time.Duration `cbor:"2,keyasint"`
 }
 
-// Exchange sends a peer some entries of the sender's view, and requests some of the peer's entries. The
-// sender's own card is first.
+// Exchange sends a peer the descriptions of some nodes that the sender knows, and requests some in return.
+// The sender's own description is first.
 type Exchange struct {
 	Seq     uint64  `cbor:"1,keyasint"` // echoed in the reply
 	Entries []Entry `cbor:"2,keyasint"`
@@ -100,7 +100,8 @@ func (*Exchange) Kind() Kind { return KindExchange }
 // Validate implements [Message].
 func (m *Exchange) Validate() error { return checkEntries(m.Entries) }
 
-// ExchangeReply answers an Exchange. The sender's own card is first.
+// ExchangeReply answers an [Exchange] with the descriptions of some nodes. The sender's own description is
+// first.
 type ExchangeReply struct {
 	Seq     uint64  `cbor:"1,keyasint"` // Seq of the Exchange
 	Entries []Entry `cbor:"2,keyasint"`

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Kinds of the messages on a grow stream.
+// Kinds of the messages with which a launcher instructs a hub to submit pilots to its site's scheduler.
 const (
 	KindGrowOrder Kind = 0x25
 	KindGrown     Kind = 0x26
 )
 
-// Limits of grow orders.
+// Limits of a [GrowOrder], the instruction to a hub to submit pilots.
 const (
-	MaxGrowText = 16 << 10 // bytes of each script
-	MaxGrowJobs = 512      // jobs in one message
+	MaxGrowText = 16 << 10 // bytes of each script that submits, queries or cancels pilots
+	MaxGrowJobs = 512      // scheduler jobs in one message
 )
 
 // GrowOrder instructs a hub to manage the pilots in its site's batch scheduler while the launcher is away.
@@ -38,7 +38,7 @@ type GrowOrder struct {
 	Away       time.Duration `cbor:"8,keyasint,omitempty"` // how long the launcher must be silent before the hub acts
 	TTL        time.Duration `cbor:"9,keyasint,omitempty"` // how long after receiving the order the hub may submit
 
-	Jobs []string `cbor:"10,keyasint,omitempty"` // unfinished jobs that the launcher submitted
+	Jobs []string `cbor:"10,keyasint,omitempty"` // names of the unfinished scheduler jobs that the launcher submitted
 }
 
 // Kind implements [Message].
@@ -132,8 +132,8 @@ func (m *Grown) Validate() error {
 	return checkText("error", m.Error, MaxReason)
 }
 
-// IsGrowJob reports whether id is a valid job name. Names are passed to commands as arguments, so they
-// must not look like options.
+// IsGrowJob reports whether id is a valid name of a scheduler job. Names are passed to commands as
+// arguments, so they must not look like options.
 func IsGrowJob(id string) bool { return checkGrowJob(id) == nil }
 
 func checkGrowJob(id string) error {

@@ -2,21 +2,21 @@ package wire
 
 import "time"
 
-// KindHandover begins a handover stream.
+// KindHandover is the kind of [Handover], with which a pilot starts to transfer results to its hub.
 const KindHandover Kind = 0x27
 
 // Handover transfers the results of an ended worker, or of some tasks of a sweep, to a hub. A pilot sends
 // it when it must exit before the results have reached the launcher. The worker's unacknowledged output
 // follows on the stream, and the hub fetches the files from the pilot. The hub answers [Accepted] once it
-// has everything. From then on the hub reports the worker to the primary; see [Status].
+// has everything. From then on the hub reports the worker to the node that manages the job; see [Status].
 type Handover struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
 	Primary NodeID        `cbor:"3,keyasint"`
-	Lease   time.Duration `cbor:"4,keyasint"` // the job's lease
+	Lease   time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from the node that manages it
 	Worker  Attempt       `cbor:"5,keyasint"`
 	Result  Result        `cbor:"6,keyasint"`
-	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the files and their lists, in bytes
+	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the result files and their manifests, in bytes
 	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // task results; if set, Worker and Result are unused
 }
 
@@ -49,11 +49,11 @@ type Retain struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Primary NodeID        `cbor:"2,keyasint"`
 	Lease   time.Duration `cbor:"3,keyasint"`
-	Root    Digest        `cbor:"5,keyasint,omitzero"`  // digest of the set's manifest
-	Times   Digest        `cbor:"6,keyasint,omitzero"`  // digest of the set's modification times
-	Size    int64         `cbor:"8,keyasint,omitempty"` // size of the set in bytes; set by a pilot for its hub
+	Root    Digest        `cbor:"5,keyasint,omitzero"`  // digest of the manifest of the result files
+	Times   Digest        `cbor:"6,keyasint,omitzero"`  // digest of the result files' modification times
+	Size    int64         `cbor:"8,keyasint,omitempty"` // size of the result files in bytes; set by a pilot for its hub
 
-	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // nil for a bundle
+	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // the worker whose results are retained; nil for the results of tasks
 	Bundle uint64       `cbor:"4,keyasint,omitempty"`
 	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks of the bundle whose results are retained
 }

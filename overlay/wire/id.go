@@ -92,8 +92,8 @@ func (s SessionID) Validate() error {
 	return nil
 }
 
-// Role determines what a node may do in a session. The signer that admits the node writes the role into
-// its certificate.
+// Role determines what a node may do in a session. The launcher or hub that admits the node writes the
+// role into its certificate.
 type Role uint8
 
 // The roles.
@@ -147,7 +147,7 @@ func (r *Role) UnmarshalText(text []byte) (err error) {
 // list: a sender is given the address of its target, and only hubs know the routes between hubs.
 type Address struct {
 	ID   NodeID   `cbor:"1,keyasint"`
-	Hubs []NodeID `cbor:"2,keyasint,omitempty"` // best first; a hub's own address may have none
+	Hubs []NodeID `cbor:"2,keyasint,omitempty"` // hubs that relay to the node, best first; a hub's own address may have none
 }
 
 // Validate reports the first field that is out of its limits.
@@ -161,7 +161,7 @@ func (a *Address) Validate() error {
 // Path describes how two nodes with a link are connected.
 type Path uint8
 
-// The paths.
+// The kinds of connection between two nodes.
 const (
 	PathUnknown      Path = 0
 	PathLocal        Path = 1 // a socket on one machine
@@ -185,7 +185,7 @@ func (p Path) String() string {
 // is shared once it has been sent or received, and must not be modified afterwards.
 type Locality struct {
 	Site string   `cbor:"1,keyasint,omitempty"`
-	Hubs []NodeID `cbor:"2,keyasint,omitempty"` // best first
+	Hubs []NodeID `cbor:"2,keyasint,omitempty"` // hubs that relay to the node, best first
 }
 
 // validate checks the limits of a node's locality. nil means unknown and is valid.

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Kinds of the job protocol between a job's primary and the pilots. Every node forwards Advert and Closed.
+// Kinds of the messages between the node that manages a job (its primary) and the pilots. Every node
+// forwards Advert and Closed.
 const (
 	KindAdvert  Kind = 0x10
 	KindClaim   Kind = 0x11
@@ -29,12 +30,12 @@ const (
 	MaxArgs         = 4096      // arguments, and environment variables, of a program
 	MaxText         = 128 << 10 // bytes in one argument or variable
 	MaxProgram      = 160 << 10 // total bytes in all strings of a program
-	MaxHolders      = 64        // holders in a grant
+	MaxHolders      = 64        // nodes listed as sources of a job's files
 	MaxOutputs      = 64        // output globs
 	MaxWarnings     = 16        // warnings about one attempt
-	MaxWarningBytes = 2 << 10   // total bytes in those warnings
+	MaxWarningBytes = 2 << 10   // total bytes in the warnings about one attempt
 	MaxPlatform     = 8         // platforms in requirements
-	MaxAsks         = 128       // hubs or pilots that one advert is addressed to
+	MaxAsks         = 128       // hubs or pilots that one request for slots is addressed to
 )
 
 // Requirements lists the resources that each worker of a job needs.
@@ -44,8 +45,8 @@ type Requirements struct {
 	Disk      int64    `cbor:"3,keyasint,omitempty"` // bytes of scratch
 	GPUs      uint32   `cbor:"4,keyasint,omitempty"`
 	Platforms []string `cbor:"5,keyasint,omitempty"` // such as "linux/amd64"; none means any
-	Runtime   string   `cbor:"6,keyasint,omitempty"` // kind of runtime; advisory: a pilot known to lack it makes no claim
-	// Walltime is how long a worker may run. A pilot that exits sooner makes no claim. 0 means unknown.
+	Runtime   string   `cbor:"6,keyasint,omitempty"` // kind of runtime; advisory: a pilot known to lack it offers no slots
+	// Walltime is how long a worker may run. A pilot that exits sooner offers no slots. 0 means unknown.
 	Walltime time.Duration `cbor:"7,keyasint,omitempty"`
 	// Exclusive makes a worker take all slots of its pilot.
 	Exclusive bool `cbor:"8,keyasint,omitempty"`
@@ -55,10 +56,11 @@ type Requirements struct {
 	Gang uint32 `cbor:"10,keyasint,omitempty"`
 }
 
-// Limits of [Requirements.Sites]. They are small because the adverts of a [Welcome] must fit into one frame.
+// Limits of [Requirements.Sites]. They are small because a [Welcome] carries the requirements of many jobs
+// and must fit into one frame.
 const (
-	MaxJobSites     = 16  // names
-	MaxJobSiteBytes = 176 // bytes of all names together
+	MaxJobSites     = 16  // site names in one job's requirements
+	MaxJobSiteBytes = 176 // bytes of all site names together
 )
 
 // AllowsSite reports whether workers may run at the named site.
@@ -72,10 +74,10 @@ func (r *Requirements) Validate() error {
 		return invalidf("requirements are out of range: %d cores, %d GPUs, %d bytes of memory, %d bytes of disk", r.Cores, r.GPUs, r.Memory, r.Disk)
 	}
 	if n := len(strings.Join(r.Sites, "")); n > MaxJobSiteBytes {
-		return invalidf("site names of %d bytes", n)
+		return invalidf("site names in the requirements are too long: %d bytes", n)
 	}
 	if r.Gang > MaxRanks {
-		return invalidf("gang of %d workers", r.Gang)
+		return invalidf("too many workers must start together: %d", r.Gang)
 	}
 	return firstError(
 		checkList("platforms", r.Platforms, MaxPlatform, MaxName),
@@ -97,20 +99,21 @@ type Advert struct {
 	Order   uint64        `cbor:"5,keyasint"` // Lamport time of submission; the job with the lower value has priority
 	Open    uint32        `cbor:"6,keyasint"` // workers needed now; 0 while the job has enough
 	Needs   Requirements  `cbor:"7,keyasint"`
-	Lease   time.Duration `cbor:"8,keyasint"` // how long the job lives without a message from the primary
+	Lease   time.Duration `cbor:"8,keyasint"` // how long the job lives without a message from the node that manages it
 
-	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // hubs that relay to the primary, best first
+	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // hubs that relay to the node that manages the job, best first
 	To   []Ask    `cbor:"10,keyasint,omitempty"` // recipients; empty means all nodes
 	Hops uint8    `cbor:"11,keyasint,omitempty"` // remaining forwarding steps; used only with To
 
-	Author  *Author  `cbor:"12,keyasint,omitempty"` // the primary's signature, see [Advert.AppendSigned]
-	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // set if the primary is not a launcher
+	Author  *Author  `cbor:"12,keyasint,omitempty"` // signature of the node that manages the job, see [Advert.AppendSigned]
+	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // a launcher's signed permission for Primary to manage the job; set if Primary is not a launcher
 
-	// Beat is set for a sweep that has managers: its primary sends the next advert within this time.
+	// Beat is the time within which the sender repeats this message. It is set only for a sweep that hubs
+	// can take over while the launcher is away.
 	Beat time.Duration `cbor:"30,keyasint,omitempty"`
 }
 
-// Ask names a recipient of an advert: a hub or, after the hub, a pilot.
+// Ask names a recipient of a job's request for slots (an [Advert]): a hub or, after the hub, a pilot.
 type Ask struct {
 	Node NodeID `cbor:"1,keyasint"`
 	// Workers is the number of workers requested from Node. The request applies once, regardless of the
@@ -142,7 +145,7 @@ func (m *Advert) Validate() error {
 type Claim struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"`           // the claim's number, unique for the pilot
+	Seq     uint64        `cbor:"3,keyasint"`           // number of this offer of slots, unique for the pilot
 	Workers uint32        `cbor:"4,keyasint"`           // number of workers that fit in the offered slots
 	TTL     time.Duration `cbor:"5,keyasint"`           // how long the slots stay offered
 	Hubs    []NodeID      `cbor:"6,keyasint,omitempty"` // hubs that relay to the pilot, best first
@@ -166,12 +169,13 @@ func (m *Claim) Validate() error {
 	return firstError(checkTime("claim's lifetime", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
 }
 
-// Hold answers a claim while the primary waits for the rest of a gang. The pilot reserves slots for
-// Workers workers until TTL has passed, and frees the other slots of the claim.
+// Hold answers a pilot's offer of slots (a [Claim]) while the job waits for more slots, because its
+// workers must start together. The pilot reserves slots for Workers workers until TTL has passed, and
+// frees the other slots of the claim.
 type Hold struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"` // Seq of the claim
+	Seq     uint64        `cbor:"3,keyasint"` // Seq of the pilot's offer of slots (the [Claim]) that this answers
 	Workers uint32        `cbor:"4,keyasint"`
 	TTL     time.Duration `cbor:"5,keyasint"`
 }
@@ -190,7 +194,7 @@ func (m *Hold) Validate() error {
 // Attempt is one start of the worker with a rank.
 type Attempt struct {
 	Rank    uint32 `cbor:"1,keyasint"`
-	Attempt uint32 `cbor:"2,keyasint"` // starts at 1
+	Attempt uint32 `cbor:"2,keyasint"` // number of this start of the worker, from 1
 }
 
 // Compare orders attempts by rank, then by attempt.
@@ -210,15 +214,16 @@ func (k Key) Compare(o Key) int {
 	return cmp.Or(k.Job.Compare(o.Job), cmp.Compare(k.Rank, o.Rank), cmp.Compare(k.Attempt, o.Attempt))
 }
 
-// Grant assigns ranks to the slots of a claim. The primary repeats it until a report lists its workers.
-// The pilot frees any slots of the claim that the grant does not use.
+// Grant assigns workers to the slots that a pilot has offered in a [Claim]. The node that manages the job
+// repeats it until a [Report] lists its workers. The pilot frees any slots of the claim that the grant
+// does not use.
 type Grant struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"` // Seq of the claim
-	Lease   time.Duration `cbor:"4,keyasint"` // the job's lease
+	Seq     uint64        `cbor:"3,keyasint"` // Seq of the pilot's offer of slots (the [Claim]) that this answers
+	Lease   time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from the node that manages it
 	Size    uint32        `cbor:"5,keyasint"` // total number of workers that the job needs
-	Workers []Attempt     `cbor:"6,keyasint"` // sorted by rank and attempt
+	Workers []Attempt     `cbor:"6,keyasint"` // the workers to start, sorted by rank and attempt
 	Program Program       `cbor:"7,keyasint"`
 	From    []From        `cbor:"8,keyasint,omitempty"` // resume state of each worker; empty if all start from scratch
 }
@@ -226,7 +231,7 @@ type Grant struct {
 // From is the state from which an attempt resumes after the previous attempt was asked to stop.
 type From struct {
 	Root  Digest        `cbor:"1,keyasint,omitzero"`  // manifest of the previous attempt's changed files, which overwrite the job's files; zero to start from scratch
-	Times Digest        `cbor:"2,keyasint,omitzero"`  // digest of the modification times of those files
+	Times Digest        `cbor:"2,keyasint,omitzero"`  // digest of the modification times of the files in the manifest Root
 	Used  time.Duration `cbor:"3,keyasint,omitempty"` // wall time that the program has already used
 }
 
@@ -252,13 +257,13 @@ func (m *Grant) Validate() error {
 	return firstError(checkAttempts(m.Workers), checkTime("lease", m.Lease), m.Program.Validate())
 }
 
-// Refuse rejects an offered or held claim that the primary does not need. The pilot frees the claim's
-// slots.
+// Refuse rejects a pilot's offer of slots (a [Claim]), new or already held, that the job does not need.
+// The pilot frees the slots.
 type Refuse struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"`           // Seq of the claim
-	Backoff time.Duration `cbor:"4,keyasint,omitempty"` // make no other claim for this job before this time has passed
+	Seq     uint64        `cbor:"3,keyasint"`           // Seq of the pilot's offer of slots (the [Claim]) that is rejected
+	Backoff time.Duration `cbor:"4,keyasint,omitempty"` // the pilot must not offer slots to this job again before this time has passed
 }
 
 // Kind implements [Message].
@@ -267,18 +272,19 @@ func (*Refuse) Kind() Kind { return KindRefuse }
 // Validate implements [Message].
 func (m *Refuse) Validate() error { return checkTime("backoff", m.Backoff) }
 
-// Release withdraws a claim because an older job needs its slots (see Ask), the claim has expired, or the
-// pilot is leaving. It also answers a Hold or Grant for a claim that no longer exists.
+// Release withdraws a pilot's offer of slots (a [Claim]) because an older job needs the slots (see Ask),
+// the claim has expired, or the pilot is leaving. It also answers a Hold or Grant for a claim that no
+// longer exists.
 type Release struct {
 	Job    JobID  `cbor:"1,keyasint"`
 	Epoch  uint32 `cbor:"2,keyasint"`
-	Seq    uint64 `cbor:"3,keyasint"` // Seq of the claim
+	Seq    uint64 `cbor:"3,keyasint"` // Seq of the offer of slots (the [Claim]) that is withdrawn
 	Reason Reason `cbor:"4,keyasint,omitzero"`
-	// All reports that the pilot has no claim for the job up to Seq, and no worker granted to such a
-	// claim.
+	// All reports that none of the pilot's offers of slots to the job, up to number Seq, still exists or
+	// has a worker.
 	All bool `cbor:"5,keyasint,omitempty"`
-	// Ask makes the release a request. The pilot holds the claim until the primary refuses it or the
-	// request times out. A grant made in the meantime remains valid.
+	// Ask makes the release a request. The pilot keeps the slots reserved until the node that manages the
+	// job answers with [Refuse], or the request times out. A [Grant] made in the meantime remains valid.
 	Ask bool `cbor:"6,keyasint,omitempty"`
 }
 
@@ -288,14 +294,14 @@ func (*Release) Kind() Kind { return KindRelease }
 // Validate implements [Message].
 func (m *Release) Validate() error { return m.Reason.Validate() }
 
-// Ack acknowledges a Report to the pilot, and a Renew or a Closed to the primary.
+// Ack acknowledges a pilot's [Report], or a [Renew] or [Closed] from the node that manages a job.
 type Ack struct {
 	Job   JobID  `cbor:"1,keyasint"`
 	Epoch uint32 `cbor:"2,keyasint"`
 	Of    Kind   `cbor:"3,keyasint"` // kind of the acknowledged message
 	Seq   uint64 `cbor:"4,keyasint"` // Seq of the acknowledged message
-	// Before is set when a Renew is acknowledged. The pilot has no claim with a lower number, and no
-	// worker granted to such a claim.
+	// Before is set when a Renew is acknowledged. None of the pilot's offers of slots ([Claim]) with a
+	// lower number still exists or has a worker.
 	Before uint64 `cbor:"5,keyasint,omitempty"`
 }
 
@@ -310,13 +316,13 @@ func (m *Ack) Validate() error {
 	return nil
 }
 
-// Stop ends attempts. The primary repeats it until a report shows that the attempts are gone or, if Keep
-// is set, that they have exited.
+// Stop asks a pilot to end attempts of workers. The node that manages the job repeats it until a [Report]
+// shows that the attempts are gone or, if Keep is set, that they have exited.
 type Stop struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Epoch   uint32    `cbor:"2,keyasint"`
 	Workers []Attempt `cbor:"3,keyasint"`
-	// Keep preserves the attempts' output files until they are collected. If it is false, the primary no
+	// Keep preserves the attempts' output files until they are collected. If it is false, the job no
 	// longer needs the attempts: their results were collected, or newer attempts replace them.
 	Keep   bool   `cbor:"4,keyasint,omitempty"`
 	Now    bool   `cbor:"5,keyasint,omitempty"` // skip the grace period
@@ -334,13 +340,13 @@ func (m *Stop) Validate() error {
 	return firstError(checkAttempts(m.Workers), m.Reason.Validate())
 }
 
-// Closed announces that a job has ended. Only the job's primary may issue it. It is flooded like an
-// advert. A node stores it for a while in place of the job, and sends it in reply to late messages for the
-// job. A pilot stops and forgets its workers of the job.
+// Closed announces that a job has ended. Only the node that manages the job may issue it. It is flooded
+// like an [Advert]. A node stores it for a while in place of the job, and sends it in reply to late
+// messages for the job. A pilot stops and forgets its workers of the job.
 type Closed struct {
 	Job     JobID    `cbor:"1,keyasint"`
 	Epoch   uint32   `cbor:"2,keyasint"`
-	Ack     bool     `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when sent by the primary itself
+	Ack     bool     `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when the node that manages the job sends the message directly
 	Primary NodeID   `cbor:"4,keyasint"`
 	Author  *Author  `cbor:"5,keyasint,omitempty"` // Author and Mandate are as in [Advert]
 	Mandate *Mandate `cbor:"6,keyasint,omitempty"`
@@ -357,12 +363,13 @@ func (m *Closed) Validate() error {
 	return firstError(m.Author.validate(), m.Mandate.validate())
 }
 
-// Renew is a primary's heartbeat to the pilots that hold slots or run workers for its job.
+// Renew is a heartbeat from the node that manages a job to the pilots that hold slots or run workers for
+// it.
 type Renew struct {
 	Job   JobID         `cbor:"1,keyasint"`
 	Epoch uint32        `cbor:"2,keyasint"`
 	Seq   uint64        `cbor:"3,keyasint"`
-	Lease time.Duration `cbor:"4,keyasint"` // the job's lease, counted from now
+	Lease time.Duration `cbor:"4,keyasint"` // how long the job lives from now without a further message
 }
 
 // Kind implements [Message].

@@ -1,7 +1,7 @@
 package wire
 
-// Kinds of the join protocol between a node without a certificate and a signer. The protocol uses a
-// separate TLS session (ALPN "zorilla-join/1").
+// Kinds of the join protocol between a node without a certificate and a launcher or hub that issues one.
+// The protocol uses a separate TLS session (ALPN "zorilla-join/1").
 const (
 	KindJoin     Kind = 0x30
 	KindAdmitted Kind = 0x31
@@ -10,14 +10,15 @@ const (
 // MaxJoin bounds the bytes of one join in each direction.
 const MaxJoin = 16 << 10
 
-// Join asks a signer for a certificate.
+// Join asks a launcher or hub for a certificate that makes the sender a member of the session.
 type Join struct {
 	Token string `cbor:"1,keyasint"` // the token's public name
 	// Proof is the HMAC-SHA-256 of this TLS session's exporter value, keyed with the token's secret. It
 	// cannot be replayed in another TLS session.
 	Proof []byte `cbor:"2,keyasint"`
-	CSR   []byte `cbor:"3,keyasint"` // PKCS #10, DER, Ed25519; its names are ignored
-	// HubCSR is present when the node asks to become a signer for its site.
+	CSR   []byte `cbor:"3,keyasint"` // certificate request for the node's key: PKCS #10, DER, Ed25519; its names are ignored
+	// HubCSR is a second certificate request, with which a hub asks for the right to admit pilots of its
+	// site.
 	HubCSR []byte `cbor:"4,keyasint,omitempty"`
 }
 
@@ -47,10 +48,11 @@ type Admitted struct {
 	// Time is the CA's current time in Unix seconds. From now on the node verifies certificates against
 	// that clock.
 	Time int64 `cbor:"4,keyasint,omitempty"`
-	// Proof is a compact proof that the node belongs to the session. The node puts it in its cards.
+	// Proof is a compact proof that the node belongs to the session. The node sends it with the messages
+	// that it signs.
 	Proof []byte `cbor:"5,keyasint,omitempty"`
-	// Warrant is the same kind of proof for the hub's intermediate certificate. The hub uses it in the
-	// proofs of the nodes that it admits.
+	// Warrant is the CA's signed permission for a hub to admit pilots, a compact form of the certificate
+	// in Hub. The hub appends it to the Proof of each node that it admits.
 	Warrant []byte `cbor:"6,keyasint,omitempty"`
 }
 

@@ -19,38 +19,39 @@ const (
 	MaxLinks    = 256 // links that one node declares
 	MaxStates   = 16  // link states in one LinkStates
 	MaxHeld     = 512 // link states named in one message
-	MaxAdvised  = 8   // hubs in one Advice
-	MaxDeputies = 8   // pilots in one Advice
+	MaxAdvised  = 8   // alternative hubs in one [Advice]
+	MaxDeputies = 8   // pilots that one [Advice] names to replace the hub
 )
 
 // maxSeq limits sequence numbers, so that a node can always use a greater number than one that was forged
 // in its name.
 const maxSeq = 1 << 62
 
-// LinkState is a relaying node's statement of its links to other relaying nodes. A newer statement has a
-// greater Seq and replaces the older one completely. A signed LinkState is immutable and can be shared.
+// LinkState is a relaying node's announcement of its links to other relaying nodes. A newer announcement
+// has a greater Seq and replaces the older one completely. A signed LinkState is immutable and can be
+// shared.
 type LinkState struct {
 	Origin    NodeID    `cbor:"1,keyasint"`
 	Role      Role      `cbor:"2,keyasint"`
 	Site      string    `cbor:"3,keyasint,omitempty"`
-	Seq       uint64    `cbor:"4,keyasint"`           // starts at 1
-	Links     []HubLink `cbor:"5,keyasint,omitempty"` // sorted by ID, ascending
+	Seq       uint64    `cbor:"4,keyasint"`           // version of the announcement, starting at 1
+	Links     []HubLink `cbor:"5,keyasint,omitempty"` // the node's links to other relaying nodes, sorted by ID
 	Proof     []byte    `cbor:"6,keyasint,omitempty"` // proves that Origin, Role and Site belong to the session; not interpreted here
-	Signature []byte    `cbor:"7,keyasint,omitempty"` // over [LinkState.AppendSigned]; empty when statements are not signed
+	Signature []byte    `cbor:"7,keyasint,omitempty"` // signature of the [LinkState.AppendSigned] bytes; empty when link states are not signed
 }
 
 // HubLink is a link as reported by one of its two ends.
 type HubLink struct {
 	ID  NodeID `cbor:"1,keyasint"`           // the other end
-	RTT uint32 `cbor:"2,keyasint,omitempty"` // microseconds; 0 means unknown
+	RTT uint32 `cbor:"2,keyasint,omitempty"` // round-trip time over the link in microseconds; 0 means unknown
 }
 
 // linkDomain prevents a link state's signature from being valid for any other message.
 const linkDomain = "zorilla links 1\x00"
 
 // AppendSigned appends the bytes that the signature covers: every field except the signature.
-// Variable-length fields have a length prefix, so different statements give different bytes. The statement
-// must be valid.
+// Variable-length fields have a length prefix, so different link states give different bytes. The link
+// state must be valid.
 func (m *LinkState) AppendSigned(b []byte) []byte {
 	b = append(b, linkDomain...)
 	b = append(b, m.Origin[:]...)
@@ -121,13 +122,13 @@ func (m *LinkStates) Validate() error {
 	return nil
 }
 
-// Held identifies the newest statement from Origin that the sender has.
+// Held identifies a [LinkState] or [Notice] that the sender has, by its author and sequence number.
 type Held struct {
 	Origin NodeID `cbor:"1,keyasint"`
 	Seq    uint64 `cbor:"2,keyasint"`
 }
 
-// LinksHeld lists the link states that the sender has, for some or all origins.
+// LinksHeld lists the link-state announcements that the sender has, for some or all announcing nodes.
 type LinksHeld struct {
 	Held []Held `cbor:"1,keyasint,omitempty"`
 	// More reports that further parts of the list follow. When two nodes first meet, the part without More
@@ -191,7 +192,7 @@ func (m *Advice) Validate() error {
 // The answer reports whether the other pilot relays.
 type Serve struct {
 	Hub    NodeID `cbor:"1,keyasint"`           // the lost hub
-	Term   uint32 `cbor:"2,keyasint"`           // starts at 1; increases for each pilot that did not answer
+	Term   uint32 `cbor:"2,keyasint"`           // number of the attempt to find a relay; starts at 1 and increases for each pilot that did not answer or refused
 	Answer bool   `cbor:"3,keyasint,omitempty"` // this message answers a request
 	Serves bool   `cbor:"4,keyasint,omitempty"` // in an answer: the sender relays
 }

@@ -13,19 +13,19 @@ const (
 	MaxSubjects = 1024 // nodes in each list of a Notice
 	MaxInquired = 64   // nodes in one Inquiry
 	MaxNotices  = 16   // notices in one message
-	MaxHealth   = 8    // worst value of a node's local health
+	MaxHealth   = 8    // worst value of a node's health score, which rises when the node is overloaded
 )
 
 // Beat is a heartbeat, sent over a link or through hubs.
 type Beat struct {
-	Incarnation uint32 `cbor:"1,keyasint,omitempty"` // the sender's incarnation, which it increases when it is suspected
-	Ask         uint64 `cbor:"2,keyasint,omitempty"` // requests a Beat with this value in Answer
+	Incarnation uint32 `cbor:"1,keyasint,omitempty"` // the sender's incarnation number, which it increases to refute a suspicion that it is dead
+	Ask         uint64 `cbor:"2,keyasint,omitempty"` // if not zero, asks the receiver to reply with a Beat that has this value in Answer
 	Answer      uint64 `cbor:"3,keyasint,omitempty"`
 	// Suspected is 1 plus the incarnation at which the receiver is suspected, or 0 if it is not suspected.
 	// The receiver must increase its incarnation to refute the suspicion.
 	Suspected uint32 `cbor:"4,keyasint,omitempty"`
 	Dead      bool   `cbor:"5,keyasint,omitempty"` // the receiver was declared dead
-	Health    uint8  `cbor:"6,keyasint,omitempty"` // the sender's local health, from 0 (healthy) to MaxHealth
+	Health    uint8  `cbor:"6,keyasint,omitempty"` // the sender's health score, from 0 (healthy) to MaxHealth (overloaded)
 }
 
 // Kind implements [Message].
@@ -39,7 +39,8 @@ func (m *Beat) Validate() error {
 	return nil
 }
 
-// Subject identifies a node at a given incarnation.
+// Subject identifies a node that is or was suspected of being dead, with its incarnation number. A node
+// increases that number to refute a suspicion.
 type Subject struct {
 	ID          NodeID `cbor:"1,keyasint"`
 	Incarnation uint32 `cbor:"2,keyasint,omitempty"`
@@ -62,13 +63,13 @@ func (m *Inquiry) Validate() error {
 	return checkSubjects(m.Subjects, MaxInquired)
 }
 
-// Finding answers an Inquiry.
+// Finding answers an [Inquiry] with the results of probing the suspected nodes.
 type Finding struct {
 	Seq     uint64    `cbor:"1,keyasint"`           // Seq of the Inquiry
 	Alive   []Subject `cbor:"2,keyasint,omitempty"` // nodes that have just answered the sender
 	Silent  []NodeID  `cbor:"3,keyasint,omitempty"` // nodes that did not answer, or whose links to the sender have closed
 	NoRoute []NodeID  `cbor:"4,keyasint,omitempty"` // nodes to which the sender has no route
-	Health  uint8     `cbor:"5,keyasint,omitempty"` // the sender's local health
+	Health  uint8     `cbor:"5,keyasint,omitempty"` // the sender's health score, from 0 (healthy) to MaxHealth (overloaded)
 }
 
 // Kind implements [Message].
@@ -83,19 +84,19 @@ func (m *Finding) Validate() error {
 		checkNodes(m.Silent, MaxInquired), checkNodes(m.NoRoute, MaxInquired))
 }
 
-// Notice is a liveness announcement from one node to all hubs and launchers. Each origin numbers its
-// notices, starting at 1.
+// Notice announces suspected and dead nodes from one node, Origin, to all hubs and launchers. Each node
+// numbers its notices, starting at 1.
 type Notice struct {
 	Origin   NodeID    `cbor:"1,keyasint"`
 	Seq      uint64    `cbor:"2,keyasint"`
 	Suspects []Subject `cbor:"3,keyasint,omitempty"`  // suspected nodes; a node that hears from one should report it
 	Clears   []Subject `cbor:"4,keyasint,omitempty"`  // nodes that have themselves confirmed that they are alive
-	Accuses  []NodeID  `cbor:"5,keyasint,omitempty"`  // hubs that the origin believes to be dead
-	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // hubs that the origin no longer accuses
+	Accuses  []NodeID  `cbor:"5,keyasint,omitempty"`  // hubs that the author of the notice believes to be dead
+	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // hubs that the author of the notice no longer believes to be dead
 	Dead     []NodeID  `cbor:"7,keyasint,omitempty"`  // nodes declared dead
 	By       []NodeID  `cbor:"8,keyasint,omitempty"`  // hubs that accused the nodes in Dead; empty if those are pilots
 	Reason   Reason    `cbor:"9,keyasint,omitzero"`   // why the nodes in Dead are considered dead
-	Author   *Author   `cbor:"10,keyasint,omitempty"` // the origin's signature
+	Author   *Author   `cbor:"10,keyasint,omitempty"` // signature of the node Origin
 }
 
 // Validate reports the first field that is out of its limits.
@@ -110,10 +111,11 @@ func (m *Notice) Validate() error {
 		m.Reason.Validate(), m.Author.validate())
 }
 
-// Notices forwards notices, and lists the notices that the sender has.
+// Notices forwards announcements of suspected and dead nodes, and acknowledges those that the sender has
+// received.
 type Notices struct {
 	List []*Notice `cbor:"1,keyasint,omitempty"`
-	Held []Held    `cbor:"2,keyasint,omitempty"` // individual notices; an entry does not cover earlier ones
+	Held []Held    `cbor:"2,keyasint,omitempty"` // notices that the sender acknowledges; an entry does not cover earlier ones
 }
 
 // Kind implements [Message].

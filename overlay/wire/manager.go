@@ -6,33 +6,35 @@ import (
 	"time"
 )
 
-// Kinds of the messages by which a sweep changes its primary.
+// Kinds of the messages by which the management of a sweep passes from one node to another.
 const (
 	KindAppointment Kind = 0x68
 	KindRejoin      Kind = 0x69
 	KindRejoined    Kind = 0x6a
 )
 
-// StreamManagerFiles asks a launcher for the files that a manager will need; see package pilot/hub.
+// StreamManagerFiles asks a launcher for the files that a hub will need to manage a sweep while the
+// launcher is away; see package pilot/hub.
 const StreamManagerFiles StreamKind = 45
 
-// Limits of the messages by which a sweep changes its primary.
+// Limits of the messages by which the management of a sweep passes from one node to another.
 const (
-	MaxManagers = 3        // managers of one site
+	MaxManagers = 3        // hubs of one site that may take over a sweep
 	MaxTaskSet  = 48 << 10 // bytes in an encoded [TaskSet]
 	MinBeat     = 100 * time.Millisecond
 )
 
-// Appointment gives a node its mandate and everything that it needs to manage its site's partition of a
-// sweep. The launcher repeats it, each time with the current partition.
+// Appointment gives a hub the launcher's signed permission, and everything else that it needs, to manage
+// its site's share of a sweep's tasks (the partition). The launcher repeats it, each time with the current
+// partition.
 type Appointment struct {
 	Mandate     Mandate       `cbor:"1,keyasint"`
 	Program     Program       `cbor:"2,keyasint"`
 	Needs       Requirements  `cbor:"3,keyasint"`
-	Lease       time.Duration `cbor:"4,keyasint"` // as in [Advert]
-	WorkerLease time.Duration `cbor:"5,keyasint"` // the lease of the site's workers
-	Beat        time.Duration `cbor:"6,keyasint"` // as in [Advert]
-	Tasks       uint32        `cbor:"7,keyasint"` // number of tasks in the whole table
+	Lease       time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from the node that manages it
+	WorkerLease time.Duration `cbor:"5,keyasint"` // how long the site's workers keep running without contact
+	Beat        time.Duration `cbor:"6,keyasint"` // time within which the node that manages the job repeats its [Advert]
+	Tasks       uint32        `cbor:"7,keyasint"` // number of tasks in the whole sweep
 	Partition   TaskSet       `cbor:"8,keyasint,omitempty"`
 	Inputs      bool          `cbor:"9,keyasint,omitempty"` // tasks have their own input files
 	Retries     uint32        `cbor:"10,keyasint,omitempty"`
@@ -52,15 +54,16 @@ func (m *Appointment) Validate() error {
 		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("heartbeat interval", m.Beat))
 }
 
-// Rejoin reports a node's state in a sweep to the sweep's new primary. The node repeats it until
-// [Rejoined] arrives, and then reports again all bundles that have not reached the launcher.
+// Rejoin reports a node's state in a sweep to the node that has taken over the sweep's management. The
+// node repeats it until [Rejoined] arrives, and then reports again all task results that have not reached
+// the launcher.
 type Rejoin struct {
 	Job       JobID       `cbor:"1,keyasint"`
-	Life      uint64      `cbor:"2,keyasint"`           // a new life number, see [TaskReport]; bundles keep their numbers
-	Claim     uint64      `cbor:"3,keyasint,omitempty"` // lowest number of a granted claim
+	Life      uint64      `cbor:"2,keyasint"`           // a new value of [TaskReport].Life; the numbering of result bundles continues
+	Claim     uint64      `cbor:"3,keyasint,omitempty"` // lowest number of the pilot's offers of slots ([Claim]) that were granted workers
 	Workers   uint32      `cbor:"4,keyasint,omitempty"`
-	Delivered uint64      `cbor:"5,keyasint,omitempty"` // bundles up to this number have reached the launcher
-	Last      uint64      `cbor:"6,keyasint,omitempty"` // number of the newest bundle
+	Delivered uint64      `cbor:"5,keyasint,omitempty"` // the task results in each [Bundle] up to this number have reached the launcher
+	Last      uint64      `cbor:"6,keyasint,omitempty"` // number of the newest [Bundle] of task results
 	Held      []HeldTasks `cbor:"7,keyasint,omitempty"` // running tasks, then waiting tasks
 	Done      TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
 }
@@ -97,7 +100,7 @@ func (m *Rejoin) Validate() error {
 type Rejoined struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Life    uint64    `cbor:"2,keyasint"`
-	Term    uint32    `cbor:"3,keyasint"` // as in [Tasks]
+	Term    uint32    `cbor:"3,keyasint"` // the pilot's new value of [Tasks].Term
 	Workers []Attempt `cbor:"4,keyasint,omitempty"`
 }
 

@@ -13,11 +13,11 @@ const (
 	MaxHole     = 1 << 30   // bytes in one hole of a file
 	MaxPath     = 4096      // bytes in a path
 	MaxFileSize = 1 << 42   // bytes in a file
-	MaxParts    = 128 << 10 // manifests below a root
+	MaxParts    = 128 << 10 // manifests into which the list of one file set may be split
 )
 
 const (
-	maxPartBytes = 1 << 45 // so that the sum of all parts cannot overflow
+	maxPartBytes = 1 << 45 // bytes in the files of one part of a manifest, limited so that the sum of all parts cannot overflow
 	maxElements  = 1 << 20 // files and chunks in one manifest; each takes memory, however short its encoding is
 )
 
@@ -31,7 +31,7 @@ type Manifest struct {
 	Parts []Part `cbor:"2,keyasint,omitempty"`
 }
 
-// Part is a manifest below the root.
+// A Part refers to one of the manifests into which the list of a large file set is split.
 type Part struct {
 	Digest Digest `cbor:"1,keyasint"`
 	Files  uint32 `cbor:"2,keyasint"` // number of entries in the part
@@ -43,18 +43,18 @@ type Part struct {
 type File struct {
 	Path   string  `cbor:"1,keyasint"`           // slash-separated, relative and clean; any bytes except NUL
 	Mode   uint32  `cbor:"2,keyasint"`           // permission bits, plus [ModeDir] or [ModeLink] if not a regular file
-	Size   int64   `cbor:"3,keyasint,omitempty"` // bytes
+	Size   int64   `cbor:"3,keyasint,omitempty"` // size of the file in bytes
 	Link   string  `cbor:"4,keyasint,omitempty"` // target of a symbolic link; any bytes except NUL
-	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // in order; their sizes add up to Size, unless the file is grouped
+	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // the file's content, in order; the sizes add up to Size, unless the file shares a chunk with others
 	Absent Absence `cbor:"6,keyasint,omitempty"` // why the file's content is not in the set; Link has details
-	Offset uint32  `cbor:"7,keyasint,omitempty"` // offset of a grouped file in its chunk
+	Offset uint32  `cbor:"7,keyasint,omitempty"` // offset of the file in its chunk, if it shares the chunk with other files
 	// Inode is the same for regular files of a set that are hard links to each other, and 0 for a
 	// file with one name. Each entry is complete, so a reader that ignores Inode gets copies.
 	Inode uint32 `cbor:"8,keyasint,omitempty"`
 }
 
-// Grouped reports whether the file is a part of one chunk, which it shares with its neighbours. Only
-// inputs have such files.
+// Grouped reports whether the file is stored in one chunk together with other small files. Only a job's
+// input files are stored this way.
 func (f *File) Grouped() bool { return len(f.Chunks) == 1 && int64(f.Chunks[0].Size) > f.Size }
 
 // Type bits of a file's mode.
@@ -66,7 +66,7 @@ const (
 // Absence is the reason why a program's output file cannot be sent.
 type Absence uint8
 
-// Absences.
+// The reasons why an output file cannot be sent.
 const (
 	AbsentLink    Absence = 1 // a link that points outside the set
 	AbsentSocket  Absence = 2
@@ -126,7 +126,7 @@ func (c Chunk) IsHole() bool { return c.Digest == Digest{} }
 // sets with equal content have the same digest regardless of their times.
 type Times struct {
 	Of    []int64  `cbor:"1,keyasint,omitempty"` // Unix time in nanoseconds of each manifest entry
-	Parts []Digest `cbor:"2,keyasint,omitempty"` // for a root with parts: digest of each part's Times
+	Parts []Digest `cbor:"2,keyasint,omitempty"` // if the manifest is split into parts: digest of each part's Times
 }
 
 // ComparePaths orders the entries of a set as a depth-first walk does: a directory, then its contents,

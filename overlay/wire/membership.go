@@ -1,6 +1,7 @@
 package wire
 
-// Kinds of the membership protocol between a job's primary and its pilots.
+// Kinds of the messages between the node that manages a job and its pilots, which inform the job's
+// programs of joining and leaving workers, elections and signals.
 const (
 	KindMembershipRequests Kind = 0x90
 	KindMembershipEvents   Kind = 0x91
@@ -31,7 +32,8 @@ const (
 	MembershipTerminated
 )
 
-// String returns the name that programs see.
+// String returns the name of the event type, such as "joined", as a job's programs receive it in JSON
+// events.
 func (k MembershipKind) String() string {
 	if k < MemberJoined || k > MembershipTerminated {
 		return "invalid"
@@ -48,7 +50,7 @@ type MembershipEvent struct {
 	To     []Attempt      `cbor:"5,keyasint,omitempty"` // the recipients of a signal, or the members that a request suspects
 	Site   string         `cbor:"6,keyasint,omitempty"` // site of a joining member
 	Host   string         `cbor:"7,keyasint,omitempty"` // host name at which other members reach the joining member
-	Closed bool           `cbor:"8,keyasint,omitempty"` // the joining member requests a closed world
+	Closed bool           `cbor:"8,keyasint,omitempty"` // the joining member requests a closed world: a fixed set of workers that no others can join later
 }
 
 // Validate reports the first field that is out of its limits.
@@ -72,8 +74,8 @@ func checkMembershipEvents(list []MembershipEvent, limit int) error {
 	return nil
 }
 
-// MembershipRequests carries a batch of requests from a pilot to the primary. Without requests it is an
-// acknowledgement or a heartbeat.
+// MembershipRequests carries a batch of requests from a pilot to the node that manages the job. Without
+// requests it is an acknowledgement or a heartbeat.
 type MembershipRequests struct {
 	Job      JobID             `cbor:"1,keyasint"`
 	Life     uint64            `cbor:"2,keyasint,omitempty"` // increases when the pilot has forgotten the job and starts again
@@ -93,15 +95,15 @@ func (m *MembershipRequests) Validate() error {
 // A MembershipRefusal is the reason why a request is refused. Zero means that it is not.
 type MembershipRefusal uint8
 
-// The refusals.
+// The reasons why a membership request is refused.
 const (
 	RefusedNotJoined    MembershipRefusal = iota + 1 // the worker has not joined
 	RefusedEnded                                     // the worker has left, or was declared dead
 	RefusedClosed                                    // the membership admits no more workers
-	RefusedOtherWorld                                // the worker and the members disagree on a closed world
+	RefusedOtherWorld                                // the joining worker and the members disagree on whether the set of workers is fixed (a closed world)
 	RefusedTerminated                                // the membership has terminated
 	RefusedNoSuchMember                              // the request names an unknown member
-	RefusedFull                                      // the registry has reached its size limit
+	RefusedFull                                      // the job has reached its size limit for signals, candidacies and suspicions
 	RefusedNotRequest                                // members cannot request this kind of event
 )
 
@@ -112,7 +114,8 @@ type MembershipAnswer struct {
 	Refusal MembershipRefusal `cbor:"2,keyasint,omitempty"`
 }
 
-// MembershipEvents carries events, or the answers to a batch of requests, from the primary to a pilot.
+// MembershipEvents carries events, or the answers to a batch of requests, from the node that manages a job
+// to a pilot.
 type MembershipEvents struct {
 	Job     JobID              `cbor:"1,keyasint"`
 	Life    uint64             `cbor:"2,keyasint,omitempty"`

@@ -25,8 +25,8 @@ const ProtocolVersion = 2
 // Limits of the overlay protocol.
 const (
 	MaxPeers        = 128            // peers in one message
-	MaxAdverts      = 32             // adverts in one Welcome
-	MaxTokens       = 256            // tokens of one site
+	MaxAdverts      = 32             // jobs' requests for slots in one Welcome
+	MaxTokens       = 256            // join tokens of one site
 	MaxSlots        = 4096           // slots of one node
 	MaxCores        = 1 << 16        // cores of one node
 	MaxBytes        = int64(1) << 50 // memory or disk of one node, in bytes
@@ -73,7 +73,7 @@ type Peer struct {
 	// Path and RTT describe the link between the peer and the node that reports it. The reporting node
 	// sets them.
 	Path Path   `cbor:"7,keyasint,omitempty"`
-	RTT  uint32 `cbor:"8,keyasint,omitempty"`  // microseconds; 0 means unknown
+	RTT  uint32 `cbor:"8,keyasint,omitempty"`  // round-trip time of the link in microseconds; 0 means unknown
 	Part uint32 `cbor:"10,keyasint,omitempty"` // index of the node's host, if Job has several hosts
 	// Start is the number that the launcher assigned to a pilot that it started itself, and otherwise 0.
 	// Host names cannot identify pilots: one host may run several, and different hosts may share a name.
@@ -137,8 +137,8 @@ func (m *Hello) Validate() error {
 type Welcome struct {
 	Peers      []Peer        `cbor:"1,keyasint,omitempty"` // nodes reached through the sender
 	Down       []NodeID      `cbor:"2,keyasint,omitempty"` // the nodes that left or died most recently
-	Adverts    []*Advert     `cbor:"3,keyasint,omitempty"` // jobs that still need workers, oldest first; To is always empty
-	Quiet      time.Duration `cbor:"4,keyasint,omitempty"` // as in [Ping]
+	Adverts    []*Advert     `cbor:"3,keyasint,omitempty"` // requests for slots of the jobs that still need workers, oldest first; To is always empty
+	Quiet      time.Duration `cbor:"4,keyasint,omitempty"` // time since the sender last heard from a launcher, as in [Ping]
 	Coordinate *Coordinate   `cbor:"5,keyasint,omitempty"` // the sender's coordinate, as a starting point for a new node
 }
 
@@ -171,7 +171,7 @@ func (m *Welcome) Validate() error {
 type PeersChanged struct {
 	Up   []Peer   `cbor:"1,keyasint,omitempty"`
 	Down []NodeID `cbor:"2,keyasint,omitempty"`
-	Why  []Reason `cbor:"3,keyasint,omitempty"` // empty, or one for each node in Down; a zero Reason means unknown
+	Why  []Reason `cbor:"3,keyasint,omitempty"` // why each node in Down left; may be empty; a zero Reason means unknown
 }
 
 // Kind implements [Message].
@@ -195,7 +195,7 @@ func (m *PeersChanged) Validate() error {
 // launcher.
 type Ping struct {
 	Seq   uint64        `cbor:"1,keyasint"`
-	Quiet time.Duration `cbor:"2,keyasint,omitempty"` // nanoseconds
+	Quiet time.Duration `cbor:"2,keyasint,omitempty"` // time since the sender last heard from a launcher
 }
 
 // Kind implements [Message].
@@ -247,10 +247,10 @@ func (m *Remains) Validate() error {
 
 // Token admits nodes to a session; see [Join]. The secret is too long to guess.
 type Token struct {
-	Name   string        `cbor:"1,keyasint"` // public
+	Name   string        `cbor:"1,keyasint"` // the token's name, which is not secret
 	Secret []byte        `cbor:"2,keyasint"` // 16 to 64 bytes
 	Role   Role          `cbor:"3,keyasint"` // role of the admitted nodes; never RoleLauncher
-	Joins  uint32        `cbor:"4,keyasint"` // how many nodes it admits
+	Joins  uint32        `cbor:"4,keyasint"` // how many nodes the token admits
 	TTL    time.Duration `cbor:"5,keyasint"` // validity, counted from receipt
 }
 

@@ -15,7 +15,7 @@ type Program struct {
 	Runtime   string        `cbor:"3,keyasint,omitempty"`  // kind of runtime, such as "native" or "jvm"
 	Java      uint32        `cbor:"4,keyasint,omitempty"`  // minimum Java release, such as 17
 	Root      Digest        `cbor:"6,keyasint"`            // digest of the manifest of the job's files; zero means no files
-	Holders   []NodeID      `cbor:"7,keyasint,omitempty"`  // nodes that have all the job's files, the origin last
+	Holders   []NodeID      `cbor:"7,keyasint,omitempty"`  // nodes that have all the job's files; the original source is last
 	Stdin     string        `cbor:"8,keyasint,omitempty"`  // path in the manifest; empty means no input
 	KillGrace time.Duration `cbor:"11,keyasint,omitempty"` // delay between the termination signal and the kill signal
 	GPUs      uint32        `cbor:"12,keyasint,omitempty"` // GPUs reserved for each worker
@@ -29,7 +29,7 @@ type Program struct {
 	// workers run the program once for each task assigned to their pilot.
 	Table string `cbor:"18,keyasint,omitempty"`
 	// Packages identifies the packages that each host installs before its first worker starts. Zero means
-	// none. Pilots request them from the primary with [PackagesWanted].
+	// none. Pilots request them with [PackagesWanted] from the node that manages the job.
 	Packages Digest `cbor:"17,keyasint,omitzero"`
 
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
@@ -55,7 +55,7 @@ type Program struct {
 	// Swarm is the size in bytes from which pilots fetch the job's files and packages from each other. 0
 	// means never.
 	Swarm int64 `cbor:"30,keyasint,omitempty"`
-	Size  int64 `cbor:"32,keyasint,omitempty"` // bytes of the files in Root
+	Size  int64 `cbor:"32,keyasint,omitempty"` // total size in bytes of the job's files, which the manifest Root lists
 
 	// SiteInputs lists further inputs that are stored at sites. Workers get them in the same way as the
 	// ReadOnly paths.
@@ -199,7 +199,7 @@ func (m *PackagesWanted) Validate() error {
 // Packages answers a [PackagesWanted] with a file set that holds the packages and the recipe to install
 // them. While the launcher is still downloading them, it repeatedly sends answers with Wait set.
 type Packages struct {
-	Wait  bool   `cbor:"1,keyasint,omitempty"` // another answer follows
+	Wait  bool   `cbor:"1,keyasint,omitempty"` // the packages are not ready yet, and another answer follows
 	Root  Digest `cbor:"2,keyasint,omitzero"`
 	Times Digest `cbor:"3,keyasint,omitzero"`
 	Error string `cbor:"4,keyasint,omitempty"` // why the packages are unavailable

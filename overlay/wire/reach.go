@@ -15,18 +15,18 @@ const (
 // Limits of the messages that negotiate a direct connection.
 const (
 	MaxCandidates = 16 // local and observed addresses of one node, in total
-	ReachSecret   = 16 // bytes of an attempt's secret
+	ReachSecret   = 16 // bytes of the secret that authenticates the connections of one hole punch
 )
 
-// Reach is the first message that both ends of a reach stream send, simultaneously. It lists the addresses
-// at which the sender may be reachable. Its contents are not verified.
+// Reach is the first message that two nodes send each other, simultaneously, to negotiate a direct
+// connection. It lists the addresses at which the sender may be reachable. Its contents are not verified.
 type Reach struct {
-	Secret   []byte           `cbor:"1,keyasint,omitempty"` // presented by the sender on the attempt's connections
+	Secret   []byte           `cbor:"1,keyasint,omitempty"` // random bytes that the sender presents on each connection of this hole punch
 	Port     uint16           `cbor:"2,keyasint,omitempty"` // the sender's local port
 	Listens  bool             `cbor:"3,keyasint,omitempty"` // the sender accepts connections on Port during the attempt
 	Local    []netip.Prefix   `cbor:"4,keyasint,omitempty"` // addresses and prefixes of the sender's interfaces
-	Observed []netip.AddrPort `cbor:"5,keyasint,omitempty"` // Port as observed by other nodes
-	Error    string           `cbor:"6,keyasint,omitempty"` // why there will be no attempt; if set, the other fields are empty
+	Observed []netip.AddrPort `cbor:"5,keyasint,omitempty"` // external addresses at which other nodes see the sender's Port
+	Error    string           `cbor:"6,keyasint,omitempty"` // why the sender declines a direct connection; if set, the other fields are empty
 }
 
 // Kind implements [Message].

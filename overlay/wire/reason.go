@@ -20,7 +20,7 @@ type Reason struct {
 	Total  int64         `cbor:"5,keyasint,omitempty" json:"total,omitempty"`
 	Time   time.Duration `cbor:"6,keyasint,omitempty" json:"time,omitempty"`
 
-	// Cause is the reason behind this one. Only a job's primary sets it, for its own launcher.
+	// Cause is the reason behind this one. Only the node that manages a job sets it, for its own launcher.
 	// It is never encoded, so a peer cannot send a chain of reasons.
 	Cause *Reason `cbor:"-" json:"-"`
 }
@@ -129,19 +129,19 @@ const (
 	ReasonExit  ReasonCode = "exit"  // Name is the [ExitReason]; nothing more is known
 )
 
-// Reasons why an agent cannot start on a host.
+// Reasons why a pilot or hub (an agent) cannot start on a host.
 const (
 	ReasonDenied         ReasonCode = "denied"          // the policy of host Name forbids it; Detail is the administrator's message
 	ReasonSetupFailed    ReasonCode = "setup-failed"    // a setup line of the site failed; Detail is its error
 	ReasonMissingProgram ReasonCode = "missing-program" // the program Name is not on the PATH; Detail is a module that provides it, if any
 	ReasonMissingGPU     ReasonCode = "missing-gpu"     // the host has no GPU of model Name; Detail lists the models that it has
-	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted the agent within its lease; Detail is the error
+	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted the node to the session within its lease; Detail is the error
 )
 
 // Reasons why a node leaves the session.
 const (
 	ReasonWalltime      ReasonCode = "walltime"       // the wall time of the pilot is nearly over
-	ReasonLifetime      ReasonCode = "policy"         // the host's policy limits the lifetime of agents
+	ReasonLifetime      ReasonCode = "policy"         // the host's policy limits how long pilots and hubs may run
 	ReasonSignal        ReasonCode = "signal"         // the node received the signal Name
 	ReasonSecondSignal  ReasonCode = "second-signal"  // the node received the signal Name while it was leaving
 	ReasonNoWork        ReasonCode = "no-work"        // the node's jobs have ended
@@ -149,8 +149,8 @@ const (
 	ReasonRequeued      ReasonCode = "requeued"       // the scheduler has restarted the pilot's batch job
 	ReasonRunOver       ReasonCode = "run-over"       // the launcher closes the session
 	ReasonLauncherGone  ReasonCode = "launcher-gone"  // the connection over which the launcher started the node has closed
-	ReasonDrained       ReasonCode = "drained"        // the node was drained, and no reason was given
-	ReasonRetired       ReasonCode = "retired"        // the node was retired, and no reason was given
+	ReasonDrained       ReasonCode = "drained"        // the node was asked to stop its workers and leave, and no reason was given
+	ReasonRetired       ReasonCode = "retired"        // the node was asked to shut down (see [Retire]), and no reason was given
 	ReasonSpotReclaimed ReasonCode = "spot-reclaimed" // the cloud provider reclaims the instance
 	ReasonTrafficUsed   ReasonCode = "traffic-used"   // the instance has nearly used its traffic quota
 	ReasonNotNeeded     ReasonCode = "not-needed"     // the launcher releases the instance
@@ -171,20 +171,20 @@ const (
 // Reasons why an attempt of a worker or a task ends, or why a pilot gets no more attempts.
 const (
 	ReasonPilotSilent       ReasonCode = "pilot-silent"       // the pilot did not renew the job's lease, which lasts Time
-	ReasonGrantIgnored      ReasonCode = "grant-ignored"      // the pilot does not answer grants
+	ReasonGrantIgnored      ReasonCode = "grant-ignored"      // the pilot does not answer the messages that assign workers to it
 	ReasonUnknownAttempt    ReasonCode = "unknown-attempt"    // the pilot reports that it has no such attempt
-	ReasonClaimForgotten    ReasonCode = "claim-forgotten"    // the pilot no longer has the claim of the attempt
-	ReasonClaimReleased     ReasonCode = "claim-released"     // the pilot released the claim without a reason
-	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no claim with that number
-	ReasonUnknownJob        ReasonCode = "unknown-job"        // the pilot has no claim or worker of the job
-	ReasonClaimExpired      ReasonCode = "claim-expired"      // the primary did not use or renew the claim in time
+	ReasonClaimForgotten    ReasonCode = "claim-forgotten"    // the pilot no longer has the slot reservation (claim) of the attempt
+	ReasonClaimReleased     ReasonCode = "claim-released"     // the pilot withdrew its offer of slots without a reason
+	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no offer of slots (claim) with the given number
+	ReasonUnknownJob        ReasonCode = "unknown-job"        // the pilot has no reserved slots or workers for the job
+	ReasonClaimExpired      ReasonCode = "claim-expired"      // the job did not use or renew the offered slots in time
 	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots
 	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced this one
 	ReasonJobEnded          ReasonCode = "job-ended"          // the job ends with the outcome Name
 	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker
 	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended
 	ReasonGangRestart       ReasonCode = "gang-restart"       // all workers restart together
-	ReasonRankChanged       ReasonCode = "rank-changed"       // a new primary has given the worker another rank
+	ReasonRankChanged       ReasonCode = "rank-changed"       // a node that took over the job has given the worker another rank
 	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker
 	ReasonOverTime          ReasonCode = "over-time"          // the attempt reached its wall time limit
 	ReasonOverMemory        ReasonCode = "over-memory"        // the attempt used Number bytes of memory, and its limit is Total

@@ -32,7 +32,7 @@ func (s WorkerState) String() string {
 // ExitReason is the reason why an attempt ended. Only ExitProgram is caused by the program itself.
 type ExitReason uint8
 
-// The reasons.
+// The reasons why an attempt ends.
 const (
 	ExitProgram       ExitReason = 1 // the program ended by itself
 	ExitStagingFailed ExitReason = 2 // the input files could not be fetched
@@ -40,7 +40,7 @@ const (
 	ExitKilled        ExitReason = 4 // the pilot killed the program: stopped, superseded, or over its memory limit
 	ExitDrained       ExitReason = 5 // the pilot is shutting down
 	ExitLost          ExitReason = 6 // the process, or its node, vanished
-	ExitLease         ExitReason = 7 // the primary was silent for the job's lease
+	ExitLease         ExitReason = 7 // the node that manages the job was silent for the job's lease
 	ExitLimit         ExitReason = 8 // the program reached its wall time limit
 )
 
@@ -100,8 +100,8 @@ type Result struct {
 
 	Warnings []string `cbor:"5,keyasint,omitempty"` // warnings for the user, such as a glob that matched nothing
 
-	// Missing counts the output files that are not in the set because they could not be read or sent.
-	// Warnings names the first of them.
+	// Missing counts the output files that are not in the manifest Root because they could not be read or
+	// sent. Warnings names the first of them.
 	Missing uint32 `cbor:"6,keyasint,omitempty"`
 
 	Times Digest `cbor:"7,keyasint,omitzero"` // digest of the output files' modification times; zero means unknown
@@ -117,7 +117,8 @@ type Result struct {
 	// Requeued reports that a job script asked to be restarted. The next attempt gets the full wall time.
 	Requeued bool `cbor:"10,keyasint,omitempty"`
 
-	// Unfit is the scope in which no worker of the job can start. 0 means that no such scope is known.
+	// Unfit is the scope, this pilot or its whole site, in which no worker of the job can start. 0 means
+	// that no such scope is known.
 	Unfit Unfit `cbor:"20,keyasint,omitempty"`
 }
 
@@ -151,8 +152,8 @@ type Status struct {
 	Of NodeID `cbor:"6,keyasint,omitzero"`
 }
 
-// Report sends the primary the status of those attempts of a job on a pilot that have changed since the
-// last acknowledged Report, earliest change first.
+// Report sends the node that manages a job the status of those attempts on a pilot that have changed since
+// the last acknowledged Report, earliest change first.
 type Report struct {
 	Job     JobID    `cbor:"1,keyasint"`
 	Epoch   uint32   `cbor:"2,keyasint"`

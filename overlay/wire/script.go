@@ -20,20 +20,20 @@ const (
 // Script marks a program as a job script, and describes what it requests from its scheduler. A number that
 // is 0 was not requested. That matters because schedulers set some variables only on request.
 type Script struct {
-	Scheduler  string `cbor:"1,keyasint"`           // one of the constants above
+	Scheduler  string `cbor:"1,keyasint"`           // the scheduler that the script is written for: Slurm, PBS, GridEngine or LSF
 	Name       string `cbor:"2,keyasint"`           // job name
 	Path       string `cbor:"3,keyasint"`           // path of the script, as it appears in the program's arguments
 	SubmitHost string `cbor:"4,keyasint,omitempty"` // host on which the run was started
 
-	Cores         int   `cbor:"5,keyasint,omitempty"` // total over all processes
-	Processes     int   `cbor:"6,keyasint,omitempty"` // Slurm calls them tasks
+	Cores         int   `cbor:"5,keyasint,omitempty"` // number of cores over all processes
+	Processes     int   `cbor:"6,keyasint,omitempty"` // number of processes; Slurm calls them tasks
 	PerHost       bool  `cbor:"7,keyasint,omitempty"` // the number of processes was given per host
 	ProcessCores  int   `cbor:"8,keyasint,omitempty"` // cores per process
 	ProcessGPUs   int   `cbor:"9,keyasint,omitempty"`
 	MemoryPerCore int64 `cbor:"10,keyasint,omitempty"` // bytes
 	Exclusive     bool  `cbor:"11,keyasint,omitempty"` // the worker gets all resources of its pilot
 
-	// Hosts is the number of workers of a script that requests several hosts. The numbers above are then
+	// Hosts is the number of workers of a script that requests several hosts. Cores and Processes are then
 	// per worker. AllProcesses is the total number of processes, if the script specifies it.
 	Hosts        int `cbor:"21,keyasint,omitempty"`
 	AllProcesses int `cbor:"22,keyasint,omitempty"`
@@ -63,7 +63,7 @@ type Script struct {
 // submitting machine, and the job sees the same paths on the worker.
 type Submitted struct {
 	Number      int `cbor:"1,keyasint"`
-	ArrayNumber int `cbor:"2,keyasint"` // equal to Number if the job is not an array task
+	ArrayNumber int `cbor:"2,keyasint"` // job number of the array that the job belongs to; equal to Number if the job is not an array task
 
 	Root        string   `cbor:"3,keyasint"`           // path at which the worker's directory appears
 	From        string   `cbor:"4,keyasint"`           // directory in which sbatch was called

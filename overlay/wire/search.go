@@ -3,7 +3,7 @@ package wire
 import "time"
 
 // Kinds of the messages that find free slots. Pilots report their free slots to their hub, hubs exchange
-// summaries, and a primary queries its hub.
+// summaries, and a node that manages a job queries its hub.
 const (
 	KindFree   Kind = 0x60
 	KindTables Kind = 0x61
@@ -13,9 +13,9 @@ const (
 
 // Limits of the search for slots.
 const (
-	MaxClasses = 8       // classes in one table
-	MaxRows    = 64      // rows in one message
-	MaxCounted = 1 << 16 // pilots of one table
+	MaxClasses = 8       // groups of similar pilots in one hub's table of free slots
+	MaxRows    = 64      // tables of free slots in one message
+	MaxCounted = 1 << 16 // pilots counted in one hub's table of free slots
 )
 
 // Free reports a pilot's number of free slots to a hub whenever the number changes. It goes to only one
@@ -43,7 +43,7 @@ func (m *Free) Validate() error {
 type Table struct {
 	Hub        NodeID      `cbor:"1,keyasint"`
 	Site       string      `cbor:"2,keyasint,omitempty"`
-	Seq        uint64      `cbor:"3,keyasint"` // starts at 1
+	Seq        uint64      `cbor:"3,keyasint"` // version of the hub's table, starting at 1
 	Pilots     uint32      `cbor:"4,keyasint,omitempty"`
 	Classes    []Class     `cbor:"5,keyasint,omitempty"` // groups of similar pilots, most free slots first
 	Coordinate *Coordinate `cbor:"6,keyasint,omitempty"` // coordinate of the hub, which also stands for its site
@@ -52,7 +52,7 @@ type Table struct {
 
 // Class summarizes a hub's similar pilots that have free slots.
 type Class struct {
-	Offer    Offer  `cbor:"1,keyasint"` // approximate offer of each pilot
+	Offer    Offer  `cbor:"1,keyasint"` // approximate resources of each pilot in the group
 	Platform string `cbor:"2,keyasint,omitempty"`
 	Pilots   uint32 `cbor:"3,keyasint"`
 	Slots    uint32 `cbor:"4,keyasint"` // total free slots
@@ -60,7 +60,7 @@ type Class struct {
 	Left time.Duration `cbor:"5,keyasint,omitempty"`
 }
 
-// Row is a table in a message, with the time since its hub wrote it.
+// A Row is a hub's table of free slots in a message, with the time since the hub wrote it.
 type Row struct {
 	Table *Table        `cbor:"1,keyasint"`
 	Age   time.Duration `cbor:"2,keyasint,omitempty"`
@@ -88,7 +88,7 @@ func (t *Table) Validate() error {
 	return firstError(checkText("site", t.Site, MaxName), t.Author.validate())
 }
 
-// Tables forwards updated tables to another hub or to a launcher.
+// Tables forwards updated tables of free slots to another hub or to a launcher.
 type Tables struct {
 	Rows []Row `cbor:"1,keyasint"`
 }
@@ -117,8 +117,9 @@ func (m *Find) Validate() error {
 	return m.Needs.Validate()
 }
 
-// Found answers a Find. It lists first the tables of the hubs that have suitable slots, including the
-// queried hub. The tables of other hubs follow, to make their identities and locations known.
+// Found answers a [Find] with tables of free slots. It lists first the tables of the hubs that have
+// suitable slots, including the queried hub. The tables of other hubs follow, to make their identities and
+// locations known.
 type Found struct {
 	Seq  uint64 `cbor:"1,keyasint"`
 	Rows []Row  `cbor:"2,keyasint,omitempty"`

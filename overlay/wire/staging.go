@@ -7,7 +7,7 @@ import (
 	"path"
 )
 
-// Kinds of the staging protocol. 0x41 is retired.
+// Kinds of the messages that transfer files and workers' output. The number 0x41 is no longer used.
 const (
 	KindWant     Kind = 0x40
 	KindMissing  Kind = 0x42
@@ -22,7 +22,7 @@ const MaxWanted = 1024
 // Want requests chunks by digest on a fetch stream. A manifest is requested in the same way, as a blob of
 // up to [MaxManifest] bytes.
 type Want struct {
-	Job     JobID    `cbor:"1,keyasint"` // job that owns the files; a holder serves only its members
+	Job     JobID    `cbor:"1,keyasint"` // job that owns the files; a node serves them only to nodes that take part in that job
 	Digests []Digest `cbor:"2,keyasint"`
 	// Compress, in the first Want of a stream, requests all answers in blocks that may be compressed.
 	Compress bool   `cbor:"3,keyasint,omitempty"`
@@ -68,7 +68,7 @@ func ReadAnswer(r io.Reader) (size uint32, missing *Missing, err error) {
 	return 0, missing, err
 }
 
-// Missing reports that the holder cannot serve a requested blob.
+// Missing reports that the serving node cannot provide a requested chunk or manifest.
 type Missing struct {
 	Digest Digest `cbor:"1,keyasint"`
 	Reason string `cbor:"2,keyasint,omitempty"`
@@ -143,8 +143,8 @@ const (
 
 // Limits of the inputs that are stored at sites.
 const (
-	MaxSiteInputs = 16   // site inputs of one job
-	MaxSiteLinks  = 1024 // sites in an Export, links in its answer
+	MaxSiteInputs = 16   // inputs of one job that are stored at sites
+	MaxSiteLinks  = 1024 // sites in an [Export], and pairs of sites in the traffic report of its answer
 )
 
 // Export asks a hub to serve a file or directory of its host. The sender repeats it to poll for progress.
@@ -153,8 +153,8 @@ type Export struct {
 	// any node that knows it.
 	Key   JobID      `cbor:"1,keyasint"`
 	Src   string     `cbor:"2,keyasint"`           // absolute path on the host
-	Dst   string     `cbor:"3,keyasint"`           // path in the set
-	Sites []SiteRate `cbor:"4,keyasint,omitempty"` // sites whose pilots may form a swarm
+	Dst   string     `cbor:"3,keyasint"`           // path of the input in the exported file set
+	Sites []SiteRate `cbor:"4,keyasint,omitempty"` // sites whose pilots may fetch the input from each other
 	Rate  int64      `cbor:"5,keyasint,omitempty"` // total bytes per second to all sites; 0 means no limit
 	End   bool       `cbor:"6,keyasint,omitempty"` // the job has ended: the hub forgets the input
 }
@@ -183,8 +183,8 @@ type Exported struct {
 	Times   Digest     `cbor:"2,keyasint,omitzero"`
 	Error   string     `cbor:"3,keyasint,omitempty"`
 	Size    int64      `cbor:"4,keyasint,omitempty"` // bytes in one copy of the input
-	Waiting int        `cbor:"5,keyasint,omitempty"` // pilots that lack pieces
-	Missing int64      `cbor:"6,keyasint,omitempty"` // bytes that the slowest of those pilots lacks
+	Waiting int        `cbor:"5,keyasint,omitempty"` // number of pilots that do not have the whole input yet
+	Missing int64      `cbor:"6,keyasint,omitempty"` // bytes of the input that the slowest pilot still lacks
 	Links   []SiteLink `cbor:"7,keyasint,omitempty"`
 	Outside string     `cbor:"8,keyasint,omitempty"` // human-readable list of the symbolic links that point outside the input
 }
@@ -216,8 +216,8 @@ type SiteInput struct {
 	Key   JobID  `cbor:"2,keyasint"`
 	Root  Digest `cbor:"3,keyasint"`
 	Times Digest `cbor:"4,keyasint,omitzero"`
-	Path  string `cbor:"5,keyasint"`           // path in the set and in a worker's directory
-	Site  string `cbor:"6,keyasint,omitempty"` // the hub's site; only there may links point outside the input
+	Path  string `cbor:"5,keyasint"`           // path of the input in its file set and in a worker's directory
+	Site  string `cbor:"6,keyasint,omitempty"` // the hub's site; only at that site may symbolic links point outside the input
 }
 
 func checkSiteInputs(list []SiteInput) error {

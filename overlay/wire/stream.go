@@ -16,26 +16,26 @@ const (
 	StreamLink   StreamKind = 1  // a link between two nodes: control messages
 	StreamJoin   StreamKind = 2  // admission of a node without a certificate
 	StreamFetch  StreamKind = 3  // chunks of files, requested by the opener
-	StreamOutput StreamKind = 4  // a worker's output, from the pilot to the primary
+	StreamOutput StreamKind = 4  // a worker's output, from the pilot to the node that manages the job
 	StreamDial   StreamKind = 5  // bytes to a host:port that the acceptor dials
-	StreamLog    StreamKind = 6  // the end of the acceptor's log
-	StreamAdmit  StreamKind = 7  // like StreamJoin, but the opener is the signer
-	StreamBulk   StreamKind = 8  // marks an additional carrier to a peer for bulk transfers; carries no data
+	StreamLog    StreamKind = 6  // the last part of the log of the node that accepts the stream
+	StreamAdmit  StreamKind = 7  // admission of a node to the session, opened by the admitting node
+	StreamBulk   StreamKind = 8  // reserves an additional connection to a peer for bulk transfers; carries no data
 	StreamListen StreamKind = 9  // asks a hub to listen for its site
 	StreamStripe StreamKind = 10 // an additional connection for the bytes of an open stream
 	StreamReach  StreamKind = 11 // negotiates a direct connection between two nodes
-	StreamGrow   StreamKind = 12 // gives a hub a grow order
+	StreamGrow   StreamKind = 12 // instructs a hub to submit pilots to its site's scheduler; see [GrowOrder]
 
 	StreamHandover StreamKind = 13 // transfers a worker's results to a hub; only from pilots of its site
 	StreamPackages StreamKind = 14 // asks the launcher for a job's packages for one platform
-	StreamRetain   StreamKind = 15 // retains a result set on a host; from the primary, or from a pilot to its hub
-	StreamSwarm    StreamKind = 16 // pieces of a file set, or their holders; launchers do not relay it
+	StreamRetain   StreamKind = 15 // asks a node to keep result files on its host; from the node that manages the job, or from a pilot to its hub
+	StreamSwarm    StreamKind = 16 // peer-to-peer distribution of a file set: its pieces, or lists of nodes that have them; launchers do not relay it
 	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 
 	StreamVersions StreamKind = 18 // one call about live files or checkpoints, to or from a launcher
-	StreamReplica  StreamKind = 19 // like StreamFetch, for the version that a [Ticket] names
+	StreamReplica  StreamKind = 19 // chunks of the snapshot of a running program's files that a [Ticket] names
 
-	StreamRoster  StreamKind = 30 // the locations of a job's workers, from its primary to a pilot
+	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
 	StreamChannel StreamKind = 50 // between a worker and a program on the user's machine; opened by the pilot
@@ -46,7 +46,7 @@ const (
 
 // Size limits that both ends of a stream must know, in bytes.
 const (
-	MaxLog         = 64 << 10 // the end of a log that a [StreamLog] carries
+	MaxLog         = 64 << 10 // the last part of a log, as a [StreamLog] carries it
 	MaxVersionCall = 64 << 10 // a request on a [StreamVersions]
 )
 
@@ -55,22 +55,23 @@ const MaxHops = 8
 
 // Open is the first frame of every stream. A node that is not the destination decrements Hops and forwards
 // the stream:
-//   - to the destination, if the node has a carrier to it;
+//   - to the destination, if the node has a direct connection to it;
 //   - otherwise to the first hub in Route, which it removes from the list;
 //   - if Route is empty, along its own route to one of Hubs.
 type Open struct {
-	Dst    NodeID     `cbor:"1,keyasint"`           // destination; zero means the other end of the carrier
+	Dst    NodeID     `cbor:"1,keyasint"`           // destination; zero means the other end of the connection
 	Src    NodeID     `cbor:"2,keyasint"`           // claimed origin, used only for routing; the inner TLS session verifies it
 	Stream StreamKind `cbor:"3,keyasint"`           // purpose of the stream
 	Hops   uint8      `cbor:"4,keyasint,omitempty"` // number of hubs that the stream may still cross
 	Hubs   []NodeID   `cbor:"5,keyasint,omitempty"` // hubs of the destination, as far as the opener knows
 	Route  []NodeID   `cbor:"6,keyasint,omitempty"` // hubs to cross after the receiver, next first
 
-	// Flow identifies the stream, so that stripes can be added to it. It is set only if stripes are
-	// allowed.
+	// Flow identifies the stream, so that parallel connections (stripes) can be added to it. It is set
+	// only if that is allowed.
 	Flow []byte `cbor:"10,keyasint,omitempty"`
-	// Ticket requests a dedicated connection between the two neighbours for the stream's bytes. The node
-	// that dials presents the ticket. It is valid once, for 10 seconds, and only for this carrier.
+	// Ticket, a random secret, requests a dedicated connection between the two neighbours for the stream's
+	// bytes. The node that dials presents the ticket. It is valid once, for 10 seconds, and only between
+	// these two neighbours.
 	Ticket []byte `cbor:"11,keyasint,omitempty"`
 	// Call asks the acceptor to dial the dedicated connection.
 	Call bool `cbor:"12,keyasint,omitempty"`
@@ -132,13 +133,14 @@ const (
 	KindStripe Kind = 0x29
 )
 
-// Sizes of the identifiers of connections and flows, in bytes.
+// Sizes of the identifiers of dedicated connections and bulk streams, in bytes.
 const (
-	TicketSize = 32 // the ticket presented on a new connection
-	FlowSize   = 16 // the name of a flow
+	TicketSize = 32 // the one-time secret presented on a new dedicated connection
+	FlowSize   = 16 // the ID of a bulk stream
 )
 
-// MaxStripes is the maximum number of stripes in a flow, in addition to its original stream.
+// MaxStripes is the maximum number of parallel connections (stripes) of a bulk stream, in addition to the
+// original stream.
 const MaxStripes = 8
 
 // Lane answers an [Open] that has a ticket, and precedes Accepted. It reports that the acceptor is ready
@@ -151,11 +153,11 @@ func (*Lane) Kind() Kind { return KindLane }
 // Validate implements [Message].
 func (*Lane) Validate() error { return nil }
 
-// Stripe is the opener's first frame on a stripe stream. It identifies the flow between the two nodes and
-// the stripe's number in it. The acceptor answers with [Accepted].
+// Stripe is the first frame on an additional connection (a stripe) for an open bulk stream. It identifies
+// that stream and the connection's number in it. The acceptor answers with [Accepted].
 type Stripe struct {
 	Flow   []byte `cbor:"1,keyasint"`
-	Number uint8  `cbor:"2,keyasint"` // 1 to MaxStripes
+	Number uint8  `cbor:"2,keyasint"` // number of the connection within its stream, from 1 to MaxStripes
 }
 
 // Kind implements [Message].

@@ -10,14 +10,14 @@ const (
 	KindPiece       Kind = 0x75
 )
 
-// Limits of a swarm.
+// Limits of a swarm: the pilots that fetch one file set from each other.
 const (
 	MaxPieces     = 1 << 16 // pieces in one file set
-	MaxNeighbours = 64      // neighbours of one member
+	MaxNeighbours = 64      // peers with which one pilot exchanges pieces
 )
 
-// AnyPiece in a [PieceWanted] lets the origin choose a piece that it has not yet sent to any node. In a
-// [Piece] it means that no such piece remains.
+// AnyPiece in a [PieceWanted] lets the original source of the files choose a piece that it has not yet
+// sent to any node. In a [Piece] it means that no such piece remains.
 const AnyPiece = -1
 
 // Quarters is a bit mask that selects pieces of a set. Piece n is selected if bit n%4 is set.
@@ -26,16 +26,17 @@ type Quarters uint8
 // AllQuarters names all pieces.
 const AllQuarters Quarters = 1<<4 - 1
 
-// SwarmJoin is the first frame of a swarm stream, which then continues in one of two ways:
+// SwarmJoin is the first frame of a stream in a swarm, the pilots that fetch one file set from each other.
+// The stream continues in one of two ways:
 //
 //	to the tracker:  SwarmStatus ->   <- Roster
 //	to a source:     PieceWanted ->   <- Have, Piece
 type SwarmJoin struct {
 	Job      JobID  `cbor:"1,keyasint"`
 	Root     Digest `cbor:"2,keyasint"`           // root digest of the file set
-	Tracker  bool   `cbor:"3,keyasint,omitempty"` // the stream is to the tracker
+	Tracker  bool   `cbor:"3,keyasint,omitempty"` // the stream goes to the tracker, the node that assigns each pilot the peers to fetch from
 	Hub      NodeID `cbor:"4,keyasint,omitzero"`  // the hub that relays to the opener
-	Compress bool   `cbor:"5,keyasint,omitempty"` // as in [Want]
+	Compress bool   `cbor:"5,keyasint,omitempty"` // requests that the data be sent in blocks that may be compressed
 	Fetch    bool   `cbor:"6,keyasint,omitempty"` // continue as a fetch stream instead, for manifests or an [Export]
 }
 
@@ -51,15 +52,15 @@ type Neighbour struct {
 	Hub     NodeID   `cbor:"2,keyasint,omitzero"`
 	Site    string   `cbor:"3,keyasint,omitempty"`
 	Senior  bool     `cbor:"4,keyasint,omitempty"` // the neighbour joined before the receiver
-	Imports Quarters `cbor:"5,keyasint,omitempty"` // pieces that the neighbour imports into its site
+	Imports Quarters `cbor:"5,keyasint,omitempty"` // pieces that the neighbour fetches from outside its site, for the other pilots there
 }
 
 // Roster sends a member of a swarm its list of neighbours. It replaces the previous Roster.
 type Roster struct {
 	Neighbours []Neighbour `cbor:"1,keyasint,omitempty"`
-	Feeds      bool        `cbor:"2,keyasint,omitempty"` // the member fetches from the origin even if it can reach other sites
+	Feeds      bool        `cbor:"2,keyasint,omitempty"` // the pilot fetches from the original source of the files even if it can reach other sites
 	Rate       int64       `cbor:"3,keyasint,omitempty"` // bytes per second from and to other sites; 0 means no limit
-	Imports    Quarters    `cbor:"4,keyasint,omitempty"` // pieces that the member imports into its site
+	Imports    Quarters    `cbor:"4,keyasint,omitempty"` // pieces that the receiving pilot fetches from outside its site, for the other pilots there
 }
 
 // Kind implements [Message].
@@ -85,7 +86,8 @@ type Traffic struct {
 	Bytes   int64  `cbor:"3,keyasint,omitempty"` // bytes on the wire: compressed, including protocol overhead
 }
 
-// SwarmStatus reports a member's progress to the tracker.
+// SwarmStatus reports a pilot's download progress to the node that coordinates the peer-to-peer
+// distribution (the tracker).
 type SwarmStatus struct {
 	Missing int64     `cbor:"1,keyasint,omitempty"` // bytes still to fetch
 	From    []Traffic `cbor:"2,keyasint,omitempty"` // traffic from neighbours since the last status

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Kinds of the task protocol between the primary of a sweep and its pilots.
+// Kinds of the messages between the node that manages a sweep and its pilots.
 const (
 	KindTasks      Kind = 0x1b
 	KindTaskReport Kind = 0x1c
@@ -11,13 +11,13 @@ const (
 // Limits of the task protocol.
 const (
 	MaxTasks      = 1 << 20  // tasks of a sweep
-	MaxBatches    = 64       // batches in one message
+	MaxBatches    = 64       // batches of tasks in one message
 	MaxTaskRanges = 1024     // ranges in all batches of one message
-	MaxBundles    = 32       // bundles in one message
-	MaxEnded      = 1024     // tasks in a bundle
-	MaxEndedAll   = 4096     // tasks in all bundles of a message
-	maxEndedText  = 16 << 10 // total bytes of text in one bundle
-	maxEndedTexts = 64 << 10 // total bytes of text in all bundles of a message
+	MaxBundles    = 32       // bundles of task results in one message
+	MaxEnded      = 1024     // task results in one [Bundle]
+	MaxEndedAll   = 4096     // task results in all bundles of a message
+	maxEndedText  = 16 << 10 // total bytes of warnings and other text in one [Bundle] of task results
+	maxEndedTexts = 64 << 10 // total bytes of warnings and other text in all task results of a message
 )
 
 // Range is a range of consecutive task indices.
@@ -31,24 +31,24 @@ type Range struct {
 type Batch struct {
 	Seq     uint64  `cbor:"1,keyasint"`           // increases with each batch, across the whole sweep
 	Attempt uint32  `cbor:"2,keyasint,omitempty"` // attempt number of the tasks, starting at 1; 0 if Recall is set
-	Ranges  []Range `cbor:"3,keyasint"`           // ascending
+	Ranges  []Range `cbor:"3,keyasint"`           // indices of the tasks, ascending
 	Recall  bool    `cbor:"4,keyasint,omitempty"`
 	Root    Digest  `cbor:"5,keyasint,omitzero"` // manifest of the per-task inputs, in one directory INDEX per task; zero means none
-	Times   Digest  `cbor:"6,keyasint,omitzero"` // digest of the modification times of those inputs
+	Times   Digest  `cbor:"6,keyasint,omitzero"` // digest of the modification times of the per-task inputs in the manifest Root
 }
 
-// Tasks sends a pilot its work in a sweep. It contains every batch that the pilot has not acknowledged,
-// and the primary repeats it until a [TaskReport] acknowledges them.
+// Tasks sends a pilot its work in a sweep. It contains every batch of tasks that the pilot has not
+// acknowledged. The node that manages the sweep repeats it until a [TaskReport] acknowledges them.
 type Tasks struct {
 	Job  JobID  `cbor:"1,keyasint"`
-	Life uint64 `cbor:"7,keyasint,omitempty"` // the pilot's life number, see [TaskReport]; 0 if not yet known
-	// Term increases when the primary starts again with a pilot that it had considered lost. The pilot
-	// discards unstarted tasks from older terms.
+	Life uint64 `cbor:"7,keyasint,omitempty"` // the value of [TaskReport].Life that the pilot last reported; 0 if not yet known
+	// Term increases when the node that manages the sweep starts again with a pilot that it had considered
+	// lost. The pilot discards unstarted tasks from older terms.
 	Term      uint32  `cbor:"2,keyasint"`
 	After     uint64  `cbor:"3,keyasint,omitempty"` // Seq of the batch that precedes Batches, which the pilot has seen
-	Batches   []Batch `cbor:"4,keyasint,omitempty"` // in order
-	Known     uint64  `cbor:"5,keyasint,omitempty"` // bundles up to this number need not be reported again
-	Delivered uint64  `cbor:"6,keyasint,omitempty"` // the files of bundles up to this number have reached the launcher
+	Batches   []Batch `cbor:"4,keyasint,omitempty"` // the unacknowledged batches of tasks, in order
+	Known     uint64  `cbor:"5,keyasint,omitempty"` // the task results in each [Bundle] up to this number need not be reported again
+	Delivered uint64  `cbor:"6,keyasint,omitempty"` // the files of each [Bundle] of task results up to this number have reached the launcher
 }
 
 // Kind implements [Message].
@@ -97,7 +97,7 @@ func CheckRanges(list []Range) error {
 // leaving. Such a task runs again elsewhere.
 type TaskEnd struct {
 	Index   uint32        `cbor:"1,keyasint,omitempty"`
-	Attempt uint32        `cbor:"2,keyasint"` // Attempt of the task's batch
+	Attempt uint32        `cbor:"2,keyasint"` // attempt number of the task, copied from the [Batch] that assigned it
 	Exit    Exit          `cbor:"3,keyasint"`
 	Took    time.Duration `cbor:"4,keyasint,omitempty"` // run time of the task
 
@@ -108,10 +108,10 @@ type TaskEnd struct {
 
 // Bundle holds the results of tasks that ended at about the same time.
 type Bundle struct {
-	Seq   uint64    `cbor:"1,keyasint"` // consecutive from 1, per job and pilot
+	Seq   uint64    `cbor:"1,keyasint"` // number of the bundle; consecutive from 1, per job and pilot
 	Ended []TaskEnd `cbor:"2,keyasint"`
 	Root  Digest    `cbor:"3,keyasint,omitzero"`   // manifest of the tasks' files and output; zero means none
-	Times Digest    `cbor:"4,keyasint,omitzero"`   // digest of the modification times of those files
+	Times Digest    `cbor:"4,keyasint,omitzero"`   // digest of the modification times of the files in the manifest Root
 	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // set on a hub: the pilot that ran the tasks; see [Handover]
 	Host  string    `cbor:"20,keyasint,omitempty"` // host name of the pilot in Of
 }
@@ -179,17 +179,17 @@ func (b *Bundle) Clip() {
 	}
 }
 
-// TaskReport reports the outcome of a pilot's tasks to the primary of a sweep. The pilot repeats it until
-// a [Tasks] message acknowledges it, and then sends the next report.
+// TaskReport reports the outcome of a pilot's tasks to the node that manages the sweep. The pilot repeats
+// it until a [Tasks] message acknowledges it, and then sends the next report.
 type TaskReport struct {
 	Job  JobID  `cbor:"1,keyasint"`
-	Term uint32 `cbor:"2,keyasint"` // Term of the latest Tasks
+	Term uint32 `cbor:"2,keyasint"` // the Term of the latest [Tasks] message received
 	// Life increases when the pilot has forgotten the job and its tasks, and is then granted workers of
 	// the job again. Bundle numbers restart with each life.
 	Life    uint64        `cbor:"3,keyasint"`
-	Seen    uint64        `cbor:"4,keyasint,omitempty"` // Seq of the newest batch received
-	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // time since that batch arrived
-	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged bundles, as many as fit
+	Seen    uint64        `cbor:"4,keyasint,omitempty"` // Seq of the newest [Batch] of tasks received
+	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // time since the newest batch of tasks arrived
+	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged task results, as many bundles as fit
 }
 
 // Kind implements [Message].

@@ -2,7 +2,8 @@ package wire
 
 import "time"
 
-// Kinds of the messages on a [StreamVersions]. The opener sends one, and gets a [VersionReply].
+// Kinds of the messages about snapshots (versions) of a running program's files. The opener of a
+// [StreamVersions] sends one, and gets a [VersionReply].
 const (
 	KindNewVersion       Kind = 0x78
 	KindCheckpointWanted Kind = 0x79
@@ -14,9 +15,9 @@ const (
 
 // Limits of the messages on a [StreamVersions].
 const (
-	MaxDropped   = 1024 // tickets that a [Replicate] can name
-	MaxDeposited = 64   // deposits in a reply
-	MaxNote      = 512  // bytes in the note of a deposit
+	MaxDropped   = 1024 // snapshots that one [Replicate] can order a node to delete
+	MaxDeposited = 64   // stored checkpoints that a hub lists in one reply
+	MaxNote      = 512  // bytes in the note that a pilot attaches to a checkpoint that it stores at a hub
 )
 
 // A Secret is a key for encryption.
@@ -25,8 +26,8 @@ type Secret [32]byte
 // NoStep is the step number of a checkpoint for which the program gave none.
 const NoStep = -1
 
-// A Ticket is a random name for one version of files. Knowing it authorizes a node to fetch that version
-// and nothing else. On a [StreamReplica] it is used in place of the job's ID.
+// A Ticket is a random name for one snapshot (version) of a running program's files. Knowing it authorizes
+// a node to fetch that version and nothing else. On a [StreamReplica] it is used in place of the job's ID.
 type Ticket JobID
 
 // FileVersion identifies a snapshot of files, taken while their program was running.
@@ -36,19 +37,20 @@ type FileVersion struct {
 	Times  Digest `cbor:"3,keyasint"`
 }
 
-// NewVersion notifies a job's primary that a pilot holds a new version of live files or a checkpoint.
+// NewVersion notifies the node that manages a job that a pilot has a new checkpoint, or a new snapshot of
+// the files that are sent while the program runs (live files).
 type NewVersion struct {
 	Job     JobID       `cbor:"1,keyasint"`
-	Of      Attempt     `cbor:"2,keyasint"`           // in a sweep the rank is the index of a task
-	Version FileVersion `cbor:"3,keyasint,omitzero"`  // zero if the message carries only a warning
+	Of      Attempt     `cbor:"2,keyasint"`           // the attempt that wrote the files; in a sweep the rank is the index of a task
+	Version FileVersion `cbor:"3,keyasint,omitzero"`  // the new snapshot; zero if the message carries only a warning
 	Warning string      `cbor:"4,keyasint,omitempty"` // why files could not be included
 
 	Checkpoint uint32 `cbor:"5,keyasint,omitempty"` // number of the checkpoint within the attempt; 0 for live files
 	Step       int64  `cbor:"6,keyasint,omitempty"`
 	Last       bool   `cbor:"7,keyasint,omitempty"` // the program has ended; the pilot waits until this version is stored
 
-	// Blobs holds the manifests and new chunks of live files if they are small, so that the primary need
-	// not fetch them.
+	// Blobs holds the manifests and new chunks of the snapshot if they are small, so that the receiver
+	// need not fetch them. It is not used for checkpoints.
 	Blobs [][]byte `cbor:"8,keyasint,omitempty"`
 }
 
@@ -63,11 +65,11 @@ func (m *NewVersion) Validate() error {
 	return checkText("warning", m.Warning, MaxReason)
 }
 
-// CheckpointWanted asks a job's primary which checkpoint an attempt starts with.
+// CheckpointWanted asks the node that manages a job which checkpoint an attempt starts with.
 type CheckpointWanted struct {
 	Job    JobID   `cbor:"1,keyasint"`
 	Of     Attempt `cbor:"2,keyasint"`
-	Failed Ticket  `cbor:"3,keyasint,omitzero"` // ticket from the previous answer, if it could not be fetched
+	Failed Ticket  `cbor:"3,keyasint,omitzero"` // the checkpoint named in the previous answer, if it could not be fetched
 }
 
 // Kind implements [Message].
@@ -76,9 +78,9 @@ func (*CheckpointWanted) Kind() Kind { return KindCheckpointWanted }
 // Validate implements [Message].
 func (*CheckpointWanted) Validate() error { return nil }
 
-// Replicate is a launcher's order to a node that holds versions. The node drops the versions in Drop, and
-// then does one of three things: it fetches and holds a version, encrypts a version that it holds, or
-// maintains a depot.
+// Replicate is a launcher's order to a node that stores snapshots (versions) of programs' files. The node
+// deletes the versions in Drop, and then does one of three things: it fetches and stores a version,
+// encrypts a version that it has, or accepts checkpoints from pilots (see [DepotOrder]).
 type Replicate struct {
 	Drop    []Ticket    `cbor:"1,keyasint,omitempty"`
 	Version FileVersion `cbor:"2,keyasint,omitzero"`
@@ -90,12 +92,12 @@ type Replicate struct {
 	Depot *DepotOrder `cbor:"6,keyasint,omitempty"`
 }
 
-// A DepotOrder makes a hub accept a [Deposit] from any node that knows Ticket. The reply lists the
-// deposits.
+// A DepotOrder makes a hub store checkpoints (see [Deposit]) for any node that knows Ticket, for use while
+// the launcher is away. The reply lists the stored checkpoints.
 type DepotOrder struct {
 	Ticket Ticket        `cbor:"1,keyasint"`
-	Lease  time.Duration `cbor:"2,keyasint,omitempty"` // lifetime after the last order or deposit; 0 closes the depot
-	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the deposits up to this Seq, and orders their removal itself
+	Lease  time.Duration `cbor:"2,keyasint,omitempty"` // how long the hub keeps the checkpoints after the last order or new checkpoint; 0 closes the store
+	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the stored checkpoints up to this Seq, and orders their removal itself
 }
 
 // Kind implements [Message].
@@ -112,7 +114,8 @@ func (m *Replicate) Validate() error {
 	return checkVersionHolders(m.From)
 }
 
-// DepotsWanted asks a launcher for [Depots].
+// DepotsWanted asks a launcher which hubs store a pilot's checkpoints while the launcher is away; see
+// [Depots].
 type DepotsWanted struct {
 	Job JobID   `cbor:"1,keyasint"`
 	Of  Attempt `cbor:"2,keyasint"`
@@ -126,10 +129,10 @@ func (*DepotsWanted) Validate() error { return nil }
 
 // Depots lists the hubs that accept a pilot's checkpoints while the launcher is away.
 type Depots struct {
-	Hubs    []Address `cbor:"1,keyasint,omitempty"` // the best one first
+	Hubs    []Address `cbor:"1,keyasint,omitempty"` // the hubs that store checkpoints, best first
 	Ticket  Ticket    `cbor:"2,keyasint"`
 	Key     Secret    `cbor:"3,keyasint"`           // encrypts the job's checkpoints
-	NoteKey Secret    `cbor:"4,keyasint"`           // key for this pilot's notes
+	NoteKey Secret    `cbor:"4,keyasint"`           // key for the notes that this pilot attaches to its checkpoints
 	Own     []NodeID  `cbor:"5,keyasint,omitempty"` // the hubs that relay to this pilot
 }
 
@@ -137,10 +140,10 @@ type Depots struct {
 type Deposit struct {
 	Depot   Ticket      `cbor:"1,keyasint"`
 	Rank    uint32      `cbor:"2,keyasint,omitempty"`
-	Version FileVersion `cbor:"3,keyasint,omitzero"`  // zero to ask only whether the hub would accept a deposit
-	Note    []byte      `cbor:"4,keyasint,omitempty"` // passed on to the launcher
+	Version FileVersion `cbor:"3,keyasint,omitzero"`  // the checkpoint to fetch; zero to ask only whether the hub would accept one
+	Note    []byte      `cbor:"4,keyasint,omitempty"` // data about the checkpoint that the hub passes on to the launcher
 	Hubs    []NodeID    `cbor:"5,keyasint,omitempty"` // hubs that relay to the pilot
-	Done    bool        `cbor:"6,keyasint,omitempty"` // the rank no longer needs its deposits
+	Done    bool        `cbor:"6,keyasint,omitempty"` // the worker or task in Rank no longer needs its stored checkpoints
 }
 
 // Kind implements [Message].
@@ -154,15 +157,15 @@ func (m *Deposit) Validate() error {
 	return nil
 }
 
-// Deposited is a hub's record of a [Deposit].
+// Deposited is a hub's record of a checkpoint that it stores for a pilot; see [Deposit].
 type Deposited struct {
 	Seq    uint64 `cbor:"1,keyasint"`
 	From   NodeID `cbor:"2,keyasint"`
-	Ticket Ticket `cbor:"3,keyasint"` // ticket under which the hub serves the deposit
+	Ticket Ticket `cbor:"3,keyasint"` // secret name under which the hub serves the checkpoint
 	Note   []byte `cbor:"4,keyasint,omitempty"`
 }
 
-// An EncryptedCopy is a version stored on a node that cannot decrypt it.
+// An EncryptedCopy is a snapshot of a program's files, stored on a node that cannot decrypt it.
 type EncryptedCopy struct {
 	Version FileVersion `cbor:"1,keyasint"`
 	At      Address     `cbor:"2,keyasint"`

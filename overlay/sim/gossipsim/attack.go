@@ -13,10 +13,10 @@ type Attack uint8
 
 // The attacks.
 const (
-	// Flood fills exchanges with the attackers' own, freshly signed cards. It sends them to as many nodes
-	// as it can, and fills its replies the same way.
+	// Flood fills gossip messages with freshly signed descriptions of the attackers. It sends them to as
+	// many nodes as it can, and fills its replies the same way.
 	Flood Attack = iota
-	// Forge is like Flood, but with cards of nodes that do not exist.
+	// Forge is like Flood, but with descriptions of nodes that do not exist.
 	Forge
 )
 
@@ -59,7 +59,7 @@ func (w *World) attack(n *node) {
 	w.k.After(attackInterval, func() { w.attack(n) })
 }
 
-// renew signs a new version of the attacker's card.
+// renew signs a new version of the attacker's description of itself.
 func (r *attacker) renew() {
 	c := r.node.card
 	r.seq++
@@ -68,7 +68,8 @@ func (r *attacker) renew() {
 	r.card = &c
 }
 
-// replaceEntries replaces the entries of a message with the attackers' cards.
+// replaceEntries replaces the node descriptions in a gossip message with those of attackers or, for
+// [Forge], of nodes that do not exist.
 func (r *attacker) replaceEntries(w *World, m wire.Message) {
 	var entries *[]wire.Entry
 	switch m := m.(type) {

@@ -68,9 +68,9 @@ func (w *World) Dead() (count int) {
 
 // Capture holds the fraction of the entries in honest nodes' views that refer to attackers.
 type Capture struct {
-	Mean   float64 // over all views
-	Worst  float64 // in the most affected view
-	Steady float64 // over all steady halves
+	Mean   float64 // fraction of attackers over the gossip views of all honest nodes
+	Worst  float64 // fraction of attackers in the most affected gossip view
+	Steady float64 // fraction of attackers in the attack-resistant (steady) halves of the gossip views
 }
 
 // Captured measures how much of the honest nodes' views the attackers occupy.
@@ -99,7 +99,7 @@ func (w *World) Captured() (c Capture) {
 	return c
 }
 
-// steady is the size of a view's steady half.
+// steady returns the size of the attack-resistant (steady) half of a gossip view.
 func (w *World) steady() int { return cmp.Or(w.cfg.View, gossip.DefaultView) / 2 }
 
 // Components returns the number of weakly connected components in the graph of the live nodes' views, and

@@ -17,7 +17,7 @@ type Result struct {
 	Degrees
 	Components    int    `json:"components"`      // weakly connected components of the graph of views
 	Strong        int    `json:"strong"`          // size of the largest strongly connected component
-	DeadEntries   int    `json:"dead_entries"`    // entries for dead nodes at the end
+	DeadEntries   int    `json:"dead_entries"`    // entries in the live nodes' gossip views that refer to dead nodes at the end
 	RoundsToClean int    `json:"rounds_to_clean"` // rounds from the deaths until no view had a dead entry; 0 without deaths, -1 if never
 	Messages      uint64 `json:"messages"`
 	Bytes         uint64 `json:"bytes"` // size of the messages on the wire

@@ -18,8 +18,8 @@ type Config struct {
 	Hidden    float64 // share of the nodes that are reached through their hubs only
 	Attackers float64 // share of the nodes that attack
 	Attack    Attack
-	View      int // 0 means gossip.DefaultView
-	Exchange  int // 0 means gossip.DefaultExchange
+	View      int // number of peers that a node knows through gossip; 0 means gossip.DefaultView
+	Exchange  int // node descriptions in a gossip message; 0 means gossip.DefaultExchange
 	Seed      uint64
 }
 
@@ -169,7 +169,7 @@ func (w *World) assignHubs(n *node) {
 	}
 }
 
-// reach returns how n can reach a card's subject.
+// reach returns how n can reach the node that c describes.
 func (w *World) reach(n *node, c *wire.Card) gossip.Path {
 	to := w.byID[c.ID]
 	switch {
@@ -225,8 +225,9 @@ func (w *World) send(from *node, sends []gossip.Send) {
 	}
 }
 
-// passes reports whether a message can reach a node. A message to a hidden node needs one of the hubs in
-// via, which come from the sender's copy of its card. A reply may use any hub of that node.
+// passes reports whether a message can reach a node. A message to a node that is reachable only through
+// hubs needs one of the hubs in via, which the sender has learned by gossip. A reply may use any hub of
+// that node.
 func (w *World) passes(from, to *node, via []wire.NodeID) bool {
 	if !to.alive || w.side != nil && w.side(from.index) != w.side(to.index) {
 		return false

@@ -42,12 +42,13 @@ type Score struct {
 	Round   int     `json:"round"`
 	Median  float64 `json:"median_relative_error"` // relative error of the estimated distance, over all pairs
 	P90     float64 `json:"p90_relative_error"`
-	Near    float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour is within 2 x + 1 ms of the nearest
+	Near    float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour has at most twice the round-trip time of the truly nearest node, plus 1 ms
 	Probes  float64 `json:"probes"`        // probes per node and round so far
 	Updates float64 `json:"told"`          // coordinates sent outside probes, per node and round so far
 }
 
-// Trial is a set of nodes and the matrix they measure.
+// A Trial is one simulation of network coordinates: a set of nodes and the matrix of round-trip times that
+// they measure.
 type Trial struct {
 	opt     Options
 	matrix  Matrix

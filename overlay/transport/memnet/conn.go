@@ -26,7 +26,7 @@ type Conn struct {
 	host *Host
 	ends flow // inner is the local end
 
-	// Guarded by the world's mutex.
+	// These fields are guarded by the mutex that all simulated networks share.
 	state    state
 	peer     *Conn
 	listener *Listener // the listener that is to accept the connection; nil if it was dialled

@@ -10,7 +10,7 @@ import (
 // A Network is a set of hosts and routers that can reach each other directly. The methods of all networks,
 // hosts and connections of one world are safe for concurrent use.
 type Network struct {
-	mu     *sync.Mutex // shared by the whole world
+	mu     *sync.Mutex // shared by the simulated internet and all networks behind it
 	prefix netip.Prefix
 	delay  time.Duration
 	hosts  map[netip.Addr]*Host
@@ -20,8 +20,8 @@ type Network struct {
 	router *router  // the router to the network above
 }
 
-// New creates a world and returns its internet. Delay is the time that a packet takes between any two
-// routers or hosts on it.
+// New creates a simulated internet, to which hosts and private networks can be added. Delay is the time
+// that a packet takes between any two routers or hosts on it.
 func New(delay time.Duration) *Network {
 	return &Network{mu: new(sync.Mutex), prefix: netip.MustParsePrefix("0.0.0.0/0"), delay: delay, hosts: make(map[netip.Addr]*Host)}
 }

@@ -53,8 +53,8 @@ type mapping struct {
 
 type router struct {
 	Router
-	made  map[flow]*mapping // keyed by the parts that a mapping depends on
-	flows map[flow]*mapping // keyed by the flows seen, so that replies use the same mapping
+	made  map[flow]*mapping // mappings, keyed by the inner endpoint and the part of the remote endpoint that Mapping uses
+	flows map[flow]*mapping // mappings, keyed by the connections seen, so that replies use the same mapping
 	outer map[netip.AddrPort]*mapping
 	next  uint16
 }
@@ -97,7 +97,7 @@ func (r *router) out(p *packet) bool {
 	return true
 }
 
-// endpoint picks the outer endpoint of an inner one.
+// endpoint picks the external address and port that the NAT assigns to an inner endpoint.
 func (r *router) endpoint(inner netip.AddrPort) netip.AddrPort {
 	if r.Mapping == None {
 		return inner

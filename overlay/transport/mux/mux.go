@@ -16,9 +16,9 @@ import (
 // a receiver that does not read. Together with the transport's Config.MaxStreams, it bounds the memory of
 // an endpoint.
 const (
-	SmallWindow = 1 << 20  // paths up to 5 ms
-	LocalWindow = 2 << 20  // the same as the window of an SSH channel
-	largeWindow = 16 << 20 // paths of 100 ms
+	SmallWindow = 1 << 20  // flow-control window for paths with a round-trip time up to 5 ms
+	LocalWindow = 2 << 20  // flow-control window for local connections; the same as that of an SSH channel
+	largeWindow = 16 << 20 // flow-control window for paths with a round-trip time of 100 ms
 	windowRate  = 160e6    // throughput that windows are sized for, in bytes per second
 
 	muxHeader     = 12
@@ -49,7 +49,7 @@ type Mux struct {
 // the client. Closing the Mux closes conn.
 func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	config := yamux.DefaultConfig()
-	config.EnableKeepAlive = false // carriers check for any received byte instead
+	config.EnableKeepAlive = false // package transport detects dead connections itself, by the time since the last received byte
 	config.AcceptBacklog = acceptBacklog
 	config.MaxStreamWindowSize = window
 	config.ConnectionWriteTimeout = sendTimeout
@@ -109,7 +109,7 @@ func (m *Mux) Close() error {
 type Stream struct {
 	*yamux.Stream
 	mux    *Mux
-	Bulk   bool // writes wait for credit from the pacer
+	Bulk   bool // the stream carries much data, so its writes are paced to keep the connection's queues short
 	closed bool // guarded by mux.closing
 }
 
@@ -184,8 +184,8 @@ func (s *Stream) EndWrite() error { return s.Close() }
 // resetGrace is how long an end of file may turn out to be the first half of a reset.
 const resetGrace = 200 * time.Millisecond
 
-// ClosedCleanly reports whether an end of file was a clean close, and neither the end of the carrier nor the first
-// half of a reset.
+// ClosedCleanly reports whether an end of file was a clean close, and neither the end of the whole
+// connection nor the first half of a reset.
 func (s *Stream) ClosedCleanly() bool {
 	if s.mux.Session.IsClosed() {
 		return false

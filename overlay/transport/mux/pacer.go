@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Constants of the bulk credit.
+// Constants for the credit: the number of bytes of bulk data that may be in flight on a connection.
 const (
 	startCredit = 128 << 10
 	minCredit   = 16 << 10
 	maxCredit   = 32 << 20
-	fastCredit  = 1 << 20 // with this much credit a path counts as fast, and frames are longer
+	fastCredit  = 1 << 20 // with this many bytes allowed in flight a path counts as fast, and frames are longer
 
-	lowDelay   = 40 * time.Millisecond  // queueing delay below which the credit grows quickly
-	highDelay  = 120 * time.Millisecond // queueing delay above which the credit shrinks
-	baseAge    = 30 * time.Second       // the base delay is the minimum over the last one to two such periods
-	ratePeriod = 10 * time.Second       // the best rate is the maximum over the last one to two such periods
-	rateFloor  = 20 * time.Millisecond  // the credit covers at least this much time at the best rate
-	maxFloor   = 8 << 20                // upper limit of that minimum credit, in bytes
+	lowDelay   = 40 * time.Millisecond  // queueing delay below which the limit on bytes in flight grows quickly
+	highDelay  = 120 * time.Millisecond // queueing delay above which the limit on bytes in flight shrinks
+	baseAge    = 30 * time.Second       // a path's base delay is the minimum round-trip time over the last one to two periods of this length
+	ratePeriod = 10 * time.Second       // a path's best rate is the maximum throughput over the last one to two periods of this length
+	rateFloor  = 20 * time.Millisecond  // the limit on bytes in flight covers at least this much time at the best recent throughput
+	maxFloor   = 8 << 20                // upper bound, in bytes, of the minimum limit on bytes in flight that rateFloor gives
 	rateSample = 20 * time.Millisecond  // minimum interval over which a rate is measured
 
 	maxPings = 8         // pings in flight, which spread acknowledgements over a round trip
-	pingStep = 512 << 10 // bytes between pings; fewer while the credit is small
+	pingStep = 512 << 10 // bytes between pings; fewer while the limit on bytes in flight is small
 )
 
 // A pacer keeps bulk data from filling the queues of a slow path, so that control messages on the same
@@ -42,7 +42,7 @@ type pacer struct {
 	sent    int64
 	arrived int64
 	marked  int64 // value of sent when the last ping started
-	waited  bool  // a sender had to wait for credit
+	waited  bool  // a sender had to wait because too many bytes were in flight
 	shrunk  time.Time
 	base    windowedMin
 	rate    windowedMax
@@ -94,7 +94,7 @@ func newPacer(ping func() (time.Duration, error), done <-chan struct{}) *pacer {
 var ErrCarrierClosed = errors.New("the connection is closed")
 
 // take waits until n bytes may be sent. It cannot block for ever, because either the pings are answered or
-// the carrier ends.
+// the connection ends.
 func (p *pacer) take(n int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,8 +175,8 @@ func (p *pacer) run() {
 	}
 }
 
-// adjust updates the credit after a ping has shown that the first mark bytes have arrived. The ping's
-// round-trip time was rtt.
+// adjust updates the limit on bytes in flight after a ping has shown that the first mark bytes have
+// arrived. The ping's round-trip time was rtt.
 func (p *pacer) adjust(at time.Time, mark int64, rtt time.Duration) {
 	moved := max(mark-p.arrived, 0)
 	p.arrived += moved

@@ -31,9 +31,9 @@ const (
 	copyBuffer    = 64 << 10
 
 	cpuPeriod     = 100 * time.Millisecond // interval between samples of the processor time
-	cpuDebtWindow = time.Second            // excess processor use is repaid for at most this long
+	cpuDebtWindow = time.Second            // limits the debt of excess processor use to the allowance for this much time
 	initialCost   = 50e-9                  // initial estimate of the processor seconds per byte
-	minCPURate    = 32 << 10               // minimum rate in bytes per second, whatever it costs
+	minCPURate    = 32 << 10               // bytes per second that the processor limit always allows
 	cpuSample     = 16 << 10               // bytes that a period must transfer to estimate their cost
 )
 
@@ -45,7 +45,7 @@ type Throttle struct {
 
 	mu       sync.Mutex
 	net      bucket
-	cpu      bucket // its rate is derived from the processor cost per byte
+	cpu      bucket // token bucket for the processor limit; its rate is derived from the processor cost per byte
 	governor governor
 }
 
