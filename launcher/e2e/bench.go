@@ -150,7 +150,7 @@ func buildPilot(list []*sites.Site) {
 var pilotBuilt = sync.OnceFunc(func() {
 	f := binary.New(binary.Options{})
 	defer f.Close()
-	f.Find(context.Background(), runtime.GOOS+"/"+runtime.GOARCH) //nolint:errcheck // the run says it better
+	f.Find(context.Background(), runtime.GOOS+"/"+runtime.GOARCH) //nolint:errcheck // the run reports the same error with more context
 })
 
 // Run runs a job and returns the result and its events.
@@ -204,7 +204,7 @@ func WantOK(t testing.TB, r runner.Result) {
 		t.Errorf("run %s: outcome %q, exit %d, error %v; want ok", r.Run, r.Outcome, r.Exit, r.Err)
 	}
 	if len(r.Report.Leftovers) > 0 {
-		t.Errorf("run %s: leftovers %v", r.Run, r.Report.Leftovers)
+		t.Errorf("run %s: leftovers %v, want none", r.Run, r.Report.Leftovers)
 	}
 }
 

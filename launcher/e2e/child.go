@@ -135,14 +135,14 @@ func (b *Bench) StartChild(c Child) *Launcher {
 		select {
 		case e, ok := <-events:
 			if !ok {
-				b.T.Fatalf("the launcher ended after output of %d workers: %s", len(talked), x.Said.String())
+				b.T.Fatalf("the launcher exited after output from only %d workers: %s", len(talked), x.Said.String())
 			}
 			x.Session = e.Run
 			if o, ok := e.Data.(record.OutputWritten); ok {
 				talked[o.Rank] = true
 			}
 		case <-late:
-			b.T.Fatalf("output of %d workers within a minute, want %d", len(talked), c.Workers)
+			b.T.Fatalf("got output from %d workers within a minute, want %d", len(talked), c.Workers)
 		}
 	}
 	go func() {
@@ -159,7 +159,7 @@ func (x *Launcher) Wait(within time.Duration) error {
 	case <-x.read:
 		return x.Cmd.Wait()
 	case <-load.After(within):
-		x.b.T.Fatalf("the launcher goes on after %v", within)
+		x.b.T.Fatalf("the launcher is still running after %v", within)
 		return nil
 	}
 }

@@ -6,8 +6,11 @@
 // separate process, which a test can kill.
 //
 // The suites that need real daemons are subpackages, each of which takes a few minutes: hosts, odd
-// (unusual hosts), faults, clusters, and numbers (benchmarks). Tests that need no daemons are in package
-// launcher.
+// (unusual hosts), faults and clusters. The suites clouds and talk run only with ZORILLA_LONG=1, and
+// numbers contains benchmarks.
+//
+// The suites do not depend on the wording of messages. They check states, codes and error classes, and the
+// data that a message must contain, such as a host, a path or a flag.
 //
 // The package is for tests only.
 package e2e

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config
 			x.show()
 		}
 	})
-	started := x.Await("the run's start", time.Minute, func(e record.Event) bool { return true })
+	started := x.Await("the start of the run", time.Minute, func(e record.Event) bool { return true })
 	x.Name = started.Run
 	return x
 }
@@ -128,7 +129,7 @@ func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bo
 		select {
 		case <-more:
 		case <-late:
-			x.B.T.Fatalf("%s: not seen within %v", what, within)
+			x.B.T.Fatalf("timed out waiting for %s (%v)", what, within)
 		}
 	}
 }
@@ -142,7 +143,7 @@ func (x *Live) Worker(rank, attempt int, state record.WorkerState, within time.D
 	})
 	w := e.Data.(record.WorkerChanged)
 	if state == record.WorkerLost && w.Site == "" {
-		x.B.T.Errorf("worker %d is lost, and its site is not told", rank)
+		x.B.T.Errorf("the event that reports the loss of worker %d names no site", rank)
 	}
 	return w, e.Time
 }
@@ -166,6 +167,28 @@ func (x *Live) Site(name string, state record.SiteState, within time.Duration) r
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Site == name && s.State == state
 	}).Data.(record.SiteChanged)
+}
+
+// Warning returns a function that matches the warnings with the given code.
+func Warning(code record.WarningCode) func(record.Event) bool {
+	return func(e record.Event) bool {
+		w, ok := e.Data.(record.Warned)
+		return ok && w.Code == code
+	}
+}
+
+// ReadEvents returns the events in a run's events file. It skips a line that is still being written, and
+// returns nil if the file does not exist yet.
+func ReadEvents(path string) []record.Event {
+	data, _ := os.ReadFile(path)
+	var events []record.Event
+	for line := range bytes.Lines(data) {
+		e, err := record.DecodeEvent(line)
+		if err == nil {
+			events = append(events, e)
+		}
+	}
+	return events
 }
 
 // Count returns the number of events so far for which ok returns true.
@@ -195,7 +218,7 @@ func (x *Live) End(within time.Duration) runner.Result {
 	case r := <-x.result:
 		return r
 	case <-load.After(within):
-		x.B.T.Fatalf("run %s goes on after %v", x.Name, within)
+		x.B.T.Fatalf("run %s has not ended after %v", x.Name, within)
 		panic("not reached")
 	}
 }
@@ -236,7 +259,7 @@ func (b *Bench) Host(name string) *testbed.Host {
 			return h
 		}
 	}
-	b.T.Fatalf("no host is called %q", name)
+	b.T.Fatalf("there is no host named %q", name)
 	return nil
 }
 
@@ -245,7 +268,7 @@ func (b *Bench) Host(name string) *testbed.Host {
 func (b *Bench) Agents(h *testbed.Host, session, role string) []string {
 	b.T.Helper()
 	return strings.Fields(b.Exec(h, "sh", "-c",
-		`cd /tmp/zorilla-*/s-$1 && for f in $(grep -l "agent starts.*role=$2" log-*); do [ -d /proc/${f##*-} ] && echo ${f##*-}; done; :`,
+		`cd /tmp/zorilla-*/s-$1 && for f in $(grep -l " role=$2 site=.* pid=" log-*); do [ -d /proc/${f##*-} ] && echo ${f##*-}; done; :`,
 		"agents", session, role))
 }
 
@@ -259,7 +282,7 @@ func Eventually(t testing.TB, what string, within time.Duration, ok func() bool)
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("%s: not so within %v", what, within)
+			t.Fatalf("timed out waiting until %s (%v)", what, within)
 		}
 	}
 }
@@ -268,7 +291,7 @@ func Eventually(t testing.TB, what string, within time.Duration, ok func() bool)
 func NothingHere(t testing.TB, session string) {
 	t.Helper()
 	if session == "" {
-		t.Error("no session to look for")
+		t.Error("the session's name is empty")
 		return
 	}
 	var left []string
@@ -282,7 +305,7 @@ func NothingHere(t testing.TB, session string) {
 		left = append(left, p.Args+"in "+p.dir)
 	}
 	if len(left) > 0 {
-		t.Errorf("left of run %s on this machine: %q", session, left)
+		t.Errorf("leftovers of run %s on this machine: %q", session, left)
 	}
 }
 

@@ -2,10 +2,13 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -58,16 +62,18 @@ func (b *Bench) Patient(site string, state record.SiteState) (app string, see fu
 
 // Bad describes a site that must fail, and the expected error.
 type Bad struct {
-	Site   string   // text of the sites file; the site must be named "bad"
-	Says   []string // substrings that the error must contain
-	Within time.Duration
-	Change func(*runner.Config)
-	Job    workload.Job // the job to run; by default one trivial worker
+	Site   string               // text of the sites file; the site must be named "bad"
+	Says   []string             // data that the error must contain, such as a host, a path or a flag
+	Class  gat.Class            // the class that the error must have
+	Cause  error                // if not nil, an error that the run's error must wrap
+	Within time.Duration        // the time within which the run must fail; 0 means 40 s
+	Change func(*runner.Config) // if not nil, modifies the run's configuration
+	Job    workload.Job         // the job to run; by default one trivial worker
 }
 
-// Fails runs a job on the bad site only. It checks that the run fails in time, with the expected error,
-// and leaves nothing on this machine.
-func (b *Bench) Fails(c Bad) {
+// Fails runs a job on the bad site only. It checks that the run fails in time, with the expected error and
+// a hint, and leaves nothing on this machine. It returns the run's error.
+func (b *Bench) Fails(c Bad) error {
 	b.T.Helper()
 	if c.Job.App == "" {
 		c.Job = workload.Job{App: b.Script("echo never\n"), Workers: 1}
@@ -80,9 +86,21 @@ func (b *Bench) Fails(c Bad) {
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		b.T.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
+	if r.Err == nil {
+		b.T.Fatal("the run has no error")
+	}
 	WantError(b.T, r.Err, append([]string{"site bad"}, c.Says...)...)
+	if got := gat.ClassOf(r.Err); got != c.Class {
+		b.T.Errorf("error %q has class %v, want %v", r.Err, got, c.Class)
+	}
+	if c.Cause != nil && !errors.Is(r.Err, c.Cause) {
+		b.T.Errorf("error %q does not wrap %q", r.Err, c.Cause)
+	}
+	if _, hints := hint.Split(r.Err.Error()); len(hints) == 0 {
+		b.T.Errorf("error %q has no hint", r.Err)
+	}
 	if !strings.Contains(SiteError(events, "bad"), c.Says[0]) {
-		b.T.Errorf("the site's events say %q; want %q", SiteError(events, "bad"), c.Says[0])
+		b.T.Errorf("the site's events report %q, want them to contain %q", SiteError(events, "bad"), c.Says[0])
 	}
 	limit := c.Within
 	if limit == 0 {
@@ -92,6 +110,17 @@ func (b *Bench) Fails(c Bad) {
 	if took > limit {
 		b.T.Errorf("the run took %v to fail, want less than %v", took, limit)
 	}
+	return r.Err
+}
+
+// Numbers returns the decimal numbers in a message, in order.
+func Numbers(message string) []int {
+	var numbers []int
+	for _, digits := range regexp.MustCompile(`\d+`).FindAllString(message, -1) {
+		n, _ := strconv.Atoi(digits)
+		numbers = append(numbers, n)
+	}
+	return numbers
 }
 
 // Also makes o send its events to see as well.
@@ -122,27 +151,27 @@ func SiteError(events []record.Event, site string) string {
 	return strings.Join(texts, "\n")
 }
 
-// WantError fails the test unless the error has all the parts.
+// WantError fails the test unless the error's text contains all the parts.
 func WantError(t testing.TB, err error, parts ...string) {
 	t.Helper()
 	if err == nil {
-		t.Errorf("no error; want one with %q", parts)
+		t.Errorf("got no error, want one that contains %q", parts)
 		return
 	}
 	for _, p := range parts {
 		if !strings.Contains(err.Error(), p) {
-			t.Errorf("error %q; want %q in it", err, p)
+			t.Errorf("got error %q, want it to contain %q", err, p)
 		}
 	}
 }
 
-// OnHost runs a shell line as root on a host of the farm.
+// OnHost runs a shell script as root on a host, and returns its output.
 func OnHost(t testing.TB, h *testbed.Host, script string, args ...string) string {
 	t.Helper()
 	return OnHostAs(t, h, "root", script, args...)
 }
 
-// OnHostAs runs a shell line as a user on a host of the farm.
+// OnHostAs runs a shell script as the given user on a host, and returns its output.
 func OnHostAs(t testing.TB, h *testbed.Host, user, script string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

@@ -23,7 +23,7 @@ func (u *Typist) Ask(_ context.Context, site, question string, secret bool) (str
 	defer u.mu.Unlock()
 	u.asked = append(u.asked, site+": "+question)
 	if !secret {
-		return "", errors.New("a code is shown while it is typed")
+		return "", errors.New("the prompt for a code would echo the answer")
 	}
 	return u.Code, u.Err
 }

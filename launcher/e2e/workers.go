@@ -1,12 +1,17 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
@@ -29,6 +34,20 @@ func (b *Bench) WantFinished(r runner.Result, workers int) {
 			b.T.Errorf("rank %d printed %q", rank, got)
 		}
 	}
+}
+
+// Receipt returns the receipt in a run's output directory.
+func Receipt(t testing.TB, r runner.Result) receipt.Receipt {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(r.Out, "receipt.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var parsed receipt.Receipt
+	if err := json.Unmarshal(data, &parsed); err != nil {
+		t.Fatal(err)
+	}
+	return parsed
 }
 
 // Counting is a worker that prints a numbered line every 100 ms until the gate opens.

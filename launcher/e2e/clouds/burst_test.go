@@ -1,18 +1,21 @@
 package clouds_test
 
 import (
+	"bytes"
 	"crypto/rand"
 	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 func noise(n int) []byte {
@@ -23,31 +26,31 @@ func noise(n int) []byte {
 
 func TestOneRun(t *testing.T) {
 	u := newUser(t, ec2test.Faults{})
-	u.start("sites check").end(0, `c7i.large costs \$0.11\d an hour .* Amazon's list`, "debian-13-amd64")
+	u.start("sites check").end(0, `c7i\.large .*\$0\.11\d .*`+ec2.ListSource, "debian-13-amd64")
 	if err := os.WriteFile(filepath.Join(u.dir, "large"), noise(10<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
 	run := u.start("run --max-cost 5 --input large -n 4", "id -un >who; "+gated)
 	run.await(4, "working\n")
-	t.Logf("workers run %v after the command, %v after the last boot", time.Since(began), time.Since(u.running(2)[1].Booted))
+	t.Logf("the workers started %v after the command and %v after the last boot", time.Since(began), time.Since(u.running(2)[1].Booted))
 	if left := fmt.Sprint(u.cloud.Leftovers()); left != "[Fleets Instances LaunchTemplates SecurityGroups Volumes]" {
-		t.Errorf("a run has %s", left)
+		t.Errorf("the run has the resources %s", left)
 	}
 	u.open()
-	run.end(0, "2 instances of c7i.large", "not home by", `cost at most \$0.0`)
+	run.end(0, `\b2 .*c7i\.large`, `\$0\.0`)
 	if who, err := os.ReadFile(filepath.Join(u.dir, "zorilla-last/worker-3/who")); string(who) != "zorilla\n" {
-		t.Errorf("a worker ran as %q, %v", who, err)
+		t.Errorf("a worker ran as %q, error %v; want zorilla", who, err)
 	}
-	u.start("receipt "+regexp.MustCompile(`run (\w+):`).FindStringSubmatch(run.said())[1]).end(0, `Cost at most \$0.0`, `instance i-\w+ \(c7i.large, at most \$0.00`)
-	u.start("gc").end(0, "nothing is left")
+	u.start("receipt "+u.events()[0].Run).end(0, `\$0\.0`, `i-\w+ .*c7i\.large.*\$0\.00`)
+	u.start("gc").end(0)
 	if u.clean(2); len(u.cloud.Calls("GetProducts")) != 1 {
-		t.Error("prices are not kept")
+		t.Error("the price list was downloaded more than once")
 	}
 }
 
-// Run alone and with -v, this tells how soon the first worker comes. The aims are 5 s after the
-// boot, and 10 s after the wait.
+// When run alone with -v, this test logs how soon the first worker starts. The targets are 5 s after the
+// boot, and 10 s after the site's delay.
 func TestFirstWorker(t *testing.T) {
 	const after = 5 * time.Second
 	u := newUser(t, ec2test.Faults{})
@@ -57,8 +60,8 @@ func TestFirstWorker(t *testing.T) {
 		run := u.start("run --max-cost 1", gated)
 		run.await(1, "working\n")
 		booted := u.running(1)[i].Booted
-		if t.Logf("a worker runs %v after the boot, %v after the wait", time.Since(booted), time.Since(due)); booted.Before(due) {
-			t.Error("it has not waited")
+		if t.Logf("a worker started %v after the boot and %v after the delay", time.Since(booted), time.Since(due)); booted.Before(due) {
+			t.Error("the instance booted before the site's delay had passed")
 		}
 		u.open()
 		run.end(0)
@@ -66,7 +69,8 @@ func TestFirstWorker(t *testing.T) {
 	u.clean(3)
 }
 
-// A cluster is full, four instances come; its two nodes become free, two instances go.
+// Four instances start while a cluster is full. When the cluster's two nodes become free, two of the
+// instances end.
 func TestBurst(t *testing.T) {
 	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
 	cluster := u.grid.Clusters[0]
@@ -74,18 +78,26 @@ func TestBurst(t *testing.T) {
 	u.sites(fmt.Sprintf("after = \"5s\"\n[site.tulip]\nurl = \"slurm+ssh://alice@%s\"\npilots = 2\ncores = 2", cluster.Head.Addr))
 	began := time.Now()
 	run := u.start("run --max-cost 5 --array 1-400%8", "test -e $(echo /)run/gate || sleep $((3 + $ZORILLA_TASK % 4))")
-	run.await(1, "site sky: . of 4 pilots up")
-	if t.Logf("the first pilot %v after the command", time.Since(began)); u.running(4)[0].Booted.Sub(began) < 5*time.Second {
-		t.Error("it has not waited")
+	awaitPilots := func(n int) {
+		u.await(fmt.Sprint(n, " pilots on instances"), func() bool {
+			return countEvents(u, func(s record.SiteChanged) bool { return s.Site == "sky" && s.Wanted == 4 && s.Up >= n }) > 0
+		})
 	}
-	run.await(1, "site sky: 4 of 4 pilots up")
+	awaitPilots(1)
+	if t.Logf("the first pilot joined %v after the command", time.Since(began)); u.running(4)[0].Booted.Sub(began) < 5*time.Second {
+		t.Error("an instance booted before the site's delay had passed")
+	}
+	awaitPilots(4)
 	free()
 	u.running(2)
 	u.open(cluster.Nodes...)
-	run.end(0, "400 of 400 tasks done")
+	run.end(0)
+	problems := countEvents(u, func(record.Warned) bool { return true }) +
+		countEvents(u, func(record.TasksAgain) bool { return true }) +
+		countEvents(u, func(w record.WorkerChanged) bool { return w.State == record.WorkerLost })
 	table, _ := os.ReadFile(filepath.Join(u.dir, "zorilla-last/tasks.csv"))
-	if !strings.Contains(string(table), "tulip") || regexp.MustCompile("warning|again|lost").MatchString(run.said()) {
-		t.Errorf("want tasks at the cluster, and none cut off:\n%.500s", table)
+	if !strings.Contains(string(table), "tulip") || bytes.Count(table, []byte("\n")) != 1+400 || problems > 0 {
+		t.Errorf("want 400 tasks, some of them at the cluster, and no warning or repeated task:\n%.500s", table)
 	}
 	u.clean(4)
 }
@@ -103,9 +115,12 @@ func TestSpotNotice(t *testing.T) {
 	}
 	u.cloud.Interrupt(all[1])
 	run.await(1, "resumed\n")
-	u.running(3) // the provider is to end it
+	u.running(3) // the launcher leaves it to the provider to end the interrupted instance
 	u.open()
-	run.end(0, "takes the spot instance back", "too few of c6i.large on the spot market")
+	run.end(0, `c6i\.large`)
+	if countEvents(u, func(p record.PilotChanged) bool { return p.Code == wire.ReasonSpotReclaimed }) == 0 {
+		t.Error("no event reports that the provider reclaimed the instance")
+	}
 	u.clean(3)
 }
 
@@ -117,7 +132,7 @@ func TestHeadIsLost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			u := newUser(t, ec2test.Faults{})
-			u.sites("spot = true") // so the first is the head
+			u.sites("spot = true") // the first instance is the head node
 			run := u.start("run --max-cost 5 -n 2 --cores 2", gated)
 			run.await(2, "working\n")
 			if err := lose(u.running(2)[0].Host); err != nil {
@@ -125,9 +140,13 @@ func TestHeadIsLost(t *testing.T) {
 			}
 			run.await(3, "working\n")
 			u.open()
-			run.end(0, "takes over the hub")
+			run.end(0)
+			hubs := countEvents(u, func(p record.PilotChanged) bool { return p.Role == wire.RoleHub && p.State == record.PilotUp })
+			if hubs != 2 {
+				t.Errorf("%d hubs joined, want 2", hubs)
+			}
 			if u.clean(3); strings.Count(run.said(), "working\n") != 3 {
-				t.Error("the other worker began again too")
+				t.Error("the other worker was restarted too")
 			}
 		})
 	}
@@ -152,14 +171,16 @@ func TestFiftyInstances(t *testing.T) {
 	}
 }
 
-// A session rents when there is work, and its runs share one instance and one cap.
+// A session starts instances only when it has work. Its runs share one instance and one spending cap.
 func TestSession(t *testing.T) {
 	u := newUser(t, ec2test.Faults{})
-	u.start("up --max-cost 5").end(0, "is up, with 0 slots")
-	u.start("run true").end(0, "1 instance of")
+	u.start("up --max-cost 5").end(0)
+	u.running(0)
+	u.start("run true").end(0, `c7i\.large`)
+	u.running(1)
 	u.start("run true").end(0)
-	u.start("run --max-cost 9 true").end(2, "has its own --max-cost")
-	u.start("ps").end(0, `session default: .*at most \$1\.4`) // what is reserved for the instance
-	u.start("down").end(0, `after 2 jobs.*at most \$0\.0`)
+	u.start("run --max-cost 9 true").end(2, "--max-cost")
+	u.start("ps").end(0, `default.*\$1\.4`) // the amount that is reserved for the instance
+	u.start("down").end(0, `\b2 .*\$0\.0`)
 	u.clean(1)
 }

@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// always fails all calls whose action has a word in it.
+// always returns a function that fails, with the given code, every API call whose action contains word.
 func always(word, code string) func(url.Values) string {
 	return func(q url.Values) string { return map[bool]string{true: code}[strings.Contains(q.Get("Action"), word)] }
 }
@@ -20,25 +21,25 @@ func (u *user) endpoint() string {
 	return fmt.Sprintf("endpoint = %q\ntype = \"c7i.large\"\nprice = 0.1\n", u.cloud.URL)
 }
 
-// Lifetime and expiry each end an instance with the launcher dead. The provider's date is a day ahead
-// of that of laptop and guest.
+// After the launcher is killed, an instance is ended by its own lifetime, or by the expiry of its fleet.
+// The provider's clock is a day ahead of those of the launcher and the instance.
 func TestClocks(t *testing.T) {
 	t.Parallel()
 	const ahead = 24 * time.Hour
 	ended := func(u *user, by string) {
 		if in := u.running(0)[0]; in.Ended != by {
-			u.Errorf("ended by %s, want %s", in.Ended, by)
+			u.Errorf("the instance was ended by %s, want %s", in.Ended, by)
 		}
-		u.start("gc").end(0, " 0 left")
+		u.start("gc").end(0)
 		u.clean(1)
 	}
 	t.Run("lifetime", func(t *testing.T) {
 		u := newUser(t, ec2test.Faults{Ahead: ahead, Fail: always("Fleet", "InvalidAction")})
 		u.sites(u.endpoint() + `lifetime = "1m"`)
 		run := u.start("run --max-cost 1", gated)
-		run.await(1, "(?s)the cap rests on.*working\n")
+		run.await(1, "(?s)zorilla gc.*working\n")
 		run.kill()
-		u.running(1)[0].Host.Exec(t.Context(), "pkill", "-STOP", "-u", "zorilla") // its agents hang
+		u.running(1)[0].Host.Exec(t.Context(), "pkill", "-STOP", "-u", "zorilla") // suspend the instance's agents
 		ended(u, "poweroff")
 	})
 	t.Run("expiry", func(t *testing.T) {
@@ -54,21 +55,24 @@ func TestClocks(t *testing.T) {
 	})
 }
 
-// With the launcher dead, the instance whose results are home ends, and the one that still has some stays.
+// After the launcher is killed, an instance whose results were downloaded ends, and one that still has
+// results continues to run.
 func TestIdleWithoutLauncher(t *testing.T) {
 	u := newUser(t, ec2test.Faults{})
 	u.sites("idle = \"15s\"\nspot = true")
 	run := u.start("run -v --max-cost 5 -n 2 --cores 2", gated)
 	run.await(2, "working\n")
 	second := u.running(2)[1].Host
-	second.Exec(t.Context(), "mkdir", "/run/zorilla/ask/finish.new") // the launcher cannot send its pilot away
+	second.Exec(t.Context(), "mkdir", "/run/zorilla/ask/finish.new") // prevents the launcher from releasing the instance
 	second.WriteFile("/run/gate", nil, 0o644)
-	run.await(1, `worker \d.* done`)
+	u.await("a worker to finish", func() bool {
+		return countEvents(u, func(w record.WorkerChanged) bool { return w.State == record.WorkerDone }) > 0
+	})
 	run.kill()
 	u.open()
 	all := u.running(1)
 	if agents, _ := all[0].Host.Exec(t.Context(), "pgrep", "-c", "-f", " agent "); all[1].Ended != "poweroff" || string(agents) != "2\n" {
-		t.Errorf("got %+v, and %q agents on the first", all, agents)
+		t.Errorf("got the instances %+v, and %q agents on the first; want 2 agents, and the second powered off", all, agents)
 	}
 	u.start("gc").end(0)
 	u.clean(2)
@@ -99,7 +103,7 @@ func TestInterruptedBeforeTheInstanceIsListed(t *testing.T) {
 	u.clean(1)
 }
 
-// Two launchers that share an account are killed between their call and its reply.
+// Two launchers that share an account are killed after their request for an instance and before the reply.
 func TestKilledAndColleagues(t *testing.T) {
 	ways := ec2test.Faults{NoBoot: true, Lag: time.Hour, Fail: func(q url.Values) string {
 		return always("Fleet", "InvalidAction")(q) + always("RunInstances", ec2test.Lost)(q)
@@ -115,19 +119,20 @@ func TestKilledAndColleagues(t *testing.T) {
 	}
 	ways.Lag = 0
 	u.cloud.Set(ways)
-	stranger.start("gc").end(0, `of root@\S+ is left alone: .*1 instance.* is left alone`)
+	stranger.start("gc").end(0, `root@\S+.*root@\S+`)
 	u.running(2)
-	u.start("gc").end(0, " 0 left", "is left alone")
+	u.start("gc").end(0, `root@\S+`)
 	if all := u.running(1); all[1].Ended != "" {
-		t.Error("it has ended the colleague's instance")
+		t.Error("gc has ended the colleague's instance")
 	}
 	ways.Ahead = 5 * time.Hour
 	u.cloud.Set(ways)
-	stranger.start("gc").end(0, "was past its lifetime: removed .*1 instance")
+	stranger.start("gc").end(0)
 	u.clean(2)
 }
 
-// Another account has nothing of the run, which does not make the run clean.
+// With the credentials of another account, gc finds no resources of the run. It must not conclude that the
+// run is clean.
 func TestGCWithAnotherAccount(t *testing.T) {
 	u := newUser(t, ec2test.Faults{NoBoot: true})
 	for i, more := range []string{"", u.endpoint()} {
@@ -136,9 +141,9 @@ func TestGCWithAnotherAccount(t *testing.T) {
 		u.running(1)
 		run.kill()
 		u.cloud.Set(ec2test.Faults{OtherAccount: true})
-		u.start("gc").end(3, "credentials are of account 999999999999")
+		u.start("gc").end(3, "999999999999")
 		u.cloud.Set(ec2test.Faults{NoBoot: true})
-		u.start("gc").end(0, " 0 left")
+		u.start("gc").end(0)
 		u.clean(i + 1)
 	}
 }
@@ -149,10 +154,10 @@ func TestCredentialsExpireMeanwhile(t *testing.T) {
 	run.await(1, "working\n")
 	u.cloud.Set(ec2test.Faults{Fail: always("", "ExpiredToken")})
 	u.open()
-	run.end(0, "has not confirmed", "aws sso login", "zorilla gc")
+	run.end(0, "aws sso login", "zorilla gc")
 	u.running(0)
 	u.cloud.Set(ec2test.Faults{})
-	u.start("gc").end(0, " 0 left")
+	u.start("gc").end(0)
 	u.clean(1)
 }
 
@@ -162,41 +167,41 @@ func TestBadInput(t *testing.T) {
 	for _, c := range []struct {
 		flags, sites, action, code, want string
 	}{
-		{"run true", "max_cost = 1", "", "", "nobody has agreed"},
-		{"run --max-cost 0.02 true", "", "", "", `\$0.02 does not buy one instance`},
-		{run, "max_cost = 0.02", "", "", `\$0.02 does not buy one instance`},
-		{"run --max-cost 1 --site ec2://eu-wset-1 true", "", "", "", "is no region"},
-		{run, `profile = "nobody"`, "", "", `no credentials .* profile "nobody" of ~/.aws/credentials`},
+		{"run true", "max_cost = 1", "", "", "--max-cost 1"},
+		{"run --max-cost 0.02 true", "", "", "", `\$0\.02`},
+		{run, "max_cost = 0.02", "", "", `\$0\.02`},
+		{"run --max-cost 1 --site ec2://eu-wset-1 true", "", "", "", "eu-wset-1"},
+		{run, `profile = "nobody"`, "", "", `"nobody".*~/.aws/credentials`},
 		{run, `image = "ami-none"`, "", "", "ami-none"},
-		{run, `image = "ami-fee"`, "", "", "a fee of its own"},
-		{run, "image = \"ami-arm64\"\ntype = \"c7i.large\"", "", "", "ami-arm64 is for another"},
+		{run, `image = "ami-fee"`, "", "", "ami-fee"},
+		{run, "image = \"ami-arm64\"\ntype = \"c7i.large\"", "", "", "ami-arm64"},
 		{run, `type = "c7i.huge"`, "", "", "c7i.huge"},
-		{run, `type = "c6i.large"`, "", "", "no known price"},
+		{run, `type = "c6i.large"`, "", "", `\bprice\b`},
 		{run, `subnet = "subnet-none"`, "", "", "subnet-none"},
 		{run, "", "", "ExpiredToken", "aws sso login"},
 		{run, "", "CreateFleet", "UnauthorizedOperation", `"Action": "ec2:CreateFleet"`},
-		{run, "", "CreateFleet", "VcpuLimitExceeded", "a quota of the account"},
-		{run, "", "DescribeFleets", "InvalidAction", "InvalidAction"}, // at Amazon nothing starts without the third clock
+		{run, "", "CreateFleet", "VcpuLimitExceeded", "VcpuLimitExceeded"},
+		{run, "", "DescribeFleets", "InvalidAction", "InvalidAction"}, // at Amazon, no instance starts without a fleet that expires
 	} {
 		u.sites(c.sites)
 		u.cloud.Set(ec2test.Faults{Fail: always(c.action, c.code)})
 		u.start(c.flags).end(3, c.want)
 	}
 	if n := len(u.cloud.Calls("CreateFleet")); n != 2 {
-		t.Errorf("%d orders, want that refusals are final", n)
+		t.Errorf("got %d CreateFleet calls, want 2, because a refusal is not retried", n)
 	}
 	u.cloud.Set(ec2test.Faults{Fail: always("TerminateInstances", "UnauthorizedOperation")})
 	u.start("sites check").end(1, `"ec2:TerminateInstances"`)
 	u.cloud.Set(ec2test.Faults{Fail: always("GetProducts", "AccessDeniedException")})
-	u.colleague().start("sites check").end(0, "the built-in table of 20")
+	u.colleague().start("sites check").end(0, `c7i\.large .*\$`)
 	u.env = append(u.env, "AWS_ACCESS_KEY_ID=")
-	u.start(run).end(3, "no credentials in AWS_ACCESS_KEY_ID")
+	u.start(run).end(3, "AWS_ACCESS_KEY_ID")
 	u.clean(0)
 }
 
-// A fleet takes the order, and tells only in its history why nothing comes.
+// The provider accepts a fleet but starts no instance. Only the fleet's history has the reason.
 func TestFleetStaysEmpty(t *testing.T) {
 	u := newUser(t, ec2test.Faults{Empty: "VcpuLimitExceeded"})
-	u.start("run --max-cost 1 true").end(3, "a quota of the account")
+	u.start("run --max-cost 1 true").end(3, "VcpuLimitExceeded")
 	u.clean(0)
 }

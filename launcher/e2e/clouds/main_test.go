@@ -1,5 +1,5 @@
-// The command zorilla at a cloud: see package ec2test. These tests compile the provider's client
-// library, so they run only with ZORILLA_LONG=1.
+// This suite runs the zorilla command against the emulated cloud of package ec2test. It compiles the
+// provider's client library, so it runs only with ZORILLA_LONG=1.
 package clouds_test
 
 import (
@@ -20,17 +20,19 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-var bin string // has the programs
+var bin string // the directory with the built programs
 
 func TestMain(m *testing.M) {
 	m.Run()
 	os.RemoveAll(bin)
 }
 
-// build makes the programs as a user's first run would, and returns the pilot.
+// build builds the programs as a user's first run would, and returns the pilot.
 var build = sync.OnceValues(func() (pilot *binary.Binary, err error) {
 	if bin, err = os.MkdirTemp("", "zorilla-clouds-"); err != nil {
 		return nil, err
@@ -50,19 +52,19 @@ var build = sync.OnceValues(func() (pilot *binary.Binary, err error) {
 	return finder.Find(context.Background(), "linux/"+runtime.GOARCH)
 })
 
-// A user has a laptop in a grid, and an account at its cloud.
+// A user has a laptop in a testbed grid, and an account at the grid's cloud.
 type user struct {
 	*testing.T
 	cloud *ec2test.Cloud
 	grid  *testbed.Grid
 	dir   string
 	env   []string
-	wrap  []string // runs each command
+	wrap  []string // prefix of every command
 }
 
 func long(t *testing.T) {
 	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("compiles for minutes: set ZORILLA_LONG=1")
+		t.Skip("compiles for minutes; set ZORILLA_LONG=1 to run it")
 	}
 	t.Parallel()
 }
@@ -76,7 +78,7 @@ func userIn(t *testing.T, grid *testbed.Grid, ways ec2test.Faults) *user {
 	return (&user{T: t, grid: grid, cloud: ec2test.Start(t, grid, ways)}).colleague()
 }
 
-// colleague returns a user of the same account on a laptop that knows of nothing.
+// colleague returns a user of the same account, with a new home directory and no record of earlier runs.
 func (u *user) colleague() *user {
 	pilot, err := build()
 	if err != nil {
@@ -89,7 +91,7 @@ func (u *user) colleague() *user {
 	return other
 }
 
-// sites writes the sites file, with more lines after those of the cloud.
+// sites writes the sites file. The lines in more follow the keys of the cloud site.
 func (u *user) sites(more string) {
 	text := fmt.Sprintf("[site.sky]\nurl = \"ec2://%s\"\nallow = \"10.0.0.0/8\"\ncores = 2\n%s\n", ec2test.Region, more)
 	if err := os.WriteFile(filepath.Join(u.dir, "sites.toml"), []byte(text), 0o600); err != nil {
@@ -97,7 +99,7 @@ func (u *user) sites(more string) {
 	}
 }
 
-// resolve lets the user's commands find a host by its name.
+// resolve lets the user's commands resolve the name of a host.
 func (u *user) resolve(h *testbed.Host) {
 	hosts := filepath.Join(u.TempDir(), "hosts")
 	if err := os.WriteFile(hosts, []byte(h.Addr+" "+h.Name+"\n"), 0o600); err != nil {
@@ -106,7 +108,7 @@ func (u *user) resolve(h *testbed.Host) {
 	u.wrap = []string{"unshare", "--mount", "--propagation=private", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, hosts}
 }
 
-// A command is zorilla, under way.
+// A command is a running zorilla process.
 type command struct {
 	*exec.Cmd
 	u     *user
@@ -127,7 +129,7 @@ func (c *command) said() string {
 	return c.text.String()
 }
 
-// start starts zorilla without a terminal, with flags and perhaps a line for the shell.
+// start starts zorilla without a terminal, with flags and an optional shell command line.
 func (u *user) start(flags string, line ...string) *command {
 	argv := slices.Concat(u.wrap, strings.Fields("setsid "+filepath.Join(bin, "zorilla")+" "+flags), line)
 	c := &command{Cmd: u.grid.Command(u.Context(), argv...), u: u, ended: make(chan struct{})}
@@ -140,33 +142,33 @@ func (u *user) start(flags string, line ...string) *command {
 	return c
 }
 
-// await waits until the command has said something so many times.
+// await waits until the command's output matches pattern the given number of times.
 func (c *command) await(times int, pattern string) {
 	c.u.Helper()
 	c.u.await(pattern, func() bool {
 		select {
 		case <-c.ended:
-			c.u.Fatalf("it has ended, and was to say %q", pattern)
+			c.u.Fatalf("the command exited without printing %q", pattern)
 		default:
 		}
 		return len(regexp.MustCompile(pattern).FindAllString(c.said(), -1)) >= times
 	})
 }
 
-// end waits for the command's end, and checks its status and its words.
+// end waits for the command to exit, and checks its exit status and that its output matches the patterns.
 func (c *command) end(status int, patterns ...string) {
 	c.u.Helper()
 	select {
 	case <-c.ended:
 	case <-load.After(patience):
-		c.u.Fatal("the command goes on")
+		c.u.Fatal("the command has not exited")
 	}
 	if got := c.ProcessState.ExitCode(); got != status {
 		c.u.Errorf("exit status %d, want %d", got, status)
 	}
 	for _, p := range patterns {
 		if !regexp.MustCompile(p).MatchString(strings.Join(strings.Fields(c.said()), " ")) {
-			c.u.Errorf("it does not say %q", p)
+			c.u.Errorf("the output does not match %q", p)
 		}
 	}
 }
@@ -184,12 +186,13 @@ func (u *user) await(what string, ok func() bool) {
 		select {
 		case <-tick:
 		case <-late:
-			u.Fatalf("%s: not seen", what)
+			u.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// running waits until so many instances run, and returns all that there have been.
+// running waits until want instances are running, and returns all instances, including those that have
+// ended.
 func (u *user) running(want int) (all []ec2test.Instance) {
 	u.Helper()
 	u.await(fmt.Sprint(want, " instances"), func() bool {
@@ -200,17 +203,38 @@ func (u *user) running(want int) (all []ec2test.Instance) {
 	return all
 }
 
-// clean checks that there have been so many instances, and that nothing is left.
+// events returns the events so far of all the user's runs.
+func (u *user) events() []record.Event {
+	paths, _ := filepath.Glob(strings.TrimPrefix(u.env[0], "HOME=") + "/.local/state/zorilla/runs/*/events.jsonl")
+	var events []record.Event
+	for _, path := range paths {
+		events = append(events, e2e.ReadEvents(path)...)
+	}
+	return events
+}
+
+// countEvents returns the number of the user's events of type T for which match returns true.
+func countEvents[T record.EventData](u *user, match func(T) bool) int {
+	n := 0
+	for _, e := range u.events() {
+		if data, ok := e.Data.(T); ok && match(data) {
+			n++
+		}
+	}
+	return n
+}
+
+// clean checks the total number of instances that were started, and that no resource or key is left.
 func (u *user) clean(instances int) {
 	u.Helper()
 	all, _ := u.cloud.Instances()
 	keys, _ := filepath.Glob(strings.TrimPrefix(u.env[0], "HOME=") + "/.local/state/zorilla/runs/*/keys-*")
 	if left := append(u.cloud.Leftovers(), keys...); len(left) > 0 || len(all) != instances {
-		u.Errorf("%d instances, want %d; left: %v", len(all), instances, left)
+		u.Errorf("got %d instances, want %d; leftovers: %v", len(all), instances, left)
 	}
 }
 
-// gated is a program that goes on until its host is opened.
+// gated is a script that runs until [user.open] creates the gate file on its host.
 const gated = "echo working; until test -e $(echo /)run/gate; do sleep 1; done"
 
 func (u *user) open(hosts ...*testbed.Host) {
@@ -219,6 +243,6 @@ func (u *user) open(hosts ...*testbed.Host) {
 		hosts = append(hosts, in.Host)
 	}
 	for _, h := range hosts {
-		h.WriteFile("/run/gate", nil, 0o644) // some have ended
+		h.WriteFile("/run/gate", nil, 0o644) // fails on instances that have ended
 	}
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 )
 
-// The pilot of a grid gets its program from an instance and joins there. When that instance
-// dies, another instance and another pilot come.
+// A pilot that GRAM starts downloads its executable from the public hub on an instance, and joins there.
+// When that instance dies, the run starts another instance and another pilot.
 func TestPublicHub(t *testing.T) {
 	long(t)
 	grid := gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1})
 	u, head, ca := userIn(t, grid, ec2test.Faults{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, head, ca)
 	ca.Install(t, strings.TrimPrefix(u.env[0], "HOME="), ca.Issue(t, gatekeeper.User))
-	// The node reaches hubs and nothing else, so its pilot gets no direct link.
+	// The node can reach only hubs, so its pilot gets no direct link.
 	node := grid.Clusters[0].Nodes[0]
 	_, natErr := head.Exec(t.Context(), "sh", "-c", `echo 1 >/proc/sys/net/ipv4/ip_forward && nft add table ip nat &&
 nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft add rule ip nat out tcp dport 7420 masquerade`)
@@ -27,7 +27,7 @@ nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft ad
 	}
 	u.resolve(head)
 	u.sites("public_hub = true\nafter = \"1h\"\nslots = 1\n[site.grid]\nurl = \"gram://aster/jobmanager-slurm\"\nslots = 1\npilots = 1")
-	u.start("run true").end(3, "no instance starts without a cap", "no public hub has the pilot")
+	u.start("run true").end(3, "--max-cost", "site grid")
 
 	run := u.start("run --max-cost 1 -n 2", gated)
 	run.await(2, "working\n")
@@ -39,6 +39,6 @@ nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft ad
 	}
 	run.await(4, "working\n")
 	u.open(node)
-	run.end(0, "has the public hub.*has the public hub")
+	run.end(0, ":7420.*:7420") // the addresses of both public hubs
 	u.clean(2)
 }

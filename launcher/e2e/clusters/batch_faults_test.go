@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// onNodes checks that all workers ran on nodes of the cluster.
+// onNodes checks that all workers ran on compute nodes of the cluster.
 func onNodes(b *e2e.Bench, c *testbed.Cluster, r runner.Result, workers int) {
 	b.T.Helper()
 	for rank := range workers {
@@ -24,7 +24,7 @@ func onNodes(b *e2e.Bench, c *testbed.Cluster, r runner.Result, workers int) {
 	}
 }
 
-// TestSharedDirectory starts pilots from a directory that nodes and head share.
+// TestSharedDirectory starts pilots from a directory that the compute nodes share with the head node.
 func TestSharedDirectory(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `shared = "/shared"`), nil)
@@ -33,7 +33,7 @@ func TestSharedDirectory(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestWalledCluster runs a job on nodes that cannot reach their head: the links go
+// TestWalledCluster runs a job on compute nodes that cannot reach their head node, so the pilots connect
 // through the scheduler.
 func TestWalledCluster(t *testing.T) {
 	c, b := e2e.Cluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true})
@@ -43,8 +43,8 @@ func TestWalledCluster(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestNodeOfClusterDies has a node die under a worker. Another pilot takes over;
-// what the scheduler would still start of the lost one is taken back.
+// TestNodeOfClusterDies kills a compute node while a worker runs on it. Another pilot restarts the worker,
+// and the lost pilot's job is cancelled so that the scheduler does not run it again.
 func TestNodeOfClusterDies(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
@@ -57,8 +57,8 @@ func TestNodeOfClusterDies(t *testing.T) {
 	killed := time.Now()
 	_, lost := x.Worker(0, 1, record.WorkerLost, time.Minute)
 	again, at := x.Worker(0, 2, record.WorkerRunning, time.Minute)
-	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
-	e2e.Eventually(t, "the scheduler believes that the node is dead", time.Minute, func() bool {
+	t.Logf("loss detected after %v, worker restarted on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
+	e2e.Eventually(t, "the scheduler considers the node dead", time.Minute, func() bool {
 		jobs, err := c.Jobs(t.Context())
 		return err == nil && !slices.ContainsFunc(jobs, func(j string) bool { return strings.HasSuffix(j, " on "+victim.Name) })
 	})
@@ -76,8 +76,8 @@ func TestNodeOfClusterDies(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestNoControllerAtSubmit has a cluster refuse to take jobs for the time being:
-// the job runs elsewhere.
+// TestNoControllerAtSubmit stops the scheduler's controller, so that submissions fail temporarily. The job
+// runs at another site.
 func TestNoControllerAtSubmit(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	if err := c.StopController(t.Context()); err != nil {
@@ -90,13 +90,13 @@ func TestNoControllerAtSubmit(t *testing.T) {
 	}
 	e2e.WantOK(t, r)
 	if host := strings.TrimSpace(b.Stdout(r, 0)); host != "plain" {
-		t.Errorf("the worker ran on %q", host)
+		t.Errorf("the worker ran on %q, want plain", host)
 	}
 	c.NoLeftovers(t)
 }
 
-// TestHeadOfClusterReboots has the head, and the hub on it, go and come back while
-// pilots work. They find the new hub, or give up; either way the job is done.
+// TestHeadOfClusterReboots reboots the head node, which runs the hub, while pilots are working. The pilots
+// either find the new hub or exit. The job finishes in both cases.
 func TestHeadOfClusterReboots(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string]string{"carried": "", "shared": `shared = "/shared"`} {
@@ -116,7 +116,8 @@ func TestHeadOfClusterReboots(t *testing.T) {
 	}
 }
 
-// TestFullHomes has users without a byte left at home, on the head and on nodes.
+// TestFullHomes runs a job for a user whose home directory is full, on the head node and on the compute
+// nodes.
 func TestFullHomes(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	for _, h := range c.Hosts() {

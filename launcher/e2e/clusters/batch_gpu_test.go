@@ -9,8 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestGPUsOfAQueue asks Slurm for a pilot with two GPUs: each of two workers has
-// one of its own.
+// TestGPUsOfAQueue requests a pilot with two GPUs from Slurm. Each of two workers gets its own GPU.
 func TestGPUsOfAQueue(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{
@@ -23,7 +22,7 @@ func TestGPUsOfAQueue(t *testing.T) {
 	got := []string{b.Stdout(r, 0), b.Stdout(r, 1)}
 	slices.Sort(got)
 	if got[0] != "0 0\n" || got[1] != "1 1\n" {
-		t.Errorf("the workers have the GPUs %q", got)
+		t.Errorf("the workers got the GPUs %q, want 0 and 1", got)
 	}
 	c.NoLeftovers(t)
 	e2e.NothingHere(t, r.Run)

@@ -2,6 +2,7 @@ package clusters_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,11 +12,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-// TestThroughTheScheduler runs jobs where no hub may be: the links to all pilots, those
-// of one job of many nodes too, go through the scheduler. The start of a pilot is seen
-// by the first listing after the submission.
+// TestThroughTheScheduler runs jobs at sites that allow no hub. All pilots connect through the scheduler,
+// including those of a multi-node job. The first job listing after the submission detects the start of a
+// pilot.
 func TestThroughTheScheduler(t *testing.T) {
 	t.Parallel()
 	iris := testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true}
@@ -30,12 +32,12 @@ func TestThroughTheScheduler(t *testing.T) {
 			c, b := e2e.Cluster(t, test.spec)
 			began := time.Now()
 			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("hub = \"none\"\nshape = %q", test.shape)), nil)
-			x.Await("both pilots are submitted", time.Minute, func(e record.Event) bool {
+			x.Await("the submission of both pilots", time.Minute, func(e record.Event) bool {
 				s, ok := e.Data.(record.SiteChanged)
 				return ok && s.Submitted == 2
 			})
 			submitted := time.Now()
-			x.Await("both pilots are up", time.Minute, func(e record.Event) bool {
+			x.Await("both pilots to join", time.Minute, func(e record.Event) bool {
 				s, ok := e.Data.(record.SiteChanged)
 				return ok && s.Up == 2
 			})
@@ -49,31 +51,31 @@ func TestThroughTheScheduler(t *testing.T) {
 	}
 }
 
-// A pilot that has not called after a minute may be behind a firewall, or in its lines of setup.
+// A pilot that has not joined after a minute may be behind a firewall, or may still be running its setup
+// lines. The run must report the right cause.
 func TestSilentPilotBehindFirewall(t *testing.T) {
-	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Firewalled: true}, "true", calledInside, slowSetup)
+	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Firewalled: true}, "true", 1, 0)
 }
 
 func TestSilentPilotWithSlowSetup(t *testing.T) {
-	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", slowSetup, calledInside)
+	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", 0, 1)
 }
 
-// The two explanations for a pilot that does not join.
-const (
-	calledInside = "called through the scheduler"
-	slowSetup    = "its lines of setup run first"
-)
-
-// silentPilot runs a job, and expects one explanation once and the other never.
-func silentPilot(t *testing.T, spec testbed.Spec, setup, want, unwanted string) {
+// silentPilot runs a job whose pilots do not join for a minute. It checks how often the run blames the
+// network, and how often it blames the setup lines.
+func silentPilot(t *testing.T, spec testbed.Spec, setup string, wantNetwork, wantSetup int) {
 	c, b := e2e.Cluster(t, spec)
 	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", setup)), e2e.Often)
 	e2e.WantOK(t, x.End(3*time.Minute))
-	count := func(text string) int {
-		return x.Count(func(e record.Event) bool { return strings.Contains(fmt.Sprint(e.Data), text) })
+	if got := x.Count(e2e.Warning(record.WarnHubUnreachable)); got != wantNetwork {
+		t.Errorf("got %d warnings that the hub is unreachable, want %d", got, wantNetwork)
 	}
-	if count(want) != 1 || count(unwanted) != 0 {
-		t.Errorf("want %q once, and never %q", want, unwanted)
+	got := x.Count(func(e record.Event) bool {
+		n, ok := e.Data.(record.Noted)
+		return ok && strings.Contains(n.Text, "setup") && slices.Contains(e2e.Numbers(n.Text), int(loginenv.SetupTimeout.Minutes()))
+	})
+	if got != wantSetup {
+		t.Errorf("got %d notes about the timeout of the setup lines, want %d", got, wantSetup)
 	}
 	c.NoLeftovers(t)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestPBS runs jobs through OpenPBS: in an array, in one job of many nodes, and where a line
-// of setup fails, which is told when it is known.
+// TestPBS runs jobs through OpenPBS, as an array and as one multi-node job. It then checks that the site's
+// events report why no pilot starts, as soon as the cause is known.
 func TestPBS(t *testing.T) {
 	c, b := e2e.Cluster(t, testbed.Spec{Name: "pine", System: testbed.PBS, Nodes: 3, Shared: "/shared"})
 	for name, more := range map[string]string{"array": "", "multi": "shape = \"multi\"\nshared = \"/shared\""} {
@@ -25,16 +25,16 @@ func TestPBS(t *testing.T) {
 			c.NoLeftovers(t)
 		})
 	}
-	for name, test := range map[string]struct{ more, says string }{
-		"setup":   {`setup = ["false"]`, "line 1 of setup (false) failed"},
-		"no keys": {`shape = "multi"`, "the key shared"},
-		"queue":   {`queue = "members"`, `the queue "members" is not there or does not take the job`},
+	for name, test := range map[string]struct{ more, mentions string }{
+		"setup":                     {`setup = ["false"]`, "(false)"},
+		"no ssh keys between nodes": {`shape = "multi"`, "--set shared="},
+		"queue":                     {`queue = "members"`, "members"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, test.more), e2e.Often)
-			x.Await("why there is no pilot", time.Minute, func(e record.Event) bool {
+			x.Await("the reason why no pilot starts", time.Minute, func(e record.Event) bool {
 				s, ok := e.Data.(record.SiteChanged)
-				return ok && strings.Contains(s.Reason+s.Error, test.says)
+				return ok && strings.Contains(s.Reason+s.Error, test.mentions)
 			})
 			close(x.Now)
 			x.End(time.Minute)

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestOneJobEverywhere runs one job over this machine, a host, a Grid Engine
-// cluster and a Slurm cluster that is full when the job begins. Its workers need
-// each other: nothing is done before the last pilot is out of its queue.
+// TestOneJobEverywhere runs one job on this machine, a host, a Grid Engine cluster and a Slurm cluster
+// that is full at first. The workers need each other, so none finishes before the last pilot has left its
+// queue.
 func TestOneJobEverywhere(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -44,17 +44,17 @@ pilots = 2
 url = %q
 pilots = 2
 `, b.URL(g.Plain), e2e.QueueURL(poppy), e2e.QueueURL(tulip)), nil)
-	x.Await("pilots are up everywhere else", time.Minute, func(e record.Event) bool {
+	x.Await("the pilots of the Grid Engine cluster", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Site == "poppy" && s.Up == 2
 	})
-	x.Await("pilots wait in the full cluster", time.Minute, func(e record.Event) bool {
+	x.Await("the submission of pilots to the full cluster", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Site == "tulip" && s.Submitted == 2
 	})
 	waiting, err := tulip.Jobs(t.Context())
 	if err != nil || !strings.Contains(strings.Join(waiting, "\n"), "of alice: PENDING") {
-		t.Errorf("in the full cluster's queue: %q, %v", waiting, err)
+		t.Errorf("the full cluster's queue has %q, error %v; want a pending job of alice", waiting, err)
 	}
 	free()
 	r := x.End(2 * time.Minute)
@@ -78,8 +78,7 @@ pilots = 2
 	e2e.NothingHere(t, r.Run)
 }
 
-// TestOneJobOfManyNodes has the pilots of a site in one job of the scheduler's, on a
-// node each.
+// TestOneJobOfManyNodes runs all pilots of a site in one batch job, with one pilot on each node.
 func TestOneJobOfManyNodes(t *testing.T) {
 	t.Parallel()
 	for _, spec := range []testbed.Spec{e2e.Tulip(), e2e.Poppy()} {

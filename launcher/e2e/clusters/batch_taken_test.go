@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// queued returns the numbers of the jobs in a cluster's queue, sorted.
+// queued returns the sorted IDs of the jobs in a cluster's queue.
 func queued(b *e2e.Bench, c *testbed.Cluster) (ids []string) {
 	b.T.Helper()
 	list, err := c.Jobs(b.T.Context())
@@ -30,15 +30,15 @@ func queued(b *e2e.Bench, c *testbed.Cluster) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// TestJobCancelledByOthers has an administrator cancel the job of a pilot at work. Slurm
-// sends a TERM to each process of it, and the program, which does not expect that, ends
-// before its pilot does: it is not its failure, and another worker takes its place.
+// TestJobCancelledByOthers cancels the job of a working pilot, as an administrator would. Slurm sends
+// SIGTERM to every process of the job, so the program, which does not handle the signal, exits before its
+// pilot. That does not count as a failure of the program, and the worker is restarted.
 func TestJobCancelledByOthers(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.Often)
 	x.Running(2)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
-	x.Await("a worker is lost", time.Minute, func(e record.Event) bool {
+	x.Await("the loss of a worker", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.State == record.WorkerLost && w.Attempt == 1
 	})
@@ -49,15 +49,14 @@ func TestJobCancelledByOthers(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestJobRunAgain has an administrator put the job of a pilot at work back into the
-// queue, at a time when the queue takes no other jobs: the pilot that comes with its
-// second run takes the place of the one of the first.
+// TestJobRunAgain requeues the job of a working pilot while the scheduler rejects new jobs. The pilot of
+// the job's second run replaces that of the first.
 func TestJobRunAgain(t *testing.T) {
 	t.Parallel()
 	for _, s := range []struct {
 		spec          testbed.Spec
 		submit, again string
-		more          string // of the site
+		more          string // further keys of the site
 	}{
 		{e2e.Tulip(), "sbatch", "scontrol requeue", `shape = "single"`},
 		{e2e.Poppy(), "qsub", "qmod -rj", "shape = \"single\"\nnative = [\"-r\", \"y\"]"},
@@ -78,13 +77,14 @@ func TestJobRunAgain(t *testing.T) {
 			undo := c.Wrap(t, c.Head, s.submit, `echo "not now, please" >&2; exit 1`)
 			b.Exec(c.Head, append(strings.Fields(s.again), before[0])...)
 			began := time.Now()
-			x.Await("another worker in the place of the lost one", 3*time.Minute, func(e record.Event) bool {
+			x.Await("the restart of the lost worker", 3*time.Minute, func(e record.Event) bool {
 				w, ok := e.Data.(record.WorkerChanged)
 				return ok && w.State == record.WorkerRunning && w.Attempt == 2
 			})
 			t.Logf("replaced after %v", time.Since(began))
-			if said, _ := os.ReadFile(log.Name()); !strings.Contains(string(said), `"the scheduler runs a job again" site=`+s.spec.Name+" job="+before[0]) {
-				t.Errorf("nothing is said of job %s, which runs again", before[0])
+			logged, _ := os.ReadFile(log.Name())
+			if !strings.Contains(string(logged), ` site=`+s.spec.Name+" job="+before[0]+" node=") {
+				t.Errorf("the launcher did not log the requeued job %s", before[0])
 			}
 			undo()
 			if now := queued(b, c); !slices.Equal(now, before) {

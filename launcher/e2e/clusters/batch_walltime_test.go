@@ -2,6 +2,7 @@ package clusters_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,37 +14,36 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// savesState is a worker that ends well when it is told to stop, with its state in a file, and
-// goes on from there.
-const savesState = `if [ -e state ]; then echo "goes on from $(cat state)"; exit; fi
+// savesState is a worker script that saves its state to a file and exits with status 0 when it gets
+// SIGTERM. A later attempt resumes from that file.
+const savesState = `if [ -e state ]; then echo "resumed from $(cat state)"; exit; fi
 trap 'echo $ZORILLA_ATTEMPT >state; exit 0' TERM
 echo waits
 while :; do sleep 0.1; done
 `
 
-// TestWalltimeOfAQueue has the wall time of a pilot end while its worker runs: the
-// pilot leaves before it is killed and says why, and another one takes its place, in
-// which the worker goes on from what it had saved.
+// TestWalltimeOfAQueue lets the wall time of a pilot expire while its worker runs. The pilot exits before
+// the scheduler kills it, and reports the reason. The worker resumes from its saved state on a new pilot.
 func TestWalltimeOfAQueue(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
 		"[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nwalltime = \"1m\"\n", nil)
 	x.Worker(0, 1, record.WorkerRunning, time.Minute)
-	x.Await("the worker is lost with its pilot's wall time", time.Minute, func(e record.Event) bool {
+	x.Await("the loss of the worker at the end of its pilot's wall time", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.State == record.WorkerLost && w.Code == wire.ReasonWalltime
 	})
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
-	if got := b.Stdout(r, 0); got != "goes on from 1\n" {
+	if got := b.Stdout(r, 0); got != "resumed from 1\n" {
 		t.Errorf("the worker printed %q", got)
 	}
 	c.NoLeftovers(t)
 	e2e.NothingHere(t, r.Run)
 }
 
-// TestStateOfTakenJobs has an administrator take the job of a pilot at work away, or put it
-// back into the queue: what the worker saves when it is told to stop goes to its next start.
+// TestStateOfTakenJobs cancels or requeues the job of a working pilot. The next attempt of the worker gets
+// the state that the first one saved after SIGTERM.
 func TestStateOfTakenJobs(t *testing.T) {
 	t.Parallel()
 	for name, s := range map[string]struct {
@@ -59,15 +59,15 @@ func TestStateOfTakenJobs(t *testing.T) {
 			c, b := e2e.Cluster(t, s.spec)
 			more := ""
 			if s.spec.System == testbed.SGE {
-				more = "native = [\"-r\", \"y\"]\n" // so that it can run again
+				more = "native = [\"-r\", \"y\"]\n" // allows the job to be requeued
 			}
 			x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
 				fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 1\nshape = \"single\"\n%s", s.spec.Name, e2e.QueueURL(c), more), e2e.Often)
-			x.Running(1) // so its trap is set
+			x.Running(1) // the worker's signal handler is installed now
 			b.Exec(c.Head, append(strings.Fields(s.command), queued(b, c)[0])...)
 			r := x.End(2 * time.Minute)
 			e2e.WantOK(t, r)
-			if got := b.Stdout(r, 0); got != "goes on from 1\n" {
+			if got := b.Stdout(r, 0); got != "resumed from 1\n" {
 				t.Errorf("the worker printed %q", got)
 			}
 			c.NoLeftovers(t)
@@ -75,23 +75,23 @@ func TestStateOfTakenJobs(t *testing.T) {
 	}
 }
 
-// TestKilledJob has all processes of a pilot's job killed without a warning: the run
-// says that the worker begins anew, and what it saves later is of its second start alone.
+// TestKilledJob kills all processes of a pilot's job with SIGKILL. The run warns that the worker starts
+// from the beginning. The state that the worker saves later comes only from its second attempt.
 func TestKilledJob(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.Often)
 	x.Running(1)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	b.Exec(b.Host(first.Host), "pkill", "-KILL", "-u", c.Head.User)
-	anew := x.Await("the worker begins anew", time.Minute, func(e record.Event) bool {
+	warning := x.Await("a warning about attempt 2 of worker 0", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(w.Text, "start 2: it begins anew")
+		return ok && slices.Equal(e2e.Numbers(w.Text), []int{0, 2})
 	})
-	x.Beyond(1, anew.Time, time.Minute)
+	x.Beyond(1, warning.Time, time.Minute)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
-	if got := b.Stdout(r, 0); !strings.HasSuffix(got, "goes on from 2\n") {
+	if got := b.Stdout(r, 0); !strings.HasSuffix(got, "resumed from 2\n") {
 		t.Errorf("the worker printed %q", got)
 	}
 	c.NoLeftovers(t)

@@ -14,11 +14,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
-// TestCheckpointAtNight has a worker save its first step while the launcher sleeps, and lose its host
-// after that. In the morning it goes on from that step.
+// TestCheckpointAtNight lets a worker save its first checkpoint while the launcher is suspended, and then
+// kills the worker's host. When the launcher continues, the worker resumes from that checkpoint.
 func TestCheckpointAtNight(t *testing.T) {
 	if !e2e.Long() {
-		t.Skip("it waits for leases: set ZORILLA_LONG")
+		t.Skip("waits for leases to expire; set ZORILLA_LONG=1 to run it")
 	}
 	for _, name := range []string{"other site", "sites apart", "keep_data"} {
 		t.Run(name, func(t *testing.T) {
@@ -35,19 +35,19 @@ func TestCheckpointAtNight(t *testing.T) {
 			case "keep_data":
 				more = "keep_data = \"here\"\n"
 			}
-			// The pause lets the pilot hear of all hubs.
-			app := b.Script(`[ $ZORILLA_ATTEMPT = 1 ] || exec echo "goes on from $(cat model)."
+			// The pause gives the pilot time to learn about all hubs.
+			app := b.Script(`[ $ZORILLA_ATTEMPT = 1 ] || exec echo "resumed from $(cat model)."
 [ $ZORILLA_HOSTNAME != west1 ] || exec echo spare
 sleep 8; echo begun
 ` + e2e.GateScript + `echo the night >model; echo 1 >step; mv step "$ZORILLA_CHECKPOINT"; exec sleep 600`)
 			x := b.StartChild(e2e.Child{App: app, Workers: 2, Checkpoint: []string{"model"}, Sites: b.Cluster(east, more) + b.Cluster(west, ""),
 				Lease: 10 * time.Minute, Patience: 20 * time.Second})
 			x.Cmd.Process.Signal(syscall.SIGSTOP)
-			e2e.Eventually(t, "the pilot without work has left", 2*time.Minute, func() bool { return len(b.Agents(west.Inner[0], x.Session, "pilot")) == 0 })
+			e2e.Eventually(t, "the idle pilot has exited", 2*time.Minute, func() bool { return len(b.Agents(west.Inner[0], x.Session, "pilot")) == 0 })
 			b.OpenGates(east.Inner[0])
-			e2e.Eventually(t, "a hub has the step", 2*time.Minute, func() bool { return markers(b, depot) == 1 })
+			e2e.Eventually(t, "a hub has the checkpoint", 2*time.Minute, func() bool { return markers(b, depot) == 1 })
 			if markers(b, empty) > 0 || b.Exec(depot, "sh", "-c", "grep -r night /tmp/zorilla-*/s-*/versions-*; :") != "" {
-				t.Errorf("%s has the step, or %s can read it", empty.Name, depot.Name)
+				t.Errorf("%s has the checkpoint, or %s stores it unencrypted", empty.Name, depot.Name)
 			}
 			if east.Inner[0].Kill(); depot != east.Head {
 				east.Head.Kill()
@@ -56,12 +56,12 @@ sleep 8; echo begun
 			err := x.Wait(5 * time.Minute)
 			said, _ := os.ReadFile(filepath.Join(x.Out, "worker-0", "stdout"))
 			journal, _ := os.ReadFile(filepath.Join(b.Dir, "state", "runs", x.Session, "events.jsonl"))
-			want := "goes on from the night."
+			want := "resumed from the night."
 			if more != "" {
-				want = "goes on from ."
+				want = "resumed from ."
 			}
 			if !strings.Contains(string(said), want) {
-				t.Errorf("the worker says %q, want %q; the run ended with %v:\n%s", said, want, err, journal)
+				t.Errorf("the worker printed %q, want %q; the run ended with %v:\n%s", said, want, err, journal)
 			}
 		})
 	}

@@ -16,13 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// training saves step 1 and, when the gate opens, step 2 and half of step 3. A later start tells
-// what it finds. On the spare host the first start ends at once, and leaves its slot free.
+// training returns a job whose worker saves step 1 and, when the gate opens, step 2 and half of step 3. A
+// later attempt prints which step it finds. On the spare host, the first attempt exits at once and frees
+// its slot.
 func training(b *e2e.Bench, spare *testbed.Host) workload.Job {
 	return workload.Job{Workers: 2, WorkerOptions: wire.WorkerOptions{Checkpoint: []string{"ckpt"}, Live: []string{"progress"}}, App: b.Script(`
 save() { seq $1 300000 >ckpt/model; echo $1 >step; mv step "$ZORILLA_CHECKPOINT"; }
 if [ $ZORILLA_ATTEMPT != 1 ]; then
-	[ -e ckpt ] || [ -e progress ] || exec echo "anew on $ZORILLA_HOSTNAME"
+	[ -e ckpt ] || [ -e progress ] || exec echo "no checkpoint on $ZORILLA_HOSTNAME"
 	step=$(cat "$ZORILLA_CHECKPOINT")
 	seq $step 300000 | cmp - ckpt/model && echo "step $step on $ZORILLA_HOSTNAME"
 	exit
@@ -39,11 +40,11 @@ exec sleep 600
 `)}
 }
 
-// train lets that program go on until it is in the middle of step 3, and returns its rank. Each
-// step has to be safe at home, and at the site if one is named.
+// train lets the worker of [training] continue until it is in the middle of step 3, and returns its rank.
+// It waits until each step is stored on the launcher, and at the site if one is named.
 func train(x *e2e.Live, site string) (rank int) {
 	for step, next := range []func(){func() { x.B.OpenGates() }, x.B.CloseGates} {
-		x.Await(fmt.Sprintf("step %d is safe", step+1), 2*time.Minute, func(e record.Event) bool {
+		x.Await(fmt.Sprintf("the checkpoint of step %d", step+1), 2*time.Minute, func(e record.Event) bool {
 			c, ok := e.Data.(record.Checkpoint)
 			return ok && c.Step != nil && *c.Step == int64(step+1) && c.AtLauncher && c.Site == site
 		})
@@ -55,13 +56,14 @@ func train(x *e2e.Live, site string) (rank int) {
 	}).Data.(record.OutputWritten).Rank
 }
 
-// TestJobOutlivesItsCluster cancels everything in a queue. Within 20 s the job goes on at another
-// site, from its last step unless the cluster keeps its data.
+// TestJobOutlivesItsCluster cancels all jobs in a cluster's queue. Within 20 s the worker restarts at
+// another site. It resumes from its last checkpoint, unless keep_data forbids the data to leave the
+// cluster.
 func TestJobOutlivesItsCluster(t *testing.T) {
 	t.Parallel()
 	for _, s := range []struct{ keepData, safeAt, want string }{
 		{"anywhere", "lab", "step 2 on plain\n"},
-		{"here", "", "anew on plain\n"},
+		{"here", "", "no checkpoint on plain\n"},
 	} {
 		t.Run(s.keepData, func(t *testing.T) {
 			c, b := e2e.Cluster(t, e2e.Tulip())
@@ -74,20 +76,20 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 			cancelled := time.Now()
 			b.Exec(c.Head, append([]string{"scancel"}, queued(b, c)...)...)
 			_, at := x.Worker(rank, 2, record.WorkerExited, 20*time.Second)
-			t.Logf("it went on after %v", at.Sub(cancelled))
+			t.Logf("the second attempt finished after %v", at.Sub(cancelled))
 			r := x.End(2 * time.Minute)
 			undo()
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, rank); got != s.want {
-				t.Errorf("the second start says %q, want %q", got, s.want)
+				t.Errorf("the second attempt printed %q, want %q", got, s.want)
 			}
 			c.NoLeftovers(t)
 		})
 	}
 }
 
-// TestNodeDiesInCheckpoint kills a pilot behind one head node while its worker writes. Home's copy
-// is damaged, so the step before comes from a host behind another head node.
+// TestNodeDiesInCheckpoint kills a pilot behind one head node while its worker writes a checkpoint. The
+// launcher's copy of the previous checkpoint is damaged, so it comes from a host behind another head node.
 func TestNodeDiesInCheckpoint(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -100,8 +102,8 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 		names, _ := filepath.Glob(filepath.Join(b.Dir, pattern))
 		return names
 	}
-	e2e.Eventually(t, "the live file is here", 10*time.Second, func() bool { return len(find("out-*/worker-*/progress")) == 1 })
-	e2e.Eventually(t, "step 1 is dropped", time.Minute, func() bool {
+	e2e.Eventually(t, "the live file is downloaded", 10*time.Second, func() bool { return len(find("out-*/worker-*/progress")) == 1 })
+	e2e.Eventually(t, "step 1 is deleted", time.Minute, func() bool {
 		return markers(b, west.Head)+markers(b, west.Inner[0]) == 1
 	})
 	if plain := b.Exec(west.Inner[0], "sh", "-c", "grep -rlx 299999 /tmp/zorilla-*/s-*/versions-*; :"); plain != "" {
@@ -109,7 +111,7 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 	}
 	chunks := find("state/runs/*/saved-versions/*")
 	if len(chunks) == 0 {
-		t.Fatal("no chunks at home")
+		t.Fatal("the launcher has no chunks of the checkpoint")
 	}
 	for _, name := range chunks {
 		os.Truncate(name, 0)
@@ -118,15 +120,15 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, rank); !strings.HasPrefix(got, "step 2 on ") {
-		t.Errorf("the second start says %q, want step 2", got)
+		t.Errorf("the second attempt printed %q, want step 2", got)
 	}
 	if left := slices.Concat(find("out-*/worker-*/progress"), find("state/runs/*/saved-*")); len(left) > 0 {
-		t.Errorf("left at home: %q", left)
+		t.Errorf("leftovers on this machine: %q", left)
 	}
 	b.Clean(r.Run)
 }
 
-// markers counts the steps from 0 to 9 that a host holds.
+// markers returns the number of checkpoints with a step from 0 to 9 that a host stores.
 func markers(b *e2e.Bench, h *testbed.Host) int {
 	return len(strings.Fields(b.Exec(h, "sh", "-c", "find /tmp/zorilla-*/s-*/versions-* -size 2c 2>/dev/null; :")))
 }

@@ -3,7 +3,7 @@ package clusters_test
 import (
 	"fmt"
 	"os"
-	"path/filepath"
+
 	"slices"
 	"strconv"
 	"strings"
@@ -17,9 +17,11 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
 )
 
-// gramGrid has a gatekeeper before a cluster of one node, which reaches a public hub at the site lab.
+// gramGrid is a cluster of one node with a GRAM gatekeeper. The node can reach a public hub at the site
+// "lab".
 type gramGrid struct {
 	*e2e.Bench
 	cluster *testbed.Cluster
@@ -36,14 +38,14 @@ nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft ad
 	return gramGrid{b, c}
 }
 
-// sites is a sites file that ends with the site grid.
+// sites returns a sites file whose last table is the site "grid".
 func (g gramGrid) sites(manager string) string {
 	lab := g.cluster.Grid().Plain
 	return fmt.Sprintf("[site.lab]\nurl = %q\nslots = 1\nuse = \"all\"\npublic = \"%s:7420\"\n[site.grid]\nurl = \"gram://aster/jobmanager-%s\"\nslots = 1\n",
 		g.URL(lab), lab.Addr, manager)
 }
 
-// runOn runs a worker on each of the hosts, and checks that nothing of it stays.
+// runOn runs one worker on each of the hosts, and checks that the run leaves nothing behind.
 func (g gramGrid) runOn(sites string, hosts ...string) runner.Result {
 	g.T.Helper()
 	job := workload.Job{App: g.Script(`echo $ZORILLA_HOSTNAME; ! grep -qs GAT_SCRIPT= /proc/$$/environ /proc/$PPID/environ`), Workers: len(hosts)}
@@ -63,28 +65,29 @@ func (g gramGrid) runOn(sites string, hosts ...string) runner.Result {
 	return r
 }
 
-// One job runs over GRAM, SSH, Grid Engine and this machine together, as in the paper.
+// One job runs over GRAM, SSH, Grid Engine and this machine together, as in the Zorilla paper.
 func TestGRAMWithOtherSites(t *testing.T) {
 	t.Parallel()
 	g := newGramGrid(t, testbed.Slurm, testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 1})
 	if c := check.Sites(t.Context(), g.Sites(g.sites("slurm"))[1:], check.Options{Access: g.Access()})[0]; len(c.Problems) != 1 ||
-		!strings.Contains(c.Problems[0], "public hub") || !strings.Contains(c.By, gatekeeper.User) {
-		t.Errorf("the check of the site alone finds %+v, want only that a public hub is missing", c)
+		!strings.Contains(c.Problems[0], "public_hub") || !strings.Contains(c.By, gatekeeper.User) {
+		t.Errorf("the check of the site alone returned %+v, want a missing public hub as the only problem", c)
 	}
 	here, _ := os.Hostname()
 	sites := g.sites("slurm") + fmt.Sprintf("pilots = 2\n[site.das]\nurl = %q\nslots = 1\npilots = 1\n[site.here]\nurl = \"local:\"\nslots = 1\n",
 		e2e.QueueURL(g.cluster.Grid().Clusters[1]))
 	r := g.runOn(sites, "aster1", "aster1", "plain", "poppy1", here)
 
-	receipt, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt"))
-	if t.Logf("%s", receipt); strings.Count(string(receipt), "Unchecked") != 1 {
-		t.Errorf("the receipt does not say for one site what was not checked (%v)", err)
+	for _, s := range e2e.Receipt(t, r).Sites {
+		if got, want := len(s.Unchecked) > 0, s.Site == "grid"; got != want {
+			t.Errorf("site %s: the receipt lists %q as unchecked, want such resources only at the site grid", s.Site, s.Unchecked)
+		}
 	}
 }
 
 func TestGRAMJobManagers(t *testing.T) {
 	if !e2e.Long() {
-		t.Skip("set ZORILLA_LONG=1")
+		t.Skip("slow; set ZORILLA_LONG=1 to run it")
 	}
 	t.Parallel()
 	g := newGramGrid(t, testbed.SGE)
@@ -92,10 +95,11 @@ func TestGRAMJobManagers(t *testing.T) {
 	g.runOn(g.sites("fork"), "plain", "aster")
 }
 
-// A copy of a job admits nobody once its pilot has joined, or once the job is cancelled.
+// The token in a stolen copy of a job script admits no pilot once the job's own pilot has joined, or once
+// the job is cancelled.
 func TestGRAMStolenToken(t *testing.T) {
 	if !e2e.Long() {
-		t.Skip("set ZORILLA_LONG=1")
+		t.Skip("slow; set ZORILLA_LONG=1 to run it")
 	}
 	t.Parallel()
 	g := newGramGrid(t, testbed.Slurm)
@@ -113,17 +117,18 @@ func TestGRAMStolenToken(t *testing.T) {
 	})
 	e2e.OnHostAs(t, head, "bob", `for f in /tmp/stolen*; do sh "$f" >/dev/null 2>&1 & done`)
 	e2e.Eventually(t, "both copies are refused", 20*time.Second, func() bool {
-		logs := e2e.OnHost(t, head, `grep -rIhs "token is" /tmp /var/tmp /dev/shm; true`)
-		return strings.Contains(logs, "used up") && strings.Contains(logs, "revoked")
+		usedUp, revoked := ca.ErrUsedUpToken.Error(), ca.ErrUnknownToken.Error()
+		logs := e2e.OnHost(t, head, `grep -rIhsF -e "$1" -e "$2" /tmp /var/tmp /dev/shm; true`, usedUp, revoked)
+		return strings.Contains(logs, usedUp) && strings.Contains(logs, revoked)
 	})
 	close(x.Now)
 	if r := x.End(2 * time.Minute); len(r.Report.Leftovers) > 0 {
-		t.Errorf("left: %+v", r.Report.Leftovers)
+		t.Errorf("leftovers: %+v", r.Report.Leftovers)
 	}
 }
 
-// BenchmarkGRAMStart measures the time from Slurm's start of a job to the output of its worker
-// at home, as the median of five runs.
+// BenchmarkGRAMStart measures the time from Slurm's start of a job until the worker's output reaches the
+// launcher. It reports the median of five runs.
 func BenchmarkGRAMStart(b *testing.B) {
 	g := newGramGrid(b, testbed.Slurm)
 	node := g.cluster.Nodes[0]

@@ -6,17 +6,19 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// TestHubLeftAlone stops the launcher for a while, as a laptop that sleeps: meanwhile a pilot
-// is lost, and the hub gets another one through the queue. The launcher takes it over, also
-// when that hub is killed before it can tell.
+// TestHubLeftAlone suspends the launcher, like a sleeping laptop. Meanwhile a pilot is lost, and the hub
+// submits another one. The launcher adopts that pilot, even if the hub is killed before it can report the
+// submission.
 func TestHubLeftAlone(t *testing.T) {
 	t.Parallel()
 	t.Run("lives", func(t *testing.T) { leaveHubAlone(t, false) })
@@ -28,7 +30,7 @@ func leaveHubAlone(t *testing.T, killed bool) {
 	const gate = "/shared/gate"
 	x := b.StartChild(e2e.Child{
 		App:     b.Script("while [ ! -e " + gate + " ]; do echo here; sleep 0.2; done\n"),
-		Workers: 3, // a hub replaces pilots only for a job that is short of workers
+		Workers: 3, // a hub replaces pilots only for a job that has too few workers
 		Min:     2,
 		Sites:   fmt.Sprintf("[site.tulip]\nurl = %q\npilots = 2\nslots = 1\nshared = \"/shared\"\n", e2e.QueueURL(c)),
 		Poll:    time.Second,
@@ -45,9 +47,9 @@ func leaveHubAlone(t *testing.T, killed bool) {
 		text, err := c.Head.Exec(t.Context(), "sh", "-c", "cat /tmp/zorilla-*/s-"+x.Session+"/log-*")
 		return err == nil && strings.Contains(string(text), what)
 	}
-	e2e.Eventually(t, "the hub has an order for both jobs", time.Minute, func() bool { return hub("pilots=2 most=6 jobs=2") })
+	e2e.Eventually(t, "the hub has a grow order with both jobs", time.Minute, func() bool { return hub("pilots=2 max_submits=6 jobs=2") })
 	if hub("jobs=0") {
-		t.Error("the hub got an order that lacks the jobs of a submission under way")
+		t.Error("the hub got a grow order without the jobs of a submission in progress")
 	}
 	jobs := func() (ids []string) {
 		list, err := c.Jobs(t.Context())
@@ -67,20 +69,22 @@ func leaveHubAlone(t *testing.T, killed bool) {
 		t.Fatal(err)
 	}
 	b.Exec(c.Head, "scancel", before[0])
-	e2e.Eventually(t, "another job is in the queue", 2*time.Minute, func() bool {
+	e2e.Eventually(t, "a new job is in the queue", 2*time.Minute, func() bool {
 		now := jobs()
 		return len(now) == 2 && now[0] != before[0] && now[1] != before[0]
 	})
 	if killed {
-		e2e.Eventually(t, "the hub knows what it did", time.Minute, func() bool { return hub("submit=1") })
+		e2e.Eventually(t, "the hub has logged the submission", time.Minute, func() bool { return hub("submit=1") })
 		b.Exec(c.Head, "sh", "-c", "kill -9 $(pgrep -f '[a]gent "+x.Session+" -')")
 	}
 	if err := x.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Eventually(t, "the launcher has taken over what the hub did", 2*time.Minute, func() bool {
-		text, err := os.ReadFile(events)
-		return err == nil && strings.Contains(string(text), "the hub submitted 1 pilot and cancelled 0")
+	e2e.Eventually(t, "the launcher has adopted the hub's job", 2*time.Minute, func() bool {
+		return slices.ContainsFunc(e2e.ReadEvents(events), func(e record.Event) bool {
+			w, _ := e.Data.(record.Warned)
+			return w.Code == record.WarnHubSubmitted && slices.Contains(e2e.Numbers(w.Text), 1)
+		})
 	})
 	b.Exec(c.Head, "touch", gate)
 	if err := x.Wait(2 * time.Minute); err != nil {

@@ -1,6 +1,7 @@
 package clusters_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestHostLookedAt types the name of a cluster's head node, and nothing else: the workers run
-// on its nodes, of which nobody has said how large they are, after one login.
+// TestHostLookedAt gives only the name of a cluster's head node. The run detects the scheduler and the
+// size of the nodes, and runs the workers on them. It logs in once.
 func TestHostLookedAt(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Poppy())
 	logins := b.Logins(c.Head)
@@ -32,8 +33,10 @@ func TestHostLookedAt(t *testing.T) {
 			notes = append(notes, n.Text)
 		}
 	}
-	if text := strings.Join(notes, "\n"); !strings.Contains(text, "it has sge, so pilots go through its queue") || !strings.Contains(text, "asks sge for 4 cores") {
-		t.Errorf("the run told %q", notes)
+	detected := func(note string) bool { return strings.Contains(note, "sge") && strings.Contains(note, "ssh://") }
+	requested := func(note string) bool { return strings.Contains(note, "sge") && slices.Contains(e2e.Numbers(note), 4) }
+	if !slices.ContainsFunc(notes, detected) || !slices.ContainsFunc(notes, requested) {
+		t.Errorf("got the notes %q, want one about the scheduler sge and ssh://, and one about a request for 4 cores", notes)
 	}
 	if n := b.Logins(c.Head) - logins; n != 1 {
 		t.Errorf("%d logins, want 1", n)

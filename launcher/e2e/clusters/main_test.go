@@ -1,4 +1,4 @@
-// Jobs on real queueing systems, their faults included.
+// This suite runs jobs on real batch schedulers, and injects faults into them.
 package clusters_test
 
 import (

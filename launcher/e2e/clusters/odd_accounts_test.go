@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestOddAccounts runs jobs for a user who has put something odd into a file that the shell
-// or the scheduler's commands read first.
+// TestOddAccounts runs jobs for a user with unusual settings in the startup files of the shell or of the
+// scheduler's commands.
 func TestOddAccounts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestPublicHub runs a job on a cluster whose head node lets compute nodes to its scheduler
-// only: its pilot fetches its program from the public hub of another site, and joins there.
+// TestPublicHub runs a job on a cluster whose compute nodes can reach only the scheduler on the head node.
+// The pilot downloads its executable from the public hub of another site, and joins there.
 func TestPublicHub(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -38,10 +38,10 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 	}
 	run(e2e.Often)
 	if rules := e2e.OnHost(t, c.Head, "nft list chain ip door in"); strings.Contains(rules, "packets 0 ") {
-		t.Errorf("nobody called the hub of the cluster:\n%s", rules)
+		t.Errorf("no pilot tried to connect to the cluster's own hub:\n%s", rules)
 	}
 
-	// The same works without any use of the head node.
+	// The same works without a shell on the head node.
 	run(func(o *runner.Config) {
 		e2e.Often(o)
 		jobs := e2e.NoShell{Backend: gat.Serving(o.Backends, "slurm+ssh")}

@@ -18,13 +18,14 @@ import (
 
 const storedBytes = 12_000_000
 
-// readers is a job whose workers tell which file their input is, and where they are.
+// readers returns a job whose workers print the inode, size and checksum of their input, and their host.
 func readers(b *e2e.Bench, workers int) workload.Job {
 	return workload.Job{App: b.Script("echo $(stat -Lc '%i %s' data) $(cksum <data) on ${ZORILLA_HOSTNAME:-$(uname -n)}\n"), Workers: workers,
 		Inputs: []workload.Input{{Src: b.File("data", storedBytes), Dst: "data", ReadOnly: true}}}
 }
 
-// wantOneFile returns the number of hosts that have read it.
+// wantOneFile checks that all workers read the same file, and returns the number of hosts on which they
+// ran.
 func wantOneFile(b *e2e.Bench, r runner.Result, workers int) int {
 	e2e.WantOK(b.T, r)
 	files, hosts := make(map[string]bool), make(map[string]bool)
@@ -38,8 +39,8 @@ func wantOneFile(b *e2e.Bench, r runner.Result, workers int) int {
 	return len(hosts)
 }
 
-// TestStoreOfHost kills all pilots of a host when half of their input is there. Their successors fetch
-// the other half, once.
+// TestStoreOfHost kills all pilots of a host when half of their input has arrived. The new pilots fetch
+// only the other half, and only once.
 func TestStoreOfHost(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -59,14 +60,14 @@ func TestStoreOfHost(t *testing.T) {
 	r := x.End(2 * time.Minute)
 	wantOneFile(b, r, 2)
 	if rest := number(received) - before; rest <= 0 || rest > storedBytes*9/10 {
-		t.Errorf("%d bytes came after the crash, want half of %d", rest, storedBytes)
+		t.Errorf("the host received %d bytes after the crash, want half of %d", rest, storedBytes)
 	}
 	b.Clean(r.Run)
 }
 
 func TestStoreOnSharedFileSystem(t *testing.T) {
 	if !e2e.Long() {
-		t.Skip("a cluster of its own: set ZORILLA_LONG")
+		t.Skip("needs its own cluster; set ZORILLA_LONG=1 to run it")
 	}
 	spec := e2e.Tulip()
 	spec.Shared = "/shared"

@@ -19,8 +19,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestWANTwoClusters runs a job on two clusters far apart, whose inner hosts
-// reach nothing but their own head: files get there, outputs come home.
+// TestWANTwoClusters runs a job on two distant clusters whose inner hosts can reach only their own head
+// node. The inputs reach the workers, and the outputs are downloaded.
 func TestWANTwoClusters(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2})
@@ -54,11 +54,11 @@ func TestWANTwoClusters(t *testing.T) {
 		hosts[lines[0]] = true
 		got, err := os.ReadFile(filepath.Join(r.Out, record.WorkerName(rank), fmt.Sprintf("result-%d", rank)))
 		if err != nil || !bytes.Equal(got, append(data[:len(data):len(data)], data...)) {
-			t.Errorf("worker %d left %d bytes that are not its input twice, %v", rank, len(got), err)
+			t.Errorf("the result of worker %d has %d bytes, error %v; want two copies of the input", rank, len(got), err)
 		}
 	}
 	if !slices.ContainsFunc(r.Report.Files.Links, func(l record.LinkBytes) bool { return l.From != "" }) {
-		t.Errorf("no pilot has got files from another: %+v", r.Report.Files)
+		t.Errorf("no pilot received files from another pilot: %+v", r.Report.Files)
 	}
 	if len(hosts) != 4 {
 		t.Errorf("workers ran on %v, want the four inner hosts", hosts)
@@ -66,8 +66,8 @@ func TestWANTwoClusters(t *testing.T) {
 	b.Clean(r.Run)
 }
 
-// TestWANSiteAway cuts a site off for a moment, and then its lines are slow and
-// drop packets: the run bears it.
+// TestWANSiteAway disconnects a site briefly, and then makes its links slow and lossy. The run restarts no
+// worker and does not log in again.
 func TestWANSiteAway(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 1})
@@ -89,10 +89,10 @@ func TestWANSiteAway(t *testing.T) {
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := b.Logins(west.Head); n != before {
-		t.Errorf("%d logins, want the %d there were", n, before)
+		t.Errorf("got %d logins, want %d as before the outage", n, before)
 	}
 	b.Clean(x.Name)
 }

@@ -23,10 +23,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
-// TestWANSwarm sends files to three clusters, of which one meets the others only through home.
+// TestWANSwarm sends files to three clusters, one of which can reach the others only through the launcher.
 func TestWANSwarm(t *testing.T) {
 	if !e2e.Long() {
-		t.Skip("nine hosts: set ZORILLA_LONG")
+		t.Skip("needs nine hosts; set ZORILLA_LONG=1 to run it")
 	}
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2}, testbed.Place{Name: "apart", Inner: 2})
 	east, west, apart := w.Sites[0], w.Sites[1], w.Sites[2]
@@ -57,25 +57,27 @@ func TestWANSwarm(t *testing.T) {
 			into[l.To] = record.LinkBytes{Bytes: into[l.To].Bytes + l.Bytes, Copies: into[l.To].Copies + l.Copies}
 		}
 		if l.From != "" && (l.From == "apart") != (l.To == "apart") {
-			t.Errorf("files went from %s to %s, through home", l.From, l.To)
+			t.Errorf("files went from %s to %s, through the launcher", l.From, l.To)
 		}
 	}
 	for _, s := range w.Sites {
-		// On a busy machine some pieces are late, and come twice.
+		// On a busy machine some pieces are late and are sent twice.
 		if l := into[s.Name]; l.Copies < 0.99 || l.Copies > 1.7 || float64(l.Bytes) > 0.97*l.Copies*float64(r.Report.Files.Size) {
 			t.Errorf("site %s got %.2f copies in %d bytes, want one, compressed", s.Name, l.Copies, l.Bytes)
 		}
 	}
-	if receipt, err := os.ReadFile(filepath.Join(r.Out, "receipt.txt")); !strings.Contains(string(receipt), "- from home to apart: 1.") {
-		t.Errorf("the receipt does not tell of the link: %v\n%s", err, receipt)
+	files := e2e.Receipt(t, r).Files
+	if files == nil || !slices.ContainsFunc(files.Links, func(l record.LinkBytes) bool { return l.From == "" && l.To == "apart" && l.Copies >= 0.99 }) {
+		t.Errorf("the receipt has %+v, want a copy from the launcher to the site apart", files)
 	}
 	b.Clean(r.Run)
 }
 
-// TestWANSwarmOfManyPieces sends a set that is large enough for several importers, and for manifests from peers.
+// TestWANSwarmOfManyPieces sends a file set that is large enough to use several importers, and to fetch
+// manifests from peers.
 func TestWANSwarmOfManyPieces(t *testing.T) {
 	if !e2e.Long() {
-		t.Skip("270 MB to three hosts: set ZORILLA_LONG")
+		t.Skip("sends 270 MB to three hosts; set ZORILLA_LONG=1 to run it")
 	}
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 3})
 	for _, h := range w.Sites[0].Inner {
@@ -88,7 +90,7 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var data []byte // each chunk is another, and shrinks
+	var data []byte // all chunks differ, and all are compressible
 	for i := range 1030 {
 		data = append(data, bytes.Repeat(fmt.Appendf(nil, "%7d\n", i), 32<<10)...)
 	}
@@ -99,12 +101,13 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 		b.Cluster(w.Sites[0], "scratch = \"/tmp\"\n"), nil)
 	e2e.WantOK(t, r)
 	if l := r.Report.Files.Links[0]; l.From != "" || l.Copies > 1.05 {
-		t.Errorf("%+v, want one copy from home", r.Report.Files)
+		t.Errorf("got %+v, want one copy from the launcher", r.Report.Files)
 	}
 	b.Clean(r.Run)
 }
 
-// TestWANInputAtSite sends a directory of one site to itself, to another, and to this machine.
+// TestWANInputAtSite sends a directory that is at one site to workers at that site, at another site, and
+// on this machine.
 func TestWANInputAtSite(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 2})
@@ -126,7 +129,8 @@ func TestWANInputAtSite(t *testing.T) {
 		t.Errorf("%d bytes went from east to west, and the report has %+v", direct, r.Report.Files)
 	}
 
-	// Each task finds the link, whatever the one before has done to it, and a URL that only the site reaches.
+	// Each task finds the link to the input, even if the previous task removed it. It also gets an input
+	// from a URL that only the site can reach.
 	page, server := servedAt(t, east.Head)
 	r, _ = b.Run(workload.Job{App: b.Script("test -s in/data/x && rm in/data && grep -q inside page\n"), Inputs: append(job.Inputs, page), Sweep: &tasks.Sweep{Numbers: []int{1, 2}}}, sites, nil)
 	server.Close()
@@ -140,11 +144,11 @@ func TestWANInputAtSite(t *testing.T) {
 	b.Clean(r.Run)
 }
 
-// servedAt returns the input "page", from a web server that one host alone can reach.
+// servedAt returns the input "page", whose URL only the given host can reach.
 func servedAt(t *testing.T, h *testbed.Host) (workload.Input, *http.Server) {
 	text := "inside " + rand.Text()
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
-	t.Cleanup(func() { // it is in the user's cache
+	t.Cleanup(func() { // remove the download from the user's cache
 		file, _ := packages.Download(context.WithoutCancel(t.Context()), "", "", sum, nil, func() {})
 		os.Remove(file)
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestHiccup is a network that is away for a moment: connections bear it.
+// TestHiccup disconnects a host for three seconds. The connections survive.
 func TestHiccup(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := startTwo(b, farm, e2e.Counting, nil)
@@ -29,10 +29,10 @@ func TestHiccup(t *testing.T) {
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := b.Logins(farm.Plain); n != before {
-		t.Errorf("%d logins, want the %d there were", n, before)
+		t.Errorf("got %d logins, want %d as before the outage", n, before)
 	}
 	b.Clean(x.Name)
 }
@@ -53,16 +53,16 @@ func TestCutWithinLease(t *testing.T) {
 	restore(b, farm.Plain, farm.Bastion)
 	at = time.Now()
 	x.Beyond(3, at, 30*time.Second)
-	t.Logf("output comes again %v after the network", time.Since(at))
+	t.Logf("output resumed %v after the network was restored", time.Since(at))
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 3)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none: no worker was lost", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := b.Logins(farm.Plain); n <= before {
-		t.Errorf("%d logins, want more than the %d before the cut", n, before)
+		t.Errorf("got %d logins, want more than the %d before the outage", n, before)
 	}
 	b.Clean(x.Name)
 }
@@ -79,22 +79,22 @@ func TestCutBeyondLease(t *testing.T) {
 	cut(b, victim)
 	_, lost := x.Worker(0, 1, record.WorkerLost, 3*lease)
 	again, replaced := x.Worker(0, 2, record.WorkerRunning, 10*time.Second)
-	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), replaced.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(at), replaced.Sub(lost))
 	if again.Host == first.Host {
-		t.Errorf("replaced on %s, which is cut off", again.Host)
+		t.Errorf("the worker restarted on %s, which is disconnected", again.Host)
 	}
 	leftAlone(b, victim, 2*lease)
-	t.Logf("the host is clean %v after the cut", time.Since(at))
+	t.Logf("the host is clean %v after the disconnection", time.Since(at))
 	b.OpenGates(slices.DeleteFunc(farm.Hosts(), func(h *testbed.Host) bool { return h == victim })...)
 	done, _ := x.Worker(0, 2, record.WorkerDone, 10*time.Second)
 	over := time.Now()
 	r := x.End(30 * time.Second)
-	t.Logf("ended %v after worker %d", time.Since(over), done.Rank)
+	t.Logf("the run ended %v after worker %d", time.Since(over), done.Rank)
 	if r.Outcome != record.OutcomeOK || r.Exit != 0 {
 		t.Errorf("outcome %q, exit %d, error %v; want ok", r.Outcome, r.Exit, r.Err)
 	}
 	if bound := load.Stretch(12 * time.Second); time.Since(over) > bound {
-		t.Errorf("the end took %v, want within %v", time.Since(over), bound)
+		t.Errorf("the run took %v to end, want at most %v", time.Since(over), bound)
 	}
 	wantUnclean(b, x, r, victim.Name)
 	gcFinds(b, r.Run, victim.Name)
@@ -110,12 +110,12 @@ func TestCutNoRoom(t *testing.T) {
 	at := time.Now()
 	cut(b, farm.Plain)
 	r := x.End(time.Minute)
-	t.Logf("ended %v after the cut: %v", time.Since(at), r.Err)
+	t.Logf("the run ended %v after the disconnection: %v", time.Since(at), r.Err)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || r.Err == nil {
-		t.Errorf("outcome %q, exit %d, error %v; want sites, 3 and a reason", r.Outcome, r.Exit, r.Err)
+		t.Errorf("outcome %q, exit %d, error %v; want sites, 3 and an error", r.Outcome, r.Exit, r.Err)
 	}
 	if bound := load.Stretch(40 * time.Second); time.Since(at) > bound {
-		t.Errorf("ended %v after the cut, want within %v", time.Since(at), bound)
+		t.Errorf("the run ended %v after the disconnection, want at most %v", time.Since(at), bound)
 	}
 	wantUnclean(b, x, r, "plain")
 	leftAlone(b, farm.Plain, 2*lease)
@@ -124,7 +124,7 @@ func TestCutNoRoom(t *testing.T) {
 	b.Clean(x.Name)
 }
 
-// TestInnerHostDies loses power at a host behind another one: its hub notices.
+// TestInnerHostDies powers off a host behind a bastion. The hub on the bastion detects the loss.
 func TestInnerHostDies(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 2\n", b.URL(farm.Bastion))
@@ -138,14 +138,14 @@ func TestInnerHostDies(t *testing.T) {
 	}
 	_, lost := x.Worker(0, 1, record.WorkerLost, 60*time.Second)
 	again, replaced := x.Worker(0, 2, record.WorkerRunning, 10*time.Second)
-	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(at), again.Host, replaced.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted on %s after another %v", lost.Sub(at), again.Host, replaced.Sub(lost))
 	if bound := load.Stretch(35 * time.Second); lost.Sub(at) > bound {
-		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
+		t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(at), bound)
 	}
 	b.OpenGates(farm.Bastion, b.Host(again.Host))
 	over := time.Now()
 	r := x.End(30 * time.Second)
-	t.Logf("ended after another %v", time.Since(over))
+	t.Logf("the run ended after another %v", time.Since(over))
 	if r.Outcome != record.OutcomeOK || r.Exit != 0 {
 		t.Errorf("outcome %q, exit %d, error %v; want ok", r.Outcome, r.Exit, r.Err)
 	}

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -21,10 +23,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// cutEnv says how long [TestDetached] keeps the network cut.
+// cutEnv is the environment variable that sets the length of the outage in [TestDetached].
 const cutEnv = "ZORILLA_CUT"
 
-// guarded is a bench with a host called "head", which wants a code besides a key.
+// guarded returns a Bench and a host named "head" whose logins need a code in addition to a key.
 func guarded(t *testing.T, f testbed.Factor) (*e2e.Bench, *testbed.Host) {
 	t.Helper()
 	testbed.Require(t)
@@ -34,7 +36,7 @@ func guarded(t *testing.T, f testbed.Factor) (*e2e.Bench, *testbed.Host) {
 	return e2e.NewBenchIn(t, net.Net), net.Host("head")
 }
 
-// attachTo logs in again as zorilla attach does.
+// attachTo logs in again, like zorilla attach.
 func attachTo(b *e2e.Bench, x *e2e.Live, u *e2e.Typist) error {
 	return attachFor(b, b.T.Context(), x, u)
 }
@@ -52,20 +54,20 @@ func attachFor(b *e2e.Bench, ctx context.Context, x *e2e.Live, u *e2e.Typist) er
 	return launcher.Redial(ctx, u.Ask)
 }
 
-// detach cuts the head off the network until its site is detached.
+// detach disconnects the head node from the network, and waits until its site is detached.
 func detach(b *e2e.Bench, x *e2e.Live, h *testbed.Host) {
 	b.T.Helper()
 	cut(b, h)
-	s := x.Await("site head: detached, with the cure", time.Minute, func(e record.Event) bool {
+	s := x.Await("the site head to be detached, with a hint to run zorilla attach", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Site == "head" && s.State == record.SiteDetached && strings.Contains(s.Error, "zorilla attach "+x.Name)
 	}).Data.(record.SiteChanged)
 	b.T.Logf("site head: detached: %s", s.Error)
 }
 
-// TestDetached cuts the network to a host whose login takes a code, for ten minutes
-// with ZORILLA_CUT=10m. The job there finishes meanwhile. Nobody is asked and nothing
-// is dialled until somebody attaches, who types one code; then all output comes home.
+// TestDetached disconnects a host whose login needs a code; ZORILLA_CUT=10m makes the outage last ten
+// minutes. The job there finishes meanwhile. The launcher neither prompts nor connects until the user
+// attaches and types one code. Then all output is downloaded.
 func TestDetached(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{})
 	length := 3 * time.Second
@@ -85,42 +87,42 @@ func TestDetached(t *testing.T) {
 	b.WantLogins(h, 1, 1)
 	cut := time.Now()
 	detach(b, x, h)
-	b.OpenGates(h) // the workers end while nobody can reach them
+	b.OpenGates(h) // the workers finish while the host is unreachable
 	early := &e2e.Typist{Code: "123456"}
 	impatience, enough := context.WithTimeout(t.Context(), time.Second)
 	defer enough()
 	if err := attachFor(b, impatience, x, early); !errors.Is(err, context.DeadlineExceeded) || len(early.Questions()) != 0 {
-		t.Errorf("attached to a host that is cut off: %v, asked %q", err, early.Questions())
+		t.Errorf("attach to a disconnected host: error %v, prompts %q; want a timeout and no prompt", err, early.Questions())
 	}
 	<-time.After(time.Until(cut.Add(length)))
 	restore(b, h)
-	<-time.After(3 * time.Second) // time enough to dial silently
+	<-time.After(3 * time.Second) // long enough for an unwanted automatic login
 	b.WantLogins(h, 1, 1)
 	if n := len(u.Questions()); n != 1 {
-		t.Errorf("asked %q before anybody attached, want one question", u.Questions())
+		t.Errorf("got the prompts %q before the attach, want one", u.Questions())
 	}
 
-	t.Logf("cut for %v", time.Since(cut))
+	t.Logf("the outage lasted %v", time.Since(cut))
 	at := &e2e.Typist{Code: "123456"}
 	began := time.Now()
 	if err := attachTo(b, x, at); err != nil {
 		t.Fatalf("attach: %v", err)
 	}
 	r := x.End(30 * time.Second)
-	t.Logf("over %v after attach", time.Since(began))
+	t.Logf("the run ended %v after the attach", time.Since(began))
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if len(u.Questions()) != 1 || len(at.Questions()) != 1 || !strings.Contains(at.Questions()[0], "head: (alice@") {
-		t.Errorf("asked %q at first and %q at the attach, want one question each", u.Questions(), at.Questions())
+		t.Errorf("got the prompts %q at the start and %q at the attach, want one each", u.Questions(), at.Questions())
 	}
 	b.WantLogins(h, 2, 2)
 	b.Clean(x.Name)
 }
 
-// cutWay ends the logins to a host and lets no others in; its other connections stay.
+// cutWay ends the SSH logins to a host and blocks new ones. The host's other connections continue to work.
 func cutWay(b *e2e.Bench, h *testbed.Host) {
 	b.T.Helper()
 	e2e.OnHost(b.T, h, `nft add table inet cut && nft 'add chain inet cut in { type filter hook input priority 0; }' && nft add rule inet cut in tcp dport 22 drop`)
@@ -132,8 +134,8 @@ func restoreWay(b *e2e.Bench, h *testbed.Host) {
 	e2e.OnHost(b.T, h, "nft delete table inet cut")
 }
 
-// TestDetachedCluster loses the login to a cluster with a queueing system. Nobody asks
-// its scheduler meanwhile; the jobs in its queue are not given up.
+// TestDetachedCluster breaks the login to a cluster with a batch scheduler. The launcher does not poll the
+// scheduler meanwhile, and does not give up the jobs in its queue.
 func TestDetachedCluster(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -152,7 +154,7 @@ func TestDetachedCluster(t *testing.T) {
 	cutWay(b, c.Head)
 	x.Site("tulip", record.SiteDetached, time.Minute)
 	b.OpenGates()
-	<-time.After(4 * time.Second) // the workers end while nobody can reach them; some polls would come
+	<-time.After(4 * time.Second) // the workers finish while the cluster is unreachable, and several polls are due
 	restoreWay(b, c.Head)
 	b.WantLogins(c.Head, 1, 1)
 	at := time.Now()
@@ -160,11 +162,11 @@ func TestDetachedCluster(t *testing.T) {
 		t.Fatalf("attach: %v", err)
 	}
 	r := x.End(time.Minute)
-	t.Logf("over %v after attach", time.Since(at))
+	t.Logf("the run ended %v after the attach", time.Since(at))
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	b.WantLogins(c.Head, 2, 2)
 	b.CloseGates()
@@ -172,9 +174,9 @@ func TestDetachedCluster(t *testing.T) {
 	e2e.NothingHere(t, r.Run)
 }
 
-// TestDetachedHeadDies kills the hub on the head of a cluster that is detached: the way
-// to it is cut, the network behind it is not. The pilots behind work on, whoever attaches
-// gets another hub, and they find it.
+// TestDetachedHeadDies kills the hub on the head node of a detached cluster. The login is broken, but the
+// cluster's own network works. The pilots continue to work. An attach starts a new hub, and the pilots
+// find it.
 func TestDetachedHeadDies(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -194,10 +196,10 @@ func TestDetachedHeadDies(t *testing.T) {
 	cutWay(b, head)
 	x.Site("head", record.SiteDetached, time.Minute)
 	b.Exec(head, append([]string{"kill", "-KILL"}, b.Agents(head, x.Name, "hub")...)...)
-	<-time.After(5 * time.Second) // the pilots miss it
+	<-time.After(5 * time.Second) // the pilots notice that the hub is gone
 	for _, h := range []*testbed.Host{farm.Inner1, farm.Inner2} {
 		if len(b.Agents(h, x.Name, "pilot")) == 0 {
-			t.Errorf("no pilot works on at %s", h.Name)
+			t.Errorf("the pilot on %s has exited", h.Name)
 		}
 	}
 	restoreWay(b, head)
@@ -206,23 +208,23 @@ func TestDetachedHeadDies(t *testing.T) {
 		t.Fatalf("attach: %v", err)
 	}
 	x.Beyond(2, at, 60*time.Second)
-	t.Logf("output comes again %v after attach", time.Since(at))
+	t.Logf("output resumed %v after the attach", time.Since(at))
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := len(u.Questions()); n != 2 {
-		t.Errorf("asked %q, want one question at the start and one at the attach", u.Questions())
+		t.Errorf("got the prompts %q, want one at the start and one at the attach", u.Questions())
 	}
 	b.WantLogins(head, 2, 2)
 	b.Clean(x.Name)
 }
 
-// TestDetachedAtTheEnd ends a run whose site is detached. It names what brings order
-// there, which asks for one code, however many hosts the site has.
+// TestDetachedAtTheEnd ends a run whose site is detached. The run names the gc command that cleans up the
+// site. That command prompts for one code, regardless of the number of hosts.
 func TestDetachedAtTheEnd(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -248,36 +250,38 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	}
 	wantUnclean(b, x, r, "head")
 	if n := len(u.Questions()); n != 1 {
-		t.Errorf("asked %q, want no question at the end", u.Questions())
+		t.Errorf("got the prompts %q, want none at the end of the run", u.Questions())
 	}
 	restoreWay(b, head)
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
 	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{r.Run}, State: o.State, Access: sites.Access{Backends: o.Backends, Dial: o.Dial, Home: o.Home, Ask: u.Ask}})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 {
-		t.Errorf("gc: %+v, %v", report, err)
+		t.Errorf("gc returned %+v, error %v; want no leftovers", report, err)
 	}
 	if n := len(u.Questions()); n != 2 {
-		t.Errorf("asked %q, want one question of gc", u.Questions())
+		t.Errorf("got the prompts %q, want one more from gc", u.Questions())
 	}
 	b.WantLogins(head, 2, 2)
 	b.Clean(x.Name)
 }
 
-// TestFactorRefused is what can go wrong with a code.
+// TestFactorRefused checks the errors of a login whose code is wrong or cannot be entered.
 func TestFactorRefused(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{})
+	errNoTerminal := errors.New("the test has no terminal")
 	for name, c := range map[string]struct {
-		u     *e2e.Typist
-		asked int
-		says  []string
+		u        *e2e.Typist
+		asked    int
+		cause    error
+		mentions []string
 	}{
-		"wrong":          {&e2e.Typist{Code: "0"}, 6, []string{"permission denied: 6 answers were not accepted", "some servers lock an account"}},
-		"no terminal":    {&e2e.Typist{Err: errors.New("there is no terminal to ask on")}, 1, []string{"there is no terminal to ask on", "openssh://", "ControlMaster", "type the command in a terminal"}},
-		"nobody answers": {&e2e.Typist{}, 0, []string{"nobody answered within 2s", "start again"}},
+		"wrong":       {&e2e.Typist{Code: "0"}, 6, nil, []string{h.User, " 6 "}},
+		"no terminal": {&e2e.Typist{Err: errNoTerminal}, 1, errNoTerminal, []string{errNoTerminal.Error(), "openssh://", "ControlMaster"}},
+		"no answer":   {&e2e.Typist{}, 0, gat.ErrUnanswered, []string{" 2s"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBenchIn(t, b.Net)
-			b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Says: c.says, Change: func(o *runner.Config) {
+			b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Cause: c.cause, Says: c.mentions, Change: func(o *runner.Config) {
 				o.Ask = c.u.Ask
 				if c.asked == 0 {
 					o.AskTimeout = 2 * time.Second
@@ -288,28 +292,28 @@ func TestFactorRefused(t *testing.T) {
 				}
 			}})
 			if n := len(c.u.Questions()); n != c.asked {
-				t.Errorf("asked %q, want %d questions", c.u.Questions(), c.asked)
+				t.Errorf("got the prompts %q, want %d", c.u.Questions(), c.asked)
 			}
 			h.NoLeftovers(t)
 		})
 	}
-	t.Run("nobody is there", func(t *testing.T) {
+	t.Run("no way to prompt", func(t *testing.T) {
 		b := e2e.NewBenchIn(t, b.Net)
-		b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Says: []string{"nobody can be asked", "openssh://"}})
+		b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Says: []string{h.User, "openssh://", "ControlMaster"}})
 	})
 }
 
 func TestFactorExpired(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{Expired: true})
 	u := &e2e.Typist{Code: "123456"}
-	b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Says: []string{"the password has expired: the server asks for a new one", "log in with ssh in a terminal"},
+	b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Says: []string{h.User, shell.HintExpired},
 		Change: func(o *runner.Config) { o.Ask = u.Ask }})
 	if n := len(u.Questions()); n != 1 {
-		t.Errorf("asked %q, want the code only", u.Questions())
+		t.Errorf("got the prompts %q, want only the one for the code", u.Questions())
 	}
 }
 
-// TestUnansweredHoldsNobodyUp: while a question waits, other sites work and the job ends.
+// While a prompt waits for an answer, the other sites work and the job finishes.
 func TestUnansweredHoldsNobodyUp(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{})
 	var mu sync.Mutex
@@ -328,19 +332,19 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 		})
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "plain\n" {
-		t.Errorf("ran on %q, want plain", got)
+		t.Errorf("the worker ran on %q, want plain", got)
 	}
 	if d := time.Since(began); d > load.Stretch(30*time.Second) {
 		t.Errorf("the run took %v", d)
 	}
 	if len(withdrawn) != 1 {
-		t.Errorf("%d questions were withdrawn at the end, want one", len(withdrawn))
+		t.Errorf("%d prompts were cancelled at the end of the run, want 1", len(withdrawn))
 	}
 	b.WantLogins(h, 0, 0)
 	b.Net.NoLeftovers(t)
 }
 
-// TestInterruptedQuestion ends a run, as Ctrl-C does, while it asks.
+// TestInterruptedQuestion interrupts a run during a prompt, like Ctrl-C.
 func TestInterruptedQuestion(t *testing.T) {
 	b, h := guarded(t, testbed.Factor{})
 	asked, withdrawn := make(chan struct{}), make(chan struct{})
@@ -358,7 +362,7 @@ func TestInterruptedQuestion(t *testing.T) {
 	close(x.Graceful)
 	r := x.End(20 * time.Second)
 	<-withdrawn
-	t.Logf("over %v after the interrupt", time.Since(at))
+	t.Logf("the run ended %v after the interrupt", time.Since(at))
 	if r.Outcome != record.OutcomeInterrupted || r.Exit != record.ExitInterrupted {
 		t.Errorf("outcome %q, exit %d, error %v; want interrupted", r.Outcome, r.Exit, r.Err)
 	}

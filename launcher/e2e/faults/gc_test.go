@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// died leaves the ledger of a launcher that died while it made something at a site.
+// died writes the ledger of a launcher that was killed while it created resources at a site.
 func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
 	b.T.Helper()
 	state, err := record.OpenState(filepath.Join(b.Dir, "state"))
@@ -39,8 +39,8 @@ func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
 	}
 }
 
-// TestEndsWhileComingUp ends runs while another site is still coming up: what it has
-// got by then goes too.
+// TestEndsWhileComingUp lets runs finish while another site is still starting. Whatever the run has
+// created at that site is removed too.
 func TestEndsWhileComingUp(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -53,7 +53,7 @@ func TestEndsWhileComingUp(t *testing.T) {
 			e2e.WantOK(t, r)
 			b.NothingHere(r.Run)
 			if r.Report.Wall > load.Stretch(10*time.Second).Seconds() {
-				t.Errorf("%q at the state %s: the run took %.1f s", site, state, r.Report.Wall)
+				t.Errorf("site keys %q, state %s: the run took %.1f s, want at most 10", site, state, r.Report.Wall)
 			}
 			e2e.OnHost(t, farm.Bastion, "rm -rf /tmp/zorilla-*/pilot-* /tmp/zorilla-*/files && rmdir /tmp/zorilla-* 2>/dev/null; true")
 		}
@@ -61,29 +61,29 @@ func TestEndsWhileComingUp(t *testing.T) {
 	}
 }
 
-// TestGCOfTheUnknown cleans up after launchers that died before they wrote down
-// where their things are.
+// TestGCOfTheUnknown cleans up after launchers that were killed before they recorded the paths of their
+// resources.
 func TestGCOfTheUnknown(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	const run = "abcd2345"
-	// session makes a session's directory below "$1" with a file that was
-	// being uploaded, and an agent in it.
+	// session is a script that creates a session directory below "$1", with a partly uploaded file and a
+	// running agent.
 	const session = `umask 077; cd "$1" && mkdir -p zorilla-$(id -u)/s-` + run + ` && cd zorilla-$(id -u)/s-` + run + ` && echo half >.new.1 || exit 1
 sleep 1000 </dev/null >/dev/null 2>&1 &
 read -r stat </proc/$!/stat; set -- ${stat##*) }; echo ${20} >agent-$!`
 	for name, c := range map[string]struct {
 		host    *testbed.Host
 		inner   string
-		scratch string // as the sites file says
-		in      string // where the session is; empty means that nothing was made
+		scratch string // the key scratch of the site
+		in      string // the directory that contains the session; empty if nothing was created
 	}{
-		"nothing was made":     {farm.Plain, "", "", ""},
-		"in the first place":   {farm.Plain, "", "", "/tmp"},
-		"not in the first":     {farm.Plain, "", "", "/var/tmp"},
-		"at home":              {farm.Plain, "", "", "/home/alice"},
-		"in scratch of a name": {farm.Plain, "", `/home/alice/my 'own' $x`, `/home/alice/my 'own' $x`},
-		"behind a bastion":     {farm.Inner1, farm.Inner1.Addr, "", "/dev/shm"},
+		"nothing was created":      {farm.Plain, "", "", ""},
+		"first default directory":  {farm.Plain, "", "", "/tmp"},
+		"second default directory": {farm.Plain, "", "", "/var/tmp"},
+		"home directory":           {farm.Plain, "", "", "/home/alice"},
+		"configured scratch":       {farm.Plain, "", `/home/alice/my 'own' $x`, `/home/alice/my 'own' $x`},
+		"behind a bastion":         {farm.Inner1, farm.Inner1.Addr, "", "/dev/shm"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
@@ -97,13 +97,13 @@ read -r stat </proc/$!/stat; set -- ${stat##*) }; echo ${20} >agent-$!`
 			if c.in != "" {
 				e2e.OnHostAs(t, c.host, "alice", session, c.in)
 				if left, err := c.host.Leftovers(t.Context()); err != nil || len(left) == 0 {
-					t.Fatalf("the session cannot be seen: %v", err)
+					t.Fatalf("the testbed does not detect the session: %v", err)
 				}
 			}
 			died(b, run, url, c.scratch, c.inner, record.KindHub)
 			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state"), Access: b.Access()})
 			if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 2 {
-				t.Errorf("gc gives %+v, %v; want two things removed and none left", report, err)
+				t.Errorf("gc returned %+v, error %v; want two resources removed and no leftovers", report, err)
 			}
 			if c.scratch != "" {
 				e2e.OnHostAs(t, c.host, "alice", `rmdir "$1"`, c.scratch)

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// ownFarm gives a test hosts that it may damage, and a user of them.
+// ownFarm returns a farm that the test may damage, and a Bench on its client.
 func ownFarm(t *testing.T) (*testbed.Farm, *e2e.Bench) {
 	t.Helper()
 	testbed.Require(t)
@@ -24,7 +24,7 @@ func ownFarm(t *testing.T) (*testbed.Farm, *e2e.Bench) {
 	return farm, e2e.NewBench(t, farm)
 }
 
-// startTwo runs two workers of a script on the site "plain", and waits until both run.
+// startTwo starts two workers of a script at the site "plain", and waits until both are running.
 func startTwo(b *e2e.Bench, farm *testbed.Farm, script string, change func(*runner.Config)) *e2e.Live {
 	b.T.Helper()
 	x := b.Start(workload.Job{App: b.Script(script), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain)), change)
@@ -32,11 +32,11 @@ func startTwo(b *e2e.Bench, farm *testbed.Farm, script string, change func(*runn
 	return x
 }
 
-// kill ends processes of a host for good, as somebody else would.
+// kill sends SIGKILL to processes on a host.
 func kill(b *e2e.Bench, h *testbed.Host, pids ...string) {
 	b.T.Helper()
 	if len(pids) == 0 {
-		b.T.Fatalf("%s: nothing to kill", h.Name)
+		b.T.Fatalf("%s: no process to kill", h.Name)
 	}
 	b.Exec(h, append([]string{"kill", "-9"}, pids...)...)
 }
@@ -45,7 +45,7 @@ func kill(b *e2e.Bench, h *testbed.Host, pids ...string) {
 func eventuallyUp(x *e2e.Live, n int) {
 	x.B.T.Helper()
 	up := make(map[string]bool)
-	x.Await(fmt.Sprintf("%d pilots up", n), time.Minute, func(e record.Event) bool {
+	x.Await(fmt.Sprintf("%d pilots", n), time.Minute, func(e record.Event) bool {
 		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot {
 			if p.State == record.PilotUp {
 				up[p.Node] = true
@@ -57,8 +57,8 @@ func eventuallyUp(x *e2e.Live, n int) {
 	})
 }
 
-// cut takes hosts off the network and ends the connections that they serve, so that
-// these do not go on when the network is back.
+// cut disconnects hosts from the network. It also ends their SSH connections, so that these do not resume
+// when the network is restored.
 func cut(b *e2e.Bench, hosts ...*testbed.Host) {
 	b.T.Helper()
 	for _, h := range hosts {
@@ -78,13 +78,13 @@ func restore(b *e2e.Bench, hosts ...*testbed.Host) {
 	}
 }
 
-// leftAlone waits until nothing of a session is left on a host that nobody can reach.
+// leftAlone waits until an unreachable host has removed everything of a session by itself.
 func leftAlone(b *e2e.Bench, h *testbed.Host, within time.Duration) {
 	b.T.Helper()
 	var left []string
 	defer func() {
 		if b.T.Failed() {
-			b.T.Logf("left on %s: %q", h.Name, left)
+			b.T.Logf("leftovers on %s: %q", h.Name, left)
 		}
 	}()
 	e2e.Eventually(b.T, h.Name+" is clean", within, func() bool {
@@ -96,15 +96,15 @@ func leftAlone(b *e2e.Bench, h *testbed.Host, within time.Duration) {
 	})
 }
 
-// wantUnclean checks that a run names the site it could not clean, and the way to finish.
+// wantUnclean checks that a run reports the site that it could not clean, and the gc command to run later.
 func wantUnclean(b *e2e.Bench, x *e2e.Live, r runner.Result, site string) {
 	b.T.Helper()
 	if len(r.Report.Leftovers) == 0 {
-		b.T.Errorf("nothing is reported as left, though %s could not be reached", site)
+		b.T.Errorf("the run reports no leftovers, although %s was unreachable", site)
 	}
 	for _, l := range r.Report.Leftovers {
 		if l.Site != site {
-			b.T.Errorf("%+v is reported as left, though only %s could not be reached", l, site)
+			b.T.Errorf("the run reports the leftover %+v, although only %s was unreachable", l, site)
 		}
 	}
 	n := x.Count(func(e record.Event) bool {
@@ -112,7 +112,7 @@ func wantUnclean(b *e2e.Bench, x *e2e.Live, r runner.Result, site string) {
 		return ok && w.Site == site && strings.Contains(w.Text, "zorilla gc "+r.Run)
 	})
 	if n != 1 {
-		b.T.Errorf("%d warnings name zorilla gc %s, want one", n, r.Run)
+		b.T.Errorf("got %d warnings that mention zorilla gc %s, want 1", n, r.Run)
 	}
 }
 
@@ -128,24 +128,24 @@ func gc(b *e2e.Bench, run string) cleanup.RunReport {
 	return report.Runs[0]
 }
 
-// gcFinds checks that gc names the site that it cannot reach, with a reason.
+// gcFinds checks that gc reports leftovers only at the unreachable site, each with a reason.
 func gcFinds(b *e2e.Bench, run, site string) {
 	b.T.Helper()
 	report := gc(b, run)
 	if len(report.Left) == 0 {
-		b.T.Errorf("gc leaves nothing, though %s cannot be reached", site)
+		b.T.Errorf("gc reports no leftovers, although %s is unreachable", site)
 	}
 	for _, l := range report.Left {
 		if l.Site != site || l.Reason == "" {
-			b.T.Errorf("gc leaves %+v, want something of %s, with a reason", l, site)
+			b.T.Errorf("gc reports the leftover %+v, want one at %s with a reason", l, site)
 		}
 	}
 }
 
-// gcFinishes checks that gc leaves nothing.
+// gcFinishes checks that gc removes everything.
 func gcFinishes(b *e2e.Bench, run string) {
 	b.T.Helper()
 	if report := gc(b, run); len(report.Left) > 0 {
-		b.T.Errorf("gc leaves %+v", report.Left)
+		b.T.Errorf("gc reports the leftovers %+v, want none", report.Left)
 	}
 }

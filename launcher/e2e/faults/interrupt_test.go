@@ -17,10 +17,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// polite is a worker that says good-bye when it is asked to end.
+// polite is a worker script that prints a line, writes a file and exits when it gets SIGTERM.
 const polite = "trap 'echo bye; echo last words $ZORILLA_RANK > words.txt; exit 0' TERM\necho hello\nwhile :; do sleep 0.05; done\n"
 
-// stubborn is a worker that does not end when it is asked to.
+// stubborn is a worker script that ignores SIGTERM, SIGINT and SIGHUP.
 const stubborn = "trap '' TERM INT HUP\necho hello\nwhile :; do sleep 0.05; done\n"
 
 func interruptSites(b *e2e.Bench) string {
@@ -33,7 +33,7 @@ func wantInterrupted(t *testing.T, r runner.Result, leftovers bool) {
 		t.Errorf("outcome %q, exit %d, error %v; want interrupted, 130", r.Outcome, r.Exit, r.Err)
 	}
 	if got := len(r.Report.Leftovers) > 0; got != leftovers {
-		t.Errorf("leftovers %+v", r.Report.Leftovers)
+		t.Errorf("got the leftovers %+v; want any: %v", r.Report.Leftovers, leftovers)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestInterruptedOnce(t *testing.T) {
 	at := time.Now()
 	close(x.Graceful)
 	r := x.End(30 * time.Second)
-	t.Logf("ended after %v", time.Since(at))
+	t.Logf("the run ended after %v", time.Since(at))
 	wantInterrupted(t, r, false)
 	for rank := range 3 {
 		if got := b.Stdout(r, rank); got != "hello\nbye\n" {
@@ -52,7 +52,7 @@ func TestInterruptedOnce(t *testing.T) {
 		}
 		got, err := os.ReadFile(filepath.Join(r.Out, record.WorkerName(rank), "words.txt"))
 		if want := fmt.Sprintf("last words %d\n", rank); err != nil || string(got) != want {
-			t.Errorf("rank %d left %q, error %v; want %q", rank, got, err, want)
+			t.Errorf("rank %d wrote %q, error %v; want %q", rank, got, err, want)
 		}
 	}
 	b.Clean(x.Name)
@@ -66,16 +66,16 @@ func TestInterruptedTwice(t *testing.T) {
 	close(x.Graceful)
 	close(x.Now)
 	r := x.End(30 * time.Second)
-	t.Logf("ended after %v", time.Since(at))
+	t.Logf("the run ended after %v", time.Since(at))
 	wantInterrupted(t, r, false)
 	if bound := load.Stretch(12 * time.Second); time.Since(at) > bound {
-		t.Errorf("ended after %v, want within %v", time.Since(at), bound)
+		t.Errorf("the run ended after %v, want at most %v", time.Since(at), bound)
 	}
 	b.Clean(x.Name)
 }
 
-// TestInterruptedCutOff ends a run while a site cannot be reached: the rest is cleaned, the
-// site is named, and nobody waits long.
+// TestInterruptedCutOff interrupts a run while a site is unreachable. The run cleans up the other sites,
+// reports the unreachable one, and ends soon.
 func TestInterruptedCutOff(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.Start(workload.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), e2e.Impatient(10*time.Second))
@@ -86,23 +86,23 @@ func TestInterruptedCutOff(t *testing.T) {
 	at := time.Now()
 	close(x.Now)
 	r := x.End(30 * time.Second)
-	t.Logf("ended after %v", time.Since(at))
+	t.Logf("the run ended after %v", time.Since(at))
 	wantInterrupted(t, r, true)
 	if bound := load.Stretch(13 * time.Second); time.Since(at) > bound {
-		t.Errorf("ended after %v, want within %v", time.Since(at), bound)
+		t.Errorf("the run ended after %v, want at most %v", time.Since(at), bound)
 	}
 	wantUnclean(b, x, r, "plain")
 	e2e.NothingHere(t, x.Name)
 	for _, h := range []*testbed.Host{farm.Bastion, farm.Inner1} {
 		h.NoLeftovers(t)
 	}
-	leftAlone(b, farm.Plain, 30*time.Second) // its lease ends
+	leftAlone(b, farm.Plain, 30*time.Second) // the host's lease expires
 	restore(b, farm.Plain)
 	gcFinishes(b, r.Run)
 	b.Clean(x.Name)
 }
 
-// TestCancelledEarly ends runs before their sites are up.
+// TestCancelledEarly cancels runs before their sites are up.
 func TestCancelledEarly(t *testing.T) {
 	farm, b := ownFarm(t)
 	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
@@ -111,15 +111,15 @@ func TestCancelledEarly(t *testing.T) {
 		at := time.Now()
 		close(x.Now)
 		r := x.End(30 * time.Second)
-		t.Logf("%s: ended after %v", state, time.Since(at))
+		t.Logf("%s: the run ended after %v", state, time.Since(at))
 		wantInterrupted(t, r, false)
 		e2e.NothingHere(t, x.Name)
 	}
 	farm.NoLeftovers(t)
 }
 
-// TestFenced stops a pilot, as a machine that sleeps would, until its worker was given to
-// another one: when it wakes up, what the old worker prints is refused and the worker ends.
+// TestFenced suspends a pilot, like a sleeping machine, until its worker has restarted on another pilot.
+// When the pilot continues, the old worker's output is rejected and the old worker is killed.
 func TestFenced(t *testing.T) {
 	farm, b := ownFarm(t)
 	body := "trap '' TERM\ni=0\nwhile [ ! -e " + e2e.Gate + " ]; do i=$((i+1)); echo attempt $ZORILLA_ATTEMPT pid $$ line $i; sleep 0.05; done\necho end\n"
@@ -128,7 +128,7 @@ func TestFenced(t *testing.T) {
 	eventuallyUp(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
-	pid := strings.Fields(string(x.Await("its first line", time.Minute, func(e record.Event) bool {
+	pid := strings.Fields(string(x.Await("the worker's first line of output", time.Minute, func(e record.Event) bool {
 		_, ok := e.Data.(record.OutputWritten)
 		return ok
 	}).Data.(record.OutputWritten).Data))[3]
@@ -137,12 +137,12 @@ func TestFenced(t *testing.T) {
 	b.Exec(victim, append([]string{"kill", "-STOP"}, agents...)...)
 	_, lost := x.Worker(0, 1, record.WorkerLost, 30*time.Second)
 	again, running := x.Worker(0, 2, record.WorkerRunning, 30*time.Second)
-	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(at), running.Sub(lost))
 	if again.Host == first.Host {
-		t.Fatalf("replaced on %s, whose pilot sleeps", again.Host)
+		t.Fatalf("the worker restarted on %s, whose pilot is suspended", again.Host)
 	}
 	if b.Exec(victim, "sh", "-c", "kill -0 "+pid+" && echo alive") != "alive" {
-		t.Errorf("the worker of the sleeping pilot is dead already: nothing is fenced")
+		t.Errorf("the worker of the suspended pilot has already exited, so the test cannot check fencing")
 	}
 	b.Exec(victim, append([]string{"kill", "-CONT"}, agents...)...)
 	e2e.Eventually(t, "the old worker is dead", time.Minute, func() bool {

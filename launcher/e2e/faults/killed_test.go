@@ -30,12 +30,12 @@ func TestPilotKilledSpareSlots(t *testing.T) {
 	kill(b, victim, b.Agents(victim, x.Name, "pilot")...)
 	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
 	again, at := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
-	t.Logf("loss seen after %v, replaced on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
 	if bound := load.Stretch(10 * time.Second); lost.Sub(killed) > bound {
-		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(killed), bound)
+		t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(killed), bound)
 	}
 	if bound := load.Stretch(2 * time.Second); at.Sub(lost) > bound {
-		t.Errorf("the worker was replaced after another %v, want within %v", at.Sub(lost), bound)
+		t.Errorf("the worker restarted after another %v, want at most %v", at.Sub(lost), bound)
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
@@ -54,7 +54,7 @@ func TestPilotKilledAlone(t *testing.T) {
 	t.Logf("workers dead after %v", time.Since(killed))
 	_, lost := x.Worker(1, 1, record.WorkerLost, 20*time.Second)
 	_, at := x.Worker(1, 2, record.WorkerRunning, 20*time.Second)
-	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(killed), at.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(killed), at.Sub(lost))
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
 	b.Clean(x.Name)
@@ -68,15 +68,15 @@ func TestGuardKilled(t *testing.T) {
 	for rank := range 2 {
 		_, lost := x.Worker(rank, 1, record.WorkerLost, 10*time.Second)
 		_, at := x.Worker(rank, 2, record.WorkerRunning, 10*time.Second)
-		t.Logf("rank %d: loss seen after %v, replaced after another %v", rank, lost.Sub(killed), at.Sub(lost))
+		t.Logf("rank %d: loss detected after %v, worker restarted after another %v", rank, lost.Sub(killed), at.Sub(lost))
 		if bound := load.Stretch(2 * time.Second); lost.Sub(killed) > bound {
-			t.Errorf("the loss was seen after %v, want within %v", lost.Sub(killed), bound)
+			t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(killed), bound)
 		}
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
 	if n := x.Again(); n != 2 {
-		t.Errorf("%d attempts beyond the first, want 2", n)
+		t.Errorf("got %d worker restarts, want 2", n)
 	}
 	b.Clean(x.Name)
 }
@@ -85,7 +85,7 @@ func TestWorkerKilled(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := startTwo(b, farm, e2e.Waiting, nil)
 	var pid string
-	e := x.Await("rank 1's line", time.Minute, func(e record.Event) bool {
+	e := x.Await("output of rank 1", time.Minute, func(e record.Event) bool {
 		o, ok := e.Data.(record.OutputWritten)
 		return ok && o.Rank == 1
 	})
@@ -104,7 +104,7 @@ func TestWorkerKilled(t *testing.T) {
 		t.Errorf("rank 0 printed %q", got)
 	}
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	b.Clean(x.Name)
 }
@@ -127,7 +127,7 @@ func TestHubKilled(t *testing.T) {
 	})
 	t.Logf("hubs up again after %v", e.Time.Sub(killed))
 	if bound := load.Stretch(10 * time.Second); e.Time.Sub(killed) > bound {
-		t.Errorf("hubs up again after %v, want within %v", e.Time.Sub(killed), bound)
+		t.Errorf("the hubs restarted after %v, want at most %v", e.Time.Sub(killed), bound)
 	}
 	x.Beyond(3, e.Time, 20*time.Second)
 	b.OpenGates()
@@ -135,31 +135,31 @@ func TestHubKilled(t *testing.T) {
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 3)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none: no worker was lost", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	b.Clean(x.Name)
 }
 
-// TestAllAgentsKilled ends everything of a host but the workers, at once: those that come
-// after sweep them.
+// TestAllAgentsKilled kills all processes of a session on a host at once, except the workers. The new
+// agents kill the old workers.
 func TestAllAgentsKilled(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := startTwo(b, farm, e2e.Waiting, nil)
 	workers := strings.Fields(b.Exec(farm.Plain, "pgrep", "-u", "alice", "-f", "app-"))
 	at := time.Now()
-	// Guards first: they leave by themselves when their pilot is gone.
+	// Kill the guards first, because they exit by themselves when their pilot is gone.
 	kill(b, farm.Plain, strings.Fields(b.Exec(farm.Plain, "sh", "-c", `pgrep -u alice -f "zorilla-pilot guard"; pgrep -u alice -f "zorilla-pilot agent"`))...)
 	_, running := x.Worker(1, 2, record.WorkerRunning, 40*time.Second)
 	t.Logf("replaced after %v", running.Sub(at))
 	if got := b.Exec(farm.Plain, "sh", "-c", "kill -0 "+strings.Join(workers, " ")+" 2>/dev/null && echo alive || :"); got != "" {
-		t.Errorf("workers of the killed pilot live when their successors start")
+		t.Errorf("the workers of the killed pilot are still running when their replacements start")
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
 	b.Clean(x.Name)
 }
 
-// TestPilotKilledNoHub ends a pilot that is called over the login.
+// TestPilotKilledNoHub kills a pilot that the launcher reaches through the login, without a hub.
 func TestPilotKilledNoHub(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\nhub = \"none\"\n", b.URL(farm.Plain)), nil)
@@ -168,16 +168,16 @@ func TestPilotKilledNoHub(t *testing.T) {
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
 	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
 	_, running := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
-	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(at), running.Sub(lost))
 	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
-		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
+		t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(at), bound)
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
 	b.Clean(x.Name)
 }
 
-// TestLocalPilotKilled ends the pilot of this machine.
+// TestLocalPilotKilled kills the pilot on this machine.
 func TestLocalPilotKilled(t *testing.T) {
 	_, b := ownFarm(t)
 	here := filepath.Join(b.Dir, "gate")
@@ -199,13 +199,13 @@ func TestLocalPilotKilled(t *testing.T) {
 		}
 	}
 	if killed != 1 {
-		t.Fatalf("%d pilots here, want one", killed)
+		t.Fatalf("found %d pilots on this machine, want 1", killed)
 	}
 	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
 	_, running := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
-	t.Logf("loss seen after %v, replaced after another %v", lost.Sub(at), running.Sub(lost))
+	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(at), running.Sub(lost))
 	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
-		t.Errorf("the loss was seen after %v, want within %v", lost.Sub(at), bound)
+		t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(at), bound)
 	}
 	if err := os.WriteFile(here, nil, 0o600); err != nil {
 		t.Fatal(err)

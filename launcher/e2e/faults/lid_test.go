@@ -16,28 +16,28 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestLidClosed stops the launcher and cuts the network, as a lid that is closed does. The pilot
-// that computes goes on until its worker has ended, for longer than the other one stays. When the
-// lid is opened the results come home, and nothing runs again.
+// TestLidClosed suspends the launcher and disconnects the network, like closing the lid of a laptop. The
+// idle pilot exits, but the busy pilot continues until its worker has finished. When the launcher
+// continues, it downloads the results, and no worker is restarted.
 func TestLidClosed(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.StartChild(e2e.Child{App: b.Script(e2e.Waiting + "echo $ZORILLA_ATTEMPT >result\n"), Workers: 1,
 		Sites: fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)), Lease: 5 * time.Minute, Patience: 5 * time.Second})
 	pilots := func() int { return len(b.Agents(farm.Plain, x.Session, "pilot")) }
-	e2e.Eventually(t, "two pilots are there", 20*time.Second, func() bool { return pilots() == 2 })
+	e2e.Eventually(t, "two pilots are running", 20*time.Second, func() bool { return pilots() == 2 })
 	if err := x.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Eventually(t, "the pilot without work has left", time.Minute, func() bool { return pilots() == 1 })
+	e2e.Eventually(t, "the idle pilot has exited", time.Minute, func() bool { return pilots() == 1 })
 	b.OpenGates(farm.Plain)
-	e2e.Eventually(t, "the worker has ended", 20*time.Second, func() bool {
+	e2e.Eventually(t, "the worker has exited", 20*time.Second, func() bool {
 		return strings.TrimSpace(e2e.OnHost(t, farm.Plain, "pgrep -u alice -f '[a]pp-' || :")) == ""
 	})
 	if n := pilots(); n != 1 {
-		t.Errorf("%d pilots have the results, want 1", n)
+		t.Errorf("%d pilots are running, want 1 that retains the results", n)
 	}
 	restore(b, farm.Plain)
 	if err := x.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
@@ -49,7 +49,7 @@ func TestLidClosed(t *testing.T) {
 	for name, want := range map[string]string{"stdout": "attempt 1 ", "result": "1\n"} {
 		data, err := os.ReadFile(filepath.Join(x.Out, "worker-0", name))
 		if err != nil || !strings.Contains(string(data), want) {
-			t.Errorf("%s is %q, %v, want %q in it", name, data, err, want)
+			t.Errorf("%s is %q, error %v; want it to contain %q", name, data, err, want)
 		}
 	}
 	if t.Failed() {
@@ -60,8 +60,8 @@ func TestLidClosed(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// TestShortLeaseOfSite: a site's lease is much shorter than the run's. Its worker runs for
-// longer than that, and is not ended while the launcher is there.
+// A site's lease is much shorter than the run's. A worker that runs for longer than the site's lease is
+// not stopped while the launcher is connected.
 func TestShortLeaseOfSite(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()

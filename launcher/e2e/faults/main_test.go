@@ -1,4 +1,5 @@
-// Faults under a run: what is killed, cut off, interrupted, wiped, and what is left then.
+// This suite injects faults into runs: killed processes, network outages, interrupts and deleted files. It
+// checks the recovery and the cleanup.
 package faults_test
 
 import (

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 )
 
-// orphan runs a launcher until all workers have printed something and kills it. It
-// returns the session's name and the time of the kill.
+// orphan starts a launcher, and kills it when all workers have printed something. It returns the session's
+// name and the time of the kill.
 func orphan(b *e2e.Bench, c e2e.Child) (session string, at time.Time) {
 	b.T.Helper()
 	x := b.StartChild(c)
@@ -21,18 +21,18 @@ func orphan(b *e2e.Bench, c e2e.Child) (session string, at time.Time) {
 	}
 	at = time.Now()
 	if err := x.Wait(10 * time.Second); err == nil {
-		b.T.Fatal("the launcher ended well though it was killed")
+		b.T.Fatal("the launcher exited with status 0 although it was killed")
 	}
 	return x.Session, at
 }
 
-// here and three kinds of hosts.
+// orphanSites returns a sites file with this machine and three kinds of host.
 func orphanSites(b *e2e.Bench) string {
 	return fmt.Sprintf("[defaults]\nslots = 1\n[site.here]\nurl = \"local:\"\n[site.plain]\nurl = %q\n[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\n[site.closed]\nurl = %q\nhosts = [\"inner3\"]\n",
 		b.URL(b.Farm.Plain), b.URL(b.Farm.Bastion), b.URL(b.Farm.NoForward))
 }
 
-// talking is a worker that never ends.
+// talking is a worker script that prints lines forever.
 const talking = "while :; do echo here; sleep 0.2; done\n"
 
 func TestLauncherKilled(t *testing.T) {
@@ -40,11 +40,11 @@ func TestLauncherKilled(t *testing.T) {
 	const lease = 6 * time.Second
 	session, at := orphan(b, e2e.Child{App: b.Script(talking), Workers: 4, Sites: orphanSites(b), Lease: lease})
 	e2e.Eventually(t, "the pilots on this machine are gone", time.Minute, func() bool { return len(e2e.ProcessesHere(session)) == 0 })
-	t.Logf("nothing runs here any more %v after the launcher's end", time.Since(at))
+	t.Logf("the last process on this machine exited %v after the launcher was killed", time.Since(at))
 	for _, h := range farm.Hosts() {
 		leftAlone(b, h, 3*lease)
 	}
-	t.Logf("all hosts are clean %v after the launcher's end", time.Since(at))
+	t.Logf("all hosts are clean %v after the launcher was killed", time.Since(at))
 	gcFinishes(b, session)
 	b.Clean(session)
 }
@@ -57,7 +57,7 @@ func TestLauncherKilledThenGC(t *testing.T) {
 	}
 	at := time.Now()
 	gcFinds(b, session, "plain")
-	t.Logf("gc took %v with one host cut off", time.Since(at))
+	t.Logf("gc took %v with one host disconnected", time.Since(at))
 	for _, h := range farm.Hosts() {
 		if h != farm.Plain {
 			h.NoLeftovers(t)
@@ -69,18 +69,18 @@ func TestLauncherKilledThenGC(t *testing.T) {
 	b.Clean(session)
 }
 
-// The files of a worker that ends after its launcher was killed are the only copy. They survive gc
-// until they are fetched.
+// If a worker finishes after its launcher was killed, the host has the only copy of its output files. Gc
+// does not remove them until they are fetched.
 func TestGCKeepsFinishedWorker(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n", b.URL(farm.Plain))
 	session, _ := orphan(b, e2e.Child{App: b.Script(e2e.Waiting + "echo trained >model\n"), Workers: 1, Sites: sites, Lease: 10 * time.Minute})
 	b.OpenGates(farm.Plain)
-	e2e.Eventually(t, "the worker has ended", time.Minute, func() bool {
+	e2e.Eventually(t, "the worker has finished", time.Minute, func() bool {
 		return e2e.OnHost(t, farm.Plain, "ls -d /tmp/zorilla-*/s-*/finished-* 2>/dev/null; true") != ""
 	})
 	if report := gc(b, session); len(report.Results) != 1 || report.Results[0].Action != cleanup.Keep || len(report.Removed)+len(report.Left) > 0 {
-		t.Fatalf("gc: %+v; want it to keep the results", report)
+		t.Fatalf("gc returned %+v, want it to retain the results", report)
 	}
 	o := b.Options(sites)
 	fetch := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Fetch }

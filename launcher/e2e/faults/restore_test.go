@@ -3,6 +3,7 @@ package faults_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,24 +15,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// reboot does to a host what a reboot does: nothing runs, and scratch is empty.
+// reboot simulates a reboot of a host: it kills the session's processes and empties the scratch directory.
 func reboot(b *e2e.Bench, h *testbed.Host) {
 	b.T.Helper()
-	// Some end by themselves when the first are gone.
+	// Some processes exit by themselves when the first ones are killed, so kill may fail.
 	b.Exec(h, "sh", "-c", `kill -KILL $(pgrep -u alice -f "zorilla-pilot (agent|guard)|app-") 2>/dev/null; rm -rf /tmp/zorilla-*`)
 }
 
-// warned waits for a warning.
-func warned(x *e2e.Live, text string, within time.Duration) string {
-	x.B.T.Helper()
-	return x.Await("a warning: "+text, within, func(e record.Event) bool {
-		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(w.Text, text)
-	}).Data.(record.Warned).Text
-}
-
-// TestScratchWiped has a head, with and without a hub, lose all that was put there: it is
-// prepared again, and the job goes on.
+// TestScratchWiped deletes all files of the session from a host, with and without a hub. The launcher
+// prepares the host again, and the job continues.
 func TestScratchWiped(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -46,7 +38,7 @@ func TestScratchWiped(t *testing.T) {
 			reboot(b, farm.Plain)
 			_, running := x.Worker(1, 2, record.WorkerRunning, time.Minute)
 			t.Logf("replaced after %v", running.Sub(at))
-			warned(x, "preparing it again", time.Second)
+			x.Await("a warning that the host is prepared again", time.Second, e2e.Warning(record.WarnHostReinstalled))
 			b.OpenGates()
 			b.WantFinished(x.End(30*time.Second), 2)
 			b.Clean(x.Name)
@@ -54,15 +46,19 @@ func TestScratchWiped(t *testing.T) {
 	}
 }
 
-// TestVerboseKeepsLog loses a pilot while the user wants to know more.
+// TestVerboseKeepsLog kills a pilot in a verbose run. The launcher saves the hub's log and reports its
+// path.
 func TestVerboseKeepsLog(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)),
 		func(o *runner.Config) { o.Verbose = true })
 	x.Running(1)
 	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
-	text := warned(x, "the log of the hub on plain is in ", 30*time.Second)
-	_, path, _ := strings.Cut(text, " is in ")
+	path := filepath.Join(b.Dir, "state", "runs", x.Name, "log-plain")
+	x.Await("a warning with the path of the log", 30*time.Second, func(e record.Event) bool {
+		w, ok := e.Data.(record.Warned)
+		return ok && strings.Contains(w.Text, path)
+	})
 	x.Worker(0, 2, record.WorkerRunning, 30*time.Second)
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 1)
@@ -72,7 +68,7 @@ func TestVerboseKeepsLog(t *testing.T) {
 	}
 	for _, want := range []string{"role=hub", "level=DEBUG"} {
 		if !strings.Contains(string(log), want) {
-			t.Errorf("the log that was kept has no %q:\n%s", want, log)
+			t.Errorf("the saved log does not contain %q:\n%s", want, log)
 		}
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || info.Size() > 64<<10 {
@@ -81,8 +77,8 @@ func TestVerboseKeepsLog(t *testing.T) {
 	b.Clean(x.Name)
 }
 
-// TestBrokenWhileComingUp breaks the login while the pilot is on its way to a host, or kills the
-// first agents there as they start: the run has the second chances that it has later on, too.
+// TestBrokenWhileComingUp breaks the login during the upload of the pilot, or kills the first agents while
+// they start. The run retries, as it does after such faults later on.
 func TestBrokenWhileComingUp(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()

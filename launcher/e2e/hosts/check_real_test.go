@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// look checks sites from the bench.
+// look checks the sites of a sites file, and returns the results by site name.
 func look(b *e2e.Bench, file string, probe bool) map[string]check.SiteCheck {
 	b.T.Helper()
 	o := check.Options{Access: b.Access()}
@@ -30,7 +30,7 @@ func look(b *e2e.Bench, file string, probe bool) map[string]check.SiteCheck {
 	return found
 }
 
-// Every kind of host is looked at, and nothing is left there.
+// The check works on every kind of host, and leaves nothing there.
 func TestCheckSSH(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
@@ -42,14 +42,14 @@ func TestCheckSSH(t *testing.T) {
 		}
 	}
 	if c := found["cluster"]; len(c.InnerHosts) != 2 || c.InnerHosts[0].Error != "" || c.InnerHosts[1].Scratch == "" {
-		t.Errorf("hosts behind: %+v", c.InnerHosts)
+		t.Errorf("inner hosts: %+v", c.InnerHosts)
 	}
-	if c := found["closed"]; len(c.InnerHosts) != 1 || c.InnerHosts[0].Error != "" || !strings.Contains(strings.Join(c.Notes, "\n"), "does not forward") {
-		t.Errorf("a server that does not forward: %+v", c)
+	if c := found["closed"]; len(c.InnerHosts) != 1 || c.InnerHosts[0].Error != "" || c.Forwarding != "no" {
+		t.Errorf("server without forwarding: %+v", c)
 	}
 	for name, want := range map[string][4]string{
-		"plain":  {"key ", "yes", "none", "tmpfs"}, // the farm leads nowhere
-		"closed": {"key ", "no", "none", "tmpfs"},
+		"plain":  {"id_ed25519", "yes", "none", "tmpfs"}, // the farm has no route to the outside
+		"closed": {"id_ed25519", "no", "none", "tmpfs"},
 		"here":   {"", "", found["here"].Outbound, found["here"].Kind},
 	} {
 		c := found[name]
@@ -57,13 +57,13 @@ func TestCheckSSH(t *testing.T) {
 			t.Errorf("site %s: by %q, forwarding %q, outbound %q, file system %q, clock off by %v s; want %q", name, c.By, c.Forwarding, c.Outbound, c.Kind, c.ClockOffset, want)
 		}
 	}
-	if c := found["gone"]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), "log in") {
-		t.Errorf("somebody unknown: %+v", c)
+	if c := found["gone"]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), "nobody") {
+		t.Errorf("site with an unknown user: %+v", c)
 	}
 	farm.NoLeftovers(t)
 }
 
-// Real queueing systems tell of their queues, and a probe of one of their nodes.
+// The check lists the queues of real schedulers, and a probe reports the properties of a compute node.
 func TestCheckClusters(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -95,11 +95,11 @@ shared = "/nosuch"
 				t.Fatalf("the cluster: %+v, %+v, %+v", good, good.Queue, good.Probe)
 			}
 			if p := good.Probe; p == nil || !strings.HasPrefix(p.Host, tt.spec.Name) || p.Host == c.Head.Name || p.Slots != 1 || p.Free == 0 || p.Link == "" || !p.Hub {
-				t.Errorf("the probe saw %+v", p)
+				t.Errorf("the probe reported %+v", p)
 			}
-			for name, want := range map[string]string{"typo": `there is no queue "nosuch"`, "lost": "/nosuch: no such directory"} {
+			for name, want := range map[string]string{"typo": `"nosuch"`, "lost": "/nosuch"} {
 				if c := found[name]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), want) {
-					t.Errorf("site %s: usable %v, wrong %q; want %q", name, c.Usable, c.Problems, want)
+					t.Errorf("site %s: usable %v, problems %q; want a problem that mentions %q", name, c.Usable, c.Problems, want)
 				}
 			}
 			for _, q := range good.Queue.Queues {
@@ -112,8 +112,8 @@ shared = "/nosuch"
 	}
 }
 
-// What administrators write is told, and keeps a site from being usable when it denies;
-// a server that allows one session at a time is looked at as well as others.
+// The check reports a host's policy, and a policy that denies access makes the site unusable. The check
+// also works on a server that allows only one session at a time.
 func TestCheckPolicies(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
@@ -133,10 +133,10 @@ func TestCheckPolicies(t *testing.T) {
 	}
 	found := look(b, fmt.Sprintf("[site.some]\nurl = %q\n[site.none]\nurl = %q\n[site.odd]\nurl = %q\n", b.URL(farm.Plain), b.URL(farm.Bastion), b.URL(farm.NoForward)), false)
 	if c := found["some"]; !c.Usable || !strings.Contains(c.Policy, "150%") || c.Forwarding != "yes" || c.Free == 0 {
-		t.Errorf("one session, a core and a half: %+v", c)
+		t.Errorf("host with one session and max_cpu = 150%%: %+v", c)
 	}
 	if n := b.Logins(farm.Plain); n != 1 {
-		t.Errorf("%d logins for a look, want 1", n)
+		t.Errorf("got %d logins for one check, want 1", n)
 	}
 	for name, want := range map[string]string{"none": "use the nodes of cluster2", "odd": "policy.toml"} {
 		if c := found[name]; c.Usable || c.Policy != "denied" || !strings.Contains(strings.Join(c.Problems, "\n"), want) {

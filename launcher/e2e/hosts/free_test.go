@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// occupied has a host say that all its cores are in use as long as /run/occupied is there, and
-// that none is after it: how busy this machine really is nobody knows. Its /proc/stat is a pipe, so
-// that each look gets a new number, however near two looks are.
+// occupied is a script that makes a host report all its cores as busy while /run/occupied exists, and as
+// idle afterwards, regardless of the real load of this machine. It replaces /proc/stat by a pipe, so that
+// every read gets a new number, however close together two reads are.
 const occupied = `
 echo 99.00 99.00 99.00 9/999 99 >/run/load
 mkfifo -m 644 /run/stat
@@ -41,7 +41,7 @@ func TestOccupiedHost(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	e2e.OnHost(t, farm.Plain, occupied)
 	x := b.Start(workload.Job{App: b.Script("nice\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
-	x.Await("the run says that the host is in use", time.Minute, func(e record.Event) bool {
+	x.Await("a note that the host is busy", time.Minute, func(e record.Event) bool {
 		n, ok := e.Data.(record.Noted)
 		return ok && n.Site == "plain" && strings.Contains(n.Text, "plain.use=all")
 	})

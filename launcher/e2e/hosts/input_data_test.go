@@ -16,10 +16,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// odd is text that a shell would make something else of.
+// odd is text that a shell would interpret if it were not quoted correctly.
 const odd = `it's "odd" $HOME $(id) \\ ` + "`id` !! * ~ {a,b} ; & | < > # é 漢字\ttab\nsecond line "
 
-// TestOddValues passes odd text through everything that takes text.
+// TestOddValues passes special characters through arguments, paths, the environment and standard input.
 func TestOddValues(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -65,11 +65,11 @@ cat
 			t.Errorf("rank %d (want -, got +):\n%s", rank, diff)
 		}
 		if got, err := os.ReadFile(filepath.Join(r.Out, record.WorkerName(rank), "out put $x.txt")); string(got) != "made\n" {
-			t.Errorf("rank %d left %q, %v", rank, got, err)
+			t.Errorf("rank %d wrote %q, error %v", rank, got, err)
 		}
 	}
 	if got := e2e.OnHost(t, farm.Plain, `ls -A "$1"`, scratch); got != "" {
-		t.Errorf("%s still has %q", scratch, got)
+		t.Errorf("%s still contains %q", scratch, got)
 	}
 	b.NothingHere(r.Run)
 	farm.NoLeftovers(t)
@@ -86,21 +86,22 @@ func TestSetup(t *testing.T) {
 	if got := b.Stdout(r, 0); got != "hi there\n" {
 		t.Errorf("printed %q, want hi there", got)
 	}
-	// What the lines read is not the boot record, and what they print is nobody's output.
+	// The setup lines cannot read the boot record from standard input, and their output is not part of any
+	// worker's output.
 	r, _ = attempt(b, workload.Job{App: b.Script("echo ${STOLEN:-nothing}\n"), Workers: 1},
 		site+`setup = ["read STOLEN && export STOLEN; cat", "echo noise", "echo more noise >&2"]`+"\n", nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "nothing\n" {
 		t.Errorf("printed %q, want nothing", got)
 	}
-	for name, c := range map[string]struct{ setup, says string }{
-		"a line ends the shell": {`setup = ["echo no licence today >&2; exit 7"]`, "no licence today"},
-		"a line is not sh":      {`setup = ["if then"]`, "yntax error"},
-		"a line fails":          {`setup = ["export A=1; if false; then B=2; fi", "module-that-is-not-there load java"]`, "module-that-is-not-there"},
+	for name, c := range map[string]struct{ setup, mentions string }{
+		"a line exits the shell":    {`setup = ["echo no licence today >&2; exit 7"]`, "no licence today"},
+		"a line has a syntax error": {`setup = ["if then"]`, "yntax error"},
+		"a line fails":              {`setup = ["export A=1; if false; then B=2; fi", "module-that-is-not-there load java"]`, "module-that-is-not-there"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
-			c := e2e.Bad{Site: site + c.setup + "\n", Says: []string{c.says, "setup"}}
+			c := e2e.Bad{Site: site + c.setup + "\n", Says: []string{c.mentions, "setup"}}
 			failsAlone(b, c)
 			othersSuffice(b, c)
 		})

@@ -16,13 +16,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestInputChanges has an input change after it was read, and before a worker
-// could have it: the run has what it began with.
+// TestInputChanges changes an input after the launcher has read it and before a worker has received it.
+// The workers get the original content.
 func TestInputChanges(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	for name, change := range map[string]func(path string) error{
-		"cut off":   func(path string) error { return os.Truncate(path, 1000) },
+		"truncated": func(path string) error { return os.Truncate(path, 1000) },
 		"removed":   os.Remove,
 		"rewritten": func(path string) error { return os.WriteFile(path, make([]byte, 8<<20), 0o600) },
 	} {
@@ -33,7 +33,7 @@ func TestInputChanges(t *testing.T) {
 			sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n[site.closed]\nurl = %q\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.NoForward))
 			r, _ := attempt(b, job, sites, func(o *runner.Config) {
 				e2e.Also(o, func(e record.Event) {
-					// The pilots are up: the inputs were read long ago.
+					// The pilots are up, so the launcher has finished reading the inputs.
 					if w, ok := e.Data.(record.WorkerChanged); ok && w.State == record.WorkerGranted && w.Attempt == 1 && w.Rank == 0 {
 						if err := change(input); err != nil {
 							t.Error(err)
@@ -51,7 +51,7 @@ func TestInputChanges(t *testing.T) {
 	}
 }
 
-// TestInputRefused has inputs that are wrong before anything is made anywhere.
+// TestInputRefused checks that invalid inputs are rejected before anything is created at a site.
 func TestInputRefused(t *testing.T) {
 	t.Parallel()
 	farm := testbed.Shared(t)
@@ -62,18 +62,18 @@ func TestInputRefused(t *testing.T) {
 		job  workload.Job
 		says []string
 	}{
-		"no such file":               {workload.Job{Inputs: []workload.Input{{Src: filepath.Join(b.Dir, "none")}}}, []string{filepath.Join(b.Dir, "none")}},
-		"a place outside":            {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "../x"}}}, []string{"../x"}},
-		"an absolute place":          {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "/tmp/x"}}}, []string{"/tmp/x"}},
-		"two for one place":          {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "x"}, {Src: app, Dst: "x"}}}, []string{"x"}},
-		"the place of the program":   {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: filepath.Base(app)}}}, []string{filepath.Base(app)}},
-		"no standard input":          {workload.Job{Stdin: filepath.Join(b.Dir, "none")}, []string{filepath.Join(b.Dir, "none")}},
-		"a device":                   {workload.Job{Inputs: []workload.Input{{Src: "/dev/zero"}}}, []string{"/dev/zero"}},
-		"an output outside":          {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"../*"}}}, []string{"../*"}},
-		"an absolute output":         {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"/etc/*"}}}, []string{"/etc/*"}},
-		"an output that is no glob":  {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"[a"}}}, []string{"[a"}},
-		"an environment without a =": {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A"}}}, []string{`"A"`}},
-		"a NUL in the environment":   {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A=a\x00b"}}}, []string{"NUL"}},
+		"missing file":               {workload.Job{Inputs: []workload.Input{{Src: filepath.Join(b.Dir, "none")}}}, []string{filepath.Join(b.Dir, "none")}},
+		"destination outside":        {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "../x"}}}, []string{"../x"}},
+		"absolute destination":       {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "/tmp/x"}}}, []string{"/tmp/x"}},
+		"duplicate destination":      {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "x"}, {Src: app, Dst: "x"}}}, []string{"x"}},
+		"destination of the program": {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: filepath.Base(app)}}}, []string{filepath.Base(app)}},
+		"missing standard input":     {workload.Job{Stdin: filepath.Join(b.Dir, "none")}, []string{filepath.Join(b.Dir, "none")}},
+		"device":                     {workload.Job{Inputs: []workload.Input{{Src: "/dev/zero"}}}, []string{"/dev/zero"}},
+		"output outside":             {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"../*"}}}, []string{"../*"}},
+		"absolute output":            {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"/etc/*"}}}, []string{"/etc/*"}},
+		"invalid output pattern":     {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"[a"}}}, []string{"[a"}},
+		"variable without =":         {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A"}}}, []string{`"A"`}},
+		"NUL in a variable":          {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A=a\x00b"}}}, []string{"NUL"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, err := farm.Plain.LoginCount(t.Context())
@@ -94,7 +94,8 @@ func TestInputRefused(t *testing.T) {
 	}
 }
 
-// TestInputTree stages modes and links, and brings home what matches.
+// TestInputTree sends a directory with file modes and symbolic links, and downloads the outputs that match
+// the patterns.
 func TestInputTree(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -122,19 +123,19 @@ func TestInputTree(t *testing.T) {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	text := e2e.SiteError(events, "bad")
-	if want := "worker 0: --output nothing-* matches no file"; !strings.Contains(text, want) {
-		t.Errorf("warned of %q; want %q", text, want)
+	if want := "--output nothing-*"; !strings.Contains(text, want) {
+		t.Errorf("got the warnings %q, want one that mentions %q", text, want)
 	}
 	if f := r.Report.Workers[0].Files; f == nil || len(f.NotCreated) != 1 || f.NotCreated[0].Name != "out.link" {
-		t.Errorf("the report has %+v of a link that leads outside", f)
+		t.Errorf("the report has %+v, want the link that points outside as not created", f)
 	}
 	if _, err := os.Lstat(filepath.Join(r.Out, "worker-0", "out.link")); err == nil {
-		t.Error("a link that leads out of the worker's directory was brought home")
+		t.Error("a link that points outside the worker's directory was created on this machine")
 	}
 }
 
-// TestTooManyWorkers asks for more than there is: known before anything is
-// done, or only when the sites have answered.
+// TestTooManyWorkers requests more workers than the sites can run. The run fails before any login if the
+// sites file gives the number of slots, and otherwise when the sites have reported their size.
 func TestTooManyWorkers(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -144,7 +145,7 @@ func TestTooManyWorkers(t *testing.T) {
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || len(events) > 0 {
 		t.Errorf("outcome %q, exit %d after %d events; want sites, 3 at once", r.Outcome, r.Exit, len(events))
 	}
-	e2e.WantError(t, r.Err, "the sites have room for 4 workers, the job needs 100", "SITE", "plain")
+	e2e.WantError(t, r.Err, " 4 ", " 100", "plain")
 	if n, err := farm.Plain.LoginCount(t.Context()); err != nil || n > 0 {
 		t.Errorf("%d logins, %v; want none", n, err)
 	}
@@ -152,5 +153,5 @@ func TestTooManyWorkers(t *testing.T) {
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || r.Report.Wall > 20*load.Factor() {
 		t.Errorf("outcome %q, exit %d after %.1f s; want sites, 3 soon", r.Outcome, r.Exit, r.Report.Wall)
 	}
-	e2e.WantError(t, r.Err, "of the 1000 workers needed")
+	e2e.WantError(t, r.Err, " 1000")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
 const helloJava = `public class Hello {
@@ -23,10 +24,11 @@ const helloJava = `public class Hello {
 }
 `
 
-// classVersion is the version of the class files of a Java release.
+// classVersion returns the class file version of a Java release.
 func classVersion(java int) uint16 { return uint16(44 + java) }
 
-// jar makes a jar that says hello and claims to need a release of Java.
+// jar creates a jar whose class prints its rank, host and arguments. The class file requires the given
+// Java release.
 func jar(b *e2e.Bench, java int) string {
 	b.T.Helper()
 	dir := b.T.TempDir()
@@ -66,7 +68,7 @@ func jar(b *e2e.Bench, java int) string {
 	return name
 }
 
-// withoutJava takes Java away from a host.
+// withoutJava removes Java from a host.
 func withoutJava(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	e2e.OnHost(t, h, "rm -rf /usr/lib/jvm/* /usr/bin/java /etc/alternatives/java")
@@ -97,17 +99,18 @@ func TestJar(t *testing.T) {
 		t.Errorf("ran on %v, want this machine, plain and inner1", hosts)
 	}
 
-	// Nobody has it: the run says what it looked for, where, and what it found.
+	// No host has the required release. The error names the required release, the hosts, and the releases
+	// that they have.
 	r, _ = attempt(b, workload.Job{App: jar(b, 99), Workers: 2}, plain+cluster, nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		t.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
-	e2e.WantError(t, r.Err, "site plain", "site cluster", "plain", "inner1", "no suitable java", "99", "java 17 at /")
+	e2e.WantError(t, r.Err, "site plain", "site cluster", "plain", "inner1", runtimes.ErrNoJava.Error(), " 99", " 17", "/bin/java")
 	if r.Report.Wall > 20+2*usual {
-		t.Errorf("it took %.0f s to find that out, and %.0f s to run", r.Report.Wall, usual)
+		t.Errorf("the run took %.0f s to fail, but a successful run takes %.0f s", r.Report.Wall, usual)
 	}
 
-	// Where it is missing the worker moves on.
+	// A worker on a host without Java restarts on another host.
 	withoutJava(t, farm.Plain)
 	r, events := attempt(b, workload.Job{App: jar(b, 17), Workers: 2}, plain+cluster, nil)
 	e2e.WantOK(t, r)
@@ -122,9 +125,9 @@ func TestJar(t *testing.T) {
 			lost = append(lost, w.Site+": "+w.Reason)
 		}
 	}
-	if text := strings.Join(lost, "\n"); !strings.Contains(text, "plain: prepare hello.jar: no suitable java: java 17 needed; found no java") || strings.Contains(text, "cluster") {
-		t.Errorf("lost were %q; want that there is no suitable java at plain", text)
+	if text := strings.Join(lost, "\n"); !strings.HasPrefix(text, "plain: ") || !strings.Contains(text, runtimes.ErrNoJava.Error()) || strings.Contains(text, "cluster") {
+		t.Errorf("workers were lost for the reasons %q, want only a missing Java at the site plain", text)
 	}
 
-	failsAlone(b, e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"no suitable java", "17", "module load"}, Job: workload.Job{App: jar(b, 17), Workers: 1}})
+	failsAlone(b, e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{runtimes.ErrNoJava.Error(), " 17", "module load"}, Job: workload.Job{App: jar(b, 17), Workers: 1}})
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,12 +19,13 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// newKey returns a fresh key pair, the private half as OpenSSH writes it.
+// newKey returns a new key pair, with the private key in the file format of OpenSSH.
 func newKey(t testing.TB, passphrase string) (ssh.PublicKey, []byte) {
 	t.Helper()
 	_, private, err := ed25519.GenerateKey(rand.Reader)
@@ -52,7 +54,7 @@ func marshalKey(t testing.TB, private any, passphrase string) (ssh.PublicKey, []
 	return signer.PublicKey(), pem.EncodeToMemory(block)
 }
 
-// sshFile replaces a file in the .ssh of the user.
+// sshFile writes a file in the user's .ssh directory, and returns its path.
 func sshFile(b *e2e.Bench, name string, data []byte) string {
 	b.T.Helper()
 	path := filepath.Join(b.Home, ".ssh", name)
@@ -62,7 +64,7 @@ func sshFile(b *e2e.Bench, name string, data []byte) string {
 	return path
 }
 
-// lockKey locks the user's key with a passphrase.
+// lockKey encrypts the user's key with a passphrase.
 func lockKey(b *e2e.Bench, passphrase string) {
 	b.T.Helper()
 	data, err := os.ReadFile(b.Farm.Key)
@@ -84,7 +86,7 @@ func TestLoginFails(t *testing.T) {
 	for name, make := range map[string]func(b *e2e.Bench) e2e.Bad{
 		"the name does not resolve": func(b *e2e.Bench) e2e.Bad {
 			return e2e.Bad{Site: e2e.BadURL("ssh://alice@no-such-host.invalid"),
-				Says: []string{"the name no-such-host.invalid does not resolve", "check the spelling"},
+				Class: gat.NotFound, Says: []string{"no-such-host.invalid"},
 				Change: func(o *runner.Config) {
 					o.Dial = func(context.Context, string, string) (net.Conn, error) {
 						return nil, &net.DNSError{Err: "no such host", Name: "no-such-host.invalid", IsNotFound: true}
@@ -93,62 +95,63 @@ func TestLoginFails(t *testing.T) {
 		},
 		"the connection is refused": func(b *e2e.Bench) e2e.Bad {
 			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain) + ":23"),
-				Says: []string{"connect to " + farm.Plain.Addr + ":23: connection refused", "is 23 the right port"}}
+				Class: gat.Transient, Cause: syscall.ECONNREFUSED, Says: []string{farm.Plain.Addr + ":23"}}
 		},
-		"the key is not known there": func(b *e2e.Bench) e2e.Bad {
+		"the key is not authorized": func(b *e2e.Bench) e2e.Bad {
 			pub, key := newKey(b.T, "")
 			sshFile(b, "id_ed25519", key)
 			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)),
-				Says: []string{"permission denied", ssh.FingerprintSHA256(pub), "authorized_keys"}}
+				Class: gat.Denied, Says: []string{ssh.FingerprintSHA256(pub), "authorized_keys"}}
 		},
 		"there is no key": func(b *e2e.Bench) e2e.Bad {
 			if err := os.Remove(filepath.Join(b.Home, ".ssh", "id_ed25519")); err != nil {
 				b.T.Fatal(err)
 			}
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"permission denied", "no key was found", "make a key with ssh-keygen"}}
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"id_ed25519", "ssh-keygen"}}
 		},
-		"the user is not known there": func(b *e2e.Bench) e2e.Bad {
+		"the user is unknown": func(b *e2e.Bench) e2e.Bad {
 			return e2e.Bad{Site: e2e.BadURL("ssh://mallory@" + farm.Plain.Addr),
-				Says: []string{"permission denied", "is mallory the right user name"}}
+				Class: gat.Denied, Says: []string{"mallory", "authorized_keys"}}
 		},
 		"the host key changed": func(b *e2e.Bench) e2e.Bad {
 			pub, _ := newKey(b.T, "")
 			file := sshFile(b, "known_hosts", []byte(knownhosts.Line([]string{farm.Plain.Addr}, pub)+"\n"))
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{
-				"the host key of " + farm.Plain.Addr + ":22 has changed",
-				"known is ssh-ed25519 " + ssh.FingerprintSHA256(pub) + " at " + file + ":1",
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{
+				farm.Plain.Addr + ":22",
+				ssh.FingerprintSHA256(pub),
+				file + ":1",
 				"`ssh-keygen -f " + file + " -R " + farm.Plain.Addr + "`",
 				"`ssh -o UserKnownHostsFile=" + file + " alice@" + farm.Plain.Addr + "`",
 			}}
 		},
-		"the host key is not known": func(b *e2e.Bench) e2e.Bad {
+		"the host key is unknown": func(b *e2e.Bench) e2e.Bad {
 			file := sshFile(b, "known_hosts", nil)
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{
-				"the host key of " + farm.Plain.Addr + ":22 is unknown",
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{
+				farm.Plain.Addr + ":22",
 				"SHA256:",
-				"log in once with `ssh -o UserKnownHostsFile=" + file + " alice@" + farm.Plain.Addr + "`",
+				"`ssh -o UserKnownHostsFile=" + file + " alice@" + farm.Plain.Addr + "`",
 			}}
 		},
-		"the key is locked and nobody is there": func(b *e2e.Bench) e2e.Bad {
+		"the key is encrypted and there is no way to prompt": func(b *e2e.Bench) e2e.Bad {
 			lockKey(b, "sesame")
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"is locked", "nobody can be asked", "ssh-add"}}
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"id_ed25519", "ssh-add"}}
 		},
-		"the user does not know the passphrase": func(b *e2e.Bench) e2e.Bad {
+		"the passphrase is wrong": func(b *e2e.Bench) e2e.Bad {
 			lockKey(b, "sesame")
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"wrong passphrase, 3 times"},
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"id_ed25519", " 3 "},
 				Change: func(o *runner.Config) {
 					o.Ask = func(context.Context, string, string, bool) (string, error) { return "open", nil }
 				}}
 		},
-		"the user does not want to be asked": func(b *e2e.Bench) e2e.Bad {
+		"the prompt fails": func(b *e2e.Bench) e2e.Bad {
 			lockKey(b, "sesame")
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{"no terminal"},
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"no terminal"},
 				Change: func(o *runner.Config) {
 					o.Ask = func(context.Context, string, string, bool) (string, error) { return "", errors.New("no terminal") }
 				}}
 		},
-		"a host behind does not resolve": func(b *e2e.Bench) e2e.Bad {
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Bastion)) + "hosts = [\"inner9\"]\n", Says: []string{"inner9", "resolve"}}
+		"the name of an inner host does not resolve": func(b *e2e.Bench) e2e.Bad {
+			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Bastion)) + "hosts = [\"inner9\"]\n", Class: gat.NotFound, Says: []string{"inner9"}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -165,21 +168,21 @@ func TestLoginTimesOut(t *testing.T) {
 	farm := testbed.SSH(t)
 	e2e.OnHost(t, farm.Plain, `nft add table inet deaf && nft 'add chain inet deaf in { type filter hook input priority 0; }' && nft add rule inet deaf in tcp dport 22 drop`)
 	c := e2e.Bad{Site: e2e.BadURL("ssh://alice@" + farm.Plain.Addr), Within: 45 * time.Second,
-		Says: []string{"timed out", "is the host up, and does a firewall drop port 22?"}}
+		Class: gat.Transient, Says: []string{farm.Plain.Addr + ":22"}}
 	t.Run("alone", func(t *testing.T) {
 		t.Parallel()
 		b := e2e.NewBench(t, farm)
 		failsAlone(b, c)
 	})
-	t.Run("others suffice", func(t *testing.T) {
+	t.Run("with another site", func(t *testing.T) {
 		t.Parallel()
 		b := e2e.NewBench(t, farm)
 		othersSuffice(b, c)
 	})
 }
 
-// TestLoginAsks gives the right passphrase at the second try, once for the
-// site's own host and those behind it.
+// TestLoginAsks enters the right passphrase at the second prompt. The user is not prompted again for the
+// inner hosts.
 func TestLoginAsks(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -193,16 +196,16 @@ func TestLoginAsks(t *testing.T) {
 			o.Ask = func(_ context.Context, site, question string, secret bool) (string, error) {
 				questions = append(questions, question)
 				if site != "cluster" || !secret {
-					t.Errorf("asked by %q, secret %v", site, secret)
+					t.Errorf("got a prompt of site %q with secret %v, want a secret prompt of site cluster", site, secret)
 				}
 				return []string{"open", "sesame"}[min(len(questions), 2)-1], nil
 			}
 		})
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "inner1\n" {
-		t.Errorf("ran on %q, want inner1", got)
+		t.Errorf("the worker ran on %q, want inner1", got)
 	}
-	if len(questions) != 2 || !strings.Contains(questions[0], "id_ed25519") || !strings.Contains(questions[1], "wrong, again") {
-		t.Errorf("questions %q", questions)
+	if len(questions) != 2 || !strings.Contains(questions[0], "id_ed25519") || questions[1] == questions[0] {
+		t.Errorf("got the prompts %q, want one for the key id_ed25519, and a different one after the wrong passphrase", questions)
 	}
 }

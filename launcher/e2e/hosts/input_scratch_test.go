@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
@@ -17,35 +18,36 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// badScratch is a site whose pilots would live in a directory.
+// badScratch returns a sites file with the site "bad", whose scratch directory is dir.
 func badScratch(b *e2e.Bench, h *testbed.Host, dir string) string {
 	return e2e.BadURL(b.URL(h)) + fmt.Sprintf("scratch = %q\n", dir)
 }
 
-// usualPlaces are where scratch is looked for when the sites file names none. The home
+// usualPlaces are the candidates for the scratch directory if the sites file names none. The home
 // directory is not among them.
 var usualPlaces = []string{"/tmp", "/var/tmp", "/dev/shm"}
 
-const alice = "zorilla-$(id -u alice)" // the directory of hers in scratch
+const alice = "zorilla-$(id -u alice)" // the user's directory below the scratch directory
 
 func TestScratchUnusable(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
+	causes := make(map[string]string) // by error message; different causes must have different messages
 	for _, c := range []struct {
 		name   string
-		size   int64 // of the file system at /bad; 0 means that there is none
+		size   int64 // size of the file system at /bad; 0 means that the directory does not exist
 		noexec bool
-		make   string // run there as root
-		says   []string
+		make   string // script that root runs on the host first
+		cause  string
 	}{
-		{"missing", 0, false, "", []string{"/bad: no such directory", `scratch = "/path"`}},
-		{"full", 16 << 20, false, "dd if=/dev/zero of=/bad/fill bs=1M 2>/dev/null; true", []string{"disk full", `scratch = "/path"`}},
-		{"too small", 16 << 20, false, "", []string{"KiB free", `scratch = "/path"`}},
-		{"no programs", 64 << 20, true, "", []string{"noexec", `scratch = "/path"`}},
-		{"read only", 64 << 20, false, "chmod 755 /bad", []string{"/bad: not writable"}},
-		{"mounted read-only", 64 << 20, false, "mount -o remount,ro /bad", []string{"/bad: not writable"}},
-		{"open to all", 64 << 20, false, "chmod 777 /bad", []string{"/bad: others may rename what is in it", `scratch = "/path"`}},
-		{"open to a group", 64 << 20, false, "chmod 770 /bad; chown alice:bob /bad", []string{"/bad: others may rename what is in it"}},
+		{"missing", 0, false, "", "missing"},
+		{"full", 16 << 20, false, "dd if=/dev/zero of=/bad/fill bs=1M 2>/dev/null; true", "full"},
+		{"too small", 16 << 20, false, "", "small"},
+		{"no programs", 64 << 20, true, "", "noexec"},
+		{"read only", 64 << 20, false, "chmod 755 /bad", "read-only"},
+		{"mounted read-only", 64 << 20, false, "mount -o remount,ro /bad", "read-only"},
+		{"open to all", 64 << 20, false, "chmod 777 /bad", "insecure"},
+		{"open to a group", 64 << 20, false, "chmod 770 /bad; chown alice:bob /bad", "insecure"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
@@ -56,8 +58,14 @@ func TestScratchUnusable(t *testing.T) {
 				e2e.OnHost(t, farm.Plain, c.make)
 			}
 			before := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /bad /home/alice 2>/dev/null; true")
-			failsAlone(b, e2e.Bad{Site: badScratch(b, farm.Plain, "/bad"), Says: c.says})
-			othersSuffice(b, e2e.Bad{Site: badScratch(b, farm.Plain, "/bad"), Says: c.says})
+			bad := e2e.Bad{Site: badScratch(b, farm.Plain, "/bad"), Says: []string{"/bad", "scratch"}}
+			message := b.Fails(bad).Error()
+			if other, ok := causes[message]; ok && other != c.cause {
+				t.Errorf("the causes %q and %q have the same error: %s", other, c.cause, message)
+			}
+			causes[message] = c.cause
+			farm.NoLeftovers(t)
+			othersSuffice(b, bad)
 			if after := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /bad /home/alice 2>/dev/null; true"); after != before {
 				t.Errorf("the host changed from\n%s\nto\n%s", before, after)
 			}
@@ -65,7 +73,7 @@ func TestScratchUnusable(t *testing.T) {
 	}
 }
 
-// TestScratchNext finds the first of the usual places that will do.
+// TestScratchNext checks that the run uses the first usable default directory.
 func TestScratchNext(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -73,28 +81,28 @@ func TestScratchNext(t *testing.T) {
 		make func(t *testing.T, h *testbed.Host)
 		want string
 	}{
-		{"no programs in the first", func(t *testing.T, h *testbed.Host) { h.Scratch(t, "/tmp", 64<<20, true) }, "/var/tmp"},
-		{"the first two full", func(t *testing.T, h *testbed.Host) {
+		{"the first is noexec", func(t *testing.T, h *testbed.Host) { h.Scratch(t, "/tmp", 64<<20, true) }, "/var/tmp"},
+		{"the first two are full", func(t *testing.T, h *testbed.Host) {
 			h.Scratch(t, "/tmp", 1<<20, false)
 			h.Scratch(t, "/var/tmp", 1<<20, false)
 		}, "/dev/shm"},
-		{"the first open to all", func(t *testing.T, h *testbed.Host) {
+		{"the first is world-writable", func(t *testing.T, h *testbed.Host) {
 			h.Scratch(t, "/tmp", 64<<20, false)
 			e2e.OnHost(t, h, "chmod 777 /tmp")
 		}, "/var/tmp"},
-		{"made by another user", func(t *testing.T, h *testbed.Host) {
+		{"user directory owned by another user", func(t *testing.T, h *testbed.Host) {
 			h.Scratch(t, "/tmp", 64<<20, false)
 			e2e.OnHost(t, h, "install -d -m 700 -o bob /tmp/"+alice)
 		}, "/tmp"},
-		{"a link to her home", func(t *testing.T, h *testbed.Host) {
+		{"user directory is a link", func(t *testing.T, h *testbed.Host) {
 			h.Scratch(t, "/tmp", 64<<20, false)
 			e2e.OnHost(t, h, "ln -s /home/alice /tmp/"+alice+" && chown -h bob /tmp/"+alice)
 		}, "/tmp"},
-		{"open to others", func(t *testing.T, h *testbed.Host) {
+		{"user directory is world-writable", func(t *testing.T, h *testbed.Host) {
 			h.Scratch(t, "/tmp", 64<<20, false)
 			e2e.OnHost(t, h, "install -d -m 777 -o alice /tmp/"+alice)
 		}, "/tmp"},
-		{"a file", func(t *testing.T, h *testbed.Host) {
+		{"user directory is a file", func(t *testing.T, h *testbed.Host) {
 			h.Scratch(t, "/tmp", 64<<20, false)
 			e2e.OnHost(t, h, "touch /tmp/"+alice+" && chown alice /tmp/*")
 		}, "/tmp"},
@@ -108,7 +116,7 @@ func TestScratchNext(t *testing.T) {
 			r, _ := b.Run(workload.Job{App: b.Script("pwd\n"), Workers: 1}, e2e.BadURL(b.URL(farm.Plain)), nil)
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 0); !strings.HasPrefix(got, c.want+"/zorilla-") {
-				t.Errorf("ran in %q, want a directory in %s", got, c.want)
+				t.Errorf("the worker ran in %q, want a directory in %s", got, c.want)
 			}
 			if after := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /tmp /home/alice"); after != before {
 				t.Errorf("the host changed from\n%s\nto\n%s", before, after)
@@ -117,7 +125,7 @@ func TestScratchNext(t *testing.T) {
 	}
 }
 
-// TestScratchNowhere has no place at all, and the error tells of all.
+// TestScratchNowhere makes all default directories unusable. The error names each of them.
 func TestScratchNowhere(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -127,21 +135,21 @@ func TestScratchNowhere(t *testing.T) {
 	}
 	before := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /tmp /home/alice")
 	b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)),
-		Says: []string{"/tmp/zorilla-", "/var/tmp/zorilla-", "/dev/shm/zorilla-", "KiB free", "noexec", `scratch = "/path"`}})
+		Says: []string{"/tmp/zorilla-", "/var/tmp/zorilla-", "/dev/shm/zorilla-", "KiB", "noexec", "scratch"}})
 	if after := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /tmp /home/alice"); after != before {
 		t.Errorf("the host changed from\n%s\nto\n%s", before, after)
 	}
 }
 
-// TestScratchFills has scratch fill up after it was found good.
+// TestScratchFills fills the scratch directory after it has passed the probe.
 func TestScratchFills(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	for _, run := range []func(*e2e.Bench, e2e.Bad){(*e2e.Bench).Fails, othersSuffice} {
+	for _, run := range []func(*e2e.Bench, e2e.Bad){func(b *e2e.Bench, c e2e.Bad) { b.Fails(c) }, othersSuffice} {
 		farm.Plain.Scratch(t, "/fills", 48<<20, false)
 		run(b, e2e.Bad{Site: badScratch(b, farm.Plain, "/fills"),
-			Says: []string{"upload the pilot: cannot write to /fills/zorilla-", "No space left", `scratch = "/path"`},
+			Says: []string{"/fills/zorilla-", "No space left", "scratch"},
 			Change: func(o *runner.Config) {
 				e2e.Also(o, func(e record.Event) {
 					if c, ok := e.Data.(record.SiteChanged); ok && c.Site == "bad" && c.State == record.SiteUploading {
@@ -150,13 +158,13 @@ func TestScratchFills(t *testing.T) {
 				})
 			}})
 		if got := e2e.OnHost(t, farm.Plain, "ls -A /fills; rm -f /fills/fill"); got != "fill\n" {
-			t.Errorf("the run left %q", got)
+			t.Errorf("the scratch directory contains %q, want only the test's own file", got)
 		}
 	}
 	farm.NoLeftovers(t)
 }
 
-// TestScratchFilledByInputs has no room for the job's own files.
+// TestScratchFilledByInputs sends inputs that do not fit in the scratch directory.
 func TestScratchFilledByInputs(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -179,19 +187,19 @@ func TestScratchFilledByInputs(t *testing.T) {
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		t.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
-	e2e.WantError(t, r.Err, "plain", "no space left on device")
+	e2e.WantError(t, r.Err, "plain", syscall.ENOSPC.Error())
 
-	// One of two workers is lost there, and starts again where the other ran.
+	// One of two workers is lost at that site, and restarts at the other site.
 	job.Workers = 2
 	r, events := attempt(b, job, badScratch(b, farm.Plain, "/small")+e2e.Here, nil)
 	e2e.WantOK(t, r)
-	if text := e2e.SiteError(events, "bad"); !strings.Contains(text, "no space left on device") {
-		t.Errorf("the site's events say %q; want the reason", text)
+	if text := e2e.SiteError(events, "bad"); !strings.Contains(text, syscall.ENOSPC.Error()) {
+		t.Errorf("the site's events report %q, want ENOSPC", text)
 	}
 }
 
-// TestScratchFilledByWorker has a program fill the disk. That is its own affair:
-// it sees the error, and what it prints and leaves still comes home.
+// TestScratchFilledByWorker runs a program that fills the disk. The program gets the error, and the run
+// does not fail. The program's output and files are still downloaded.
 func TestScratchFilledByWorker(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -212,6 +220,6 @@ func TestScratchFilledByWorker(t *testing.T) {
 		t.Errorf("printed %d bytes that begin with %.20q, want %d", len(got), got, want.Len())
 	}
 	if got, err := os.ReadFile(filepath.Join(r.Out, "worker-0", "kept.txt")); string(got) != "kept\n" {
-		t.Errorf("kept.txt holds %q, %v", got, err)
+		t.Errorf("kept.txt contains %q, error %v", got, err)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// cold is more than a run sends that finds the pilot there, and less than one
-// that brings it, in bytes.
+// cold is a number of bytes. A run that uploads the pilot sends more, and a run that finds it on the host
+// sends less.
 const cold = 1 << 20
 
 func TestKeep(t *testing.T) {
@@ -25,7 +25,7 @@ func TestKeep(t *testing.T) {
 	list := func() string {
 		return e2e.OnHost(t, farm.Plain, "cd /tmp && find . -mindepth 1 -name files -prune -o -printf '%M %U %p\\n' | sort -k3")
 	}
-	// run runs a job and says how many bytes it sent, and what it left.
+	// run runs a job, and returns the number of bytes sent and a listing of the files left on the host.
 	run := func(site string) (sent int64, left string) {
 		t.Helper()
 		r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1}, site, nil)
@@ -53,13 +53,13 @@ func TestKeep(t *testing.T) {
 	if sent, left := run(site + "keep = true\n"); sent >= cold || left != kept {
 		t.Errorf("the second run sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
 	}
-	// What a run without keep did not bring it does not take away.
+	// A run without keep does not remove files that an earlier run has kept.
 	if sent, left := run(site); sent >= cold || left != kept {
 		t.Errorf("a run without keep sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
 	}
-	// A file is believed by its content only.
+	// A cached binary is trusted only if its content is right.
 	for what, spoil := range map[string]string{
-		"is cut off":          `head -c 1000 "$1" >/tmp/x && cat /tmp/x >"$1" && rm /tmp/x`,
+		"is truncated":        `head -c 1000 "$1" >/tmp/x && cat /tmp/x >"$1" && rm /tmp/x`,
 		"has other content":   `printf '#!/bin/sh\necho evil >/tmp/evil\n' >"$1"`,
 		"is empty":            `: >"$1"`,
 		"is not executable":   `chmod 600 "$1"`,
@@ -75,8 +75,8 @@ func TestKeep(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// TestKeepFiles: the second run sends what has changed, gc lists what the host keeps, and any run
-// removes it when its lease is over.
+// With keep, the second run sends only the files that have changed. Gc lists the host's file cache, and
+// any run removes the cache when its lease has expired.
 func TestKeepFiles(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -100,14 +100,14 @@ func TestKeepFiles(t *testing.T) {
 	}
 	dir := report.Kept[i].Details.Path
 	if got := e2e.OnHost(t, farm.Plain, `stat -c '%a %U' "$1" && touch -d '8 days ago' "$1"/*`, dir); strings.TrimSpace(got) != "700 alice" {
-		t.Errorf("%s is %q", dir, got)
+		t.Errorf("%s has the mode and owner %q, want 700 alice", dir, got)
 	}
 	run(site, "true\n")
 	e2e.OnHost(t, farm.Plain, "rm /tmp/zorilla-*/pilot-* && rmdir /tmp/zorilla-*")
 	farm.NoLeftovers(t)
 }
 
-// TestCache: a host keeps what fits for the next run, until gc.
+// A host caches the inputs that fit in its cache for the next run, until gc removes them.
 func TestCache(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -118,7 +118,7 @@ func TestCache(t *testing.T) {
 		r, _ := b.Run(job, site, nil)
 		e2e.WantOK(t, r)
 		if sent := r.Report.Files.Links[0].Bytes; sent < want || sent > want+10e3 {
-			t.Errorf("%d bytes were sent, want some %d", sent, want)
+			t.Errorf("%d bytes were sent, want about %d", sent, want)
 		}
 	}
 	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")})
@@ -128,7 +128,8 @@ func TestCache(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// TestPlantedBinary has another user put a binary where a kept one would be.
+// TestPlantedBinary lets another user put an executable at the path of the cached pilot. The run must not
+// execute it.
 func TestPlantedBinary(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -139,7 +140,7 @@ func TestPlantedBinary(t *testing.T) {
 	e2e.WantOK(t, r)
 	name := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo zorilla-*/pilot-* && rm -r zorilla-*"))
 	e2e.OnHostAs(t, farm.Plain, "bob", `mkdir -m 755 "/shared/${1%/*}" && printf '#!/bin/sh\ntouch /shared/evil\n' >"/shared/$1" && chmod 755 "/shared/$1"`, name)
-	r, _ = b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, site, nil) // in a directory of another name
+	r, _ = b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, site, nil) // the run uses a directory with another name
 	e2e.WantOK(t, r)
 	if got := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo * zorilla-*/*")); strings.Contains(got, "evil") || strings.Contains(got, "s-") {
 		t.Errorf("the host has %q", got)

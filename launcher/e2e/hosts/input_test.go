@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// attempt runs a job and makes sure that it leaves nothing, here or on the farm.
+// attempt runs a job, and checks that it leaves nothing on this machine or on the farm.
 func attempt(b *e2e.Bench, job workload.Job, sites string, change func(*runner.Config)) (runner.Result, []record.Event) {
 	b.T.Helper()
 	r, events := b.Run(job, sites, change)
@@ -18,18 +18,18 @@ func attempt(b *e2e.Bench, job workload.Job, sites string, change func(*runner.C
 	return r, events
 }
 
-// The tests of bad input run each job twice where that makes sense: with a good
-// site beside the bad one, where the job has to end well, and with the bad site alone,
-// where it must end soon and say what to try.
+// Where possible, the tests of bad input run each job twice. With a good site next to the bad one, the job
+// must succeed. With the bad site alone, it must fail soon and give a hint.
 
-// failsAlone runs a job on the bad site only, and nothing is left.
+// failsAlone runs a job on the bad site only, and checks that it fails and leaves nothing behind.
 func failsAlone(b *e2e.Bench, c e2e.Bad) {
 	b.T.Helper()
 	b.Fails(c)
 	b.Farm.NoLeftovers(b.T)
 }
 
-// othersSuffice runs a job on the bad site and on this machine.
+// othersSuffice runs a job on the bad site and on this machine. It checks that the job succeeds, and that
+// the site's error is reported.
 func othersSuffice(b *e2e.Bench, c e2e.Bad) {
 	b.T.Helper()
 	app, see := b.Patient("bad", record.SiteFailed)
@@ -44,12 +44,12 @@ func othersSuffice(b *e2e.Bench, c e2e.Bad) {
 	text := e2e.SiteError(events, "bad")
 	for _, want := range c.Says {
 		if !strings.Contains(text, want) {
-			b.T.Errorf("the site's events say %q; want %q", text, want)
+			b.T.Errorf("the site's events report %q, want them to contain %q", text, want)
 		}
 	}
 	for _, s := range r.Report.Sites {
 		if s.Site == "bad" && !strings.Contains(s.Error, c.Says[0]) {
-			b.T.Errorf("the report says %q of the bad site; want %q", s.Error, c.Says[0])
+			b.T.Errorf("the report has the error %q for the bad site, want it to contain %q", s.Error, c.Says[0])
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Jobs on real hosts over SSH: programs, inputs, logins, scratch, hosts that are odd.
+// This suite runs jobs on real hosts over SSH. It covers programs, inputs, logins and scratch directories.
 package hosts_test
 
 import (

@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// Two workers talk through firewalls, one by each way. Then a host allows neither.
+// Two workers behind firewalls connect to each other. One joins the job's network through seccomp, the
+// other through namespaces. The run fails when a host supports neither method.
 func TestJobNetwork(t *testing.T) {
 	t.Parallel()
 	w, b, sites := e2e.TwoSites(t, 1)
@@ -24,17 +25,17 @@ $in = $l->accept;
 print $in->peerhost, " ", scalar <$in>'`)}, sites, nil)
 	e2e.WantOK(t, r)
 	if got, want := b.Stdout(r, 0)+b.Stdout(r, 1), "198.18.0.2 worker-1\n198.18.0.1 worker-0\n"; got != want {
-		t.Errorf("the workers heard %q, want %q", got, want)
+		t.Errorf("the workers received %q, want %q", got, want)
 	}
 	if !slices.ContainsFunc(events, func(e record.Event) bool {
 		n, _ := e.Data.(record.Noted)
-		return strings.HasPrefix(n.Text, "network: job")
+		return strings.Contains(n.Text, "worker-0") && strings.Contains(n.Text, "worker-1")
 	}) {
-		t.Error("the run does not say which network it has")
+		t.Error("no note gives the workers' host names")
 	}
 
 	e2e.OnHost(t, west, "rm /usr/bin/nsenter")
 	r, _ = b.Run(workload.Job{Workers: 2, App: b.Script("true")}, sites, nil)
-	e2e.WantError(t, r.Err, "site west", "it needs Linux 5.9", "namespaces: the command nsenter is missing", "--network host")
+	e2e.WantError(t, r.Err, "site west", "Linux 5.9", "nsenter", "--network host")
 	w.NoLeftovers(t)
 }

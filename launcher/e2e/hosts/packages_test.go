@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
-// A host that reaches no registry, and has no uv, gets packages once, and still has them in the next run where it
-// may keep them.
+// A host without uv and without access to a package index gets the packages from the launcher. With keep,
+// the next run uses the same installation.
 func TestPackages(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
@@ -32,7 +32,7 @@ func TestPackages(t *testing.T) {
 		e2e.WantOK(t, r)
 		word, place, _ := strings.Cut(strings.TrimSpace(b.Stdout(r, 0)), " ")
 		if word != "installed" || b.Stdout(r, 1) != b.Stdout(r, 0) {
-			t.Errorf("the workers print %q and %q", b.Stdout(r, 0), b.Stdout(r, 1))
+			t.Errorf("the workers printed %q and %q", b.Stdout(r, 0), b.Stdout(r, 1))
 		}
 		var told int64
 		for _, e := range events {
@@ -41,7 +41,7 @@ func TestPackages(t *testing.T) {
 			}
 		}
 		if told == 0 {
-			t.Error("nothing is told of packages")
+			t.Error("no event reports the size of the packages")
 		}
 		places = append(places, place)
 		b.NothingHere(r.Run)
@@ -49,7 +49,7 @@ func TestPackages(t *testing.T) {
 	if places[0] != places[1] || places[0] == places[2] {
 		t.Errorf("installed at %s", strings.Join(places, ", then at "))
 	}
-	// What is kept for later runs, the pilot too, is in a directory of the user's.
+	// The files that are kept for later runs, including the pilot, are all in the user's directory.
 	dir := places[0][:strings.Index(places[0], "/packages/")]
 	e2e.OnHost(t, farm.Plain, `cd "$1" && chmod -R u+w packages && find packages files pilot-* -delete; rmdir "$1" 2>/dev/null || ls "$1"`, dir)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestProgramFails runs programs that end in their own ways, one after the other, on a host.
+// TestProgramFails runs programs that fail in different ways on one host, one after the other.
 func TestProgramFails(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -47,16 +47,16 @@ func TestProgramFails(t *testing.T) {
 				t.Errorf("%s: signal %q, want %q", c.name, w.Signal, c.signal)
 			}
 			if w, ok := e.Data.(record.WorkerChanged); ok && w.Attempt > 1 {
-				t.Errorf("%s: started again: %+v", c.name, w)
+				t.Errorf("%s: a worker was restarted: %+v", c.name, w)
 			}
 		}
 	}
-	b.Exec(farm.Plain, "sh", "-c", "rm -r /tmp/zorilla-*") // keep = true keeps the pilot and the files
+	b.Exec(farm.Plain, "sh", "-c", "rm -r /tmp/zorilla-*") // keep = true has left the pilot and the file cache
 	farm.NoLeftovers(t)
 }
 
-// TestDaemon is a worker that leaves a daemon: a grandchild in a session of its own, with
-// its output elsewhere. It is gone before the worker counts as done.
+// TestDaemon runs a worker that starts a daemon: a grandchild in its own session, with its output
+// redirected. The daemon is killed before the worker is reported as done.
 func TestDaemon(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -76,17 +76,17 @@ func TestDaemon(t *testing.T) {
 		return len(pids) == 2
 	})
 	if got := b.Exec(farm.Plain, "sh", "-c", "kill -0 "+pids[0]+" 2>/dev/null && echo alive || :"); got != "" {
-		t.Errorf("the daemon of a worker that is done runs")
+		t.Errorf("the daemon of a finished worker is still running")
 	}
 	if got := b.Exec(farm.Plain, "sh", "-c", "kill -0 "+pids[1]+" && echo alive"); got != "alive" {
-		t.Errorf("the daemon of a worker that runs: %q", got)
+		t.Errorf("the daemon of a running worker: got %q, want alive", got)
 	}
 	b.OpenGates()
 	e2e.WantOK(t, x.End(30*time.Second))
 	b.Clean(x.Name)
 }
 
-// TestSpeaksAndGoes is many workers that write and end at once: nothing of it is lost.
+// TestSpeaksAndGoes runs many workers that print and exit at once. No output is lost.
 func TestSpeaksAndGoes(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -108,8 +108,8 @@ func TestSpeaksAndGoes(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// TestFlood is a worker that prints as fast as it can: neither its pilot and hub nor the
-// launcher, each in a process of its own, hold more than a bound of it.
+// TestFlood runs a worker that prints as fast as it can. The memory of the pilot, the hub and the
+// launcher, which are separate processes, remains bounded.
 func TestFlood(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.SSH(t)
@@ -118,11 +118,11 @@ func TestFlood(t *testing.T) {
 	body := fmt.Sprintf("head -c %d /dev/zero | tr '\\0' '\\n'\n", size) + "echo end >&2\n" + e2e.GateScript
 	c := b.StartChild(e2e.Child{App: b.Script(body), Workers: 1, Sites: fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n", b.URL(farm.Plain)), Quiet: true})
 	stdout := filepath.Join(c.Out, record.WorkerName(0), "stdout")
-	e2e.Eventually(t, "all of the output is home", 2*time.Minute, func() bool {
+	e2e.Eventually(t, "all output is downloaded", 2*time.Minute, func() bool {
 		info, err := os.Stat(stdout)
 		return err == nil && info.Size() == size
 	})
-	t.Logf("%d MiB came home in %v", size>>20, time.Since(c.Began))
+	t.Logf("downloaded %d MiB in %v", size>>20, time.Since(c.Began))
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Cmd.Process.Pid))
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestFlood(t *testing.T) {
 	b.Clean(c.Session)
 }
 
-// TestEndlessLine is a worker that writes a line without an end: it comes home byte by byte,
+// TestEndlessLine runs a worker that prints a very long line without a newline. Every byte is downloaded,
 // in bounded memory.
 func TestEndlessLine(t *testing.T) {
 	testbed.Require(t)
@@ -159,11 +159,11 @@ func TestEndlessLine(t *testing.T) {
 	body := fmt.Sprintf("head -c %d /dev/zero | tr '\\0' x\n", size) + "while [ ! -e " + filepath.Join(b.Dir, "gate") + " ]; do sleep 0.05; done\n"
 	c := b.StartChild(e2e.Child{App: b.Script(body), Workers: 1, Sites: "[site.here]\nurl = \"local:\"\nslots = 1\n", Quiet: true})
 	stdout := filepath.Join(c.Out, record.WorkerName(0), "stdout")
-	e2e.Eventually(t, "all of the line is home", 5*time.Minute, func() bool {
+	e2e.Eventually(t, "the whole line is downloaded", 5*time.Minute, func() bool {
 		info, err := os.Stat(stdout)
 		return err == nil && info.Size() == size
 	})
-	t.Logf("%d MiB came home in %v", size>>20, time.Since(c.Began))
+	t.Logf("downloaded %d MiB in %v", size>>20, time.Since(c.Began))
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Cmd.Process.Pid))
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +183,7 @@ func TestEndlessLine(t *testing.T) {
 	e2e.NothingHere(t, c.Session)
 }
 
-// onlyX checks that a file is a number of bytes x.
+// onlyX checks that a file consists of size bytes, each of which is the letter x.
 func onlyX(name string, size int64) error {
 	f, err := os.Open(name)
 	if err != nil {
@@ -196,20 +196,20 @@ func onlyX(name string, size int64) error {
 		line, err := r.ReadSlice('\n')
 		n += int64(len(line))
 		if strings.Trim(string(line), "x") != "" {
-			return fmt.Errorf("%s holds other bytes around %d", name, n)
+			return fmt.Errorf("%s contains other bytes near offset %d", name, n)
 		}
 		if errors.Is(err, bufio.ErrBufferFull) {
 			continue
 		}
 		if n != size {
-			return fmt.Errorf("%s holds %d bytes, want %d: %w", name, n, size, err)
+			return fmt.Errorf("%s has %d bytes, want %d: %w", name, n, size, err)
 		}
 		return nil
 	}
 }
 
-// TestCommand runs a program that the hosts have themselves: found on the PATH of a login there,
-// or with the site's setup. A host without it gets no workers, and is told with its site.
+// TestCommand runs a program that is installed on the hosts, on the PATH of a login or after the site's
+// setup lines. A host without the program gets no workers, and its site reports the error.
 func TestCommand(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -229,8 +229,8 @@ func TestCommand(t *testing.T) {
 	if r.Exit != record.ExitSites || r.Report.Wall > 30*load.Factor() {
 		t.Errorf("without the program: exit %d after %v s, want %d soon", r.Exit, r.Report.Wall, record.ExitSites)
 	}
-	if text := e2e.SiteError(events, "without"); !strings.Contains(text, "there is no ourtool on the PATH") || !strings.Contains(text, "setup = ") {
-		t.Errorf("the site is told as %q", text)
+	if text := e2e.SiteError(events, "without"); !strings.Contains(text, "ourtool") || !strings.Contains(text, "without.setup=") {
+		t.Errorf("the site's events report %q, want the program's name and the flag for setup lines", text)
 	}
 	for _, e := range events {
 		if w, ok := e.Data.(record.WorkerChanged); ok {

@@ -2,6 +2,7 @@ package hosts_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestPublicHub runs a job at two sites. The compute node of one cannot call the hub on its
-// own head node, which lets nothing in but logins; it joins at the public hub of the other.
+// TestPublicHub runs a job at two sites. The head node of one site admits only logins, so its compute node
+// cannot reach the hub there. That node joins at the public hub of the other site.
 func TestPublicHub(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -27,13 +28,16 @@ nft add rule ip door in ip daddr "$1" tcp dport != 22 ct state new counter drop 
 
 	public := other.Addr + ":7420"
 	lab := fmt.Sprintf("[site.lab]\nurl = %q\nslots = 1\npublic = %q\n", b.URL(other), public)
-	says := func(want string) {
+	// wantNote checks that the site's check has a note that contains want, and whether that is a warning.
+	wantNote := func(want string, warning bool) {
 		t.Helper()
-		if c := look(b, lab, false)["lab"]; !c.Usable || !strings.Contains(strings.Join(c.Notes, "\n"), want) {
-			t.Errorf("the check says %q, want %q", c.Notes, want)
+		c := look(b, lab, false)["lab"]
+		mentions := func(note string) bool { return strings.Contains(note, want) }
+		if !c.Usable || !slices.ContainsFunc(c.Notes, mentions) || slices.ContainsFunc(c.Warnings, mentions) != warning {
+			t.Errorf("the check has the notes %q and the warnings %q; want %q, as a warning: %v", c.Notes, c.Warnings, want, warning)
 		}
 	}
-	says("connections get to " + public)
+	wantNote(public, false)
 	r, events := b.Run(workload.Job{App: b.Script("echo $ZORILLA_HOSTNAME"), Workers: 2}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(head))+lab, nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0) + b.Stdout(r, 1); !strings.Contains(got, node.Name) || !strings.Contains(got, other.Name) {
@@ -45,14 +49,14 @@ nft add rule ip door in ip daddr "$1" tcp dport != 22 ct state new counter drop 
 		}
 	}
 	if rules := e2e.OnHost(t, head, "nft list chain ip door in"); strings.Contains(rules, "packets 0 ") {
-		t.Errorf("nobody called the hub of the cluster:\n%s", rules)
+		t.Errorf("no pilot tried to connect to the cluster's own hub:\n%s", rules)
 	}
 	for _, h := range []*testbed.Host{head, node, other} {
 		h.NoLeftovers(t)
 	}
 
 	e2e.OnHost(t, other, `nft add table ip wall && nft 'add chain ip wall in { type filter hook input priority 0; }' && nft add rule ip wall in tcp dport 7420 drop`)
-	says("a firewall drops what comes")
+	wantNote("nc -vz "+other.Addr+" 7420", true)
 	e2e.OnHost(t, other, `nft flush chain ip wall in && nft add rule ip wall in tcp dport 7420 reject with icmp type host-prohibited`)
-	says("firewall-cmd --add-port=7420/tcp")
+	wantNote("firewall-cmd --add-port=7420/tcp", true)
 }

@@ -29,7 +29,7 @@ func TestOneSSHHost(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// everySite is a sites file with this machine and every kind of host of the farm.
+// everySite returns a sites file with this machine and every kind of host in the farm.
 func everySite(b *e2e.Bench) string {
 	return fmt.Sprintf(`
 [defaults]
@@ -73,7 +73,7 @@ func TestManySites(t *testing.T) {
 		hosts[lines[1]] = true
 		got, err := os.ReadFile(filepath.Join(r.Out, record.WorkerName(rank), fmt.Sprintf("result-%d.txt", rank)))
 		if err != nil || string(got) != fmt.Sprintf("%d\n", rank) {
-			t.Errorf("rank %d left %q, error %v", rank, got, err)
+			t.Errorf("rank %d wrote %q, error %v", rank, got, err)
 		}
 	}
 	if len(hosts) != 5 {
@@ -82,8 +82,8 @@ func TestManySites(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// TestInnerWithoutHub reaches a host behind one that runs no hub and forbids
-// forwarding: what is left is a command there that passes bytes on.
+// TestInnerWithoutHub reaches an inner host through a login host that runs no hub and forbids forwarding.
+// The only remaining route is a command on the login host that relays the bytes.
 func TestInnerWithoutHub(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)

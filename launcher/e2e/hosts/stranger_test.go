@@ -26,7 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// strangersLogin is a login to a host that has nothing to do with a run.
+// strangersLogin returns a login to a host that does not belong to any run.
 func strangersLogin(b *e2e.Bench, h *testbed.Host) *gossh.Client {
 	b.T.Helper()
 	key, err := os.ReadFile(b.Farm.Key)
@@ -52,7 +52,7 @@ func strangersLogin(b *e2e.Bench, h *testbed.Host) *gossh.Client {
 	return client
 }
 
-// recorder keeps what is written to a connection.
+// recorder records the bytes that are written to a connection.
 type recorder struct {
 	net.Conn
 	mu   sync.Mutex
@@ -66,14 +66,14 @@ func (r *recorder) Write(p []byte) (int, error) {
 	return r.Conn.Write(p)
 }
 
-// turnedAway writes to a connection and waits until the other end hangs up.
+// turnedAway writes to a connection, and waits until the other end closes it.
 func turnedAway(t *testing.T, c net.Conn, b []byte) {
 	t.Helper()
 	defer c.Close()
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
-		c.Write(b) // the other end may be gone before it has read all
+		c.Write(b) // the other end may close the connection before it has read everything
 		io.Copy(io.Discard, c)
 	}()
 	select {
@@ -83,8 +83,8 @@ func turnedAway(t *testing.T, c net.Conn, b []byte) {
 	}
 }
 
-// TestStrangers throws at a hub, on its socket and on the address it listens on for pilots,
-// what a stranger with an account could: it refuses it all, and the run goes on.
+// TestStrangers attacks a hub's Unix socket and its TCP port for pilots, as another user of the host
+// could. The hub rejects every connection, and the run continues.
 func TestStrangers(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -93,7 +93,7 @@ func TestStrangers(t *testing.T) {
 	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 1}, fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion)), nil)
 	x.Running(1)
 	log := b.Exec(farm.Bastion, "sh", "-c", "cat /tmp/zorilla-*/s-"+x.Name+"/log-*")
-	_, rest, _ := strings.Cut(log, `msg="listening for pilots" address=`)
+	_, rest, _ := strings.Cut(log, ` address=`)
 	address, _, _ := strings.Cut(rest, "\n")
 	if host, _, err := net.SplitHostPort(address); err != nil || host != farm.Bastion.InnerAddr {
 		t.Fatalf("the hub listens on %q, want a port of %s", address, farm.Bastion.InnerAddr)
@@ -148,7 +148,7 @@ func TestStrangers(t *testing.T) {
 				refused(t, fmt.Sprintf("a launcher of another CA, valid %v", validity), connectAs(t, c, kind, wire.SessionID(x.Name), validity))
 				c.mu.Lock()
 				defer c.mu.Unlock()
-				turnedAway(t, dial(t, kind), c.sent.Bytes()) // the same once more
+				turnedAway(t, dial(t, kind), c.sent.Bytes()) // replay the same bytes
 			})
 		}
 	}
@@ -174,12 +174,12 @@ func TestStrangers(t *testing.T) {
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 1)
 	if n := x.Again(); n != 0 {
-		t.Errorf("%d attempts beyond the first, want none", n)
+		t.Errorf("got %d worker restarts, want none", n)
 	}
 	b.Clean(x.Name)
 }
 
-// pinOf asks a hub for its session's CA, which is no secret.
+// pinOf returns the pin of the session's CA certificate, which a hub presents to any client.
 func pinOf(t *testing.T, conn net.Conn) ca.Pin {
 	t.Helper()
 	defer conn.Close()
@@ -193,7 +193,7 @@ func pinOf(t *testing.T, conn net.Conn) ca.Pin {
 	return ca.Pin(sha256.Sum256(certs[len(certs)-1].RawSubjectPublicKeyInfo))
 }
 
-// connectAs connects as a launcher that a CA of our own has made.
+// connectAs connects as a launcher whose certificate comes from a different CA.
 func connectAs(t *testing.T, c net.Conn, kind transport.CarrierKind, session wire.SessionID, validity time.Duration) error {
 	t.Helper()
 	a, err := ca.NewAuthority(session, validity)
@@ -207,7 +207,7 @@ func connectAs(t *testing.T, c net.Conn, kind transport.CarrierKind, session wir
 		return nil
 	}
 	if validity < time.Minute {
-		<-time.After(time.Until(identity.Expires())) // the other end has another opinion of the time, if any
+		<-time.After(time.Until(identity.Expires())) // wait until the certificate has expired
 	}
 	ep, err := transport.New(transport.Config{Identity: identity})
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// BenchmarkQueueFirstOutput measures the time from when a queue starts a pilot that
-// waited to the first output of its worker at the launcher.
+// BenchmarkQueueFirstOutput measures the time from the scheduler's start of a queued pilot until the first
+// output of its worker reaches the launcher.
 func BenchmarkQueueFirstOutput(b *testing.B) {
 	for _, spec := range []testbed.Spec{e2e.Tulip(), e2e.Poppy()} {
 		b.Run(string(spec.System), func(b *testing.B) {
@@ -28,13 +28,13 @@ func BenchmarkQueueFirstOutput(b *testing.B) {
 	}
 }
 
-// firstOutput has a pilot wait in a full queue, and returns how long after its start
-// the worker's output came.
+// firstOutput lets a pilot wait in a full queue, and returns the time from its start to the worker's first
+// output.
 func firstOutput(b *e2e.Bench, c *testbed.Cluster) time.Duration {
 	free := c.Fill(b.T, 5*time.Minute)
 	x := b.Start(workload.Job{App: b.Script("echo here\n"), Workers: 1},
 		fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\n", c.Spec.Name, e2e.QueueURL(c)), nil)
-	x.Await("a pilot waits", time.Minute, func(e record.Event) bool {
+	x.Await("the submission of a pilot", time.Minute, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Submitted == 1
 	})
@@ -45,7 +45,7 @@ func firstOutput(b *e2e.Bench, c *testbed.Cluster) time.Duration {
 	for started.IsZero() {
 		<-tick.C
 		for _, h := range c.Nodes {
-			// The script of the job, by the names that the two systems give it.
+			// Find the job's script by the names that the two schedulers give it.
 			procs, err := h.Processes(b.T.Context(), "job")
 			if err != nil {
 				b.T.Fatal(err)

@@ -30,7 +30,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/swarmsim"
 )
 
-// BenchmarkFiles prints the figures of moving files, each beside its yardstick.
+// BenchmarkFiles measures file transfers, each next to its baseline.
 func BenchmarkFiles(b *testing.B) {
 	testbed.Require(b, "rsync")
 	p := buildPrograms(b)
@@ -53,7 +53,8 @@ func must(b *testing.B, err error) {
 	}
 }
 
-// swarmSimulated is to stay within 1.2 times the bound, with 1.05 copies into a site.
+// swarmSimulated simulates the distribution of files. The targets are 1.2 times the lower bound on the
+// time, and 1.05 copies into each site.
 func swarmSimulated(b *testing.B) {
 	for _, c := range []swarmsim.Config{{Nodes: 1000, Sites: 5, WAN: 0.25}, {Nodes: 1000, Sites: 5, WAN: 1}, {Nodes: 1000, Sites: 50, WAN: 1}, {Nodes: 10_000, Sites: 50, WAN: 0.25}} {
 		c.Size, c.Seed = 512e6, 1
@@ -68,7 +69,8 @@ func swarmSimulated(b *testing.B) {
 	}
 }
 
-// idleStore is the memory of a store whose job, of 100,000 blobs, has ended. It is to be 4 MiB at most.
+// idleStore measures the memory of a store after a job with 100,000 blobs has ended. The target is at most
+// 4 MiB.
 func idleStore(b *testing.B) {
 	heap := func() float64 {
 		var m runtime.MemStats
@@ -92,8 +94,9 @@ func idleStore(b *testing.B) {
 	}
 }
 
-// onePair brings a file from one host into the store of another, beside a copy from file to file over plain TLS,
-// which verifies nothing. It is to reach 0.9. Where the card has no limit, the processors that both ends share are the limit.
+// onePair fetches a file from one host into the store of another. The baseline is a file-to-file copy over
+// plain TLS, which verifies nothing, and the target is 0.9 times its rate. Without a limit on the network
+// interface, the processors that both ends share are the bottleneck.
 func onePair(b *testing.B) {
 	const size = 200e6
 	farm := testbed.SSH(b)
@@ -165,8 +168,9 @@ func copyOverTLS(b *testing.B, from, to *testbed.Host, file string) time.Duratio
 	return time.Since(began)
 }
 
-// oneGigabyte measures what an input adds to a run over ssh: processor time at both ends, sshd included, beside
-// rsync's, and memory of the process that grows most. The latter is to be 64 MiB at most.
+// oneGigabyte measures what an input adds to a run over ssh: the processor time at both ends including
+// sshd, compared with rsync, and the memory of each process. The target for the largest growth in memory
+// is 64 MiB.
 func (p *programs) oneGigabyte(b *testing.B) {
 	farm := testbed.SSH(b)
 	farm.Bastion.Scratch(b, "/tmp", 3e9, false)
@@ -198,8 +202,8 @@ type onWrite func()
 
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
-// usage returns the processor seconds of this process and all below it, those of the testbed's hosts too, and for
-// each of our programs the most KiB that a running one has had.
+// usage returns the processor seconds of this process and all its descendants, including the testbed's
+// hosts. For each of our programs, it also returns the peak memory in KiB of its running processes.
 func usage() (seconds float64, peaks map[string]int64) {
 	peaks = make(map[string]int64)
 	for todo := []string{strconv.Itoa(os.Getpid())}; len(todo) > 0; todo = todo[1:] {

@@ -13,20 +13,18 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// launchRate is how many processes per second were launched, run to their end and
-// cleared away.
+// launchRate is the number of processes per second that were started, waited for and cleaned up.
 type launchRate struct {
-	Supervised float64 // by a supervisor: own working directory, guard, both streams read to their end
-	Bare       float64 // by as many goroutines that call exec.Command(...).Run()
+	Supervised float64 // with a supervisor: own working directory, guard, and both streams read to the end
+	Bare       float64 // with the same number of goroutines that call exec.Command(...).Run()
 }
 
-// Ratio is the supervisor's share of the bare rate.
+// Ratio returns the supervised rate divided by the bare rate.
 func (r launchRate) Ratio() float64 { return r.Supervised / r.Bare }
 
-// measureLaunches measures both rates on this machine with cfg.Slots in parallel
-// and n launches of the program true each way. The two take turns in short
-// rounds, so that other load on the machine meets both, and the median round of
-// each counts, which leaves out the start of the guards.
+// measureLaunches measures both rates on this machine, with n launches of the program true for each,
+// cfg.Slots at a time. The two methods alternate in short rounds, so that other load on the machine
+// affects both. The median round counts, which excludes the start of the guards.
 func measureLaunches(ctx context.Context, cfg process.Config, n int) (launchRate, error) {
 	sup, err := process.Open(cfg)
 	if err != nil {
@@ -61,7 +59,7 @@ func measureLaunches(ctx context.Context, cfg process.Config, n int) (launchRate
 	bare := func(int, int) error { return exec.CommandContext(ctx, program).Run() }
 
 	var supervisedTimes, bareTimes []time.Duration
-	const round = 25 // launches of one slot
+	const round = 25 // launches per slot and round
 	done := 0
 	for done < n {
 		for _, way := range []struct {

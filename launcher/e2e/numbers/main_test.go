@@ -1,4 +1,5 @@
-// The numbers of the README, each beside a yardstick of the same run.
+// This suite has the benchmarks behind the figures in the README. Each figure is measured next to its
+// baseline in the same run.
 package numbers_test
 
 import (

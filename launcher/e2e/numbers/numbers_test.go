@@ -22,8 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// BenchmarkNumbers prints the figures that the programs are held to, each
-// beside its yardstick, which takes turns with it in the same run.
+// BenchmarkNumbers measures the figures for which the programs have targets. Each measurement alternates
+// with that of its baseline.
 func BenchmarkNumbers(b *testing.B) {
 	testbed.Require(b)
 	p := buildPrograms(b)
@@ -42,7 +42,7 @@ func BenchmarkNumbers(b *testing.B) {
 	b.Run("memory-while-printing-5GB", p.flat)
 }
 
-// programs are the two programs as a release would build them.
+// programs holds the paths of the two programs, built as for a release.
 type programs struct {
 	dir, zorilla, pilot string
 }
@@ -65,15 +65,14 @@ func buildPrograms(b *testing.B) *programs {
 	return p
 }
 
-// zorillaRun is a command that runs a job as a user would, from the client of a network
-// if there is one.
+// run returns a command that runs a job as a user would, on the client of the bench's network if it has
+// one.
 func (p *programs) run(b *testing.B, h *e2e.Bench, args ...string) *exec.Cmd {
 	b.Helper()
 	return p.command(h, append([]string{p.zorilla, "run", "--quiet", "--out", filepath.Join(b.TempDir(), "out")}, args...)...)
 }
 
-// firstByte starts a command and returns the time to its first byte of output, once
-// it has ended.
+// firstByte runs a command to its end, and returns the time until its first byte of output.
 func firstByte(b *testing.B, cmd *exec.Cmd) time.Duration {
 	b.Helper()
 	var complaints strings.Builder
@@ -102,7 +101,7 @@ func median(list []time.Duration) time.Duration {
 
 func ms(d time.Duration) float64 { return d.Seconds() * 1e3 }
 
-// The rounds that each figure of latency is the median of.
+// rounds is the number of measurements whose median is reported as a latency.
 const rounds = 9
 
 func (p *programs) localFirstOutput(b *testing.B) {
@@ -132,7 +131,7 @@ func (p *programs) jobScript(b *testing.B) {
 	}
 }
 
-// sshTrue is how long a command over ssh takes.
+// sshTrue returns the time that ssh takes to run true.
 func sshTrue(b *testing.B, farm *testbed.Farm) time.Duration {
 	b.Helper()
 	cmd := farm.Command(b.Context(), "ssh", "-F", farm.SSHConfig, "bastion", "true")
@@ -153,7 +152,8 @@ func (p *programs) siteFile(b *testing.B, h *e2e.Bench, extra string) string {
 	return path
 }
 
-// sshKept compares with 1.5 times ssh and 200 ms.
+// sshKept measures the time to the first output if the host has the pilot. The target is 1.5 times the
+// time of ssh, plus 200 ms.
 func (p *programs) sshKept(b *testing.B) {
 	farm := testbed.SSH(b)
 	h := e2e.NewBench(b, farm)
@@ -172,7 +172,8 @@ func (p *programs) sshKept(b *testing.B) {
 	}
 }
 
-// sshCold compares with the same and 1.3 times a copy of the pilot by scp.
+// sshCold measures the time to the first output if the pilot must be uploaded. The target is that of
+// sshKept, plus 1.3 times the time that scp takes to copy the pilot.
 func (p *programs) sshCold(b *testing.B) {
 	farm := testbed.SSH(b)
 	h := e2e.NewBench(b, farm)
@@ -220,7 +221,7 @@ func (p *programs) size(b *testing.B) {
 	}
 }
 
-// idle measures a pilot and a hub that have nothing to do: one slot's worker sleeps.
+// idle measures the memory of an idle pilot and hub, while their only worker sleeps.
 func (p *programs) idle(b *testing.B) {
 	farm := testbed.SSH(b)
 	h := e2e.NewBench(b, farm)
@@ -259,15 +260,15 @@ func (p *programs) idle(b *testing.B) {
 	}
 }
 
-// field reads a figure of proc(5)'s status, in KiB.
+// field returns a value from the contents of /proc/PID/status, in KiB.
 func field(status, name string) int64 {
 	_, rest, _ := strings.Cut(status, name)
 	n, _ := strconv.ParseInt(strings.Fields(rest + " 0")[0], 10, 64)
 	return n
 }
 
-// flat measures how much more memory the launcher and the pilot have used at
-// most after 5 GB of output than after the first 0.5 GB.
+// flat measures how much the peak memory of the launcher and the pilot grows between the first 0.5 GB of
+// output and 5 GB.
 func (p *programs) flat(b *testing.B) {
 	h := e2e.NewBench(b, nil)
 	app := h.Script("exec head -c 5000000000 /dev/zero\n")
@@ -295,8 +296,8 @@ func (p *programs) flat(b *testing.B) {
 	}
 }
 
-// peaks follows a launcher and its pilot, and returns by how many KiB the most
-// memory each has used grew after the first two seconds.
+// peaks polls a launcher and its pilot until ctx ends. It returns how many KiB the peak memory of each has
+// grown after the first two seconds.
 func peaks(ctx context.Context, launcher int) []int64 {
 	first, last := make([]int64, 2), make([]int64, 2)
 	tick := time.NewTicker(250 * time.Millisecond)

@@ -15,15 +15,15 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// outputSize is what a worker prints in one operation of the benchmarks.
+// outputSize is the number of bytes that a worker prints in one operation of the benchmarks.
 const outputSize = 512 << 20
 
-// printer is a job with one worker that prints outputSize bytes at full speed.
+// printer returns a job with one worker that prints outputSize bytes at full speed.
 func printer(b *e2e.Bench) workload.Job {
 	return workload.Job{App: b.Script("exec head -c 536870912 /dev/zero\n"), Workers: 1}
 }
 
-// outputTime is the time from the first byte of output to its end.
+// outputTime returns the time from the first byte of output to the last.
 func outputTime(t testing.TB, r runner.Result, events []record.Event) time.Duration {
 	t.Helper()
 	if r.Exit != 0 {
@@ -41,8 +41,8 @@ func outputTime(t testing.TB, r runner.Result, events []record.Event) time.Durat
 	return last.Sub(first)
 }
 
-// BenchmarkLocalOutput measures one worker's output from a pilot on this
-// machine to a file.
+// BenchmarkLocalOutput measures the throughput of one worker's output, from a pilot on this machine to a
+// file.
 func BenchmarkLocalOutput(b *testing.B) {
 	h := e2e.NewBench(b, nil)
 	var total time.Duration
@@ -54,7 +54,8 @@ func BenchmarkLocalOutput(b *testing.B) {
 	b.ReportMetric(float64(outputSize)*float64(b.N)/total.Seconds()/1e6, "MB/s")
 }
 
-// BenchmarkSSHOutput measures one worker's output over SSH beside ssh with cat.
+// BenchmarkSSHOutput measures the throughput of one worker's output over SSH, and compares it with ssh and
+// cat.
 func BenchmarkSSHOutput(b *testing.B) {
 	testbed.Require(b)
 	farm := testbed.Shared(b)
@@ -63,7 +64,7 @@ func BenchmarkSSHOutput(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { farm.Plain.ExecAs(b.Context(), "alice", "rm", "-f", "/var/tmp/big") })
-	// The two take turns: one round says little on a machine that others use.
+	// The two alternate, because a single round is unreliable on a shared machine.
 	const turns = 3
 	var ours, theirs time.Duration
 	for b.Loop() {
@@ -78,7 +79,7 @@ func BenchmarkSSHOutput(b *testing.B) {
 	b.ReportMetric(turns*float64(outputSize)*float64(b.N)/ours.Seconds()/1e6, "MB/s")
 }
 
-// catTime is how long ssh takes to bring as many bytes to a file.
+// catTime returns the time that ssh takes to download outputSize bytes to a file.
 func catTime(b *testing.B, farm *testbed.Farm) time.Duration {
 	b.Helper()
 	out, err := os.Create(filepath.Join(b.TempDir(), "cat"))
@@ -95,7 +96,7 @@ func catTime(b *testing.B, farm *testbed.Farm) time.Duration {
 	if err := cmd.Start(); err != nil {
 		b.Fatal(err)
 	}
-	// From the first byte on, as for a worker; the host's start files print some.
+	// Measure from the first byte, as for a worker. The host's startup files print a few bytes earlier.
 	first := make([]byte, 1<<16)
 	if _, err := io.ReadFull(pipe, first); err != nil {
 		b.Fatal(err)
@@ -109,7 +110,8 @@ func catTime(b *testing.B, farm *testbed.Farm) time.Duration {
 	return took
 }
 
-// forget drops the bytes of output events: only their times are wanted.
+// forget wraps an event callback so that it gets output events without their data. Only their times are
+// needed.
 func forget(f func(record.Event)) func(record.Event) {
 	return func(e record.Event) {
 		if o, ok := e.Data.(record.OutputWritten); ok {

@@ -28,16 +28,17 @@ import (
 )
 
 var (
-	paperStretch = flag.Int("paper.stretch", 0, "the factor for the times of the trace; 0: see paperStretches")
-	paperPlain   = flag.String("paper.plain", "", "sites, with commas between them, at which plain pilots stand for the middleware")
-	paperSVG     = flag.String("paper.svg", "../../..", "the directory for the drawings")
+	paperStretch = flag.Int("paper.stretch", 0, "factor by which the trace's times are multiplied; 0 selects paperStretches")
+	paperPlain   = flag.String("paper.plain", "", "comma-separated sites at which pilots over ssh replace the middleware")
+	paperSVG     = flag.String("paper.svg", "../../..", "directory for the SVG figures")
 )
 
-// paperStretches are the factors of the two experiments. Two cores need some 30 s for the start and end of 83
-// nodes, which counts as lost; so the first experiment lasts 16 minutes, and the second five.
+// paperStretches holds the time factors of the two experiments. Two cores need about 30 s to start and
+// stop 83 nodes, which counts as lost time. The first experiment therefore lasts 16 minutes, and the
+// second five.
 var paperStretches = map[int]int{1: 5 * paper.DefaultStretch, 2: paper.DefaultStretch}
 
-// paperPatience bounds each wait for 83 nodes on one machine.
+// paperPatience is the timeout of each wait for 83 nodes on one machine.
 const paperPatience = 10 * time.Minute
 
 // BenchmarkPaper repeats the paper's experiments on real hosts and daemons: see examples/paper.
@@ -56,12 +57,12 @@ func BenchmarkPaper(b *testing.B) {
 			f := newPaperWorld(b, x).run(replay)
 			overlay, nodes, err := f.Draw(*paperSVG)
 			fatalIf(b, err)
-			fmt.Printf("%vdrawn: %s, %s\n", f, filepath.Base(overlay), filepath.Base(nodes))
+			fmt.Printf("%vfigures: %s, %s\n", f, filepath.Base(overlay), filepath.Base(nodes))
 			b.ReportMetric(100*f.Efficiency, "%-efficiency")
 			b.ReportMetric(100*x.Goal, "%-reach")
 			b.ReportMetric(0, "ns/op")
 			if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || x.KillAt > 0 && (f.Killed != 11 || again != x.Workers) {
-				b.Error("results are lost or count twice, or the run has not lost 11 nodes and grown back")
+				b.Error("results were lost or counted twice, or the run did not lose 11 nodes and replace them")
 			}
 		})
 	}
@@ -74,15 +75,16 @@ func fatalIf(b testing.TB, err error) {
 	}
 }
 
-// paperWorld is Table III: a host for each node, behind a head at each site.
+// paperWorld is the testbed of the paper's Table III. It has a host for each node, behind a head node at
+// each site.
 type paperWorld struct {
 	*e2e.Bench
 	x      *paper.Experiment
-	sites  string // the file
+	sites  string // text of the sites file
 	places map[string]*testbed.Site
 }
 
-// middlewareOf returns how the testbed plays a site.
+// middlewareOf returns the middleware with which the testbed emulates a site.
 func middlewareOf(s paper.Site) string {
 	if s.Middleware == "ec2" || slices.Contains(strings.Split(*paperPlain, ","), s.Name) {
 		return "ssh"
@@ -90,7 +92,7 @@ func middlewareOf(s paper.Site) string {
 	return s.Middleware
 }
 
-// publicSite has the hub at which pilots join that GRAM has started.
+// publicSite is the site with the public hub, which the pilots that GRAM starts join.
 const publicSite = "grid"
 
 func placeOf(s paper.Site) testbed.Place {
@@ -130,7 +132,7 @@ func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
 }
 
 func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
-	url, more := w.URL(at.Head), fmt.Sprintf("pilots = %d\ncores = 2\n", s.Nodes) // all that a queue has on a node
+	url, more := w.URL(at.Head), fmt.Sprintf("pilots = %d\ncores = 2\n", s.Nodes) // all cores of a compute node
 	how := middlewareOf(s)
 	switch how {
 	case "ssh":
@@ -146,7 +148,7 @@ func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
 		url = how + "+" + url
 	}
 	if how != s.Middleware {
-		fmt.Printf("at %s, pilots over ssh stand for %s\n", s.Name, s.Middleware)
+		fmt.Printf("site %s: pilots over ssh replace %s\n", s.Name, s.Middleware)
 	}
 	if s.Name == publicSite {
 		more += fmt.Sprintf("public = \"%s:7420\"\n", at.Head.Addr)
@@ -178,8 +180,9 @@ func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 	return s
 }
 
-// usualPriority gives a hub that has come up the priority of other processes. A hub yields to the users of its
-// head node. Here all hosts share the processors, so it would yield to all nodes of all sites.
+// usualPriority gives a hub that has just joined the priority of other processes. A hub normally yields to
+// the users of its head node. Here all hosts share the processors, so it would yield to all nodes of all
+// sites.
 func usualPriority(t testing.TB, sites map[string]*testbed.Site, e record.Event) {
 	const script = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
 	if d, ok := e.Data.(record.PilotChanged); ok && sites[d.Site] != nil && d.Role == wire.RoleHub && d.State == record.PilotUp {
@@ -200,7 +203,7 @@ func (w *paperWorld) hear(e record.Event) {
 func (w *paperWorld) run(replay string) *paper.Figures {
 	x, ctx := w.x, w.T.Context()
 	s := w.up(w.Options(w.sites))
-	if x.KillAt > 0 { // The job chooses near nodes. Round trips that were measured while all pilots started tell only of this machine's load.
+	if x.KillAt > 0 { // The job chooses nearby nodes. Round-trip times measured while all pilots started reflect only the load of this machine, so wait for new ones.
 		<-time.After(40 * time.Second)
 	}
 	job := workload.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers, Out: w.NewOut()}
@@ -214,11 +217,12 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	case <-log.all:
 		fmt.Printf("%d workers have joined\n", x.Workers)
 	case r := <-ended:
-		w.T.Fatalf("the job has ended before all workers joined: %v", r.Err)
+		w.T.Fatalf("the job ended before all workers joined: %v", r.Err)
 	case <-time.After(paperPatience):
-		w.T.Fatal("not all workers have joined")
+		w.T.Fatal("timed out waiting for all workers to join")
 	}
-	// The picture shows the run at work. At its start and end this machine is too busy for true round trips.
+	// Take the picture of the overlay in the middle of the run. At its start and end, this machine is too
+	// busy for accurate round-trip times.
 	<-time.After(cmp.Or(x.KillAt, x.Work()/400))
 	overlay, err := s.Overlay(ctx)
 	fatalIf(w.T, err)
@@ -234,19 +238,19 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	r := <-ended
 	e2e.WantOK(w.T, r)
 	f := x.Measure(1, log.lives(killed), w.results(r.Out))
-	fmt.Printf("this machine has woken tasks late by %.1f %% of their time, which counts as lost\n", 100*log.overslept.Seconds()/x.Work().Seconds())
+	fmt.Printf("tasks overslept by %.1f %% of their time on this machine, which counts as lost\n", 100*log.overslept.Seconds()/x.Work().Seconds())
 	if f.Killed == 0 {
-		fmt.Printf("the workers have searched %.1f %% more than once\n", 100*(log.worked.Seconds()/x.Work().Seconds()-1))
+		fmt.Printf("the workers repeated %.1f %% of the search\n", 100*(log.worked.Seconds()/x.Work().Seconds()-1))
 	}
 	f.Overlay = w.picture(overlay)
 	return f
 }
 
-// results returns what the leader has counted.
+// results returns the results that the leader has collected.
 func (w *paperWorld) results(out string) (results []steal.Result) {
 	files, _ := filepath.Glob(filepath.Join(out, "worker-*", "results.json"))
 	if len(files) != 1 {
-		w.T.Fatalf("want the results of one leader, not %q", files)
+		w.T.Fatalf("got the result files %q, want one, from the leader", files)
 	}
 	text, err := os.ReadFile(files[0])
 	fatalIf(w.T, err)
@@ -254,14 +258,15 @@ func (w *paperWorld) results(out string) (results []steal.Result) {
 	return results
 }
 
-// lifeLog collects what tells the lives of the workers, by rank and attempt.
+// lifeLog collects the output and the losses from which the workers' lifetimes are computed, by rank and
+// attempt.
 type lifeLog struct {
 	want    int
-	all     chan struct{} // closed when so many have joined
+	all     chan struct{} // closed when want workers have joined
 	printed map[[2]int]string
 	lost    map[[2]int]time.Time
 
-	overslept, worked time.Duration // by all workers that have told their end; lives adds them up
+	overslept, worked time.Duration // totals of all workers that have reported their end; set by lives
 }
 
 func (l *lifeLog) hear(e record.Event) {
@@ -283,7 +288,8 @@ func (l *lifeLog) hear(e record.Event) {
 	}
 }
 
-// lives returns the lives. One that has not told its end lasted until the kill, or else until it was lost.
+// lives returns the workers' lifetimes. A worker that did not report its end lasted until the kill, or
+// otherwise until it was lost.
 func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 	lives := make(map[steal.ID]*paper.Life)
 	for key, text := range l.printed {
@@ -291,7 +297,7 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 		var life paper.Life
 		var overslept, worked time.Duration
 		switch n, _ := fmt.Sscanf(text, "joined %d %d %s\nended %d %d %d", &life.Joined, &id, &life.Site, &life.Ended, &overslept, &worked); {
-		case n < 3: // it came when all was done
+		case n < 3: // the worker started after the work was done
 			continue
 		case n == 6:
 			l.overslept, l.worked = l.overslept+overslept, l.worked+worked
@@ -305,7 +311,7 @@ func (l *lifeLog) lives(killed time.Time) map[steal.ID]*paper.Life {
 	return lives
 }
 
-// picture returns the launcher's view of the overlay, to be drawn.
+// picture converts the launcher's view of the overlay for drawing.
 func (w *paperWorld) picture(o record.Overlay) *sim.Overlay {
 	p, index := new(sim.Overlay), make(map[string]int)
 	for i, n := range o.Nodes {

@@ -21,8 +21,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// BenchmarkPool measures how soon members hear of each other. The reach is 5 s for joins, 1 s for a
-// worker's death and 10 s for a node's.
+// BenchmarkPool measures how soon the members of a pool get each other's events. The targets are 5 s for
+// joins, 1 s for the death of a worker, and 10 s for that of a node.
 func BenchmarkPool(b *testing.B) {
 	b.Run("1000-members", poolJoins)
 	b.Run("faults", poolFaults)
@@ -36,7 +36,8 @@ func BenchmarkPool(b *testing.B) {
 	})
 }
 
-// poolJoins has this process join in place of 1,000 workers on 20 pilots, and read all that each hears.
+// poolJoins joins the pool from this process on behalf of 1,000 workers on 20 pilots, and reads the events
+// of each.
 func poolJoins(b *testing.B) {
 	const members = 1000
 	h, said := e2e.NewBench(b, nil), make(chan string, members)
@@ -85,10 +86,10 @@ func meetAll(ctx context.Context, p *jel.Pool) error {
 			return err
 		}
 	}
-	return errors.New("the events have ended early")
+	return errors.New("the event stream ended before the pool was closed")
 }
 
-// poolListener prints each event with its own host and the member's.
+// poolListener is a worker script that prints each pool event, with its own host and that of the member.
 const poolListener = `exec python3 -uc '
 import os, pool
 p, here, hosts = pool.Pool(os.environ["ZORILLA_POOL"], os.environ["ZORILLA_POOL_TOKEN_FILE"]), os.environ["ZORILLA_HOSTNAME"], {}
@@ -97,7 +98,8 @@ for e in p.events():
     os.write(1, ("%s hears %s %s\n" % (here, e["event"], hosts.setdefault(e.get("member"), e.get("data", "pool")))).encode())
 '`
 
-// poolFaults disturbs a site that is 100 ms away, and listens at another.
+// poolFaults injects faults at a site that is 100 ms away, and measures when the events arrive at another
+// site.
 func poolFaults(b *testing.B) {
 	w := testbed.WideArea(b, testbed.Place{Name: "near", Inner: 1}, testbed.Place{Name: "far", Inner: 3})
 	h, far := e2e.NewBenchIn(b, w.Net), w.Sites[1]

@@ -24,7 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// projects has the figures of projects and sweeps.
+// projects runs the benchmarks of projects and sweeps.
 func (p *programs) projects(b *testing.B) {
 	b.Run("sweep-rate", p.sweepRate)
 	b.Run("sweep-simulated", sweepSimulated)
@@ -40,11 +40,11 @@ func (p *programs) projects(b *testing.B) {
 	})
 }
 
-// The rounds of figures that take seconds.
+// longRounds is the number of rounds for measurements that take seconds.
 const longRounds = 5
 
-// sweepRate compares a whole run of 2,000 tasks that do nothing with a loop that starts the same on all cores,
-// each with a directory and two files for its outputs. It is to reach 0.8.
+// sweepRate measures a whole run of 2,000 empty tasks. The baseline is a loop that starts the same program
+// on all cores, each time with a directory and two output files. The target is 0.8 times its rate.
 func (p *programs) sweepRate(b *testing.B) {
 	const n = 2000
 	h := e2e.NewBench(b, nil)
@@ -89,8 +89,8 @@ func bareLoop(b *testing.B, n int64) time.Duration {
 	return time.Since(start)
 }
 
-// sweepSimulated runs 100,000 tasks on 1,000 slots, on one core. It is to reach 10,000 a second with under 0.2
-// messages a task.
+// sweepSimulated simulates 100,000 tasks on 1,000 slots, on one core. The targets are 10,000 tasks per
+// second and fewer than 0.2 messages per task.
 func sweepSimulated(b *testing.B) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for b.Loop() {
@@ -105,15 +105,16 @@ func sweepSimulated(b *testing.B) {
 	}
 }
 
-// farAway returns a user, and a host that is 100 ms away.
+// farAway returns a Bench, and a host that is 100 ms away from it.
 func farAway(b *testing.B) (*e2e.Bench, *testbed.Host) {
 	w := testbed.WideArea(b, testbed.Place{Name: "far"})
 	w.SetRTT(w.Home, w.Sites[0], 100*time.Millisecond)
 	return e2e.NewBenchIn(b, w.Net), w.Sites[0].Head
 }
 
-// sweepFar runs tasks of one second for a minute. Slots are to be busy for 95 % of the time from the first
-// grant until the last result is at home. The figure of the whole run includes login, the pilot's upload and clean-up.
+// sweepFar runs one-second tasks for a minute. The target is that slots are busy for 95 % of the time from
+// the first grant until the last result is downloaded. The figure for the whole run also includes the
+// login, the pilot's upload and the cleanup.
 func sweepFar(b *testing.B) {
 	const slots, seconds = 16, 60
 	h, host := farAway(b)
@@ -139,12 +140,12 @@ func sweepFar(b *testing.B) {
 	}
 }
 
-// packages is how long a program takes to its first output whose packages are installed already,
-// beside one that has none.
+// packages measures the time to the first output of a program whose packages are already installed, and
+// compares it with a program without packages.
 func (p *programs) packages(b *testing.B) {
 	h := e2e.NewBench(b, nil)
 	dir := e2e.Locked(b)
-	path := "/usr/bin:/bin" // the interpreter itself, not what chooses one
+	path := "/usr/bin:/bin" // use the interpreter itself, not a version manager's wrapper
 	if uv, err := exec.LookPath("uv"); err == nil {
 		path = filepath.Dir(uv) + ":" + path
 	}
@@ -156,7 +157,7 @@ func (p *programs) packages(b *testing.B) {
 	}
 	with := []string{"python3", "-c", "import small; print(small.word)"}
 	without := []string{"--packages", "none", "python3", "-c", "print('none')"}
-	run(with...) // installs them
+	run(with...) // installs the packages
 	for b.Loop() {
 		var took, none []time.Duration
 		for range rounds {
@@ -168,11 +169,13 @@ func (p *programs) packages(b *testing.B) {
 	}
 }
 
-// smallFiles measures the time until a program speaks at a host that has the pilot: without files, with many of 3 kB
-// (cold), and with those when the host has kept them and one has changed (warm). The yardstick is tar | ssh.
+// smallFiles measures the time to a program's first output on a host that has the pilot. It does so
+// without files, with many files of 3 kB (cold), and with the same files cached on the host and one of
+// them changed (warm). The baseline is tar | ssh.
 //
-// x-tar is what the files add to a run, over tar | ssh: it is to be 1 at most. x-tar-net leaves out the login of
-// tar | ssh, too; x-tar-whole leaves out nothing on either side.
+// The metric x-tar is the time that the files add to a run, divided by the time of tar | ssh; the target
+// is at most 1. The metric x-tar-net also excludes the login of tar | ssh, and x-tar-whole excludes
+// nothing on either side.
 func (p *programs) smallFiles(b *testing.B, h *e2e.Bench, host *testbed.Host, files, rounds int) {
 	host.Scratch(b, "/tmp", 3e9, false)
 	project, sites := b.TempDir(), filepath.Join(b.TempDir(), "sites.toml")

@@ -15,7 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
-// command is a program of the user's at the client of the bench's network, if it has one.
+// command returns a command that runs as the bench's user, on the client of the bench's network if it has
+// one.
 func (p *programs) command(h *e2e.Bench, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(h.T.Context(), args[0], args[1:]...)
 	if h.Net != nil {
@@ -32,7 +33,8 @@ func (p *programs) sessions(b *testing.B) {
 	b.Run("slurm-commands", p.slurmCommands)
 }
 
-// reportSeconds runs a command that prints lines of a number and its unit.
+// reportSeconds runs a command that prints a number and its unit on each line, and reports them as
+// metrics.
 func reportSeconds(b *testing.B, cmd *exec.Cmd) {
 	out, err := cmd.Output()
 	if err != nil {
@@ -47,7 +49,7 @@ func reportSeconds(b *testing.B, cmd *exec.Cmd) {
 	}
 }
 
-// slurmCommands times 1,000 sbatch, which may take 10 s, and squeue with 10,000 jobs, which may take 0.1 s.
+// slurmCommands times 1,000 calls of sbatch (target: 10 s), and squeue with 10,000 jobs (target: 0.1 s).
 func (p *programs) slurmCommands(b *testing.B) {
 	const script = `exec 2>&1
 		TIMEFORMAT='%R s-1000-sbatch'
@@ -64,7 +66,7 @@ func (p *programs) slurmCommands(b *testing.B) {
 	}
 }
 
-// pythonPool compares calls that do nothing with those of dask.distributed.
+// pythonPool compares empty function calls in the Python pool with those in dask.distributed.
 func (p *programs) pythonPool(b *testing.B) {
 	env, h := testbed.Venv(b, "dask", "distributed"), e2e.NewBench(b, nil)
 	source, _ := filepath.Abs("../../python")
@@ -75,7 +77,8 @@ func (p *programs) pythonPool(b *testing.B) {
 	}
 }
 
-// sessionFirstOutput compares a run in a session with ssh on a connection that is open. It may take 100 ms more.
+// sessionFirstOutput compares a run in a session with ssh over an open connection. The target is at most
+// 100 ms more.
 func (p *programs) sessionFirstOutput(b *testing.B) {
 	farm := testbed.SSH(b)
 	h := e2e.NewBench(b, farm)

@@ -21,16 +21,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The world of twentyHosts: five sites of four hosts, 20 ms from each other and from home.
+// The network of twentyHosts has five sites of four hosts, 20 ms from each other and from the launcher.
 const (
 	swarmSize = 32e6
-	swarmWAN  = 10e6 // bits per second of each site's line, and of home's, each way
+	swarmWAN  = 10e6 // bits per second in each direction, of each site's link and the launcher's
 	swarmLAN  = "40mbit"
 )
 
-// twentyHosts brings one file from home to twenty hosts. The bound is the time of one copy at the rate that
-// iperf3 gets on such a line. Copies are what the router has carried, headers and acknowledgements
-// included, over what the line carries in that time.
+// twentyHosts sends one file from the launcher to twenty hosts. The lower bound is the time of one copy at
+// the rate that iperf3 reaches on such a link. The number of copies is the bytes that the router has
+// forwarded, including headers and acknowledgements, divided by the bytes that the link carries in that
+// time.
 func twentyHosts(b *testing.B) {
 	testbed.Require(b, "rsync", "aria2", "mktorrent")
 	for _, c := range []struct {
@@ -63,8 +64,8 @@ type fanOut struct {
 	*e2e.Bench
 	b      *testing.B
 	wan    *testbed.WAN
-	sites  []*testbed.Site // that get the file
-	all    []*testbed.Site // with home, and one that only measures
+	sites  []*testbed.Site // the sites that receive the file
+	all    []*testbed.Site // also includes the launcher's site, and a site that is used only for iperf3
 	hosts  []*testbed.Host
 	file   string
 	before map[[2]*testbed.Site]int64
@@ -78,7 +79,7 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 	}
 	w := testbed.WideArea(b, places...)
 	if err := w.RealTime(); err != nil {
-		b.Logf("the lines will be slower while the hosts are busy: %v", err)
+		b.Logf("the links will be slower while the hosts are busy: %v", err)
 	}
 	f := &fanOut{Bench: e2e.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Home}, w.Sites...)}
 	f.file = f.File("data", swarmSize)
@@ -96,12 +97,12 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 	return f
 }
 
-// limitCard bounds what a host with one network card sends, by options of tc-tbf(8).
+// limitCard limits the sending rate of a host with one network interface, with options of tc-tbf(8).
 func limitCard(b *testing.B, h *testbed.Host, options string) {
 	e2e.OnHostAs(b, h, "root", `tc qdisc replace dev "$(ip -o -4 address show scope global | awk '{print $2}')" root tbf latency 50ms `+options)
 }
 
-// begin slows the lines down, and begins to count.
+// begin limits the rates of the links, and starts to count their traffic.
 func (f *fanOut) begin() time.Time {
 	f.before = make(map[[2]*testbed.Site]int64)
 	for _, s := range f.all {
@@ -115,7 +116,7 @@ func (f *fanOut) begin() time.Time {
 	return time.Now()
 }
 
-// carried returns the bytes since begin: to the site that got most, and from home.
+// carried returns two byte counts since begin: the largest into any site, and the total from the launcher.
 func (f *fanOut) carried() (into, home float64) {
 	got := make(map[*testbed.Site]float64)
 	for ends, before := range f.before {
@@ -128,7 +129,8 @@ func (f *fanOut) carried() (into, home float64) {
 	return into, home
 }
 
-// yardstick returns the seconds that one copy takes by plain TCP, and the bytes that a line carries meanwhile.
+// yardstick returns the seconds that one copy takes over plain TCP, and the bytes that a link carries in
+// that time.
 func (f *fanOut) yardstick() (seconds, bytes float64) {
 	meter := f.wan.Sites[0]
 	meter.SetLines(testbed.Line{}, testbed.Line{Rate: swarmWAN})
@@ -136,8 +138,9 @@ func (f *fanOut) yardstick() (seconds, bytes float64) {
 	return seconds, seconds * swarmWAN / 8
 }
 
-// zorilla is timed from the first grant, when all pilots are up, until the last worker runs. Like the others it makes one
-// copy on each host: twenty more, for workers to change, take the two cores that all hosts share half a second.
+// zorilla measures the time from the first grant, when all pilots are up, until the last worker runs. Like
+// the other tools, it makes one copy on each host. Twenty more writable copies for the workers would take
+// half a second on the two cores that all hosts share.
 func (f *fanOut) zorilla() time.Duration {
 	var sites strings.Builder
 	byName := make(map[string]*testbed.Site)
@@ -189,7 +192,8 @@ func (f *fanOut) scp() time.Duration {
 	return time.Since(began)
 }
 
-// rsync copies to one head after the other, each of which passes the file on meanwhile.
+// rsync copies the file to one head node after the other. Meanwhile each head node copies it to its inner
+// hosts.
 func (f *fanOut) rsync() time.Duration {
 	for _, s := range f.sites {
 		f.copyTo(s.Head, f.wan.Key, "/tmp/key")
@@ -209,7 +213,8 @@ func (f *fanOut) rsync() time.Duration {
 	return time.Since(began)
 }
 
-// aria2 uses BitTorrent, with pieces as large as ours and a tracker that names all hosts at once.
+// aria2 uses BitTorrent, with the same piece size as Zorilla and a tracker that lists all hosts from the
+// start.
 func (f *fanOut) aria2() time.Duration {
 	const port = 6881
 	var peers []byte

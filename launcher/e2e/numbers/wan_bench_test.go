@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The path of the benchmarks: 100 ms there and back, 100 Mbit/s, and a queue of
-// one round trip. Rates are taken from the third second on, for ten seconds.
+// The benchmarks' network path has a round-trip time of 100 ms, a rate of 100 Mbit/s, and a queue of one
+// round trip. Rates are measured for ten seconds, after a warm-up of three.
 const (
 	wanRTT     = 100 * time.Millisecond
 	wanRate    = 100e6
@@ -25,9 +25,9 @@ const (
 	wanTurns   = 3
 )
 
-// BenchmarkWAN measures a direct stream between two nodes far apart beside
-// iperf3 on the same path: one connection of it where no packets are lost, and
-// eight where one of a thousand is.
+// BenchmarkWAN measures a direct stream between two distant nodes, and compares it with iperf3 on the same
+// path. Iperf3 uses one connection on a path without loss, and eight on a path that loses 0.1 % of the
+// packets.
 func BenchmarkWAN(b *testing.B) {
 	w := testbed.WideArea(b, testbed.Place{Name: "east", Inbound: testbed.Anything}, testbed.Place{Name: "west", Inbound: testbed.Anything})
 	for _, c := range []struct {
@@ -76,9 +76,8 @@ func iperfRate(b *testing.B, from, to *testbed.Host, args ...string) float64 {
 	return rate
 }
 
-// streamRate is what a stream from a node on one host to one on another
-// carries, in bits per second. The nodes run in this process; their sockets are
-// the hosts'.
+// streamRate returns the rate in bits per second of a stream between nodes on two hosts. The nodes run in
+// this process, but their sockets belong to the hosts.
 func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 	b.Helper()
 	var received atomic.Int64
@@ -124,12 +123,13 @@ func streamRate(b *testing.B, from, to *testbed.Host) float64 {
 			<-written
 			return rate
 		case err := <-written:
-			b.Fatalf("the stream broke: %v", err)
+			b.Fatalf("the stream failed: %v", err)
 		}
 	}
 }
 
-// linked returns a node on each of two hosts, which serve fetch streams. The first has called the second.
+// linked returns two connected nodes, one on each host, that serve fetch streams. The first has dialed the
+// second.
 func linked(b *testing.B, from, to *testbed.Host, serve transport.Handler) (x, y *transport.Endpoint) {
 	b.Helper()
 	authority, err := ca.NewAuthority("wanbench", 0)

@@ -22,12 +22,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// skewFile says, on a host, by how many seconds its clock is wrong, to those who look.
-// Linux has one clock for the time of day, whatever the namespace: hosts of a testbed
-// cannot have clocks of their own.
+// skewFile is the file on a host that contains the offset of its clock in seconds. Only the pilot from
+// [skewedPilot] reads it. Linux has one wall clock for all namespaces, so the hosts of a testbed cannot
+// have their own clocks.
 const skewFile = "/run/clock-skew"
 
-// skewSource is a file of Go's package time that reads skewFile.
+// skewSource is an additional file for Go's package time that reads skewFile.
 const skewSource = `package time
 
 import "syscall"
@@ -55,7 +55,7 @@ func readSkew() (sec int64) {
 }
 `
 
-// skewedPilot builds a pilot whose time.Now is wrong by what its host says.
+// skewedPilot builds a pilot whose time.Now is wrong by the offset in its host's skewFile.
 func skewedPilot(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -70,7 +70,7 @@ func skewedPilot(t *testing.T) string {
 	}
 	const read = "func Now() Time {\n\tsec, nsec, mono := runtimeNow()\n"
 	if strings.Count(string(source), read) != 1 {
-		t.Fatalf("time.Now of %s does not read the clock as it did", runtime.Version())
+		t.Fatalf("the source of time.Now has changed in %s, so the test cannot patch it", runtime.Version())
 	}
 	replace := make(map[string]string)
 	for name, text := range map[string]string{
@@ -100,10 +100,10 @@ func skewedPilot(t *testing.T) string {
 	return pilot
 }
 
-// TestWrongClocks runs a job on hosts whose clocks are wrong by minutes and by more than
-// certificates hold: a head and its hub, nodes behind it and a host by itself, ahead and
-// behind. All join, serve each other the input, outlive their leases and bring their
-// output home.
+// TestWrongClocks runs a job on hosts whose clocks are ahead or behind, by minutes or by more than the
+// validity of certificates. The hosts are a head node with its hub, the compute nodes behind it, and a
+// single host. All of them join, serve the input to each other, run for longer than their lease, and
+// return their output.
 func TestWrongClocks(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	const lease = 15 * time.Second
@@ -131,11 +131,11 @@ func TestWrongClocks(t *testing.T) {
 	x.Running(4)
 	up := time.Now()
 	for h, by := range wrong {
-		first := b.Exec(h, "sh", "-c", "grep -h 'agent starts' /tmp/zorilla-*/s-"+x.Name+"/log-* | tail -n 1")
+		first := b.Exec(h, "sh", "-c", "grep -h ' role=.* pid=' /tmp/zorilla-*/s-"+x.Name+"/log-* | tail -n 1")
 		stamp, _, _ := strings.Cut(strings.TrimPrefix(first, "time="), " ")
 		at, err := time.Parse(time.RFC3339, stamp)
 		if off := time.Until(at); err != nil || (off-by).Abs() > time.Minute {
-			t.Errorf("%s: the log begins with %q: its clock is wrong by %v, want %v", h.Name, first, off, by)
+			t.Errorf("%s: the log starts with %q, so the clock's offset is %v, want %v", h.Name, first, off, by)
 		}
 	}
 	<-time.After(lease*3/2 - time.Since(up))

@@ -2,10 +2,8 @@ package odd_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,13 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// defaultStartups gives a host's sshd the bound on connections that have not said who
-// they are that OpenSSH has where nobody changed it: from ten on, it refuses some.
+// defaultStartups restores OpenSSH's default limit on unauthenticated connections on a host. From ten
+// connections on, the server refuses some.
 func defaultStartups(t *testing.T, h *testbed.Host) {
 	t.Helper()
 	if _, err := h.Exec(t.Context(), "sed", "-i", "s/^MaxStartups .*/MaxStartups 10:30:100/", "/etc/ssh/sshd_config"); err != nil {
@@ -35,7 +32,8 @@ func defaultStartups(t *testing.T, h *testbed.Host) {
 	}
 }
 
-// wantNoneRefused checks that a host's sshd let in as many as that, and dropped nobody.
+// wantNoneRefused checks that a host's sshd has accepted the given number of logins and dropped no
+// connection.
 func wantNoneRefused(t *testing.T, h *testbed.Host, logins int) {
 	t.Helper()
 	if n, err := h.LoginCount(t.Context()); err != nil || n != logins {
@@ -52,8 +50,8 @@ func wantNoneRefused(t *testing.T, h *testbed.Host, logins int) {
 	}
 }
 
-// placePilots puts a pilot binary on each host as an earlier run leaves it that keeps
-// it: bringing it to fifty hosts of this machine is no small matter. Remove takes them away.
+// placePilots puts a pilot binary on each host, as an earlier run with keep would. Uploading it to fifty
+// hosts on this machine would take too long. The returned function removes the binaries.
 func placePilots(t *testing.T, hosts []*testbed.Host) (remove func()) {
 	t.Helper()
 	finder := binary.New(binary.Options{})
@@ -87,21 +85,8 @@ func placePilots(t *testing.T, hosts []*testbed.Host) (remove func()) {
 	}
 }
 
-// receiptOf reads what a run left in its output directory.
-func receiptOf(t *testing.T, r runner.Result) receipt.Receipt {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join(r.Out, "receipt.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var receipt receipt.Receipt
-	if err := json.Unmarshal(data, &receipt); err != nil {
-		t.Fatal(err)
-	}
-	return receipt
-}
-
-// loginsAtOnce returns how many logins a run made, and how many at most at a time.
+// loginsAtOnce returns the number of logins of a run, and the largest number that were in progress at the
+// same time.
 func loginsAtOnce(r receipt.Receipt) (all, most int) {
 	type change struct {
 		at time.Time
@@ -130,8 +115,8 @@ func loginsAtOnce(r receipt.Receipt) (all, most int) {
 	return all, most
 }
 
-// Fifty sites are logged in to at one server, which would refuse more than ten
-// connections at a time: none is, and each site takes one login.
+// Fifty sites share one server that refuses connections when more than ten are logging in. No connection
+// is refused, and each site needs one login.
 func TestFiftySitesOfOneServer(t *testing.T) {
 	farm := testbed.SSH(t)
 	defaultStartups(t, farm.Plain)
@@ -153,14 +138,14 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 	r, _ := b.Run(workload.Job{App: b.Script("echo here\n"), Workers: n, Min: n}, sites.String(), nil)
 	e2e.WantOK(t, r)
 	wantNoneRefused(t, farm.Plain, checked+n)
-	receipt := receiptOf(t, r)
+	receipt := e2e.Receipt(t, r)
 	if logins, most := loginsAtOnce(receipt); logins != n || most > 10 {
 		t.Errorf("%d logins, at most %d at a time; want %d and 10", logins, most, n)
 	} else {
 		t.Logf("%d logins, at most %d at a time", logins, most)
 	}
 	if receipt.Total.Logins != n || receipt.Total.Refused != 0 || len(receipt.Unread) > 0 {
-		t.Errorf("in all: %+v; unread: %q", receipt.Total, receipt.Unread)
+		t.Errorf("receipt: total %+v, unread %q", receipt.Total, receipt.Unread)
 	}
 	for _, s := range receipt.Sites {
 		if s.Check != "clean" {
@@ -169,7 +154,7 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 	}
 }
 
-// Fifty hosts behind one head, which is logged in to once, as is each of them.
+// Fifty hosts are behind one head node. The run logs in once to the head node and once to each host.
 func TestFiftyHostsBehindOne(t *testing.T) {
 	const n = 50
 	w := testbed.WideArea(t, testbed.Place{Name: "big", Inner: n})
@@ -182,7 +167,7 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 	remove := placePilots(t, append(slices.Clone(big.Inner), big.Head))
 	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: n, Min: n}, b.Cluster(big, ""), nil)
 	if e2e.WantOK(t, r); t.Failed() {
-		t.FailNow() // the hosts go with the test
+		t.FailNow() // the hosts are removed when the test ends
 	}
 	for _, h := range append(slices.Clone(big.Inner), big.Head) {
 		wantNoneRefused(t, h, 1)
@@ -194,7 +179,7 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 	if len(hosts) != n {
 		t.Errorf("workers ran on %d hosts, want %d", len(hosts), n)
 	}
-	receipt := receiptOf(t, r)
+	receipt := e2e.Receipt(t, r)
 	logins, most := loginsAtOnce(receipt)
 	if logins != n+1 || most > 10 {
 		t.Errorf("%d logins, at most %d at a time; want %d and 10", logins, most, n+1)
@@ -207,15 +192,15 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 		}
 	}
 	if ports == 0 {
-		t.Error("the receipt knows of no port of the hub")
+		t.Error("the receipt lists no port of the hub")
 	}
 	remove()
 	b.Clean(r.Run)
 }
 
-// BenchmarkCheckSites looks at twenty hosts that are 50 ms away, beside the system's own
-// ssh that runs true on one of them, and at one of them at another distance: the
-// difference tells how many round trips a look takes.
+// BenchmarkCheckSites checks twenty hosts that are 50 ms away, and compares that with running true on one
+// of them with the system's ssh. It also checks one host at a greater distance; the difference gives the
+// number of round trips of a check.
 func BenchmarkCheckSites(b *testing.B) {
 	const n, rtt = 20, 50 * time.Millisecond
 	var places []testbed.Place

@@ -1,4 +1,4 @@
-// Jobs on hosts that are odd, each in its own way, or that are many.
+// This suite runs jobs on hosts with unusual configurations, and on large numbers of hosts.
 package odd_test
 
 import (

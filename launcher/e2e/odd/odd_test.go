@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -15,13 +16,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// elsewhere is a setup in which the keys of alice are not in her home.
+// elsewhere is a setup script that moves alice's authorized keys out of her home directory.
 const elsewhere = `cp /home/alice/.ssh/authorized_keys /etc/keys
 chmod 644 /etc/keys
 sed -i '1i AuthorizedKeysFile /etc/keys' /etc/ssh/sshd_config
 `
 
-// talkative is what people have in start files, for csh.
+// talkative is a csh startup file with typical noisy commands.
 const talkative = `echo "*** welcome, quota 93% used ***"
 set prompt = '%m%# '
 alias ls 'ls -F --color=always'
@@ -32,12 +33,13 @@ module load java/17
 echo "done\!"
 `
 
-// oddHosts are hosts that are odd, each in its own way.
+// oddHosts lists hosts with unusual configurations.
 var oddHosts = []struct {
 	testbed.Oddity
-	site string   // lines for the site; two slots if empty
-	says []string // of the error; none where the job is to run
-	raw  bool     // the pilot cannot be compressed on its way
+	site  string    // further keys of the site; empty means two slots
+	says  []string  // data that the error must contain; empty if the job must succeed
+	class gat.Class // the class of that error
+	raw   bool      // the host cannot decompress the pilot, so it is uploaded uncompressed
 }{
 	{Oddity: testbed.Oddity{Name: "csh", Shell: "/bin/bsd-csh"}},
 	{Oddity: testbed.Oddity{Name: "tcsh", Shell: "/bin/tcsh",
@@ -48,9 +50,9 @@ var oddHosts = []struct {
 		Setup: `printf 'seq 20000\necho oops >&2\nset -x\nalias rm="rm -i"\nprintf "no end of line"' >/home/alice/.bashrc`}},
 	{Oddity: testbed.Oddity{Name: "nosftp", Setup: "sed -i /Subsystem/d /etc/ssh/sshd_config"}},
 	{Oddity: testbed.Oddity{Name: "sftponly", SSHD: "ForceCommand internal-sftp\n"},
-		says: []string{"the account may only transfer files, and runs no commands", "ask for one that may run commands"}},
+		class: gat.Denied, says: []string{"ssh://alice@"}},
 	{Oddity: testbed.Oddity{Name: "nologin", Shell: "/usr/sbin/nologin"},
-		says: []string{"This account is currently not available", "login shell"}},
+		class: gat.Denied, says: []string{"This account is currently not available", "/bin/sh"}},
 	{Oddity: testbed.Oddity{Name: "noforward", SSHD: "AllowTcpForwarding no\nAllowStreamLocalForwarding no\nPermitTunnel no\n"}},
 	{Oddity: testbed.Oddity{Name: "onesession", SSHD: "MaxSessions 1\n"}, site: "pilots = 2\nslots = 1\n"},
 	{Oddity: testbed.Oddity{Name: "twosessions", SSHD: "MaxSessions 2\n"}},
@@ -73,14 +75,13 @@ sed -i '1i SetEnv PATH=/opt/busybox' /etc/ssh/sshd_config`}},
 mount -t tmpfs -o size=64k,mode=1777 tmpfs /var/tmp
 dd if=/dev/zero of=/var/tmp/fill bs=1k || true
 chmod 777 /dev/shm`},
-		says: []string{"/tmp/zorilla-20001: programs cannot run there (noexec)", "/var/tmp/zorilla-20001: cannot write (disk full?)",
-			"/dev/shm: others may rename what is in it", `scratch = "/path"`}},
+		says: []string{"/tmp/zorilla-20001", "noexec", "/var/tmp/zorilla-20001", "/dev/shm", "scratch"}},
 	{Oddity: testbed.Linux310("linux310")},
 }
 
-// TestForeignProcessors runs a job on a host whose processors are others than this
-// machine's, beside one that has the same. It has no hub there: that would be nice,
-// and an emulated one that is has little of a busy machine.
+// TestForeignProcessors runs a job on a host with a different architecture than this machine, and on one
+// with the same. The first has no hub, because a hub runs at low priority, and an emulated hub would get
+// too little CPU time on a busy machine.
 func TestForeignProcessors(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.AArch64(t, "arm"), testbed.Oddity{Name: "same"})
@@ -96,7 +97,7 @@ hub = "none"
 url = %q
 `, b.URL(net.Host("arm")), b.URL(net.Host("same")))
 	for _, kept := range []bool{false, true} {
-		r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2, Network: "host"}, sites, nil) // the emulator allows no other
+		r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2, Network: "host"}, sites, nil) // the emulator supports no other network
 		e2e.WantOK(t, r)
 		platforms := make(map[string]string)
 		for _, e := range events {
@@ -109,7 +110,7 @@ url = %q
 		}
 		for _, s := range r.Report.Sites {
 			if there := s.Sent < 1<<20; there != kept {
-				t.Errorf("%d bytes were sent to %s, where a pilot is kept: %v", s.Sent, s.Site, kept)
+				t.Errorf("%d bytes were sent to %s; pilot cached there: %v", s.Sent, s.Site, kept)
 			}
 		}
 	}
@@ -119,8 +120,8 @@ url = %q
 	net.NoLeftovers(t)
 }
 
-// TestFewSessionsBehind runs a job on hosts behind one that takes one session at a
-// time, with and without leave to connect onwards.
+// TestFewSessionsBehind runs a job on inner hosts whose login host allows one session at a time, with and
+// without forwarding.
 func TestFewSessionsBehind(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "behind1"}, testbed.Oddity{Name: "behind2", Shell: "/bin/bsd-csh"},
@@ -138,8 +139,8 @@ func TestFewSessionsBehind(t *testing.T) {
 	}
 }
 
-// TestOneSessionOnly runs a job where the login needs a code, so that there is no other
-// connection, and one session at a time is allowed on it.
+// TestOneSessionOnly runs a job on a host that allows one session per connection. The login needs a code,
+// so the launcher cannot open a second connection.
 func TestOneSessionOnly(t *testing.T) {
 	t.Parallel()
 	testbed.Require(t)
@@ -155,7 +156,7 @@ func TestOneSessionOnly(t *testing.T) {
 	net.NoLeftovers(t)
 }
 
-// TestFarAway runs a job on a host that is 100 ms away, over one login.
+// TestFarAway runs a job on a host that is 100 ms away, with one login.
 func TestFarAway(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "far"})
@@ -183,8 +184,8 @@ func TestFarAway(t *testing.T) {
 	far.Head.NoLeftovers(t)
 }
 
-// TestFewStartups logs in several times at once where the server greets one client
-// at a time and hangs up on all others.
+// TestFewStartups logs in several times at once to a server that authenticates one client at a time and
+// disconnects all others.
 func TestFewStartups(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "strict", SSHD: "MaxStartups 1\nMaxSessions 1\n"})
@@ -203,10 +204,10 @@ func TestFewStartups(t *testing.T) {
 		}
 	}
 	h.NoLeftovers(t)
-	t.Logf("the server hung up on %s clients", strings.TrimSpace(e2e.OnHost(t, h, "grep -c MaxStartups /var/log/sshd.log; true")))
+	t.Logf("the server disconnected %s clients", strings.TrimSpace(e2e.OnHost(t, h, "grep -c MaxStartups /var/log/sshd.log; true")))
 }
 
-// TestOddHosts runs a job on each of them.
+// TestOddHosts runs a job on each of [oddHosts].
 func TestOddHosts(t *testing.T) {
 	t.Parallel()
 	var oddities []testbed.Oddity
@@ -227,7 +228,7 @@ func TestOddHosts(t *testing.T) {
 			}
 			site := fmt.Sprintf("[site.bad]\nurl = %q\n", b.URL(h)) + cmp.Or(c.site, "slots = 2\n")
 			if len(c.says) > 0 {
-				b.Fails(e2e.Bad{Site: site, Says: c.says, Job: job})
+				b.Fails(e2e.Bad{Site: site, Class: c.class, Says: c.says, Job: job})
 			} else {
 				r, _ := b.Run(job, site, nil)
 				e2e.WantOK(t, r)
@@ -242,7 +243,7 @@ func TestOddHosts(t *testing.T) {
 				for _, s := range r.Report.Sites {
 					sent = s.Sent
 				}
-				if raw := sent > 8<<20; raw != c.raw { // the pilot has up to 12 MiB, and shrinks to under half
+				if raw := sent > 8<<20; raw != c.raw { // the pilot has up to 12 MiB, and compresses to less than half
 					t.Errorf("%d bytes were sent; uncompressed %v, want %v", sent, raw, c.raw)
 				}
 			}

@@ -12,13 +12,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A whole run over a queue, every command and file of which goes through one
-// connection of the system's ssh.
+// A run on a batch scheduler sends all commands and files through one connection of the system's ssh.
 func TestQueueOverOpenSSH(t *testing.T) {
 	testbed.Require(t)
 	needOpenSSH(t)
 	t.Parallel()
-	// Its own, for logins are counted.
+	// The test needs its own cluster, because it counts the logins.
 	c := testbed.Clusters(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2}).Clusters[0]
 	b := e2e.NewBenchIn(t, c.Net)
 	before, err := c.Head.LoginCount(t.Context())
@@ -30,7 +29,7 @@ func TestQueueOverOpenSSH(t *testing.T) {
 	e2e.WantOK(t, r)
 	for rank := range 2 {
 		if host := strings.TrimSpace(b.Stdout(r, rank)); host == c.Head.Name || !strings.HasPrefix(host, c.Spec.Name) {
-			t.Errorf("worker %d ran on %q, no node of the queue", rank, host)
+			t.Errorf("worker %d ran on %q, want a compute node", rank, host)
 		}
 	}
 	if after, err := c.Head.LoginCount(t.Context()); err != nil || after-before != 1 {
@@ -40,7 +39,7 @@ func TestQueueOverOpenSSH(t *testing.T) {
 	e2e.NothingHere(t, r.Run)
 }
 
-// Hosts that only a head node reaches are logged in to by the system's ssh too.
+// The system's ssh also logs in to hosts that only a head node can reach.
 func TestInnerHostsOverOpenSSH(t *testing.T) {
 	f := testbed.SSH(t)
 	needOpenSSH(t)
@@ -61,6 +60,6 @@ func TestInnerHostsOverOpenSSH(t *testing.T) {
 func needOpenSSH(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("ssh"); err != nil {
-		t.Skip("there is no ssh program")
+		t.Skip("ssh is not on the PATH")
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// A path that only some hosts have keeps the run to these; a word that only looks like one does not.
+// If the command names a path that only some hosts have, the run uses only those hosts. An argument that
+// merely looks like a path has no such effect.
 func TestPathOfSomeSites(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "has", Setup: "mkdir /opt/genomes; echo acgt >/opt/genomes/hg"}, testbed.Oddity{Name: "lacks"})
@@ -24,8 +25,8 @@ func TestPathOfSomeSites(t *testing.T) {
 	r, events := b.Run(workload.Job{App: "sh", Runtime: "command", Args: args, Project: p, Workers: 2},
 		fmt.Sprintf("[defaults]\nslots = 2\n[site.here]\nurl = 'local:'\n[site.lab]\nurl = %q\nhosts = ['lacks', 'has']\n", b.URL(net.Host("lacks"))), nil)
 	e2e.WantOK(t, r)
-	if text := e2e.SiteError(events, "here"); !strings.Contains(text, "there is no /opt/genomes/hg") || !strings.Contains(text, "lab/has") {
-		t.Errorf("this machine says %q", text)
+	if text := e2e.SiteError(events, "here"); !strings.Contains(text, "/opt/genomes/hg") || !strings.Contains(text, "lab/has") {
+		t.Errorf("the local site reports %q, want the missing path and a host that has it", text)
 	}
 	net.NoLeftovers(t)
 }

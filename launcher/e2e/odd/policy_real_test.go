@@ -1,7 +1,9 @@
 package odd_test
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,21 +15,21 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// written is a setup that puts a policy on a host.
+// written returns a setup script that writes a policy file on a host.
 func written(text string) string {
 	return fmt.Sprintf("mkdir -p /etc/zorilla\ncat >/etc/zorilla/policy.toml <<'E'\n%s\nE\n", text)
 }
 
-// TestPolicies runs jobs on hosts whose administrators have put down what they
-// allow.
+// TestPolicies runs jobs on hosts that have a policy file.
 func TestPolicies(t *testing.T) {
 	t.Parallel()
 	const closed = "deny = true\nmessage = \"maintenance until Monday\""
 	hosts := []testbed.Oddity{
 		{Name: "denies", Setup: written(closed)},
-		{Name: "mute", Setup: "rm -f /usr/bin/awk /usr/bin/mawk /usr/bin/gawk\n" + written(closed)}, // only the agents see it
+		{Name: "mute", Setup: "rm -f /usr/bin/awk /usr/bin/mawk /usr/bin/gawk\n" + written(closed)}, // without awk, only the agents can read the policy
 		{Name: "wrong", Setup: written("# ours\nmax_cpus = 4")},
 		{Name: "secret", Setup: written(closed) + "chmod 600 /etc/zorilla/policy.toml"},
 		{Name: "few", Setup: written("max_pilots = 1")},
@@ -35,32 +37,34 @@ func TestPolicies(t *testing.T) {
 		{Name: "free"},
 	}
 	net := testbed.OddHosts(t, hosts...)
-	for _, c := range []struct{ host, says string }{
-		{"denies", "site bad: the administrator of denies denies: maintenance until Monday"},
-		{"mute", "site bad: the administrator of mute denies: maintenance until Monday"},
-		{"wrong", "site bad: the administrator of wrong denies: /etc/zorilla/policy.toml: line 2: unknown key \"max_cpus\"; known are deny,"},
-		{"secret", "site bad: the administrator of secret denies: "},
+	for _, c := range []struct{ host, mentions string }{
+		{"denies", "maintenance until Monday"},
+		{"mute", "maintenance until Monday"},
+		{"wrong", "max_cpus"},
+		{"secret", policy.Path},
 	} {
 		t.Run(c.host, func(t *testing.T) {
 			t.Parallel()
 			b := e2e.NewBenchIn(t, net.Net)
 			h := net.Host(c.host)
 			r, events := b.Run(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\npilots = 2\n", b.URL(h)), nil)
-			e2e.WantError(t, r.Err, c.says)
+			e2e.WantError(t, r.Err, "site bad", c.mentions)
+			denial, ok := errors.AsType[*policy.Denial](r.Err)
+			if !ok || denial.Host != c.host {
+				t.Errorf("got error %v, want a denial by the host %s", r.Err, c.host)
+			}
 			if gat.ClassOf(r.Err) != gat.Denied && c.host != "mute" {
-				t.Errorf("the error is %v, want one of a denial", gat.ClassOf(r.Err))
+				t.Errorf("the error has class %v, want denied", gat.ClassOf(r.Err))
 			}
 			if r.Outcome != record.OutcomeSites || r.Report.Wall > 20*load.Factor() {
 				t.Errorf("outcome %q after %v s, want %q at once", r.Outcome, r.Report.Wall, record.OutcomeSites)
 			}
-			for _, e := range events {
-				if w, ok := e.Data.(record.Warned); ok && strings.Contains(w.Text, "starting another") {
-					t.Errorf("it was tried again: %s", w.Text)
-				}
+			if slices.ContainsFunc(events, e2e.Warning(record.WarnPilotRestarted)) {
+				t.Error("the run started another pilot after the denial")
 			}
 			h.NoLeftovers(t)
 
-			// Others do the job.
+			// Another site runs the job.
 			r, _ = b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1}, fmt.Sprintf("[site.bad]\nurl = %q\n[site.good]\nurl = %q\nslots = 1\n", b.URL(h), b.URL(net.Host("free"))), nil)
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 0); got != "free\n" {
@@ -102,8 +106,8 @@ func TestPolicies(t *testing.T) {
 	})
 }
 
-// TestPolicyOfNodes has the nodes of a cluster deny what its head node allows: the site
-// is given up at the first word of it.
+// TestPolicyOfNodes uses a cluster whose head node allows agents and whose compute nodes deny them. The
+// run gives up the site after the first denial.
 func TestPolicyOfNodes(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	for _, h := range c.Nodes {
@@ -113,22 +117,26 @@ func TestPolicyOfNodes(t *testing.T) {
 		if err := h.WriteFile("/etc/zorilla/policy.toml", []byte("deny = true\nmessage = \"nodes are for MPI\"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		defer b.Exec(h, "rm", "-r", "/etc/zorilla") // others use the cluster after us
+		defer b.Exec(h, "rm", "-r", "/etc/zorilla") // later tests use the same cluster
 	}
 	r, _ := b.Run(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.tulip]\nurl = %q\nslots = 1\npilots = 2\n", e2e.QueueURL(c)), nil)
 	if r.Outcome != record.OutcomeSites {
 		t.Errorf("outcome %q, want %q", r.Outcome, record.OutcomeSites)
 	}
-	e2e.WantError(t, r.Err, "site tulip: the administrator of tulip", " denies: nodes are for MPI")
-	if r.Report.Wall > 90 { // the queue is asked again after a minute, and would be for each job
-		t.Errorf("it took %v s to know", r.Report.Wall)
+	e2e.WantError(t, r.Err, "site tulip", "nodes are for MPI")
+	denial, ok := errors.AsType[*policy.Denial](r.Err)
+	if !ok || !strings.HasPrefix(denial.Host, "tulip") {
+		t.Errorf("got error %v, want a denial by a node of the cluster", r.Err)
+	}
+	if r.Report.Wall > 90 { // each further job would take another poll of the queue, which is a minute
+		t.Errorf("the run took %v s to fail, want at most 90", r.Report.Wall)
 	}
 	c.NoLeftovers(t)
 }
 
-// TestHubOnHead has a hub on a head node bring files to two hosts behind it and their
-// output home, within what the site lets it take; control goes on beside that. With
-// ZORILLA_LONG it is 1 GB.
+// TestHubOnHead sends files through a hub on a head node to two inner hosts, and downloads their output.
+// The hub respects the site's bandwidth limit, and control messages are not delayed. With ZORILLA_LONG the
+// test transfers 1 GB.
 func TestHubOnHead(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -146,15 +154,15 @@ func TestHubOnHead(t *testing.T) {
 			t.Errorf("rank %d printed %q, want %q", rank, got, want)
 		}
 	}
-	// All that home sends goes by the hub.
+	// Everything that the launcher sends passes through the hub.
 	rate := float64(max(r.Report.Files.Links[0].Bytes, size)) / time.Since(began).Seconds()
 	t.Logf("%.1f MB/s in all, %.1f are allowed", rate/1e6, float64(most)/1e6)
 	if rate > 1.1*float64(most) {
-		t.Errorf("%.0f bytes a second went over a hub that may pass on %d", rate, most)
+		t.Errorf("the hub relayed %.0f bytes per second, want at most %d", rate, most)
 	}
 	for _, e := range events {
 		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot && p.State == record.PilotGone && p.Code != wire.ReasonRunOver && p.Code != wire.ReasonNoWork {
-			t.Errorf("a pilot was lost beside the bulk: %s", p.Reason)
+			t.Errorf("a pilot was lost during the transfer: %s", p.Reason)
 		}
 	}
 	farm.NoLeftovers(t)

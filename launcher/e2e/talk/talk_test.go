@@ -1,4 +1,5 @@
-// Real programs that talk to each other over two sites behind firewalls. They run with ZORILLA_LONG=1.
+// This suite runs real distributed programs across two sites behind firewalls. It runs only with
+// ZORILLA_LONG=1.
 package talk_test
 
 import (
@@ -28,7 +29,7 @@ type world struct {
 
 func newWorld(t testing.TB, slots int) world {
 	if _, test := t.(*testing.T); test && !e2e.Long() {
-		t.Skip("takes minutes: ZORILLA_LONG=1")
+		t.Skip("takes minutes; set ZORILLA_LONG=1 to run it")
 	}
 	env := testbed.Conda(t, "parallel", "python=3.12", "pytorch=*=cpu_generic*", "distributed", "ray-core", "numpy")
 	w, b, sites := e2e.TwoSites(t, slots)
@@ -46,7 +47,7 @@ func eachWay(t *testing.T, slots int, f func(*testing.T, world)) {
 	})
 }
 
-// python is a job that runs a Python file, under a script if one is named.
+// python returns a job that runs a Python file, through a wrapper script if one is given.
 func (w world) python(workers int, script, file string, args ...string) workload.Job {
 	if script == "" {
 		script = w.Script(`exec "$@"`)
@@ -109,7 +110,7 @@ func TestDaskOutlivesASite(t *testing.T) {
 	j := w.python(2, root+"examples/dask/dask.sh", "testdata/survive.py")
 	j.OnFailure = job.Ignore
 	x := w.start(j, 30*time.Second)
-	x.Await("both have a result", 4*time.Minute, says(0, "ready"))
+	x.Await("a result on both workers", 4*time.Minute, says(0, "ready"))
 	if err := w.wan.Sites[1].Head.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -118,19 +119,19 @@ func TestDaskOutlivesASite(t *testing.T) {
 	}
 }
 
-// A connection goes on after its link was down for 20 s, and is reset when the link stays down.
+// A connection survives outages of its link of 20 s and 35 s, and is reset if the link remains down.
 func TestLinkBreaks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	x, west := w.start(w.python(2, "", "testdata/count.py"), 0), w.wan.Sites[1]
 	x.Running(2)
-	for _, outage := range []time.Duration{20 * time.Second, 35 * time.Second} { // the login surely ends in the second
+	for _, outage := range []time.Duration{20 * time.Second, 35 * time.Second} { // the second outage is certain to end the login
 		west.Cut()
 		time.Sleep(outage) //nolint:forbidigo // this is the length of the outage
 		west.Restore()
 		back := time.Now()
 		x.Beyond(2, back, time.Minute)
-		t.Logf("%v after an outage of %v the workers count on", time.Since(back), outage)
+		t.Logf("the workers continued %v after an outage of %v", time.Since(back), outage)
 	}
 	if x.Count(says(0, "reset")) > 0 {
 		t.Fatal("the connection was reset")
@@ -147,11 +148,13 @@ func TestTenThousandConnections(t *testing.T) {
 	w.want(w.start(w.python(2, script, root+"pilot/network/testdata/many.py", "10000"), 0), 1, "10000 answered, 0 refused")
 }
 
-// BenchmarkAllreduce compares all that the sites send in a run with what the ranks send across.
+// BenchmarkAllreduce compares the total traffic of the sites in a run with the data that the ranks send
+// between the sites.
 func BenchmarkAllreduce(b *testing.B) {
 	w := newWorld(b, 4)
 	w.want(w.start(w.python(8, "", "testdata/gloo.py"), 0), 7, "36 36\n")
-	// Gloo's ring crosses once in each direction, and each rank sends 2(n-1)/n of the tensor.
+	// Gloo's ring crosses between the sites once in each direction, and each rank sends 2(n-1)/n of the
+	// tensor.
 	const across, headers = 2 * 2 * 7. / 8 * 32e6, 52
 	var ip, payload float64
 	for _, s := range w.wan.Sites {
@@ -161,6 +164,6 @@ func BenchmarkAllreduce(b *testing.B) {
 	b.ReportMetric(payload/across, "x-payload")
 	b.ReportMetric(ip/across, "x-with-TCP/IP-headers")
 	if payload > 1.05*across {
-		b.Errorf("the link carried %.0f bytes for %.0f", payload, across)
+		b.Errorf("the link carried %.0f bytes for %.0f bytes of data", payload, across)
 	}
 }
