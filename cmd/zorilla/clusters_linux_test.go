@@ -48,7 +48,7 @@ func TestSweepsWithoutLauncher(t *testing.T) {
 		t.Skip("takes minutes: set ZORILLA_LONG=1")
 	}
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return !strings.HasPrefix(kv, "PIP_") && !strings.HasPrefix(kv, "SSL_") })
-	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.Locked(t))...)
+	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.LockedProject(t))...)
 }
 
 // atCluster runs the scripts in testdata/dir, one at a time. Their sites file has the SSH host lab and the

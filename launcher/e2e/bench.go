@@ -115,12 +115,12 @@ func (b *Bench) Sites(text string) []*sites.Site {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	return takeAll(sites.List, text)
+	return useAllCores(sites.List, text)
 }
 
-// takeAll sets UseAll on each site, unless text sets "use". Testbed hosts share their cores with
+// useAllCores sets UseAll on each site, unless text sets "use". Testbed hosts share their cores with
 // everything else on this machine, so they would otherwise appear busy.
-func takeAll(list []*sites.Site, text string) []*sites.Site {
+func useAllCores(list []*sites.Site, text string) []*sites.Site {
 	for _, s := range list {
 		s.UseAll = s.UseAll || !strings.Contains(text, "use = ")
 	}
@@ -208,9 +208,9 @@ func WantOK(t testing.TB, r runner.Result) {
 	}
 }
 
-// Impatient returns a configuration change that sets the lease and shortens the SSH timeouts, so that a
+// ShortTimeouts returns a configuration change that sets the lease and shortens the SSH timeouts, so that a
 // run detects a dead connection sooner.
-func Impatient(lease time.Duration) func(*runner.Config) {
+func ShortTimeouts(lease time.Duration) func(*runner.Config) {
 	return func(o *runner.Config) {
 		o.Backends = []gat.Backend{local.Backend{}, ssh.Backend{Limits: shell.Limits{Timeout: 2 * time.Second, KeepAlive: time.Second}}}
 		o.Lease = lease
@@ -230,8 +230,8 @@ func (b *Bench) Logins(h *testbed.Host) int {
 // Long reports whether ZORILLA_LONG is set, which enables slow tests.
 func Long() bool { return os.Getenv("ZORILLA_LONG") != "" }
 
-// Peak returns the peak resident memory in bytes, given the contents of /proc/PID/status.
-func Peak(status string) int64 {
+// PeakMemory returns the peak resident memory in bytes, given the contents of /proc/PID/status.
+func PeakMemory(status string) int64 {
 	for line := range strings.Lines(status) {
 		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {
 			kib, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)

@@ -27,17 +27,17 @@ const childEnv = "ZORILLA_TEST_CHILD"
 
 // A Child describes the job of a launcher that runs in a separate process.
 type Child struct {
-	App      string
-	Workers  int
-	Min      int
-	Sites    string
-	Home     string
-	Out      string
-	State    string
-	Lease    time.Duration
-	Patience time.Duration
-	Poll     time.Duration // scheduler poll interval; a nonzero value also enables all backends
-	Quiet    bool          // omit the data from output events
+	App        string
+	Workers    int
+	Min        int
+	Sites      string
+	Home       string
+	Out        string
+	State      string
+	Lease      time.Duration
+	AgentLease time.Duration
+	Poll       time.Duration // scheduler poll interval; a nonzero value also enables all backends
+	Quiet      bool          // omit the data from output events
 
 	Checkpoint []string
 }
@@ -54,9 +54,9 @@ func childMain(text string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	o := runner.Config{Sites: takeAll(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
-	Impatient(c.Lease)(&o)
-	o.AgentLease = c.Patience
+	o := runner.Config{Sites: useAllCores(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
+	ShortTimeouts(c.Lease)(&o)
+	o.AgentLease = c.AgentLease
 	o.Poll = c.Poll
 	if c.Poll > 0 {
 		o.Backends = all.Registry()
@@ -77,13 +77,13 @@ func childMain(text string) int {
 
 // Launcher is a running launcher in a separate process.
 type Launcher struct {
-	b       *Bench
-	Cmd     *exec.Cmd
-	Session string
-	Out     string
-	Began   time.Time
-	read    chan struct{} // closed when its standard output has ended
-	Said    strings.Builder
+	b            *Bench
+	Cmd          *exec.Cmd
+	Session      string
+	Out          string
+	Started      time.Time
+	stdoutClosed chan struct{} // closed when its standard output has ended
+	Stderr       strings.Builder
 }
 
 // StartChild starts a launcher in a process of its own and waits until its first workers have
@@ -99,11 +99,11 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	x := &Launcher{b: b, Out: c.Out, Began: time.Now(), read: make(chan struct{})}
+	x := &Launcher{b: b, Out: c.Out, Started: time.Now(), stdoutClosed: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	x.Cmd = b.Net.Command(ctx, self)
 	x.Cmd.Env = append(os.Environ(), childEnv+"="+string(text))
-	x.Cmd.Stderr = &x.Said
+	x.Cmd.Stderr = &x.Stderr
 	out, err := x.Cmd.StdoutPipe()
 	if err != nil {
 		b.T.Fatal(err)
@@ -113,7 +113,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	}
 	events := make(chan record.Event)
 	go func() {
-		defer close(x.read)
+		defer close(x.stdoutClosed)
 		defer close(events)
 		lines := bufio.NewScanner(out)
 		lines.Buffer(nil, 1<<20)
@@ -127,22 +127,22 @@ func (b *Bench) StartChild(c Child) *Launcher {
 		cancel()
 		for range events { // drain the events, which have no reader after a failure
 		}
-		<-x.read
+		<-x.stdoutClosed
 	})
-	talked := make(map[int]bool)
-	late := load.After(time.Minute)
-	for len(talked) < cmp.Or(c.Min, c.Workers) {
+	printed := make(map[int]bool)
+	timeout := load.After(time.Minute)
+	for len(printed) < cmp.Or(c.Min, c.Workers) {
 		select {
 		case e, ok := <-events:
 			if !ok {
-				b.T.Fatalf("the launcher exited after output from only %d workers: %s", len(talked), x.Said.String())
+				b.T.Fatalf("the launcher exited after output from only %d workers: %s", len(printed), x.Stderr.String())
 			}
 			x.Session = e.Run
 			if o, ok := e.Data.(record.OutputWritten); ok {
-				talked[o.Rank] = true
+				printed[o.Rank] = true
 			}
-		case <-late:
-			b.T.Fatalf("got output from %d workers within a minute, want %d", len(talked), c.Workers)
+		case <-timeout:
+			b.T.Fatalf("got output from %d workers within a minute, want %d", len(printed), c.Workers)
 		}
 	}
 	go func() {
@@ -156,7 +156,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 func (x *Launcher) Wait(within time.Duration) error {
 	x.b.T.Helper()
 	select {
-	case <-x.read:
+	case <-x.stdoutClosed:
 		return x.Cmd.Wait()
 	case <-load.After(within):
 		x.b.T.Fatalf("the launcher is still running after %v", within)

@@ -28,8 +28,8 @@ func Cluster(t *testing.T, spec testbed.Spec) (*testbed.Cluster, *Bench) {
 	return c, NewBenchIn(t, c.Net)
 }
 
-// Often sets the scheduler poll interval to one second, which is shorter than users may configure.
-func Often(o *runner.Config) { o.Poll = time.Second }
+// PollOften sets the scheduler poll interval to one second, which is shorter than users may configure.
+func PollOften(o *runner.Config) { o.Poll = time.Second }
 
 // CloseGates undoes [Bench.OpenGates] on all hosts, including those that other tests use.
 func (b *Bench) CloseGates() {

@@ -28,10 +28,10 @@ type Live struct {
 	B    *Bench
 	Name string // the session's name, set after the first event
 
-	mu     sync.Mutex
-	events []record.Event
-	more   chan struct{} // closed and replaced with every event
-	mute   bool          // output events are discarded
+	mu      sync.Mutex
+	events  []record.Event
+	changed chan struct{} // closed and replaced with every event
+	mute    bool          // output events are discarded
 
 	Graceful, Now chan struct{}
 	result        chan runner.Result
@@ -40,9 +40,9 @@ type Live struct {
 // Start starts a run. The run is cancelled and waited for when the test ends.
 func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config)) *Live {
 	b.T.Helper()
-	x := &Live{B: b, more: make(chan struct{}), Graceful: make(chan struct{}), Now: make(chan struct{}), result: make(chan runner.Result, 1)}
+	x := &Live{B: b, changed: make(chan struct{}), Graceful: make(chan struct{}), Now: make(chan struct{}), result: make(chan runner.Result, 1)}
 	opts := b.Options(sites)
-	opts.Events = x.hear
+	opts.Events = x.addEvent
 	if change != nil {
 		change(&opts)
 	}
@@ -58,7 +58,7 @@ func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config
 		cancel()
 		<-over
 		if b.T.Failed() {
-			x.show()
+			x.logEvents()
 		}
 	})
 	started := x.Await("the start of the run", time.Minute, func(e record.Event) bool { return true })
@@ -82,7 +82,7 @@ func (b *Bench) NewOut() string {
 	return filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano()))
 }
 
-func (x *Live) hear(e record.Event) {
+func (x *Live) addEvent(e record.Event) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if o, ok := e.Data.(record.OutputWritten); ok {
@@ -93,12 +93,12 @@ func (x *Live) hear(e record.Event) {
 		e.Data = o
 	}
 	x.events = append(x.events, e)
-	close(x.more)
-	x.more = make(chan struct{})
+	close(x.changed)
+	x.changed = make(chan struct{})
 }
 
-// show logs all events.
-func (x *Live) show() {
+// logEvents logs all events.
+func (x *Live) logEvents() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, e := range x.events {
@@ -114,11 +114,11 @@ func (x *Live) show() {
 // timeout within.
 func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bool) record.Event {
 	x.B.T.Helper()
-	late := load.After(within)
+	timeout := load.After(within)
 	seen := 0
 	for {
 		x.mu.Lock()
-		list, more := x.events[seen:], x.more
+		list, more := x.events[seen:], x.changed
 		seen = len(x.events)
 		x.mu.Unlock()
 		for _, e := range list {
@@ -128,7 +128,7 @@ func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bo
 		}
 		select {
 		case <-more:
-		case <-late:
+		case <-timeout:
 			x.B.T.Fatalf("timed out waiting for %s (%v)", what, within)
 		}
 	}
@@ -151,12 +151,12 @@ func (x *Live) Worker(rank, attempt int, state record.WorkerState, within time.D
 // Running waits until the first attempts of all of n workers have printed something.
 func (x *Live) Running(n int) {
 	x.B.T.Helper()
-	talked := make(map[int]bool)
+	printed := make(map[int]bool)
 	x.Await(fmt.Sprintf("output of %d workers", n), time.Minute, func(e record.Event) bool {
 		if o, ok := e.Data.(record.OutputWritten); ok {
-			talked[o.Rank] = true
+			printed[o.Rank] = true
 		}
-		return len(talked) >= n
+		return len(printed) >= n
 	})
 }
 
@@ -203,8 +203,8 @@ func (x *Live) Count(ok func(record.Event) bool) (n int) {
 	return n
 }
 
-// Again returns the number of worker restarts so far.
-func (x *Live) Again() int {
+// Restarts returns the number of worker restarts so far.
+func (x *Live) Restarts() int {
 	return x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.State == record.WorkerGranted && w.Attempt > 1
@@ -275,20 +275,20 @@ func (b *Bench) Agents(h *testbed.Host, session, role string) []string {
 // Eventually waits until a condition holds.
 func Eventually(t testing.TB, what string, within time.Duration, ok func() bool) {
 	t.Helper()
-	late := load.After(within)
+	timeout := load.After(within)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-tick.C:
-		case <-late:
+		case <-timeout:
 			t.Fatalf("timed out waiting until %s (%v)", what, within)
 		}
 	}
 }
 
-// NothingHere fails the test if anything of a session is left on this machine.
-func NothingHere(t testing.TB, session string) {
+// WantNoLocalLeftovers fails the test if anything of a session is left on this machine.
+func WantNoLocalLeftovers(t testing.TB, session string) {
 	t.Helper()
 	if session == "" {
 		t.Error("the session's name is empty")
@@ -301,7 +301,7 @@ func NothingHere(t testing.TB, session string) {
 			left = append(left, path)
 		}
 	}
-	for _, p := range ProcessesHere(session) {
+	for _, p := range LocalProcesses(session) {
 		left = append(left, p.Args+"in "+p.dir)
 	}
 	if len(left) > 0 {
@@ -315,9 +315,9 @@ type process struct {
 	Args, dir string
 }
 
-// ProcessesHere returns the processes whose arguments or working directory contain the session's name. It
+// LocalProcesses returns the processes whose arguments or working directory contain the session's name. It
 // omits processes inside testbed hosts.
-func ProcessesHere(session string) (found []process) {
+func LocalProcesses(session string) (found []process) {
 	self, _ := os.Readlink("/proc/self/ns/mnt")
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range dirs {
@@ -334,13 +334,13 @@ func ProcessesHere(session string) (found []process) {
 	return found
 }
 
-// Clean closes the gates, and fails the test if the session has left anything on this machine or on a
+// WantClean closes the gates, and fails the test if the session has left anything on this machine or on a
 // host.
-func (b *Bench) Clean(session string) {
+func (b *Bench) WantClean(session string) {
 	b.T.Helper()
 	for _, h := range b.Net.Hosts() {
 		b.Exec(h, "rm", "-f", Gate)
 	}
-	NothingHere(b.T, session)
+	WantNoLocalLeftovers(b.T, session)
 	b.Net.NoLeftovers(b.T)
 }

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// Locked creates a project whose lock file names one small wheel, which provides the module "small". It
+// LockedProject creates a project whose lock file names one small wheel, which provides the module "small". It
 // returns the project's directory.
-func Locked(t testing.TB) (dir string) {
+func LockedProject(t testing.TB) (dir string) {
 	t.Helper()
 	var wheel bytes.Buffer
 	z := zip.NewWriter(&wheel)

@@ -24,8 +24,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// Here is a sites file with one site on this machine.
-const Here = `
+// LocalSite is a sites file with one site on this machine.
+const LocalSite = `
 [site.here]
 url = "local:"
 slots = 1
@@ -36,18 +36,18 @@ var rules = sites.Rules{
 	Kind: func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(all.Registry(), u.Scheme)) },
 }
 
-// NothingHere is [NothingHere] for a run that may have been refused before it had a name.
-func (b *Bench) NothingHere(run string) {
+// WantNoLocalLeftovers is [WantNoLocalLeftovers] for a run that may have been refused before it had a name.
+func (b *Bench) WantNoLocalLeftovers(run string) {
 	b.T.Helper()
 	if run != "" {
-		NothingHere(b.T, run)
+		WantNoLocalLeftovers(b.T, run)
 	}
 }
 
-// Patient returns a script that waits until a site reaches a state, and the event callback that releases
+// WaitForSite returns a script that waits until a site reaches a state, and the event callback that releases
 // the script. It keeps a run that succeeds without the site from ending before the site's failure is
 // reported.
-func (b *Bench) Patient(site string, state record.SiteState) (app string, see func(record.Event)) {
+func (b *Bench) WaitForSite(site string, state record.SiteState) (app string, listener func(record.Event)) {
 	b.T.Helper()
 	gate := filepath.Join(b.T.TempDir(), "gate")
 	app = b.Script(fmt.Sprintf("i=0; while [ ! -e '%s' ] && [ $i -lt 900 ]; do sleep 0.05; i=$((i+1)); done\necho done\n", gate))
@@ -60,20 +60,20 @@ func (b *Bench) Patient(site string, state record.SiteState) (app string, see fu
 	}
 }
 
-// Bad describes a site that must fail, and the expected error.
-type Bad struct {
-	Site   string               // text of the sites file; the site must be named "bad"
-	Says   []string             // data that the error must contain, such as a host, a path or a flag
-	Class  gat.Class            // the class that the error must have
-	Cause  error                // if not nil, an error that the run's error must wrap
-	Within time.Duration        // the time within which the run must fail; 0 means 40 s
-	Change func(*runner.Config) // if not nil, modifies the run's configuration
-	Job    workload.Job         // the job to run; by default one trivial worker
+// BadSite describes a site that must fail, and the expected error.
+type BadSite struct {
+	Site     string               // text of the sites file; the site must be named "bad"
+	Mentions []string             // data that the error must contain, such as a host, a path or a flag
+	Class    gat.Class            // the class that the error must have
+	Cause    error                // if not nil, an error that the run's error must wrap
+	Within   time.Duration        // the time within which the run must fail; 0 means 40 s
+	Change   func(*runner.Config) // if not nil, modifies the run's configuration
+	Job      workload.Job         // the job to run; by default one trivial worker
 }
 
-// Fails runs a job on the bad site only. It checks that the run fails in time, with the expected error and
+// WantFailure runs a job on the bad site only. It checks that the run fails in time, with the expected error and
 // a hint, and leaves nothing on this machine. It returns the run's error.
-func (b *Bench) Fails(c Bad) error {
+func (b *Bench) WantFailure(c BadSite) error {
 	b.T.Helper()
 	if c.Job.App == "" {
 		c.Job = workload.Job{App: b.Script("echo never\n"), Workers: 1}
@@ -82,14 +82,14 @@ func (b *Bench) Fails(c Bad) error {
 	began := time.Now()
 	r, events := b.Run(c.Job, c.Site, c.Change)
 	took := time.Since(began)
-	b.NothingHere(r.Run)
+	b.WantNoLocalLeftovers(r.Run)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		b.T.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
 	if r.Err == nil {
 		b.T.Fatal("the run has no error")
 	}
-	WantError(b.T, r.Err, append([]string{"site bad"}, c.Says...)...)
+	WantError(b.T, r.Err, append([]string{"site bad"}, c.Mentions...)...)
 	if got := gat.ClassOf(r.Err); got != c.Class {
 		b.T.Errorf("error %q has class %v, want %v", r.Err, got, c.Class)
 	}
@@ -99,8 +99,8 @@ func (b *Bench) Fails(c Bad) error {
 	if _, hints := hint.Split(r.Err.Error()); len(hints) == 0 {
 		b.T.Errorf("error %q has no hint", r.Err)
 	}
-	if !strings.Contains(SiteError(events, "bad"), c.Says[0]) {
-		b.T.Errorf("the site's events report %q, want them to contain %q", SiteError(events, "bad"), c.Says[0])
+	if !strings.Contains(SiteError(events, "bad"), c.Mentions[0]) {
+		b.T.Errorf("the site's events report %q, want them to contain %q", SiteError(events, "bad"), c.Mentions[0])
 	}
 	limit := c.Within
 	if limit == 0 {
@@ -123,10 +123,10 @@ func Numbers(message string) []int {
 	return numbers
 }
 
-// Also makes o send its events to see as well.
-func Also(o *runner.Config, see func(record.Event)) {
+// AddListener makes o send its events to see as well.
+func AddListener(o *runner.Config, listener func(record.Event)) {
 	first := o.Events
-	o.Events = func(e record.Event) { first(e); see(e) }
+	o.Events = func(e record.Event) { first(e); listener(e) }
 }
 
 // SiteError returns all errors, warnings and worker failure reasons of a site in events, one per line.
@@ -186,8 +186,8 @@ func OnHostAs(t testing.TB, h *testbed.Host, user, script string, args ...string
 // BadURL returns a sites file with one site, "bad", at the given URL.
 func BadURL(url string) string { return fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\n", url) }
 
-// Typed returns the site that results from giving a host on the command line, without a sites file.
-func (b *Bench) Typed(h *testbed.Host) *sites.Site {
+// CommandLineSite returns the site that results from giving a host on the command line, without a sites file.
+func (b *Bench) CommandLineSite(h *testbed.Host) *sites.Site {
 	b.T.Helper()
 	s, err := sites.FromHost(h.User+"@"+h.Addr, rules)
 	if err != nil {

@@ -53,15 +53,15 @@ func Receipt(t testing.TB, r runner.Result) receipt.Receipt {
 // Counting is a worker that prints a numbered line every 100 ms until the gate opens.
 const Counting = "i=0\nwhile [ ! -e " + Gate + " ]; do i=$((i+1)); echo line $i; sleep 0.1; done\necho end $i\n"
 
-// Beyond waits until the launcher has received output from n workers after the time at.
-func (x *Live) Beyond(n int, at time.Time, within time.Duration) {
+// OutputAfter waits until the launcher has received output from n workers after the time at.
+func (x *Live) OutputAfter(n int, at time.Time, within time.Duration) {
 	x.B.T.Helper()
-	talked := make(map[int]bool)
+	printed := make(map[int]bool)
 	x.Await(fmt.Sprintf("output of %d workers after %v", n, at), within, func(e record.Event) bool {
 		if o, ok := e.Data.(record.OutputWritten); ok && e.Time.After(at) {
-			talked[o.Rank] = true
+			printed[o.Rank] = true
 		}
-		return len(talked) >= n
+		return len(printed) >= n
 	})
 }
 

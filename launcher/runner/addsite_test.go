@@ -69,7 +69,7 @@ func TestAddSite(t *testing.T) {
 	if len(end.Report.Sites) != 2 {
 		t.Errorf("the session's report has the sites %+v, want both", end.Report.Sites)
 	}
-	e2e.NothingHere(t, end.Run)
+	e2e.WantNoLocalLeftovers(t, end.Run)
 	if err := r.AddSite(&third); !errors.Is(err, provision.ErrStopped) {
 		t.Errorf("AddSite after Down: %v, want ErrStopped", err)
 	}

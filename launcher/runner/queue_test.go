@@ -77,7 +77,7 @@ func TestQueue(t *testing.T) {
 				t.Errorf("%d submissions, %d cancellations; want one, and one at most", q.submits, q.cancels)
 			}
 			q.empty()
-			e2e.NothingHere(t, r.Run)
+			e2e.WantNoLocalLeftovers(t, r.Run)
 			if shared {
 				if left, _ := filepath.Glob(filepath.Join(site.Shared, "*")); len(left) > 0 {
 					t.Errorf("left in the shared directory: %q", left)
@@ -199,7 +199,7 @@ func TestQueueWithoutHub(t *testing.T) {
 		t.Errorf("got %d warnings that results can be lost without a hub, want 1", n)
 	}
 	q.empty()
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
 // stateNow returns a copy of the state directory as it would be if the launcher died now.
@@ -282,11 +282,11 @@ func TestQueueResultsSurvivePreemption(t *testing.T) {
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)
 	wantResult(t, dir)
-	if got := b.Stdout(r, 0); got != "here\n" || x.Again() > 0 {
-		t.Errorf("the worker printed %q and was restarted %d times", got, x.Again())
+	if got := b.Stdout(r, 0); got != "here\n" || x.Restarts() > 0 {
+		t.Errorf("the worker printed %q and was restarted %d times", got, x.Restarts())
 	}
 	q.empty()
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
 // If the launcher can never write the results, the head node retains them for the lease, with or without a

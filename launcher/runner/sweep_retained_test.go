@@ -134,10 +134,10 @@ func collect(b *e2e.Bench, x *e2e.Live, q *fakeQueue, dir string) {
 	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s after gc: %v", dir, err)
 	}
-	for _, p := range e2e.ProcessesHere(x.Name) { // the process that removes expired results polls only once a minute
+	for _, p := range e2e.LocalProcesses(x.Name) { // the process that removes expired results polls only once a minute
 		syscall.Kill(p.PID, syscall.SIGKILL)
 	}
-	e2e.Eventually(t, "the run's processes have exited", time.Minute, func() bool { return len(e2e.ProcessesHere(x.Name)) == 0 })
+	e2e.Eventually(t, "the run's processes have exited", time.Minute, func() bool { return len(e2e.LocalProcesses(x.Name)) == 0 })
 	q.empty()
-	e2e.NothingHere(t, x.Name)
+	e2e.WantNoLocalLeftovers(t, x.Name)
 }

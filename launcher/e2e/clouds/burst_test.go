@@ -24,7 +24,7 @@ func noise(n int) []byte {
 	return b
 }
 
-func TestOneRun(t *testing.T) {
+func TestRunOnTwoInstances(t *testing.T) {
 	u := newUser(t, ec2test.Faults{})
 	u.start("sites check").end(0, `c7i\.large .*\$0\.11\d .*`+ec2.ListSource, "debian-13-amd64")
 	if err := os.WriteFile(filepath.Join(u.dir, "large"), noise(10<<20), 0o600); err != nil {
@@ -124,7 +124,7 @@ func TestSpotNotice(t *testing.T) {
 	u.clean(3)
 }
 
-func TestHeadIsLost(t *testing.T) {
+func TestHubMovesWhenHeadIsLost(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*testbed.Host) error{
 		"dies":       func(h *testbed.Host) error { return h.WriteFile("/run/powered-off", nil, 0o600) },
@@ -145,7 +145,7 @@ func TestHeadIsLost(t *testing.T) {
 			if hubs != 2 {
 				t.Errorf("%d hubs joined, want 2", hubs)
 			}
-			if u.clean(3); strings.Count(run.said(), "working\n") != 3 {
+			if u.clean(3); strings.Count(run.output(), "working\n") != 3 {
 				t.Error("the other worker was restarted too")
 			}
 		})

@@ -23,7 +23,7 @@ func (u *user) endpoint() string {
 
 // After the launcher is killed, an instance is ended by its own lifetime, or by the expiry of its fleet.
 // The provider's clock is a day ahead of those of the launcher and the instance.
-func TestClocks(t *testing.T) {
+func TestInstancesEndWithoutLauncher(t *testing.T) {
 	t.Parallel()
 	const ahead = 24 * time.Hour
 	ended := func(u *user, by string) {
@@ -78,7 +78,7 @@ func TestIdleWithoutLauncher(t *testing.T) {
 	u.clean(2)
 }
 
-func TestThrottledLostAndLate(t *testing.T) {
+func TestSurvivesThrottlingAndLostReplies(t *testing.T) {
 	codes := map[string][]string{
 		"DescribeImages": {"RequestLimitExceeded"}, "CreateSecurityGroup": {ec2test.Lost}, "CreateLaunchTemplate": {ec2test.Lost},
 		"CreateFleet": {"RequestLimitExceeded", ec2test.Lost}, "TerminateInstances": {ec2test.Lost}, "DeleteSecurityGroup": {ec2test.Lost},
@@ -104,11 +104,11 @@ func TestInterruptedBeforeTheInstanceIsListed(t *testing.T) {
 }
 
 // Two launchers that share an account are killed after their request for an instance and before the reply.
-func TestKilledAndColleagues(t *testing.T) {
-	ways := ec2test.Faults{NoBoot: true, Lag: time.Hour, Fail: func(q url.Values) string {
+func TestGCSparesInstancesOfColleagues(t *testing.T) {
+	faults := ec2test.Faults{NoBoot: true, Lag: time.Hour, Fail: func(q url.Values) string {
 		return always("Fleet", "InvalidAction")(q) + always("RunInstances", ec2test.Lost)(q)
 	}}
-	u := newUser(t, ways)
+	u := newUser(t, faults)
 	other, stranger := u.colleague(), u.colleague()
 	stranger.sites(u.endpoint())
 	for i, u := range []*user{u, other} {
@@ -117,16 +117,16 @@ func TestKilledAndColleagues(t *testing.T) {
 		u.running(i + 1)
 		run.kill()
 	}
-	ways.Lag = 0
-	u.cloud.Set(ways)
+	faults.Lag = 0
+	u.cloud.Set(faults)
 	stranger.start("gc").end(0, `root@\S+.*root@\S+`)
 	u.running(2)
 	u.start("gc").end(0, `root@\S+`)
 	if all := u.running(1); all[1].Ended != "" {
 		t.Error("gc has ended the colleague's instance")
 	}
-	ways.Ahead = 5 * time.Hour
-	u.cloud.Set(ways)
+	faults.Ahead = 5 * time.Hour
+	u.cloud.Set(faults)
 	stranger.start("gc").end(0)
 	u.clean(2)
 }
@@ -148,7 +148,7 @@ func TestGCWithAnotherAccount(t *testing.T) {
 	}
 }
 
-func TestCredentialsExpireMeanwhile(t *testing.T) {
+func TestCredentialsExpireDuringRun(t *testing.T) {
 	u := newUser(t, ec2test.Faults{})
 	run := u.start("run --max-cost 1", gated)
 	run.await(1, "working\n")
@@ -200,7 +200,7 @@ func TestBadInput(t *testing.T) {
 }
 
 // The provider accepts a fleet but starts no instance. Only the fleet's history has the reason.
-func TestFleetStaysEmpty(t *testing.T) {
+func TestEmptyFleetReportsReason(t *testing.T) {
 	u := newUser(t, ec2test.Faults{Empty: "VcpuLimitExceeded"})
 	u.start("run --max-cost 1 true").end(3, "VcpuLimitExceeded")
 	u.clean(0)

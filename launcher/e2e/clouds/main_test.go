@@ -69,13 +69,13 @@ func long(t *testing.T) {
 	t.Parallel()
 }
 
-func newUser(t *testing.T, ways ec2test.Faults, clusters ...testbed.Spec) *user {
+func newUser(t *testing.T, faults ec2test.Faults, clusters ...testbed.Spec) *user {
 	long(t)
-	return userIn(t, testbed.Clusters(t, clusters...), ways)
+	return userIn(t, testbed.Clusters(t, clusters...), faults)
 }
 
-func userIn(t *testing.T, grid *testbed.Grid, ways ec2test.Faults) *user {
-	return (&user{T: t, grid: grid, cloud: ec2test.Start(t, grid, ways)}).colleague()
+func userIn(t *testing.T, grid *testbed.Grid, faults ec2test.Faults) *user {
+	return (&user{T: t, grid: grid, cloud: ec2test.Start(t, grid, faults)}).colleague()
 }
 
 // colleague returns a user of the same account, with a new home directory and no record of earlier runs.
@@ -123,7 +123,7 @@ func (c *command) Write(b []byte) (int, error) {
 	return c.text.Write(b)
 }
 
-func (c *command) said() string {
+func (c *command) output() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.text.String()
@@ -138,7 +138,7 @@ func (u *user) start(flags string, line ...string) *command {
 		u.Fatal(err)
 	}
 	go func() { c.Wait(); close(c.ended) }()
-	u.Cleanup(func() { <-c.ended; u.Logf("$ zorilla %s\n%s", flags, c.said()) })
+	u.Cleanup(func() { <-c.ended; u.Logf("$ zorilla %s\n%s", flags, c.output()) })
 	return c
 }
 
@@ -151,7 +151,7 @@ func (c *command) await(times int, pattern string) {
 			c.u.Fatalf("the command exited without printing %q", pattern)
 		default:
 		}
-		return len(regexp.MustCompile(pattern).FindAllString(c.said(), -1)) >= times
+		return len(regexp.MustCompile(pattern).FindAllString(c.output(), -1)) >= times
 	})
 }
 
@@ -160,14 +160,14 @@ func (c *command) end(status int, patterns ...string) {
 	c.u.Helper()
 	select {
 	case <-c.ended:
-	case <-load.After(patience):
+	case <-load.After(waitTimeout):
 		c.u.Fatal("the command has not exited")
 	}
 	if got := c.ProcessState.ExitCode(); got != status {
 		c.u.Errorf("exit status %d, want %d", got, status)
 	}
 	for _, p := range patterns {
-		if !regexp.MustCompile(p).MatchString(strings.Join(strings.Fields(c.said()), " ")) {
+		if !regexp.MustCompile(p).MatchString(strings.Join(strings.Fields(c.output()), " ")) {
 			c.u.Errorf("the output does not match %q", p)
 		}
 	}
@@ -178,14 +178,14 @@ func (c *command) kill() {
 	<-c.ended
 }
 
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 func (u *user) await(what string, ok func() bool) {
 	u.Helper()
-	for late, tick := load.After(patience), time.Tick(200*time.Millisecond); !ok(); {
+	for timeout, tick := load.After(waitTimeout), time.Tick(200*time.Millisecond); !ok(); {
 		select {
 		case <-tick:
-		case <-late:
+		case <-timeout:
 			u.Fatalf("timed out waiting for %s", what)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// onNodes checks that all workers ran on compute nodes of the cluster.
-func onNodes(b *e2e.Bench, c *testbed.Cluster, r runner.Result, workers int) {
+// wantOnComputeNodes checks that all workers ran on compute nodes of the cluster.
+func wantOnComputeNodes(b *e2e.Bench, c *testbed.Cluster, r runner.Result, workers int) {
 	b.T.Helper()
 	for rank := range workers {
 		if host := strings.TrimSpace(b.Stdout(r, rank)); !strings.HasPrefix(host, c.Spec.Name) || host == c.Spec.Name {
@@ -29,17 +29,17 @@ func TestSharedDirectory(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `shared = "/shared"`), nil)
 	e2e.WantOK(t, r)
-	onNodes(b, c, r, 2)
+	wantOnComputeNodes(b, c, r, 2)
 	c.NoLeftovers(t)
 }
 
-// TestWalledCluster runs a job on compute nodes that cannot reach their head node, so the pilots connect
+// TestFirewalledCluster runs a job on compute nodes that cannot reach their head node, so the pilots connect
 // through the scheduler.
-func TestWalledCluster(t *testing.T) {
+func TestFirewalledCluster(t *testing.T) {
 	c, b := e2e.Cluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true})
-	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `hub = "none"`), e2e.Often)
+	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, `hub = "none"`), e2e.PollOften)
 	e2e.WantOK(t, r)
-	onNodes(b, c, r, 2)
+	wantOnComputeNodes(b, c, r, 2)
 	c.NoLeftovers(t)
 }
 
@@ -102,7 +102,7 @@ func TestHeadOfClusterReboots(t *testing.T) {
 	for name, more := range map[string]string{"carried": "", "shared": `shared = "/shared"`} {
 		t.Run(name, func(t *testing.T) {
 			c, b := e2e.Cluster(t, e2e.Tulip())
-			x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, more), e2e.Often)
+			x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, more), e2e.PollOften)
 			x.Running(2)
 			if err := c.Reboot(t.Context(), c.Head); err != nil {
 				t.Fatal(err)
@@ -116,15 +116,15 @@ func TestHeadOfClusterReboots(t *testing.T) {
 	}
 }
 
-// TestFullHomes runs a job for a user whose home directory is full, on the head node and on the compute
+// TestFullHomeDirectories runs a job for a user whose home directory is full, on the head node and on the compute
 // nodes.
-func TestFullHomes(t *testing.T) {
+func TestFullHomeDirectories(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	for _, h := range c.Hosts() {
 		c.QuotaFull(t, h)
 	}
 	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, ""), nil)
 	e2e.WantOK(t, r)
-	onNodes(b, c, r, 2)
+	wantOnComputeNodes(b, c, r, 2)
 	c.NoLeftovers(t)
 }

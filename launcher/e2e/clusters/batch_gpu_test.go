@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestGPUsOfAQueue requests a pilot with two GPUs from Slurm. Each of two workers gets its own GPU.
-func TestGPUsOfAQueue(t *testing.T) {
+// TestEachWorkerGetsOwnGPU requests a pilot with two GPUs from Slurm. Each of two workers gets its own GPU.
+func TestEachWorkerGetsOwnGPU(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{
 		App:     b.Script("echo \"$CUDA_VISIBLE_DEVICES $ROCR_VISIBLE_DEVICES\"\n"),
@@ -25,5 +25,5 @@ func TestGPUsOfAQueue(t *testing.T) {
 		t.Errorf("the workers got the GPUs %q, want 0 and 1", got)
 	}
 	c.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-// TestThroughTheScheduler runs jobs at sites that allow no hub. All pilots connect through the scheduler,
+// TestPilotsConnectThroughScheduler runs jobs at sites that allow no hub. All pilots connect through the scheduler,
 // including those of a multi-node job. The first job listing after the submission detects the start of a
 // pilot.
-func TestThroughTheScheduler(t *testing.T) {
+func TestPilotsConnectThroughScheduler(t *testing.T) {
 	t.Parallel()
 	iris := testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true}
 	for _, test := range []struct {
@@ -45,7 +45,7 @@ func TestThroughTheScheduler(t *testing.T) {
 			r := x.End(time.Minute)
 			t.Logf("the run took %v", time.Since(began))
 			e2e.WantOK(t, r)
-			onNodes(b, c, r, 2)
+			wantOnComputeNodes(b, c, r, 2)
 			c.NoLeftovers(t)
 		})
 	}
@@ -65,7 +65,7 @@ func TestSilentPilotWithSlowSetup(t *testing.T) {
 // network, and how often it blames the setup lines.
 func silentPilot(t *testing.T, spec testbed.Spec, setup string, wantNetwork, wantSetup int) {
 	c, b := e2e.Cluster(t, spec)
-	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", setup)), e2e.Often)
+	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", setup)), e2e.PollOften)
 	e2e.WantOK(t, x.End(3*time.Minute))
 	if got := x.Count(e2e.Warning(record.WarnHubUnreachable)); got != wantNetwork {
 		t.Errorf("got %d warnings that the hub is unreachable, want %d", got, wantNetwork)

@@ -21,7 +21,7 @@ func TestPBS(t *testing.T) {
 			r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, more), nil)
 			t.Logf("the run took %v", time.Since(began))
 			e2e.WantOK(t, r)
-			onNodes(b, c, r, 2)
+			wantOnComputeNodes(b, c, r, 2)
 			c.NoLeftovers(t)
 		})
 	}
@@ -31,7 +31,7 @@ func TestPBS(t *testing.T) {
 		"queue":                     {`queue = "members"`, "members"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, test.more), e2e.Often)
+			x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, test.more), e2e.PollOften)
 			x.Await("the reason why no pilot starts", time.Minute, func(e record.Event) bool {
 				s, ok := e.Data.(record.SiteChanged)
 				return ok && strings.Contains(s.Reason+s.Error, test.mentions)

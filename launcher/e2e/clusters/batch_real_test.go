@@ -14,10 +14,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TestOneJobEverywhere runs one job on this machine, a host, a Grid Engine cluster and a Slurm cluster
+// TestOneJobOnAllKindsOfSite runs one job on this machine, a host, a Grid Engine cluster and a Slurm cluster
 // that is full at first. The workers need each other, so none finishes before the last pilot has left its
 // queue.
-func TestOneJobEverywhere(t *testing.T) {
+func TestOneJobOnAllKindsOfSite(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	g := testbed.Clusters(t,
@@ -75,11 +75,11 @@ pilots = 2
 		c.NoLeftovers(t)
 	}
 	g.Plain.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
-// TestOneJobOfManyNodes runs all pilots of a site in one batch job, with one pilot on each node.
-func TestOneJobOfManyNodes(t *testing.T) {
+// TestMultiNodeBatchJob runs all pilots of a site in one batch job, with one pilot on each node.
+func TestMultiNodeBatchJob(t *testing.T) {
 	t.Parallel()
 	for _, spec := range []testbed.Spec{e2e.Tulip(), e2e.Poppy()} {
 		t.Run(string(spec.System), func(t *testing.T) {

@@ -22,9 +22,9 @@ echo waits
 while :; do sleep 0.1; done
 `
 
-// TestWalltimeOfAQueue lets the wall time of a pilot expire while its worker runs. The pilot exits before
+// TestWorkerResumesAfterPilotWalltime lets the wall time of a pilot expire while its worker runs. The pilot exits before
 // the scheduler kills it, and reports the reason. The worker resumes from its saved state on a new pilot.
-func TestWalltimeOfAQueue(t *testing.T) {
+func TestWorkerResumesAfterPilotWalltime(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
 		"[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nwalltime = \"1m\"\n", nil)
@@ -39,12 +39,12 @@ func TestWalltimeOfAQueue(t *testing.T) {
 		t.Errorf("the worker printed %q", got)
 	}
 	c.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
-// TestStateOfTakenJobs cancels or requeues the job of a working pilot. The next attempt of the worker gets
+// TestWorkerResumesAfterCancelOrRequeue cancels or requeues the job of a working pilot. The next attempt of the worker gets
 // the state that the first one saved after SIGTERM.
-func TestStateOfTakenJobs(t *testing.T) {
+func TestWorkerResumesAfterCancelOrRequeue(t *testing.T) {
 	t.Parallel()
 	for name, s := range map[string]struct {
 		spec    testbed.Spec
@@ -62,7 +62,7 @@ func TestStateOfTakenJobs(t *testing.T) {
 				more = "native = [\"-r\", \"y\"]\n" // allows the job to be requeued
 			}
 			x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1},
-				fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 1\nshape = \"single\"\n%s", s.spec.Name, e2e.QueueURL(c), more), e2e.Often)
+				fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 1\nshape = \"single\"\n%s", s.spec.Name, e2e.QueueURL(c), more), e2e.PollOften)
 			x.Running(1) // the worker's signal handler is installed now
 			b.Exec(c.Head, append(strings.Fields(s.command), queued(b, c)[0])...)
 			r := x.End(2 * time.Minute)
@@ -75,11 +75,11 @@ func TestStateOfTakenJobs(t *testing.T) {
 	}
 }
 
-// TestKilledJob kills all processes of a pilot's job with SIGKILL. The run warns that the worker starts
+// TestWorkerRestartsAfterJobIsKilled kills all processes of a pilot's job with SIGKILL. The run warns that the worker starts
 // from the beginning. The state that the worker saves later comes only from its second attempt.
-func TestKilledJob(t *testing.T) {
+func TestWorkerRestartsAfterJobIsKilled(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.Often)
+	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.PollOften)
 	x.Running(1)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, time.Minute)
 	b.Exec(b.Host(first.Host), "pkill", "-KILL", "-u", c.Head.User)
@@ -87,7 +87,7 @@ func TestKilledJob(t *testing.T) {
 		w, ok := e.Data.(record.Warned)
 		return ok && slices.Equal(e2e.Numbers(w.Text), []int{0, 2})
 	})
-	x.Beyond(1, warning.Time, time.Minute)
+	x.OutputAfter(1, warning.Time, time.Minute)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)

@@ -69,7 +69,7 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 			c, b := e2e.Cluster(t, e2e.Tulip())
 			lab := c.Grid().Plain
 			x := b.Start(training(b, lab), fmt.Sprintf("[defaults]\nslots = 1\n[site.tulip]\nurl = %q\npilots = 1\nkeep_data = %q\n[site.lab]\nurl = %q\n",
-				e2e.QueueURL(c), s.keepData, b.URL(lab)), e2e.Often)
+				e2e.QueueURL(c), s.keepData, b.URL(lab)), e2e.PollOften)
 			rank := train(x, s.safeAt)
 			x.Worker(1-rank, 1, record.WorkerDone, time.Minute)
 			undo := c.Wrap(t, c.Head, "sbatch", `echo "closed for maintenance" >&2; exit 1`)
@@ -125,7 +125,7 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 	if left := slices.Concat(find("out-*/worker-*/progress"), find("state/runs/*/saved-*")); len(left) > 0 {
 		t.Errorf("leftovers on this machine: %q", left)
 	}
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
 // markers returns the number of checkpoints with a step from 0 to 9 that a host stores.

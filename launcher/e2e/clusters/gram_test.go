@@ -49,7 +49,7 @@ func (g gramGrid) sites(manager string) string {
 func (g gramGrid) runOn(sites string, hosts ...string) runner.Result {
 	g.T.Helper()
 	job := workload.Job{App: g.Script(`echo $ZORILLA_HOSTNAME; ! grep -qs GAT_SCRIPT= /proc/$$/environ /proc/$PPID/environ`), Workers: len(hosts)}
-	r, _ := g.Run(job, sites, e2e.Often)
+	r, _ := g.Run(job, sites, e2e.PollOften)
 	e2e.WantOK(g.T, r)
 	var got []string
 	for rank := range hosts {

@@ -16,16 +16,16 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// TestHubLeftAlone suspends the launcher, like a sleeping laptop. Meanwhile a pilot is lost, and the hub
+// TestHubReplacesPilotWithoutLauncher suspends the launcher, like a sleeping laptop. Meanwhile a pilot is lost, and the hub
 // submits another one. The launcher adopts that pilot, even if the hub is killed before it can report the
 // submission.
-func TestHubLeftAlone(t *testing.T) {
+func TestHubReplacesPilotWithoutLauncher(t *testing.T) {
 	t.Parallel()
-	t.Run("lives", func(t *testing.T) { leaveHubAlone(t, false) })
-	t.Run("is killed", func(t *testing.T) { leaveHubAlone(t, true) })
+	t.Run("lives", func(t *testing.T) { testHubReplacesPilot(t, false) })
+	t.Run("is killed", func(t *testing.T) { testHubReplacesPilot(t, true) })
 }
 
-func leaveHubAlone(t *testing.T, killed bool) {
+func testHubReplacesPilot(t *testing.T, killed bool) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	const gate = "/shared/gate"
 	x := b.StartChild(e2e.Child{
@@ -88,9 +88,9 @@ func leaveHubAlone(t *testing.T, killed bool) {
 	})
 	b.Exec(c.Head, "touch", gate)
 	if err := x.Wait(2 * time.Minute); err != nil {
-		t.Errorf("the launcher ended with %v: %s", err, x.Said.String())
+		t.Errorf("the launcher ended with %v: %s", err, x.Stderr.String())
 	}
 	b.Exec(c.Head, "rm", gate)
-	e2e.NothingHere(t, x.Session)
+	e2e.WantNoLocalLeftovers(t, x.Session)
 	c.NoLeftovers(t)
 }

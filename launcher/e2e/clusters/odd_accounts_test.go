@@ -8,9 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestOddAccounts runs jobs for a user with unusual settings in the startup files of the shell or of the
+// TestUnusualStartupFiles runs jobs for a user with unusual settings in the startup files of the shell or of the
 // scheduler's commands.
-func TestOddAccounts(t *testing.T) {
+func TestUnusualStartupFiles(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name       string

@@ -36,14 +36,14 @@ nft add rule ip door in ip daddr "$1" tcp dport 10000-65535 ct state new counter
 			t.Errorf("workers ran on %q, want %s and %s", got, node.Name, other.Name)
 		}
 	}
-	run(e2e.Often)
+	run(e2e.PollOften)
 	if rules := e2e.OnHost(t, c.Head, "nft list chain ip door in"); strings.Contains(rules, "packets 0 ") {
 		t.Errorf("no pilot tried to connect to the cluster's own hub:\n%s", rules)
 	}
 
 	// The same works without a shell on the head node.
 	run(func(o *runner.Config) {
-		e2e.Often(o)
+		e2e.PollOften(o)
 		jobs := e2e.NoShell{Backend: gat.Serving(o.Backends, "slurm+ssh")}
 		o.Backends, o.Sites[0].Kind = []gat.Backend{jobs, gat.Serving(o.Backends, "ssh")}, jobs.Kind()
 	})

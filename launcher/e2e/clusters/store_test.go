@@ -39,9 +39,9 @@ func wantOneFile(b *e2e.Bench, r runner.Result, workers int) int {
 	return len(hosts)
 }
 
-// TestStoreOfHost kills all pilots of a host when half of their input has arrived. The new pilots fetch
+// TestHostStoreSurvivesPilots kills all pilots of a host when half of their input has arrived. The new pilots fetch
 // only the other half, and only once.
-func TestStoreOfHost(t *testing.T) {
+func TestHostStoreSurvivesPilots(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -62,7 +62,7 @@ func TestStoreOfHost(t *testing.T) {
 	if rest := number(received) - before; rest <= 0 || rest > storedBytes*9/10 {
 		t.Errorf("the host received %d bytes after the crash, want half of %d", rest, storedBytes)
 	}
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
 func TestStoreOnSharedFileSystem(t *testing.T) {

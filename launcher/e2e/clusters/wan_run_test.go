@@ -63,12 +63,12 @@ func TestWANTwoClusters(t *testing.T) {
 	if len(hosts) != 4 {
 		t.Errorf("workers ran on %v, want the four inner hosts", hosts)
 	}
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
-// TestWANSiteAway disconnects a site briefly, and then makes its links slow and lossy. The run restarts no
+// TestWANSiteOutage disconnects a site briefly, and then makes its links slow and lossy. The run restarts no
 // worker and does not log in again.
-func TestWANSiteAway(t *testing.T) {
+func TestWANSiteOutage(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 1})
 	east, west := w.Sites[0], w.Sites[1]
@@ -83,16 +83,16 @@ func TestWANSiteAway(t *testing.T) {
 	bad := testbed.Line{Jitter: 5 * time.Millisecond, Rate: 10e6, Loss: 0.02}
 	west.SetLines(bad, bad)
 	west.Restore()
-	x.Beyond(2, time.Now(), 30*time.Second)
+	x.OutputAfter(2, time.Now(), 30*time.Second)
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := b.Logins(west.Head); n != before {
 		t.Errorf("got %d logins, want %d as before the outage", n, before)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }

@@ -70,7 +70,7 @@ func TestWANSwarm(t *testing.T) {
 	if files == nil || !slices.ContainsFunc(files.Links, func(l record.LinkBytes) bool { return l.From == "" && l.To == "apart" && l.Copies >= 0.99 }) {
 		t.Errorf("the receipt has %+v, want a copy from the launcher to the site apart", files)
 	}
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
 // TestWANSwarmOfManyPieces sends a file set that is large enough to use several importers, and to fetch
@@ -103,7 +103,7 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 	if l := r.Report.Files.Links[0]; l.From != "" || l.Copies > 1.05 {
 		t.Errorf("got %+v, want one copy from the launcher", r.Report.Files)
 	}
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
 // TestWANInputAtSite sends a directory that is at one site to workers at that site, at another site, and
@@ -123,9 +123,9 @@ func TestWANInputAtSite(t *testing.T) {
 			t.Errorf("worker %d printed %q, want %q", rank, got, sum)
 		}
 	}
-	told := slices.ContainsFunc(r.Report.Files.Links, func(l record.LinkBytes) bool { return l.From == "east" && l.To == "west" && l.Copies > 0.9 })
+	reported := slices.ContainsFunc(r.Report.Files.Links, func(l record.LinkBytes) bool { return l.From == "east" && l.To == "west" && l.Copies > 0.9 })
 	back := slices.ContainsFunc(r.Report.Files.Links, func(l record.LinkBytes) bool { return l.From == "west" && l.To == "east" })
-	if direct := w.Traffic(east, west).Bytes; direct < 6e6 || !told || back {
+	if direct := w.Traffic(east, west).Bytes; direct < 6e6 || !reported || back {
 		t.Errorf("%d bytes went from east to west, and the report has %+v", direct, r.Report.Files)
 	}
 
@@ -136,12 +136,12 @@ func TestWANInputAtSite(t *testing.T) {
 	server.Close()
 	e2e.WantOK(t, r)
 	e2e.OnHost(t, east.Head, "rm -r /var/tmp/data")
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 
 	job.Workers = 1
 	r, _ = b.Run(job, sites, nil)
 	e2e.WantError(t, r.Err, "site east", "/var/tmp/data", "no such file")
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
 // servedAt returns the input "page", whose URL only the given host can reach.

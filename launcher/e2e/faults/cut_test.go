@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestHiccup disconnects a host for three seconds. The connections survive.
-func TestHiccup(t *testing.T) {
+// TestShortOutage disconnects a host for three seconds. The connections survive.
+func TestShortOutage(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := startTwo(b, farm, e2e.Counting, nil)
 	before := b.Logins(farm.Plain)
@@ -23,24 +23,24 @@ func TestHiccup(t *testing.T) {
 	}
 	<-time.After(3 * time.Second)
 	restore(b, farm.Plain)
-	x.Beyond(2, time.Now(), 20*time.Second)
+	x.OutputAfter(2, time.Now(), 20*time.Second)
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := b.Logins(farm.Plain); n != before {
 		t.Errorf("got %d logins, want %d as before the outage", n, before)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestCutWithinLease(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.Bastion))
-	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, e2e.Impatient(time.Minute))
+	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 3}, sites, e2e.ShortTimeouts(time.Minute))
 	x.Running(3)
 	before := b.Logins(farm.Plain)
 	at := time.Now()
@@ -52,27 +52,27 @@ func TestCutWithinLease(t *testing.T) {
 	<-time.After(3 * time.Second)
 	restore(b, farm.Plain, farm.Bastion)
 	at = time.Now()
-	x.Beyond(3, at, 30*time.Second)
+	x.OutputAfter(3, at, 30*time.Second)
 	t.Logf("output resumed %v after the network was restored", time.Since(at))
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 3)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := b.Logins(farm.Plain); n <= before {
 		t.Errorf("got %d logins, want more than the %d before the outage", n, before)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestCutBeyondLease(t *testing.T) {
 	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(lease))
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), e2e.ShortTimeouts(lease))
 	x.Running(2)
-	eventuallyUp(x, 2)
+	awaitPilots(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	at := time.Now()
@@ -83,7 +83,7 @@ func TestCutBeyondLease(t *testing.T) {
 	if again.Host == first.Host {
 		t.Errorf("the worker restarted on %s, which is disconnected", again.Host)
 	}
-	leftAlone(b, victim, 2*lease)
+	awaitSelfCleanup(b, victim, 2*lease)
 	t.Logf("the host is clean %v after the disconnection", time.Since(at))
 	b.OpenGates(slices.DeleteFunc(farm.Hosts(), func(h *testbed.Host) bool { return h == victim })...)
 	done, _ := x.Worker(0, 2, record.WorkerDone, 10*time.Second)
@@ -97,16 +97,16 @@ func TestCutBeyondLease(t *testing.T) {
 		t.Errorf("the run took %v to end, want at most %v", time.Since(over), bound)
 	}
 	wantUnclean(b, x, r, victim.Name)
-	gcFinds(b, r.Run, victim.Name)
+	wantGCLeftovers(b, r.Run, victim.Name)
 	restore(b, victim)
-	gcFinishes(b, r.Run)
-	b.Clean(x.Name)
+	wantGCClean(b, r.Run)
+	b.WantClean(x.Name)
 }
 
-func TestCutNoRoom(t *testing.T) {
+func TestOutageOfOnlySite(t *testing.T) {
 	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
-	x := startTwo(b, farm, e2e.Waiting, e2e.Impatient(lease))
+	x := startTwo(b, farm, e2e.Waiting, e2e.ShortTimeouts(lease))
 	at := time.Now()
 	cut(b, farm.Plain)
 	r := x.End(time.Minute)
@@ -118,10 +118,10 @@ func TestCutNoRoom(t *testing.T) {
 		t.Errorf("the run ended %v after the disconnection, want at most %v", time.Since(at), bound)
 	}
 	wantUnclean(b, x, r, "plain")
-	leftAlone(b, farm.Plain, 2*lease)
+	awaitSelfCleanup(b, farm.Plain, 2*lease)
 	restore(b, farm.Plain)
-	gcFinishes(b, r.Run)
-	b.Clean(x.Name)
+	wantGCClean(b, r.Run)
+	b.WantClean(x.Name)
 }
 
 // TestInnerHostDies powers off a host behind a bastion. The hub on the bastion detects the loss.
@@ -130,7 +130,7 @@ func TestInnerHostDies(t *testing.T) {
 	sites := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 2\n", b.URL(farm.Bastion))
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, sites, nil)
 	x.Running(2)
-	eventuallyUp(x, 2)
+	awaitPilots(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	at := time.Now()
 	if err := b.Host(first.Host).Kill(); err != nil {
@@ -150,7 +150,7 @@ func TestInnerHostDies(t *testing.T) {
 		t.Errorf("outcome %q, exit %d, error %v; want ok", r.Outcome, r.Exit, r.Err)
 	}
 	wantUnclean(b, x, r, "cluster")
-	e2e.NothingHere(t, x.Name)
+	e2e.WantNoLocalLeftovers(t, x.Name)
 	for _, h := range []*testbed.Host{farm.Bastion, b.Host(again.Host)} {
 		b.Exec(h, "rm", "-f", e2e.Gate)
 		h.NoLeftovers(t)

@@ -26,8 +26,8 @@ import (
 // cutEnv is the environment variable that sets the length of the outage in [TestDetached].
 const cutEnv = "ZORILLA_CUT"
 
-// guarded returns a Bench and a host named "head" whose logins need a code in addition to a key.
-func guarded(t *testing.T, f testbed.Factor) (*e2e.Bench, *testbed.Host) {
+// hostWithCode returns a Bench and a host named "head" whose logins need a code in addition to a key.
+func hostWithCode(t *testing.T, f testbed.Factor) (*e2e.Bench, *testbed.Host) {
 	t.Helper()
 	testbed.Require(t)
 	t.Parallel()
@@ -38,10 +38,10 @@ func guarded(t *testing.T, f testbed.Factor) (*e2e.Bench, *testbed.Host) {
 
 // attachTo logs in again, like zorilla attach.
 func attachTo(b *e2e.Bench, x *e2e.Live, u *e2e.Typist) error {
-	return attachFor(b, b.T.Context(), x, u)
+	return attachContext(b, b.T.Context(), x, u)
 }
 
-func attachFor(b *e2e.Bench, ctx context.Context, x *e2e.Live, u *e2e.Typist) error {
+func attachContext(b *e2e.Bench, ctx context.Context, x *e2e.Live, u *e2e.Typist) error {
 	b.T.Helper()
 	state, err := record.OpenState(b.Options("[site.none]\nurl = \"local:\"\n").State)
 	if err != nil {
@@ -69,7 +69,7 @@ func detach(b *e2e.Bench, x *e2e.Live, h *testbed.Host) {
 // minutes. The job there finishes meanwhile. The launcher neither prompts nor connects until the user
 // attaches and types one code. Then all output is downloaded.
 func TestDetached(t *testing.T) {
-	b, h := guarded(t, testbed.Factor{})
+	b, h := hostWithCode(t, testbed.Factor{})
 	length := 3 * time.Second
 	if text := os.Getenv(cutEnv); text != "" {
 		var err error
@@ -80,7 +80,7 @@ func TestDetached(t *testing.T) {
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nslots = 2\n", b.URL(h)),
 		func(o *runner.Config) {
-			e2e.Impatient(length + 2*time.Minute)(o)
+			e2e.ShortTimeouts(length + 2*time.Minute)(o)
 			o.Ask = u.Ask
 		})
 	x.Running(2)
@@ -89,9 +89,9 @@ func TestDetached(t *testing.T) {
 	detach(b, x, h)
 	b.OpenGates(h) // the workers finish while the host is unreachable
 	early := &e2e.Typist{Code: "123456"}
-	impatience, enough := context.WithTimeout(t.Context(), time.Second)
-	defer enough()
-	if err := attachFor(b, impatience, x, early); !errors.Is(err, context.DeadlineExceeded) || len(early.Questions()) != 0 {
+	shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if err := attachContext(b, shortCtx, x, early); !errors.Is(err, context.DeadlineExceeded) || len(early.Questions()) != 0 {
 		t.Errorf("attach to a disconnected host: error %v, prompts %q; want a timeout and no prompt", err, early.Questions())
 	}
 	<-time.After(time.Until(cut.Add(length)))
@@ -112,24 +112,24 @@ func TestDetached(t *testing.T) {
 	t.Logf("the run ended %v after the attach", time.Since(began))
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if len(u.Questions()) != 1 || len(at.Questions()) != 1 || !strings.Contains(at.Questions()[0], "head: (alice@") {
 		t.Errorf("got the prompts %q at the start and %q at the attach, want one each", u.Questions(), at.Questions())
 	}
 	b.WantLogins(h, 2, 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
-// cutWay ends the SSH logins to a host and blocks new ones. The host's other connections continue to work.
-func cutWay(b *e2e.Bench, h *testbed.Host) {
+// blockLogins ends the SSH logins to a host and blocks new ones. The host's other connections continue to work.
+func blockLogins(b *e2e.Bench, h *testbed.Host) {
 	b.T.Helper()
 	e2e.OnHost(b.T, h, `nft add table inet cut && nft 'add chain inet cut in { type filter hook input priority 0; }' && nft add rule inet cut in tcp dport 22 drop`)
 	b.Exec(h, "pkill", "-KILL", "-f", "^sshd: alice")
 }
 
-func restoreWay(b *e2e.Bench, h *testbed.Host) {
+func unblockLogins(b *e2e.Bench, h *testbed.Host) {
 	b.T.Helper()
 	e2e.OnHost(b.T, h, "nft delete table inet cut")
 }
@@ -146,16 +146,16 @@ func TestDetachedCluster(t *testing.T) {
 	b := e2e.NewBenchIn(t, c.Net)
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, e2e.SiteOf(c, ""), func(o *runner.Config) {
-		e2e.Often(o)
+		e2e.PollOften(o)
 		o.Lease = 2 * time.Minute
 		o.Ask = u.Ask
 	})
 	x.Running(2)
-	cutWay(b, c.Head)
+	blockLogins(b, c.Head)
 	x.Site("tulip", record.SiteDetached, time.Minute)
 	b.OpenGates()
 	<-time.After(4 * time.Second) // the workers finish while the cluster is unreachable, and several polls are due
-	restoreWay(b, c.Head)
+	unblockLogins(b, c.Head)
 	b.WantLogins(c.Head, 1, 1)
 	at := time.Now()
 	if err := attachTo(b, x, u); err != nil {
@@ -165,13 +165,13 @@ func TestDetachedCluster(t *testing.T) {
 	t.Logf("the run ended %v after the attach", time.Since(at))
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
 	b.WantLogins(c.Head, 2, 2)
 	b.CloseGates()
 	c.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
 // TestDetachedHeadDies kills the hub on the head node of a detached cluster. The login is broken, but the
@@ -189,11 +189,11 @@ func TestDetachedHeadDies(t *testing.T) {
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
 		func(o *runner.Config) {
-			e2e.Impatient(2 * time.Minute)(o)
+			e2e.ShortTimeouts(2 * time.Minute)(o)
 			o.Ask = u.Ask
 		})
 	x.Running(2)
-	cutWay(b, head)
+	blockLogins(b, head)
 	x.Site("head", record.SiteDetached, time.Minute)
 	b.Exec(head, append([]string{"kill", "-KILL"}, b.Agents(head, x.Name, "hub")...)...)
 	<-time.After(5 * time.Second) // the pilots notice that the hub is gone
@@ -202,25 +202,25 @@ func TestDetachedHeadDies(t *testing.T) {
 			t.Errorf("the pilot on %s has exited", h.Name)
 		}
 	}
-	restoreWay(b, head)
+	unblockLogins(b, head)
 	at := time.Now()
 	if err := attachTo(b, x, u); err != nil {
 		t.Fatalf("attach: %v", err)
 	}
-	x.Beyond(2, at, 60*time.Second)
+	x.OutputAfter(2, at, 60*time.Second)
 	t.Logf("output resumed %v after the attach", time.Since(at))
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 2)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
 	if n := len(u.Questions()); n != 2 {
 		t.Errorf("got the prompts %q, want one at the start and one at the attach", u.Questions())
 	}
 	b.WantLogins(head, 2, 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 // TestDetachedAtTheEnd ends a run whose site is detached. The run names the gc command that cleans up the
@@ -237,11 +237,11 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	u := &e2e.Typist{Code: "123456"}
 	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2}, fmt.Sprintf("[site.head]\nurl = %q\nhosts = [\"inner[1-2]\"]\nslots = 1\n", b.URL(head)),
 		func(o *runner.Config) {
-			e2e.Impatient(2 * time.Minute)(o)
+			e2e.ShortTimeouts(2 * time.Minute)(o)
 			o.Ask = u.Ask
 		})
 	x.Running(2)
-	cutWay(b, head)
+	blockLogins(b, head)
 	x.Site("head", record.SiteDetached, time.Minute)
 	close(x.Now)
 	r := x.End(40 * time.Second)
@@ -252,7 +252,7 @@ func TestDetachedAtTheEnd(t *testing.T) {
 	if n := len(u.Questions()); n != 1 {
 		t.Errorf("got the prompts %q, want none at the end of the run", u.Questions())
 	}
-	restoreWay(b, head)
+	unblockLogins(b, head)
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
 	report, err := cleanup.Run(t.Context(), cleanup.Options{Runs: []string{r.Run}, State: o.State, Access: sites.Access{Backends: o.Backends, Dial: o.Dial, Home: o.Home, Ask: u.Ask}})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 {
@@ -262,12 +262,12 @@ func TestDetachedAtTheEnd(t *testing.T) {
 		t.Errorf("got the prompts %q, want one more from gc", u.Questions())
 	}
 	b.WantLogins(head, 2, 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
-// TestFactorRefused checks the errors of a login whose code is wrong or cannot be entered.
-func TestFactorRefused(t *testing.T) {
-	b, h := guarded(t, testbed.Factor{})
+// TestSecondFactorFails checks the errors of a login whose code is wrong or cannot be entered.
+func TestSecondFactorFails(t *testing.T) {
+	b, h := hostWithCode(t, testbed.Factor{})
 	errNoTerminal := errors.New("the test has no terminal")
 	for name, c := range map[string]struct {
 		u        *e2e.Typist
@@ -281,7 +281,7 @@ func TestFactorRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBenchIn(t, b.Net)
-			b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Cause: c.cause, Says: c.mentions, Change: func(o *runner.Config) {
+			b.WantFailure(e2e.BadSite{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Cause: c.cause, Mentions: c.mentions, Change: func(o *runner.Config) {
 				o.Ask = c.u.Ask
 				if c.asked == 0 {
 					o.AskTimeout = 2 * time.Second
@@ -299,14 +299,14 @@ func TestFactorRefused(t *testing.T) {
 	}
 	t.Run("no way to prompt", func(t *testing.T) {
 		b := e2e.NewBenchIn(t, b.Net)
-		b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Says: []string{h.User, "openssh://", "ControlMaster"}})
+		b.WantFailure(e2e.BadSite{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Mentions: []string{h.User, "openssh://", "ControlMaster"}})
 	})
 }
 
-func TestFactorExpired(t *testing.T) {
-	b, h := guarded(t, testbed.Factor{Expired: true})
+func TestPasswordExpired(t *testing.T) {
+	b, h := hostWithCode(t, testbed.Factor{Expired: true})
 	u := &e2e.Typist{Code: "123456"}
-	b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Says: []string{h.User, shell.HintExpired},
+	b.WantFailure(e2e.BadSite{Site: e2e.BadURL(b.URL(h)), Class: gat.Denied, Mentions: []string{h.User, shell.HintExpired},
 		Change: func(o *runner.Config) { o.Ask = u.Ask }})
 	if n := len(u.Questions()); n != 1 {
 		t.Errorf("got the prompts %q, want only the one for the code", u.Questions())
@@ -314,10 +314,10 @@ func TestFactorExpired(t *testing.T) {
 }
 
 // While a prompt waits for an answer, the other sites work and the job finishes.
-func TestUnansweredHoldsNobodyUp(t *testing.T) {
-	b, h := guarded(t, testbed.Factor{})
+func TestPromptDoesNotBlockOtherSites(t *testing.T) {
+	b, h := hostWithCode(t, testbed.Factor{})
 	var mu sync.Mutex
-	var withdrawn []error
+	var cancelled []error
 	began := time.Now()
 	r, _ := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.head]\nurl = %q\n[site.plain]\nurl = %q\nslots = 1\n", b.URL(h), b.URL(b.Host("plain"))),
@@ -326,7 +326,7 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 				<-ctx.Done()
 				mu.Lock()
 				defer mu.Unlock()
-				withdrawn = append(withdrawn, ctx.Err())
+				cancelled = append(cancelled, ctx.Err())
 				return "", ctx.Err()
 			}
 		})
@@ -337,23 +337,23 @@ func TestUnansweredHoldsNobodyUp(t *testing.T) {
 	if d := time.Since(began); d > load.Stretch(30*time.Second) {
 		t.Errorf("the run took %v", d)
 	}
-	if len(withdrawn) != 1 {
-		t.Errorf("%d prompts were cancelled at the end of the run, want 1", len(withdrawn))
+	if len(cancelled) != 1 {
+		t.Errorf("%d prompts were cancelled at the end of the run, want 1", len(cancelled))
 	}
 	b.WantLogins(h, 0, 0)
 	b.Net.NoLeftovers(t)
 }
 
-// TestInterruptedQuestion interrupts a run during a prompt, like Ctrl-C.
-func TestInterruptedQuestion(t *testing.T) {
-	b, h := guarded(t, testbed.Factor{})
-	asked, withdrawn := make(chan struct{}), make(chan struct{})
+// TestInterruptDuringPrompt interrupts a run during a prompt, like Ctrl-C.
+func TestInterruptDuringPrompt(t *testing.T) {
+	b, h := hostWithCode(t, testbed.Factor{})
+	asked, cancelled := make(chan struct{}), make(chan struct{})
 	x := b.Start(workload.Job{App: b.Script("echo never\n"), Workers: 1}, fmt.Sprintf("[site.head]\nurl = %q\n", b.URL(h)),
 		func(o *runner.Config) {
 			o.Ask = func(ctx context.Context, _, _ string, _ bool) (string, error) {
 				close(asked)
 				<-ctx.Done()
-				close(withdrawn)
+				close(cancelled)
 				return "", ctx.Err()
 			}
 		})
@@ -361,11 +361,11 @@ func TestInterruptedQuestion(t *testing.T) {
 	at := time.Now()
 	close(x.Graceful)
 	r := x.End(20 * time.Second)
-	<-withdrawn
+	<-cancelled
 	t.Logf("the run ended %v after the interrupt", time.Since(at))
 	if r.Outcome != record.OutcomeInterrupted || r.Exit != record.ExitInterrupted {
 		t.Errorf("outcome %q, exit %d, error %v; want interrupted", r.Outcome, r.Exit, r.Err)
 	}
 	b.WantLogins(h, 0, 0)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// died writes the ledger of a launcher that was killed while it created resources at a site.
-func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
+// writeOrphanLedger writes the ledger of a launcher that was killed while it created resources at a site.
+func writeOrphanLedger(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
 	b.T.Helper()
 	state, err := record.OpenState(filepath.Join(b.Dir, "state"))
 	if err != nil {
@@ -39,19 +39,19 @@ func died(b *e2e.Bench, run, url, scratch, host string, also ...record.Kind) {
 	}
 }
 
-// TestEndsWhileComingUp lets runs finish while another site is still starting. Whatever the run has
+// TestRunEndsWhileSiteStarts lets runs finish while another site is still starting. Whatever the run has
 // created at that site is removed too.
-func TestEndsWhileComingUp(t *testing.T) {
+func TestRunEndsWhileSiteStarts(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
 		for _, site := range []string{"", "keep = true\n", "hosts = [\"inner1\"]\n"} {
 			b := e2e.NewBench(t, farm)
-			app, see := b.Patient("slow", state)
-			r, _ := b.Run(workload.Job{App: app, Workers: 1}, e2e.Here+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
-				func(o *runner.Config) { e2e.Also(o, see) })
+			app, listener := b.WaitForSite("slow", state)
+			r, _ := b.Run(workload.Job{App: app, Workers: 1}, e2e.LocalSite+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
+				func(o *runner.Config) { e2e.AddListener(o, listener) })
 			e2e.WantOK(t, r)
-			b.NothingHere(r.Run)
+			b.WantNoLocalLeftovers(r.Run)
 			if r.Report.Wall > load.Stretch(10*time.Second).Seconds() {
 				t.Errorf("site keys %q, state %s: the run took %.1f s, want at most 10", site, state, r.Report.Wall)
 			}
@@ -61,9 +61,9 @@ func TestEndsWhileComingUp(t *testing.T) {
 	}
 }
 
-// TestGCOfTheUnknown cleans up after launchers that were killed before they recorded the paths of their
+// TestGCFindsUnrecordedPaths cleans up after launchers that were killed before they recorded the paths of their
 // resources.
-func TestGCOfTheUnknown(t *testing.T) {
+func TestGCFindsUnrecordedPaths(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	const run = "abcd2345"
@@ -100,7 +100,7 @@ read -r stat </proc/$!/stat; set -- ${stat##*) }; echo ${20} >agent-$!`
 					t.Fatalf("the testbed does not detect the session: %v", err)
 				}
 			}
-			died(b, run, url, c.scratch, c.inner, record.KindHub)
+			writeOrphanLedger(b, run, url, c.scratch, c.inner, record.KindHub)
 			report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state"), Access: b.Access()})
 			if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 || len(report.Runs[0].Removed) != 2 {
 				t.Errorf("gc returned %+v, error %v; want two resources removed and no leftovers", report, err)

@@ -41,8 +41,8 @@ func kill(b *e2e.Bench, h *testbed.Host, pids ...string) {
 	b.Exec(h, append([]string{"kill", "-9"}, pids...)...)
 }
 
-// eventuallyUp waits until n pilots are up.
-func eventuallyUp(x *e2e.Live, n int) {
+// awaitPilots waits until n pilots are up.
+func awaitPilots(x *e2e.Live, n int) {
 	x.B.T.Helper()
 	up := make(map[string]bool)
 	x.Await(fmt.Sprintf("%d pilots", n), time.Minute, func(e record.Event) bool {
@@ -78,8 +78,8 @@ func restore(b *e2e.Bench, hosts ...*testbed.Host) {
 	}
 }
 
-// leftAlone waits until an unreachable host has removed everything of a session by itself.
-func leftAlone(b *e2e.Bench, h *testbed.Host, within time.Duration) {
+// awaitSelfCleanup waits until an unreachable host has removed everything of a session by itself.
+func awaitSelfCleanup(b *e2e.Bench, h *testbed.Host, within time.Duration) {
 	b.T.Helper()
 	var left []string
 	defer func() {
@@ -120,7 +120,7 @@ func wantUnclean(b *e2e.Bench, x *e2e.Live, r runner.Result, site string) {
 func gc(b *e2e.Bench, run string) cleanup.RunReport {
 	b.T.Helper()
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
-	e2e.Impatient(0)(&o)
+	e2e.ShortTimeouts(0)(&o)
 	report, err := cleanup.Run(b.T.Context(), cleanup.Options{Runs: []string{run}, State: o.State, Access: o.Access})
 	if err != nil || len(report.Runs) != 1 {
 		b.T.Fatalf("gc: %+v, error %v", report, err)
@@ -128,8 +128,8 @@ func gc(b *e2e.Bench, run string) cleanup.RunReport {
 	return report.Runs[0]
 }
 
-// gcFinds checks that gc reports leftovers only at the unreachable site, each with a reason.
-func gcFinds(b *e2e.Bench, run, site string) {
+// wantGCLeftovers checks that gc reports leftovers only at the unreachable site, each with a reason.
+func wantGCLeftovers(b *e2e.Bench, run, site string) {
 	b.T.Helper()
 	report := gc(b, run)
 	if len(report.Left) == 0 {
@@ -142,8 +142,8 @@ func gcFinds(b *e2e.Bench, run, site string) {
 	}
 }
 
-// gcFinishes checks that gc removes everything.
-func gcFinishes(b *e2e.Bench, run string) {
+// wantGCClean checks that gc removes everything.
+func wantGCClean(b *e2e.Bench, run string) {
 	b.T.Helper()
 	if report := gc(b, run); len(report.Left) > 0 {
 		b.T.Errorf("gc reports the leftovers %+v, want none", report.Left)

@@ -17,11 +17,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// polite is a worker script that prints a line, writes a file and exits when it gets SIGTERM.
-const polite = "trap 'echo bye; echo last words $ZORILLA_RANK > words.txt; exit 0' TERM\necho hello\nwhile :; do sleep 0.05; done\n"
+// handlesSIGTERM is a worker script that prints a line, writes a file and exits when it gets SIGTERM.
+const handlesSIGTERM = "trap 'echo bye; echo last words $ZORILLA_RANK > words.txt; exit 0' TERM\necho hello\nwhile :; do sleep 0.05; done\n"
 
-// stubborn is a worker script that ignores SIGTERM, SIGINT and SIGHUP.
-const stubborn = "trap '' TERM INT HUP\necho hello\nwhile :; do sleep 0.05; done\n"
+// ignoresSignals is a worker script that ignores SIGTERM, SIGINT and SIGHUP.
+const ignoresSignals = "trap '' TERM INT HUP\necho hello\nwhile :; do sleep 0.05; done\n"
 
 func interruptSites(b *e2e.Bench) string {
 	return fmt.Sprintf("[defaults]\nslots = 1\n[site.here]\nurl = \"local:\"\n[site.plain]\nurl = %q\n[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\n", b.URL(b.Farm.Plain), b.URL(b.Farm.Bastion))
@@ -39,7 +39,7 @@ func wantInterrupted(t *testing.T, r runner.Result, leftovers bool) {
 
 func TestInterruptedOnce(t *testing.T) {
 	_, b := ownFarm(t)
-	x := b.Start(workload.Job{App: b.Script(polite), Workers: 3, WorkerOptions: wire.WorkerOptions{Outputs: []string{"words.txt"}}}, interruptSites(b), nil)
+	x := b.Start(workload.Job{App: b.Script(handlesSIGTERM), Workers: 3, WorkerOptions: wire.WorkerOptions{Outputs: []string{"words.txt"}}}, interruptSites(b), nil)
 	x.Running(3)
 	at := time.Now()
 	close(x.Graceful)
@@ -55,12 +55,12 @@ func TestInterruptedOnce(t *testing.T) {
 			t.Errorf("rank %d wrote %q, error %v; want %q", rank, got, err, want)
 		}
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestInterruptedTwice(t *testing.T) {
 	_, b := ownFarm(t)
-	x := b.Start(workload.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), nil)
+	x := b.Start(workload.Job{App: b.Script(ignoresSignals), Workers: 3}, interruptSites(b), nil)
 	x.Running(3)
 	at := time.Now()
 	close(x.Graceful)
@@ -71,14 +71,14 @@ func TestInterruptedTwice(t *testing.T) {
 	if bound := load.Stretch(12 * time.Second); time.Since(at) > bound {
 		t.Errorf("the run ended after %v, want at most %v", time.Since(at), bound)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
-// TestInterruptedCutOff interrupts a run while a site is unreachable. The run cleans up the other sites,
+// TestInterruptedWhileUnreachable interrupts a run while a site is unreachable. The run cleans up the other sites,
 // reports the unreachable one, and ends soon.
-func TestInterruptedCutOff(t *testing.T) {
+func TestInterruptedWhileUnreachable(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.Start(workload.Job{App: b.Script(stubborn), Workers: 3}, interruptSites(b), e2e.Impatient(10*time.Second))
+	x := b.Start(workload.Job{App: b.Script(ignoresSignals), Workers: 3}, interruptSites(b), e2e.ShortTimeouts(10*time.Second))
 	x.Running(3)
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)
@@ -92,40 +92,40 @@ func TestInterruptedCutOff(t *testing.T) {
 		t.Errorf("the run ended after %v, want at most %v", time.Since(at), bound)
 	}
 	wantUnclean(b, x, r, "plain")
-	e2e.NothingHere(t, x.Name)
+	e2e.WantNoLocalLeftovers(t, x.Name)
 	for _, h := range []*testbed.Host{farm.Bastion, farm.Inner1} {
 		h.NoLeftovers(t)
 	}
-	leftAlone(b, farm.Plain, 30*time.Second) // the host's lease expires
+	awaitSelfCleanup(b, farm.Plain, 30*time.Second) // the host's lease expires
 	restore(b, farm.Plain)
-	gcFinishes(b, r.Run)
-	b.Clean(x.Name)
+	wantGCClean(b, r.Run)
+	b.WantClean(x.Name)
 }
 
 // TestCancelledEarly cancels runs before their sites are up.
 func TestCancelledEarly(t *testing.T) {
 	farm, b := ownFarm(t)
 	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
-		x := b.Start(workload.Job{App: b.Script(polite), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
+		x := b.Start(workload.Job{App: b.Script(handlesSIGTERM), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 		x.Site("plain", state, 20*time.Second)
 		at := time.Now()
 		close(x.Now)
 		r := x.End(30 * time.Second)
 		t.Logf("%s: the run ended after %v", state, time.Since(at))
 		wantInterrupted(t, r, false)
-		e2e.NothingHere(t, x.Name)
+		e2e.WantNoLocalLeftovers(t, x.Name)
 	}
 	farm.NoLeftovers(t)
 }
 
-// TestFenced suspends a pilot, like a sleeping machine, until its worker has restarted on another pilot.
+// TestSuspendedPilotIsFenced suspends a pilot, like a sleeping machine, until its worker has restarted on another pilot.
 // When the pilot continues, the old worker's output is rejected and the old worker is killed.
-func TestFenced(t *testing.T) {
+func TestSuspendedPilotIsFenced(t *testing.T) {
 	farm, b := ownFarm(t)
 	body := "trap '' TERM\ni=0\nwhile [ ! -e " + e2e.Gate + " ]; do i=$((i+1)); echo attempt $ZORILLA_ATTEMPT pid $$ line $i; sleep 0.05; done\necho end\n"
-	x := b.Start(workload.Job{App: b.Script(body), Workers: 1}, b.PairOf(farm.Plain, farm.NoForward), e2e.Impatient(6*time.Second))
+	x := b.Start(workload.Job{App: b.Script(body), Workers: 1}, b.PairOf(farm.Plain, farm.NoForward), e2e.ShortTimeouts(6*time.Second))
 	x.Running(1)
-	eventuallyUp(x, 2)
+	awaitPilots(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	pid := strings.Fields(string(x.Await("the worker's first line of output", time.Minute, func(e record.Event) bool {
@@ -148,7 +148,7 @@ func TestFenced(t *testing.T) {
 	e2e.Eventually(t, "the old worker is dead", time.Minute, func() bool {
 		return b.Exec(victim, "sh", "-c", "kill -0 "+pid+" 2>/dev/null && echo alive || :") == ""
 	})
-	x.Beyond(1, time.Now(), 10*time.Second)
+	x.OutputAfter(1, time.Now(), 10*time.Second)
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
@@ -159,5 +159,5 @@ func TestFenced(t *testing.T) {
 			break
 		}
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }

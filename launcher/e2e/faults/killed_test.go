@@ -23,7 +23,7 @@ func TestPilotKilledSpareSlots(t *testing.T) {
 	for _, name := range []string{"plain", "noforward"} {
 		x.Site(name, record.SiteUp, 20*time.Second)
 	}
-	eventuallyUp(x, 2)
+	awaitPilots(x, 2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)
 	killed := time.Now()
@@ -39,7 +39,7 @@ func TestPilotKilledSpareSlots(t *testing.T) {
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestPilotKilledAlone(t *testing.T) {
@@ -57,7 +57,7 @@ func TestPilotKilledAlone(t *testing.T) {
 	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(killed), at.Sub(lost))
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestGuardKilled(t *testing.T) {
@@ -75,10 +75,10 @@ func TestGuardKilled(t *testing.T) {
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
-	if n := x.Again(); n != 2 {
+	if n := x.Restarts(); n != 2 {
 		t.Errorf("got %d worker restarts, want 2", n)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestWorkerKilled(t *testing.T) {
@@ -103,10 +103,10 @@ func TestWorkerKilled(t *testing.T) {
 	if got := b.Stdout(r, 0); !strings.HasSuffix(got, "done\n") {
 		t.Errorf("rank 0 printed %q", got)
 	}
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 func TestHubKilled(t *testing.T) {
@@ -129,15 +129,15 @@ func TestHubKilled(t *testing.T) {
 	if bound := load.Stretch(10 * time.Second); e.Time.Sub(killed) > bound {
 		t.Errorf("the hubs restarted after %v, want at most %v", e.Time.Sub(killed), bound)
 	}
-	x.Beyond(3, e.Time, 20*time.Second)
+	x.OutputAfter(3, e.Time, 20*time.Second)
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 3)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 // TestAllAgentsKilled kills all processes of a session on a host at once, except the workers. The new
@@ -156,7 +156,7 @@ func TestAllAgentsKilled(t *testing.T) {
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 // TestPilotKilledNoHub kills a pilot that the launcher reaches through the login, without a hub.
@@ -174,7 +174,7 @@ func TestPilotKilledNoHub(t *testing.T) {
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 // TestLocalPilotKilled kills the pilot on this machine.
@@ -186,7 +186,7 @@ func TestLocalPilotKilled(t *testing.T) {
 	x.Running(2)
 	at := time.Now()
 	killed := 0
-	for _, p := range e2e.ProcessesHere(x.Name) {
+	for _, p := range e2e.LocalProcesses(x.Name) {
 		if strings.Contains(p.Args, "agent "+x.Name) {
 			agent, err := os.FindProcess(p.PID)
 			if err != nil {
@@ -211,5 +211,5 @@ func TestLocalPilotKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.WantFinished(x.End(30*time.Second), 2)
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }

@@ -32,41 +32,41 @@ func orphanSites(b *e2e.Bench) string {
 		b.URL(b.Farm.Plain), b.URL(b.Farm.Bastion), b.URL(b.Farm.NoForward))
 }
 
-// talking is a worker script that prints lines forever.
-const talking = "while :; do echo here; sleep 0.2; done\n"
+// printsForever is a worker script that prints lines forever.
+const printsForever = "while :; do echo here; sleep 0.2; done\n"
 
 func TestLauncherKilled(t *testing.T) {
 	farm, b := ownFarm(t)
 	const lease = 6 * time.Second
-	session, at := orphan(b, e2e.Child{App: b.Script(talking), Workers: 4, Sites: orphanSites(b), Lease: lease})
-	e2e.Eventually(t, "the pilots on this machine are gone", time.Minute, func() bool { return len(e2e.ProcessesHere(session)) == 0 })
+	session, at := orphan(b, e2e.Child{App: b.Script(printsForever), Workers: 4, Sites: orphanSites(b), Lease: lease})
+	e2e.Eventually(t, "the pilots on this machine are gone", time.Minute, func() bool { return len(e2e.LocalProcesses(session)) == 0 })
 	t.Logf("the last process on this machine exited %v after the launcher was killed", time.Since(at))
 	for _, h := range farm.Hosts() {
-		leftAlone(b, h, 3*lease)
+		awaitSelfCleanup(b, h, 3*lease)
 	}
 	t.Logf("all hosts are clean %v after the launcher was killed", time.Since(at))
-	gcFinishes(b, session)
-	b.Clean(session)
+	wantGCClean(b, session)
+	b.WantClean(session)
 }
 
 func TestLauncherKilledThenGC(t *testing.T) {
 	farm, b := ownFarm(t)
-	session, _ := orphan(b, e2e.Child{App: b.Script(talking), Workers: 4, Sites: orphanSites(b), Lease: 10 * time.Minute})
+	session, _ := orphan(b, e2e.Child{App: b.Script(printsForever), Workers: 4, Sites: orphanSites(b), Lease: 10 * time.Minute})
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)
 	}
 	at := time.Now()
-	gcFinds(b, session, "plain")
+	wantGCLeftovers(b, session, "plain")
 	t.Logf("gc took %v with one host disconnected", time.Since(at))
 	for _, h := range farm.Hosts() {
 		if h != farm.Plain {
 			h.NoLeftovers(t)
 		}
 	}
-	e2e.NothingHere(t, session)
+	e2e.WantNoLocalLeftovers(t, session)
 	restore(b, farm.Plain)
-	gcFinishes(b, session)
-	b.Clean(session)
+	wantGCClean(b, session)
+	b.WantClean(session)
 }
 
 // If a worker finishes after its launcher was killed, the host has the only copy of its output files. Gc
@@ -92,5 +92,5 @@ func TestGCKeepsFinishedWorker(t *testing.T) {
 	if models, _ := filepath.Glob(filepath.Join(dir, "*", "model")); len(models) != 1 {
 		t.Errorf("%s has the models %q, want one", dir, models)
 	}
-	b.Clean(session)
+	b.WantClean(session)
 }

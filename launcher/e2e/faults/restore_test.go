@@ -41,14 +41,14 @@ func TestScratchWiped(t *testing.T) {
 			x.Await("a warning that the host is prepared again", time.Second, e2e.Warning(record.WarnHostReinstalled))
 			b.OpenGates()
 			b.WantFinished(x.End(30*time.Second), 2)
-			b.Clean(x.Name)
+			b.WantClean(x.Name)
 		})
 	}
 }
 
-// TestVerboseKeepsLog kills a pilot in a verbose run. The launcher saves the hub's log and reports its
+// TestVerboseSavesLog kills a pilot in a verbose run. The launcher saves the hub's log and reports its
 // path.
-func TestVerboseKeepsLog(t *testing.T) {
+func TestVerboseSavesLog(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)),
 		func(o *runner.Config) { o.Verbose = true })
@@ -74,18 +74,18 @@ func TestVerboseKeepsLog(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || info.Size() > 64<<10 {
 		t.Errorf("%s: %v, %v", path, info, err)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
-// TestBrokenWhileComingUp breaks the login during the upload of the pilot, or kills the first agents while
+// TestRetriesWhileSiteStarts breaks the login during the upload of the pilot, or kills the first agents while
 // they start. The run retries, as it does after such faults later on.
-func TestBrokenWhileComingUp(t *testing.T) {
+func TestRetriesWhileSiteStarts(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
 	for name, fault := range map[string]struct {
-		state record.SiteState
-		does  string
+		state  record.SiteState
+		script string
 	}{
 		"login broken": {record.SiteUploading, "until pkill -9 -u alice -x gzip; do sleep 0.01; done; pkill -9 -u alice -x sshd"},
 		"agent killed": {record.SiteStarting, "until pkill -9 -u alice -f 'zorilla-pilot agent'; do sleep 0.01; done"},
@@ -94,13 +94,13 @@ func TestBrokenWhileComingUp(t *testing.T) {
 			b := e2e.NewBench(t, farm)
 			x := b.Start(workload.Job{App: b.Script("echo hello\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\n", b.URL(farm.Plain)), nil)
 			x.Site("plain", fault.state, time.Minute)
-			b.Exec(farm.Plain, "timeout", "20", "sh", "-c", fault.does)
+			b.Exec(farm.Plain, "timeout", "20", "sh", "-c", fault.script)
 			r := x.End(2 * time.Minute)
 			e2e.WantOK(t, r)
 			if got := b.Stdout(r, 0); got != "hello\n" {
 				t.Errorf("the worker printed %q", got)
 			}
-			b.Clean(x.Name)
+			b.WantClean(x.Name)
 		})
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// look checks the sites of a sites file, and returns the results by site name.
-func look(b *e2e.Bench, file string, probe bool) map[string]check.SiteCheck {
+// checkSites checks the sites of a sites file, and returns the results by site name.
+func checkSites(b *e2e.Bench, file string, probe bool) map[string]check.SiteCheck {
 	b.T.Helper()
 	o := check.Options{Access: b.Access()}
 	if probe {
@@ -35,7 +35,7 @@ func TestCheckSSH(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
 	b := e2e.NewBench(t, farm)
-	found := look(b, everySite(b)+fmt.Sprintf("[site.gone]\nurl = \"ssh://nobody@%s\"\n", farm.Plain.Addr), false)
+	found := checkSites(b, everySite(b)+fmt.Sprintf("[site.gone]\nurl = \"ssh://nobody@%s\"\n", farm.Plain.Addr), false)
 	for _, name := range []string{"here", "plain", "cluster", "closed"} {
 		if c := found[name]; !c.Usable || c.Platform == "" || c.Free == 0 {
 			t.Errorf("site %s: %+v", name, c)
@@ -75,7 +75,7 @@ func TestCheckClusters(t *testing.T) {
 	} {
 		t.Run(tt.scheduler, func(t *testing.T) {
 			c, b := e2e.Cluster(t, tt.spec)
-			found := look(b, fmt.Sprintf(`
+			found := checkSites(b, fmt.Sprintf(`
 [site.good]
 url = %[1]q
 shared = "/shared"
@@ -131,7 +131,7 @@ func TestCheckPolicies(t *testing.T) {
 	if err := farm.Plain.RestartSSHD(); err != nil {
 		t.Fatal(err)
 	}
-	found := look(b, fmt.Sprintf("[site.some]\nurl = %q\n[site.none]\nurl = %q\n[site.odd]\nurl = %q\n", b.URL(farm.Plain), b.URL(farm.Bastion), b.URL(farm.NoForward)), false)
+	found := checkSites(b, fmt.Sprintf("[site.some]\nurl = %q\n[site.none]\nurl = %q\n[site.odd]\nurl = %q\n", b.URL(farm.Plain), b.URL(farm.Bastion), b.URL(farm.NoForward)), false)
 	if c := found["some"]; !c.Usable || !strings.Contains(c.Policy, "150%") || c.Forwarding != "yes" || c.Free == 0 {
 		t.Errorf("host with one session and max_cpu = 150%%: %+v", c)
 	}

@@ -33,8 +33,8 @@ mount --bind /run/stat /proc/stat
 echo $! >/run/writer
 `
 
-// TestOccupiedHost checks that a host without a free core runs a worker at the lowest priority.
-func TestOccupiedHost(t *testing.T) {
+// TestBusyHostRunsAtLowPriority checks that a host without a free core runs a worker at the lowest priority.
+func TestBusyHostRunsAtLowPriority(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)

@@ -19,8 +19,8 @@ import (
 // odd is text that a shell would interpret if it were not quoted correctly.
 const odd = `it's "odd" $HOME $(id) \\ ` + "`id` !! * ~ {a,b} ; & | < > # é 漢字\ttab\nsecond line "
 
-// TestOddValues passes special characters through arguments, paths, the environment and standard input.
-func TestOddValues(t *testing.T) {
+// TestSpecialCharacters passes special characters through arguments, paths, the environment and standard input.
+func TestSpecialCharacters(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
@@ -55,7 +55,7 @@ cat
 		Stdin:         stdin,
 		WorkerOptions: wire.WorkerOptions{Env: []string{"ODD=" + odd}, Outputs: []string{"out put *"}},
 	}
-	sites := e2e.Here + fmt.Sprintf("[site.plain]\nurl = %[1]q\nscratch = %[2]q\nslots = 1\n[site.cluster]\nurl = %[3]q\nhosts = [\"inner1\"]\nscratch = %[2]q\nslots = 1\n",
+	sites := e2e.LocalSite + fmt.Sprintf("[site.plain]\nurl = %[1]q\nscratch = %[2]q\nslots = 1\n[site.cluster]\nurl = %[3]q\nhosts = [\"inner1\"]\nscratch = %[2]q\nslots = 1\n",
 		b.URL(farm.Plain), scratch, b.URL(farm.Bastion))
 	r, _ := b.Run(job, sites, nil)
 	e2e.WantOK(t, r)
@@ -71,7 +71,7 @@ cat
 	if got := e2e.OnHost(t, farm.Plain, `ls -A "$1"`, scratch); got != "" {
 		t.Errorf("%s still contains %q", scratch, got)
 	}
-	b.NothingHere(r.Run)
+	b.WantNoLocalLeftovers(r.Run)
 	farm.NoLeftovers(t)
 }
 
@@ -81,14 +81,14 @@ func TestSetup(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	site := e2e.BadURL(b.URL(farm.Plain))
 	setup := `setup = ["export GREETING='hi there'", "module load x || true", "cd /", "greet() { echo no; }"]` + "\n"
-	r, _ := attempt(b, workload.Job{App: b.Script("echo $GREETING\n"), Workers: 1}, site+setup, nil)
+	r, _ := runAndCheckClean(b, workload.Job{App: b.Script("echo $GREETING\n"), Workers: 1}, site+setup, nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "hi there\n" {
 		t.Errorf("printed %q, want hi there", got)
 	}
 	// The setup lines cannot read the boot record from standard input, and their output is not part of any
 	// worker's output.
-	r, _ = attempt(b, workload.Job{App: b.Script("echo ${STOLEN:-nothing}\n"), Workers: 1},
+	r, _ = runAndCheckClean(b, workload.Job{App: b.Script("echo ${STOLEN:-nothing}\n"), Workers: 1},
 		site+`setup = ["read STOLEN && export STOLEN; cat", "echo noise", "echo more noise >&2"]`+"\n", nil)
 	e2e.WantOK(t, r)
 	if got := b.Stdout(r, 0); got != "nothing\n" {
@@ -101,9 +101,9 @@ func TestSetup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
-			c := e2e.Bad{Site: site + c.setup + "\n", Says: []string{c.mentions, "setup"}}
+			c := e2e.BadSite{Site: site + c.setup + "\n", Mentions: []string{c.mentions, "setup"}}
 			failsAlone(b, c)
-			othersSuffice(b, c)
+			succeedsWithLocalSite(b, c)
 		})
 	}
 }

@@ -31,8 +31,8 @@ func TestInputChanges(t *testing.T) {
 			input := b.File("data.bin", 8<<20)
 			job := workload.Job{App: b.Script("wc -c <data.bin\n"), Workers: 2, Inputs: []workload.Input{{Src: input}}}
 			sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n[site.closed]\nurl = %q\nslots = 1\n", b.URL(farm.Plain), b.URL(farm.NoForward))
-			r, _ := attempt(b, job, sites, func(o *runner.Config) {
-				e2e.Also(o, func(e record.Event) {
+			r, _ := runAndCheckClean(b, job, sites, func(o *runner.Config) {
+				e2e.AddListener(o, func(e record.Event) {
 					// The pilots are up, so the launcher has finished reading the inputs.
 					if w, ok := e.Data.(record.WorkerChanged); ok && w.State == record.WorkerGranted && w.Attempt == 1 && w.Rank == 0 {
 						if err := change(input); err != nil {
@@ -59,8 +59,8 @@ func TestInputRefused(t *testing.T) {
 	app := b.Script("true\n")
 	secret := b.File("secret", 10)
 	for name, c := range map[string]struct {
-		job  workload.Job
-		says []string
+		job      workload.Job
+		mentions []string
 	}{
 		"missing file":               {workload.Job{Inputs: []workload.Input{{Src: filepath.Join(b.Dir, "none")}}}, []string{filepath.Join(b.Dir, "none")}},
 		"destination outside":        {workload.Job{Inputs: []workload.Input{{Src: secret, Dst: "../x"}}}, []string{"../x"}},
@@ -81,12 +81,12 @@ func TestInputRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.job.App, c.job.Workers = app, 1
-			r, _ := b.Run(c.job, e2e.Here+e2e.BadURL(b.URL(farm.Plain)), nil)
+			r, _ := b.Run(c.job, e2e.LocalSite+e2e.BadURL(b.URL(farm.Plain)), nil)
 			if r.Outcome != record.OutcomeUsage || r.Exit != record.ExitUsage {
 				t.Errorf("outcome %q, exit %d; want usage, 2", r.Outcome, r.Exit)
 			}
-			e2e.WantError(t, r.Err, c.says...)
-			b.NothingHere(r.Run)
+			e2e.WantError(t, r.Err, c.mentions...)
+			b.WantNoLocalLeftovers(r.Run)
 			if after, err := farm.Plain.LoginCount(t.Context()); err != nil || after != before {
 				t.Errorf("%d logins were made, %v; want none", after-before, err)
 			}
@@ -117,7 +117,7 @@ func TestInputTree(t *testing.T) {
 		Inputs:        []workload.Input{{Src: dir}},
 		WorkerOptions: wire.WorkerOptions{Outputs: []string{"nothing-*", "out.*"}},
 	}
-	r, events := attempt(b, job, e2e.BadURL(b.URL(farm.Plain)), nil)
+	r, events := runAndCheckClean(b, job, e2e.BadURL(b.URL(farm.Plain)), nil)
 	e2e.WantOK(t, r)
 	if got, want := b.Stdout(r, 0), "ran\ntext\nno program\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
@@ -141,7 +141,7 @@ func TestTooManyWorkers(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	url := b.URL(farm.Plain)
-	r, events := attempt(b, workload.Job{App: b.Script("true\n"), Workers: 100}, e2e.Here+fmt.Sprintf("[site.plain]\nurl = %q\nslots = 3\n", url), nil)
+	r, events := runAndCheckClean(b, workload.Job{App: b.Script("true\n"), Workers: 100}, e2e.LocalSite+fmt.Sprintf("[site.plain]\nurl = %q\nslots = 3\n", url), nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || len(events) > 0 {
 		t.Errorf("outcome %q, exit %d after %d events; want sites, 3 at once", r.Outcome, r.Exit, len(events))
 	}
@@ -149,7 +149,7 @@ func TestTooManyWorkers(t *testing.T) {
 	if n, err := farm.Plain.LoginCount(t.Context()); err != nil || n > 0 {
 		t.Errorf("%d logins, %v; want none", n, err)
 	}
-	r, _ = attempt(b, workload.Job{App: b.Script("true\n"), Workers: 1000}, e2e.Here+fmt.Sprintf("[site.plain]\nurl = %q\n", url), nil)
+	r, _ = runAndCheckClean(b, workload.Job{App: b.Script("true\n"), Workers: 1000}, e2e.LocalSite+fmt.Sprintf("[site.plain]\nurl = %q\n", url), nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites || r.Report.Wall > 20*load.Factor() {
 		t.Errorf("outcome %q, exit %d after %.1f s; want sites, 3 soon", r.Outcome, r.Exit, r.Report.Wall)
 	}

@@ -82,7 +82,7 @@ func TestJar(t *testing.T) {
 	cluster := fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion))
 	args := []string{"a b", "$HOME"}
 
-	r, _ := attempt(b, workload.Job{App: jar(b, 17), Args: args, Workers: 3}, e2e.Here+plain+cluster, nil)
+	r, _ := runAndCheckClean(b, workload.Job{App: jar(b, 17), Args: args, Workers: 3}, e2e.LocalSite+plain+cluster, nil)
 	e2e.WantOK(t, r)
 	usual := r.Report.Wall
 	hosts := make(map[string]bool)
@@ -101,7 +101,7 @@ func TestJar(t *testing.T) {
 
 	// No host has the required release. The error names the required release, the hosts, and the releases
 	// that they have.
-	r, _ = attempt(b, workload.Job{App: jar(b, 99), Workers: 2}, plain+cluster, nil)
+	r, _ = runAndCheckClean(b, workload.Job{App: jar(b, 99), Workers: 2}, plain+cluster, nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		t.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
@@ -112,7 +112,7 @@ func TestJar(t *testing.T) {
 
 	// A worker on a host without Java restarts on another host.
 	withoutJava(t, farm.Plain)
-	r, events := attempt(b, workload.Job{App: jar(b, 17), Workers: 2}, plain+cluster, nil)
+	r, events := runAndCheckClean(b, workload.Job{App: jar(b, 17), Workers: 2}, plain+cluster, nil)
 	e2e.WantOK(t, r)
 	for rank := range 2 {
 		if got := b.Stdout(r, rank); !strings.HasPrefix(got, fmt.Sprintf("%d inner1 ", rank)) {
@@ -129,5 +129,5 @@ func TestJar(t *testing.T) {
 		t.Errorf("workers were lost for the reasons %q, want only a missing Java at the site plain", text)
 	}
 
-	failsAlone(b, e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Says: []string{runtimes.ErrNoJava.Error(), " 17", "module load"}, Job: workload.Job{App: jar(b, 17), Workers: 1}})
+	failsAlone(b, e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Mentions: []string{runtimes.ErrNoJava.Error(), " 17", "module load"}, Job: workload.Job{App: jar(b, 17), Workers: 1}})
 }

@@ -83,40 +83,40 @@ func TestLoginFails(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
-	for name, make := range map[string]func(b *e2e.Bench) e2e.Bad{
-		"the name does not resolve": func(b *e2e.Bench) e2e.Bad {
-			return e2e.Bad{Site: e2e.BadURL("ssh://alice@no-such-host.invalid"),
-				Class: gat.NotFound, Says: []string{"no-such-host.invalid"},
+	for name, make := range map[string]func(b *e2e.Bench) e2e.BadSite{
+		"the name does not resolve": func(b *e2e.Bench) e2e.BadSite {
+			return e2e.BadSite{Site: e2e.BadURL("ssh://alice@no-such-host.invalid"),
+				Class: gat.NotFound, Mentions: []string{"no-such-host.invalid"},
 				Change: func(o *runner.Config) {
 					o.Dial = func(context.Context, string, string) (net.Conn, error) {
 						return nil, &net.DNSError{Err: "no such host", Name: "no-such-host.invalid", IsNotFound: true}
 					}
 				}}
 		},
-		"the connection is refused": func(b *e2e.Bench) e2e.Bad {
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain) + ":23"),
-				Class: gat.Transient, Cause: syscall.ECONNREFUSED, Says: []string{farm.Plain.Addr + ":23"}}
+		"the connection is refused": func(b *e2e.Bench) e2e.BadSite {
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain) + ":23"),
+				Class: gat.Transient, Cause: syscall.ECONNREFUSED, Mentions: []string{farm.Plain.Addr + ":23"}}
 		},
-		"the key is not authorized": func(b *e2e.Bench) e2e.Bad {
+		"the key is not authorized": func(b *e2e.Bench) e2e.BadSite {
 			pub, key := newKey(b.T, "")
 			sshFile(b, "id_ed25519", key)
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)),
-				Class: gat.Denied, Says: []string{ssh.FingerprintSHA256(pub), "authorized_keys"}}
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)),
+				Class: gat.Denied, Mentions: []string{ssh.FingerprintSHA256(pub), "authorized_keys"}}
 		},
-		"there is no key": func(b *e2e.Bench) e2e.Bad {
+		"there is no key": func(b *e2e.Bench) e2e.BadSite {
 			if err := os.Remove(filepath.Join(b.Home, ".ssh", "id_ed25519")); err != nil {
 				b.T.Fatal(err)
 			}
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"id_ed25519", "ssh-keygen"}}
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Mentions: []string{"id_ed25519", "ssh-keygen"}}
 		},
-		"the user is unknown": func(b *e2e.Bench) e2e.Bad {
-			return e2e.Bad{Site: e2e.BadURL("ssh://mallory@" + farm.Plain.Addr),
-				Class: gat.Denied, Says: []string{"mallory", "authorized_keys"}}
+		"the user is unknown": func(b *e2e.Bench) e2e.BadSite {
+			return e2e.BadSite{Site: e2e.BadURL("ssh://mallory@" + farm.Plain.Addr),
+				Class: gat.Denied, Mentions: []string{"mallory", "authorized_keys"}}
 		},
-		"the host key changed": func(b *e2e.Bench) e2e.Bad {
+		"the host key changed": func(b *e2e.Bench) e2e.BadSite {
 			pub, _ := newKey(b.T, "")
 			file := sshFile(b, "known_hosts", []byte(knownhosts.Line([]string{farm.Plain.Addr}, pub)+"\n"))
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Mentions: []string{
 				farm.Plain.Addr + ":22",
 				ssh.FingerprintSHA256(pub),
 				file + ":1",
@@ -124,41 +124,41 @@ func TestLoginFails(t *testing.T) {
 				"`ssh -o UserKnownHostsFile=" + file + " alice@" + farm.Plain.Addr + "`",
 			}}
 		},
-		"the host key is unknown": func(b *e2e.Bench) e2e.Bad {
+		"the host key is unknown": func(b *e2e.Bench) e2e.BadSite {
 			file := sshFile(b, "known_hosts", nil)
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Mentions: []string{
 				farm.Plain.Addr + ":22",
 				"SHA256:",
 				"`ssh -o UserKnownHostsFile=" + file + " alice@" + farm.Plain.Addr + "`",
 			}}
 		},
-		"the key is encrypted and there is no way to prompt": func(b *e2e.Bench) e2e.Bad {
+		"the key is encrypted and there is no way to prompt": func(b *e2e.Bench) e2e.BadSite {
 			lockKey(b, "sesame")
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"id_ed25519", "ssh-add"}}
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Mentions: []string{"id_ed25519", "ssh-add"}}
 		},
-		"the passphrase is wrong": func(b *e2e.Bench) e2e.Bad {
+		"the passphrase is wrong": func(b *e2e.Bench) e2e.BadSite {
 			lockKey(b, "sesame")
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"id_ed25519", " 3 "},
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Mentions: []string{"id_ed25519", " 3 "},
 				Change: func(o *runner.Config) {
 					o.Ask = func(context.Context, string, string, bool) (string, error) { return "open", nil }
 				}}
 		},
-		"the prompt fails": func(b *e2e.Bench) e2e.Bad {
+		"the prompt fails": func(b *e2e.Bench) e2e.BadSite {
 			lockKey(b, "sesame")
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Says: []string{"no terminal"},
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)), Class: gat.Denied, Mentions: []string{"no terminal"},
 				Change: func(o *runner.Config) {
 					o.Ask = func(context.Context, string, string, bool) (string, error) { return "", errors.New("no terminal") }
 				}}
 		},
-		"the name of an inner host does not resolve": func(b *e2e.Bench) e2e.Bad {
-			return e2e.Bad{Site: e2e.BadURL(b.URL(farm.Bastion)) + "hosts = [\"inner9\"]\n", Class: gat.NotFound, Says: []string{"inner9"}}
+		"the name of an inner host does not resolve": func(b *e2e.Bench) e2e.BadSite {
+			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Bastion)) + "hosts = [\"inner9\"]\n", Class: gat.NotFound, Mentions: []string{"inner9"}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := e2e.NewBench(t, farm)
 			c := make(b)
 			failsAlone(b, c)
-			othersSuffice(b, c)
+			succeedsWithLocalSite(b, c)
 		})
 	}
 }
@@ -167,8 +167,8 @@ func TestLoginTimesOut(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	e2e.OnHost(t, farm.Plain, `nft add table inet deaf && nft 'add chain inet deaf in { type filter hook input priority 0; }' && nft add rule inet deaf in tcp dport 22 drop`)
-	c := e2e.Bad{Site: e2e.BadURL("ssh://alice@" + farm.Plain.Addr), Within: 45 * time.Second,
-		Class: gat.Transient, Says: []string{farm.Plain.Addr + ":22"}}
+	c := e2e.BadSite{Site: e2e.BadURL("ssh://alice@" + farm.Plain.Addr), Within: 45 * time.Second,
+		Class: gat.Transient, Mentions: []string{farm.Plain.Addr + ":22"}}
 	t.Run("alone", func(t *testing.T) {
 		t.Parallel()
 		b := e2e.NewBench(t, farm)
@@ -177,20 +177,20 @@ func TestLoginTimesOut(t *testing.T) {
 	t.Run("with another site", func(t *testing.T) {
 		t.Parallel()
 		b := e2e.NewBench(t, farm)
-		othersSuffice(b, c)
+		succeedsWithLocalSite(b, c)
 	})
 }
 
-// TestLoginAsks enters the right passphrase at the second prompt. The user is not prompted again for the
+// TestLoginPromptsForPassphrase enters the right passphrase at the second prompt. The user is not prompted again for the
 // inner hosts.
-func TestLoginAsks(t *testing.T) {
+func TestLoginPromptsForPassphrase(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	lockKey(b, "sesame")
 	var questions []string
-	r, _ := attempt(b, workload.Job{App: b.Script("uname -n\n"), Workers: 1},
+	r, _ := runAndCheckClean(b, workload.Job{App: b.Script("uname -n\n"), Workers: 1},
 		fmt.Sprintf("[site.cluster]\nurl = %q\nhosts = [\"inner1\"]\nslots = 1\n", b.URL(farm.Bastion)),
 		func(o *runner.Config) {
 			o.Ask = func(_ context.Context, site, question string, secret bool) (string, error) {

@@ -23,9 +23,9 @@ func badScratch(b *e2e.Bench, h *testbed.Host, dir string) string {
 	return e2e.BadURL(b.URL(h)) + fmt.Sprintf("scratch = %q\n", dir)
 }
 
-// usualPlaces are the candidates for the scratch directory if the sites file names none. The home
+// defaultScratchDirs are the candidates for the scratch directory if the sites file names none. The home
 // directory is not among them.
-var usualPlaces = []string{"/tmp", "/var/tmp", "/dev/shm"}
+var defaultScratchDirs = []string{"/tmp", "/var/tmp", "/dev/shm"}
 
 const alice = "zorilla-$(id -u alice)" // the user's directory below the scratch directory
 
@@ -58,14 +58,14 @@ func TestScratchUnusable(t *testing.T) {
 				e2e.OnHost(t, farm.Plain, c.make)
 			}
 			before := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /bad /home/alice 2>/dev/null; true")
-			bad := e2e.Bad{Site: badScratch(b, farm.Plain, "/bad"), Says: []string{"/bad", "scratch"}}
-			message := b.Fails(bad).Error()
+			bad := e2e.BadSite{Site: badScratch(b, farm.Plain, "/bad"), Mentions: []string{"/bad", "scratch"}}
+			message := b.WantFailure(bad).Error()
 			if other, ok := causes[message]; ok && other != c.cause {
 				t.Errorf("the causes %q and %q have the same error: %s", other, c.cause, message)
 			}
 			causes[message] = c.cause
 			farm.NoLeftovers(t)
-			othersSuffice(b, bad)
+			succeedsWithLocalSite(b, bad)
 			if after := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /bad /home/alice 2>/dev/null; true"); after != before {
 				t.Errorf("the host changed from\n%s\nto\n%s", before, after)
 			}
@@ -73,8 +73,8 @@ func TestScratchUnusable(t *testing.T) {
 	}
 }
 
-// TestScratchNext checks that the run uses the first usable default directory.
-func TestScratchNext(t *testing.T) {
+// TestScratchFallsBack checks that the run uses the first usable default directory.
+func TestScratchFallsBack(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
@@ -125,17 +125,17 @@ func TestScratchNext(t *testing.T) {
 	}
 }
 
-// TestScratchNowhere makes all default directories unusable. The error names each of them.
-func TestScratchNowhere(t *testing.T) {
+// TestNoUsableScratch makes all default directories unusable. The error names each of them.
+func TestNoUsableScratch(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	for _, dir := range usualPlaces {
+	for _, dir := range defaultScratchDirs {
 		farm.Plain.Scratch(t, dir, 1<<20, dir == "/dev/shm")
 	}
 	before := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /tmp /home/alice")
-	b.Fails(e2e.Bad{Site: e2e.BadURL(b.URL(farm.Plain)),
-		Says: []string{"/tmp/zorilla-", "/var/tmp/zorilla-", "/dev/shm/zorilla-", "KiB", "noexec", "scratch"}})
+	b.WantFailure(e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Plain)),
+		Mentions: []string{"/tmp/zorilla-", "/var/tmp/zorilla-", "/dev/shm/zorilla-", "KiB", "noexec", "scratch"}})
 	if after := e2e.OnHost(t, farm.Plain, "ls -lanR --time-style=+ /tmp /home/alice"); after != before {
 		t.Errorf("the host changed from\n%s\nto\n%s", before, after)
 	}
@@ -146,12 +146,12 @@ func TestScratchFills(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	for _, run := range []func(*e2e.Bench, e2e.Bad){func(b *e2e.Bench, c e2e.Bad) { b.Fails(c) }, othersSuffice} {
+	for _, run := range []func(*e2e.Bench, e2e.BadSite){func(b *e2e.Bench, c e2e.BadSite) { b.WantFailure(c) }, succeedsWithLocalSite} {
 		farm.Plain.Scratch(t, "/fills", 48<<20, false)
-		run(b, e2e.Bad{Site: badScratch(b, farm.Plain, "/fills"),
-			Says: []string{"/fills/zorilla-", "No space left", "scratch"},
+		run(b, e2e.BadSite{Site: badScratch(b, farm.Plain, "/fills"),
+			Mentions: []string{"/fills/zorilla-", "No space left", "scratch"},
 			Change: func(o *runner.Config) {
-				e2e.Also(o, func(e record.Event) {
+				e2e.AddListener(o, func(e record.Event) {
 					if c, ok := e.Data.(record.SiteChanged); ok && c.Site == "bad" && c.State == record.SiteUploading {
 						e2e.OnHost(t, farm.Plain, "dd if=/dev/zero of=/fills/fill bs=1M 2>/dev/null; true")
 					}
@@ -183,7 +183,7 @@ func TestScratchFilledByInputs(t *testing.T) {
 	}
 	f.Close()
 	job := workload.Job{App: b.Script("uname -n\n"), Workers: 1, Inputs: []workload.Input{{Src: input}}}
-	r, _ := attempt(b, job, badScratch(b, farm.Plain, "/small"), nil)
+	r, _ := runAndCheckClean(b, job, badScratch(b, farm.Plain, "/small"), nil)
 	if r.Outcome != record.OutcomeSites || r.Exit != record.ExitSites {
 		t.Errorf("outcome %q, exit %d; want sites, 3", r.Outcome, r.Exit)
 	}
@@ -191,7 +191,7 @@ func TestScratchFilledByInputs(t *testing.T) {
 
 	// One of two workers is lost at that site, and restarts at the other site.
 	job.Workers = 2
-	r, events := attempt(b, job, badScratch(b, farm.Plain, "/small")+e2e.Here, nil)
+	r, events := runAndCheckClean(b, job, badScratch(b, farm.Plain, "/small")+e2e.LocalSite, nil)
 	e2e.WantOK(t, r)
 	if text := e2e.SiteError(events, "bad"); !strings.Contains(text, syscall.ENOSPC.Error()) {
 		t.Errorf("the site's events report %q, want ENOSPC", text)
@@ -205,7 +205,7 @@ func TestScratchFilledByWorker(t *testing.T) {
 	farm := testbed.SSH(t)
 	farm.Plain.Scratch(t, "/small", 48<<20, false)
 	b := e2e.NewBench(t, farm)
-	r, _ := attempt(b, workload.Job{
+	r, _ := runAndCheckClean(b, workload.Job{
 		App:           b.Script("echo kept >kept.txt\ndd if=/dev/zero of=fill bs=1M 2>&1 | grep -c 'No space'\nseq 100000\n"),
 		Workers:       1,
 		WorkerOptions: wire.WorkerOptions{Outputs: []string{"*.txt"}},

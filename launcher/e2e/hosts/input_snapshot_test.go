@@ -33,7 +33,7 @@ func TestKeep(t *testing.T) {
 		if got := b.Stdout(r, 0); got != "plain\n" {
 			t.Errorf("printed %q, want plain", got)
 		}
-		b.NothingHere(r.Run)
+		b.WantNoLocalLeftovers(r.Run)
 		if p, err := farm.Plain.Processes(t.Context(), "zorilla-pilot"); err != nil || len(p) > 0 {
 			t.Errorf("processes left: %v, %v", p, err)
 		}
@@ -58,7 +58,7 @@ func TestKeep(t *testing.T) {
 		t.Errorf("a run without keep sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
 	}
 	// A cached binary is trusted only if its content is right.
-	for what, spoil := range map[string]string{
+	for what, damage := range map[string]string{
 		"is truncated":        `head -c 1000 "$1" >/tmp/x && cat /tmp/x >"$1" && rm /tmp/x`,
 		"has other content":   `printf '#!/bin/sh\necho evil >/tmp/evil\n' >"$1"`,
 		"is empty":            `: >"$1"`,
@@ -66,7 +66,7 @@ func TestKeep(t *testing.T) {
 		"is a link elsewhere": `cp "$1" /tmp/x && rm "$1" && ln -s /bin/true "$1" && rm /tmp/x`,
 		"is a link to itself": `rm "$1" && ln -s "$1" "$1"`,
 	} {
-		e2e.OnHostAs(t, farm.Plain, "alice", spoil, binary)
+		e2e.OnHostAs(t, farm.Plain, "alice", damage, binary)
 		if sent, left := run(site + "keep = true\n"); left != kept {
 			t.Errorf("where the kept binary %s, a run sent %d bytes and left\n%s\nwant\n%s", what, sent, left, kept)
 		}

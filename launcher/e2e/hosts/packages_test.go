@@ -21,7 +21,7 @@ func TestPackages(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	site := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain))
 	command := []string{"python3", "-c", "import small, sys; print(small.word, sys.prefix)"}
-	found, err := packages.Find(packages.Options{Command: command, Dir: e2e.Locked(t), Cache: filepath.Join(t.TempDir(), "cache")})
+	found, err := packages.Find(packages.Options{Command: command, Dir: e2e.LockedProject(t), Cache: filepath.Join(t.TempDir(), "cache")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,17 +34,17 @@ func TestPackages(t *testing.T) {
 		if word != "installed" || b.Stdout(r, 1) != b.Stdout(r, 0) {
 			t.Errorf("the workers printed %q and %q", b.Stdout(r, 0), b.Stdout(r, 1))
 		}
-		var told int64
+		var reported int64
 		for _, e := range events {
 			if p, ok := e.Data.(record.PackagesFound); ok && p.Step == "" {
-				told = p.Bytes
+				reported = p.Bytes
 			}
 		}
-		if told == 0 {
+		if reported == 0 {
 			t.Error("no event reports the size of the packages")
 		}
 		places = append(places, place)
-		b.NothingHere(r.Run)
+		b.WantNoLocalLeftovers(r.Run)
 	}
 	if places[0] != places[1] || places[0] == places[2] {
 		t.Errorf("installed at %s", strings.Join(places, ", then at "))

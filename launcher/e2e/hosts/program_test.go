@@ -55,9 +55,9 @@ func TestProgramFails(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// TestDaemon runs a worker that starts a daemon: a grandchild in its own session, with its output
+// TestDaemonOfWorkerIsKilled runs a worker that starts a daemon: a grandchild in its own session, with its output
 // redirected. The daemon is killed before the worker is reported as done.
-func TestDaemon(t *testing.T) {
+func TestDaemonOfWorkerIsKilled(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -83,11 +83,11 @@ func TestDaemon(t *testing.T) {
 	}
 	b.OpenGates()
 	e2e.WantOK(t, x.End(30*time.Second))
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
-// TestSpeaksAndGoes runs many workers that print and exit at once. No output is lost.
-func TestSpeaksAndGoes(t *testing.T) {
+// TestOutputOfShortWorkersIsComplete runs many workers that print and exit at once. No output is lost.
+func TestOutputOfShortWorkersIsComplete(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	farm := testbed.SSH(t)
@@ -104,13 +104,13 @@ func TestSpeaksAndGoes(t *testing.T) {
 			}
 		}
 	}
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 	farm.NoLeftovers(t)
 }
 
-// TestFlood runs a worker that prints as fast as it can. The memory of the pilot, the hub and the
+// TestFastOutputUsesBoundedMemory runs a worker that prints as fast as it can. The memory of the pilot, the hub and the
 // launcher, which are separate processes, remains bounded.
-func TestFlood(t *testing.T) {
+func TestFastOutputUsesBoundedMemory(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
@@ -122,28 +122,28 @@ func TestFlood(t *testing.T) {
 		info, err := os.Stat(stdout)
 		return err == nil && info.Size() == size
 	})
-	t.Logf("downloaded %d MiB in %v", size>>20, time.Since(c.Began))
+	t.Logf("downloaded %d MiB in %v", size>>20, time.Since(c.Started))
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Cmd.Process.Pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	peaks := map[string]int64{"launcher": e2e.Peak(string(status))}
+	peaks := map[string]int64{"launcher": e2e.PeakMemory(string(status))}
 	for _, role := range []string{"hub", "pilot"} {
 		for _, pid := range b.Agents(farm.Plain, c.Session, role) {
-			peaks[role] = e2e.Peak(b.Exec(farm.Plain, "cat", "/proc/"+pid+"/status"))
+			peaks[role] = e2e.PeakMemory(b.Exec(farm.Plain, "cat", "/proc/"+pid+"/status"))
 		}
 	}
-	for who, n := range peaks {
-		t.Logf("%s: %d MiB at most", who, n>>20)
+	for role, n := range peaks {
+		t.Logf("%s: %d MiB at most", role, n>>20)
 		if n == 0 || n > bound {
-			t.Errorf("%s had %d MiB resident, want at most %d", who, n>>20, bound>>20)
+			t.Errorf("%s had %d MiB resident, want at most %d", role, n>>20, bound>>20)
 		}
 	}
 	b.OpenGates()
 	if err := c.Wait(time.Minute); err != nil {
 		t.Errorf("the launcher ended with %v", err)
 	}
-	b.Clean(c.Session)
+	b.WantClean(c.Session)
 }
 
 // TestEndlessLine runs a worker that prints a very long line without a newline. Every byte is downloaded,
@@ -163,12 +163,12 @@ func TestEndlessLine(t *testing.T) {
 		info, err := os.Stat(stdout)
 		return err == nil && info.Size() == size
 	})
-	t.Logf("downloaded %d MiB in %v", size>>20, time.Since(c.Began))
+	t.Logf("downloaded %d MiB in %v", size>>20, time.Since(c.Started))
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Cmd.Process.Pid))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := e2e.Peak(string(status)); n == 0 || n > bound {
+	if n := e2e.PeakMemory(string(status)); n == 0 || n > bound {
 		t.Errorf("the launcher had %d MiB resident, want at most %d", n>>20, bound>>20)
 	}
 	if err := os.WriteFile(filepath.Join(b.Dir, "gate"), nil, 0o600); err != nil {
@@ -180,7 +180,7 @@ func TestEndlessLine(t *testing.T) {
 	if err := onlyX(stdout, size); err != nil {
 		t.Error(err)
 	}
-	e2e.NothingHere(t, c.Session)
+	e2e.WantNoLocalLeftovers(t, c.Session)
 }
 
 // onlyX checks that a file consists of size bytes, each of which is the letter x.

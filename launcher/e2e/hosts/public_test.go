@@ -31,7 +31,7 @@ nft add rule ip door in ip daddr "$1" tcp dport != 22 ct state new counter drop 
 	// wantNote checks that the site's check has a note that contains want, and whether that is a warning.
 	wantNote := func(want string, warning bool) {
 		t.Helper()
-		c := look(b, lab, false)["lab"]
+		c := checkSites(b, lab, false)["lab"]
 		mentions := func(note string) bool { return strings.Contains(note, want) }
 		if !c.Usable || !slices.ContainsFunc(c.Notes, mentions) || slices.ContainsFunc(c.Warnings, mentions) != warning {
 			t.Errorf("the check has the notes %q and the warnings %q; want %q, as a warning: %v", c.Notes, c.Warnings, want, warning)

@@ -26,8 +26,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// strangersLogin returns a login to a host that does not belong to any run.
-func strangersLogin(b *e2e.Bench, h *testbed.Host) *gossh.Client {
+// unrelatedLogin returns a login to a host that does not belong to any run.
+func unrelatedLogin(b *e2e.Bench, h *testbed.Host) *gossh.Client {
 	b.T.Helper()
 	key, err := os.ReadFile(b.Farm.Key)
 	if err != nil {
@@ -66,8 +66,8 @@ func (r *recorder) Write(p []byte) (int, error) {
 	return r.Conn.Write(p)
 }
 
-// turnedAway writes to a connection, and waits until the other end closes it.
-func turnedAway(t *testing.T, c net.Conn, b []byte) {
+// wantDisconnected writes to a connection, and waits until the other end closes it.
+func wantDisconnected(t *testing.T, c net.Conn, b []byte) {
 	t.Helper()
 	defer c.Close()
 	gone := make(chan struct{})
@@ -99,7 +99,7 @@ func TestStrangers(t *testing.T) {
 		t.Fatalf("the hub listens on %q, want a port of %s", address, farm.Bastion.InnerAddr)
 	}
 	socket := b.Exec(farm.Bastion, "sh", "-c", "ls /tmp/zorilla-*/s-"+x.Name+"/hub.sock")
-	login := strangersLogin(b, farm.Bastion)
+	login := unrelatedLogin(b, farm.Bastion)
 	dial := func(t *testing.T, kind transport.CarrierKind) net.Conn {
 		t.Helper()
 		network, address := "tcp", address
@@ -132,8 +132,8 @@ func TestStrangers(t *testing.T) {
 
 	var wg sync.WaitGroup
 	for _, kind := range []transport.CarrierKind{transport.TCP, transport.Local} {
-		wg.Go(func() { turnedAway(t, dial(t, kind), junk) })
-		wg.Go(func() { turnedAway(t, dial(t, kind), nil) })
+		wg.Go(func() { wantDisconnected(t, dial(t, kind), junk) })
+		wg.Go(func() { wantDisconnected(t, dial(t, kind), nil) })
 		wg.Go(func() {
 			_, _, err := transport.Join(t.Context(), dial(t, kind), kind, ca.JoinRequest{Pin: pin, Token: "guess", Secret: secret})
 			refused(t, "a join with a guessed token", err)
@@ -148,7 +148,7 @@ func TestStrangers(t *testing.T) {
 				refused(t, fmt.Sprintf("a launcher of another CA, valid %v", validity), connectAs(t, c, kind, wire.SessionID(x.Name), validity))
 				c.mu.Lock()
 				defer c.mu.Unlock()
-				turnedAway(t, dial(t, kind), c.sent.Bytes()) // replay the same bytes
+				wantDisconnected(t, dial(t, kind), c.sent.Bytes()) // replay the same bytes
 			})
 		}
 	}
@@ -164,19 +164,19 @@ func TestStrangers(t *testing.T) {
 	if len(hub) != 1 {
 		t.Fatalf("hubs %q, want one", hub)
 	}
-	if n, bound := e2e.Peak(b.Exec(farm.Bastion, "cat", "/proc/"+hub[0]+"/status")), int64(64<<20); n == 0 || n > bound {
+	if n, bound := e2e.PeakMemory(b.Exec(farm.Bastion, "cat", "/proc/"+hub[0]+"/status")), int64(64<<20); n == 0 || n > bound {
 		t.Errorf("the hub had %d MiB resident, want at most %d", n>>20, bound>>20)
 	}
 	login.Close()
-	x.Beyond(1, time.Now(), 10*time.Second)
+	x.OutputAfter(1, time.Now(), 10*time.Second)
 	b.OpenGates()
 	r := x.End(30 * time.Second)
 	e2e.WantOK(t, r)
 	b.WantCounted(r, 1)
-	if n := x.Again(); n != 0 {
+	if n := x.Restarts(); n != 0 {
 		t.Errorf("got %d worker restarts, want none", n)
 	}
-	b.Clean(x.Name)
+	b.WantClean(x.Name)
 }
 
 // pinOf returns the pin of the session's CA certificate, which a hub presents to any client.

@@ -120,7 +120,7 @@ func onePair(b *testing.B) {
 	for b.Loop() {
 		for _, rate := range []string{"unlimited", "10gbit", "2500mbit"} {
 			if rate != "unlimited" {
-				limitCard(b, from, "burst 4m rate "+rate)
+				limitInterface(b, from, "burst 4m rate "+rate)
 			}
 			var ours, plain []time.Duration
 			for range 3 {

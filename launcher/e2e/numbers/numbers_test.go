@@ -75,8 +75,8 @@ func (p *programs) run(b *testing.B, h *e2e.Bench, args ...string) *exec.Cmd {
 // firstByte runs a command to its end, and returns the time until its first byte of output.
 func firstByte(b *testing.B, cmd *exec.Cmd) time.Duration {
 	b.Helper()
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		b.Fatal(err)
@@ -89,7 +89,7 @@ func firstByte(b *testing.B, cmd *exec.Cmd) time.Duration {
 	took := time.Since(start)
 	io.Copy(io.Discard, out)
 	if werr := cmd.Wait(); werr != nil || err != nil {
-		b.Fatalf("%v: %v, %v: %s", cmd.Args, err, werr, complaints.String())
+		b.Fatalf("%v: %v, %v: %s", cmd.Args, err, werr, stderr.String())
 	}
 	return took
 }
@@ -165,10 +165,10 @@ func (p *programs) sshKept(b *testing.B) {
 			ssh = append(ssh, sshTrue(b, farm))
 			ours = append(ours, firstByte(b, p.run(b, h, "--sites", sites, app)))
 		}
-		reach := median(ssh)*3/2 + 200*time.Millisecond
+		target := median(ssh)*3/2 + 200*time.Millisecond
 		b.ReportMetric(ms(median(ours)), "ms")
 		b.ReportMetric(ms(median(ssh)), "ms-ssh-true")
-		b.ReportMetric(median(ours).Seconds()/reach.Seconds(), "x-reach")
+		b.ReportMetric(median(ours).Seconds()/target.Seconds(), "x-reach")
 	}
 }
 
@@ -190,11 +190,11 @@ func (p *programs) sshCold(b *testing.B) {
 			scp = append(scp, time.Since(start))
 			ours = append(ours, firstByte(b, p.run(b, h, "--sites", sites, app)))
 		}
-		reach := median(ssh)*3/2 + 200*time.Millisecond + median(scp)*13/10
+		target := median(ssh)*3/2 + 200*time.Millisecond + median(scp)*13/10
 		b.ReportMetric(ms(median(ours)), "ms")
 		b.ReportMetric(ms(median(ssh)), "ms-ssh-true")
 		b.ReportMetric(ms(median(scp)), "ms-scp")
-		b.ReportMetric(median(ours).Seconds()/reach.Seconds(), "x-reach")
+		b.ReportMetric(median(ours).Seconds()/target.Seconds(), "x-reach")
 	}
 }
 

@@ -47,7 +47,7 @@ func BenchmarkLocalOutput(b *testing.B) {
 	h := e2e.NewBench(b, nil)
 	var total time.Duration
 	for b.Loop() {
-		r, events := h.Run(printer(h), "[site.here]\nurl = \"local:\"\nslots = 1\n", func(o *runner.Config) { o.Events = forget(o.Events) })
+		r, events := h.Run(printer(h), "[site.here]\nurl = \"local:\"\nslots = 1\n", func(o *runner.Config) { o.Events = withoutOutputData(o.Events) })
 		total += outputTime(b, r, events)
 		os.RemoveAll(r.Out)
 	}
@@ -70,7 +70,7 @@ func BenchmarkSSHOutput(b *testing.B) {
 	for b.Loop() {
 		for range turns {
 			theirs += catTime(b, farm)
-			r, events := h.Run(printer(h), "[site.plain]\nurl = \""+h.URL(farm.Plain)+"\"\nslots = 1\n", func(o *runner.Config) { o.Events = forget(o.Events) })
+			r, events := h.Run(printer(h), "[site.plain]\nurl = \""+h.URL(farm.Plain)+"\"\nslots = 1\n", func(o *runner.Config) { o.Events = withoutOutputData(o.Events) })
 			ours += outputTime(b, r, events)
 			os.RemoveAll(r.Out)
 		}
@@ -110,9 +110,9 @@ func catTime(b *testing.B, farm *testbed.Farm) time.Duration {
 	return took
 }
 
-// forget wraps an event callback so that it gets output events without their data. Only their times are
+// withoutOutputData wraps an event callback so that it gets output events without their data. Only their times are
 // needed.
-func forget(f func(record.Event)) func(record.Event) {
+func withoutOutputData(f func(record.Event)) func(record.Event) {
 	return func(e record.Event) {
 		if o, ok := e.Data.(record.OutputWritten); ok {
 			o.Data = nil

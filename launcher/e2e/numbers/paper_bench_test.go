@@ -38,8 +38,8 @@ var (
 // second five.
 var paperStretches = map[int]int{1: 5 * paper.DefaultStretch, 2: paper.DefaultStretch}
 
-// paperPatience is the timeout of each wait for 83 nodes on one machine.
-const paperPatience = 10 * time.Minute
+// paperTimeout is the timeout of each wait for 83 nodes on one machine.
+const paperTimeout = 10 * time.Minute
 
 // BenchmarkPaper repeats the paper's experiments on real hosts and daemons: see examples/paper.
 func BenchmarkPaper(b *testing.B) {
@@ -164,12 +164,12 @@ func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 		nodes += s.Nodes
 	}
 	opts.Poll, opts.Idle = 10*time.Second, time.Hour
-	opts.Events = w.hear
+	opts.Events = w.handleEvent
 	opts.Size.Workers = nodes
 	s, err := runner.Up(w.T.Context(), opts)
 	fatalIf(w.T, err)
 	w.T.Cleanup(func() { s.Down(true) })
-	e2e.Eventually(w.T, "all pilots are up", paperPatience, func() bool {
+	e2e.Eventually(w.T, "all pilots are up", paperTimeout, func() bool {
 		info := s.Info()
 		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == record.SiteFailed }) {
 			w.T.Fatalf("a site has failed: %+v", info.Sites)
@@ -193,7 +193,7 @@ func usualPriority(t testing.TB, sites map[string]*testbed.Site, e record.Event)
 	}
 }
 
-func (w *paperWorld) hear(e record.Event) {
+func (w *paperWorld) handleEvent(e record.Event) {
 	usualPriority(w.T, w.places, e)
 	if d, ok := e.Data.(record.Warned); ok {
 		fmt.Printf("%s: %s\n", d.Site, d.Text)
@@ -212,13 +212,13 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	}
 	log := &lifeLog{want: x.Workers, all: make(chan struct{}), printed: make(map[[2]int]string), lost: make(map[[2]int]time.Time)}
 	ended := make(chan runner.Result, 1)
-	go func() { ended <- s.RunJob(ctx, job, runner.Options{Events: log.hear}, runner.Stopper{}) }()
+	go func() { ended <- s.RunJob(ctx, job, runner.Options{Events: log.handleEvent}, runner.Stopper{}) }()
 	select {
 	case <-log.all:
 		fmt.Printf("%d workers have joined\n", x.Workers)
 	case r := <-ended:
 		w.T.Fatalf("the job ended before all workers joined: %v", r.Err)
-	case <-time.After(paperPatience):
+	case <-time.After(paperTimeout):
 		w.T.Fatal("timed out waiting for all workers to join")
 	}
 	// Take the picture of the overlay in the middle of the run. At its start and end, this machine is too
@@ -269,7 +269,7 @@ type lifeLog struct {
 	overslept, worked time.Duration // totals of all workers that have reported their end; set by lives
 }
 
-func (l *lifeLog) hear(e record.Event) {
+func (l *lifeLog) handleEvent(e record.Event) {
 	switch d := e.Data.(type) {
 	case record.WorkerChanged:
 		if d.State == record.WorkerLost {

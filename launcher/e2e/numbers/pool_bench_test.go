@@ -40,12 +40,12 @@ func BenchmarkPool(b *testing.B) {
 // of each.
 func poolJoins(b *testing.B) {
 	const members = 1000
-	h, said := e2e.NewBench(b, nil), make(chan string, members)
+	h, lines := e2e.NewBench(b, nil), make(chan string, members)
 	x := h.Start(workload.Job{App: h.Script(`echo "$ZORILLA_POOL $ZORILLA_POOL_TOKEN_FILE"; exec sleep 1000`), Workers: members},
 		"[site.here]\nurl = \"local:\"\npilots = 20\nslots = 50\n", func(o *runner.Config) {
-			e2e.Also(o, func(e record.Event) {
+			e2e.AddListener(o, func(e record.Event) {
 				if out, ok := e.Data.(record.OutputWritten); ok {
-					said <- strings.TrimSpace(string(out.Data))
+					lines <- strings.TrimSpace(string(out.Data))
 				}
 			})
 		})
@@ -54,7 +54,7 @@ func poolJoins(b *testing.B) {
 	var pools []*jel.Pool
 	for range members {
 		select {
-		case line := <-said:
+		case line := <-lines:
 			url, tokenFile, _ := strings.Cut(line, " ")
 			p, err := jel.OpenAt(url, tokenFile)
 			fatalIf(b, err)
@@ -66,7 +66,7 @@ func poolJoins(b *testing.B) {
 	var g errgroup.Group
 	began := time.Now()
 	for _, p := range pools {
-		g.Go(func() error { return meetAll(ctx, p) })
+		g.Go(func() error { return joinAndAwaitAll(ctx, p) })
 	}
 	fatalIf(b, g.Wait())
 	b.ReportMetric(time.Since(began).Seconds(), "s-joined")
@@ -77,7 +77,7 @@ func poolJoins(b *testing.B) {
 	b.ReportMetric(time.Since(began).Seconds(), "s-ended")
 }
 
-func meetAll(ctx context.Context, p *jel.Pool) error {
+func joinAndAwaitAll(ctx context.Context, p *jel.Pool) error {
 	if _, err := p.JoinClosed(ctx, "40000"); err != nil {
 		return err
 	}

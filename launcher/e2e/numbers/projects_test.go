@@ -144,7 +144,7 @@ func sweepFar(b *testing.B) {
 // compares it with a program without packages.
 func (p *programs) packages(b *testing.B) {
 	h := e2e.NewBench(b, nil)
-	dir := e2e.Locked(b)
+	dir := e2e.LockedProject(b)
 	path := "/usr/bin:/bin" // use the interpreter itself, not a version manager's wrapper
 	if uv, err := exec.LookPath("uv"); err == nil {
 		path = filepath.Dir(uv) + ":" + path

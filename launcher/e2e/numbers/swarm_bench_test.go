@@ -47,13 +47,13 @@ func twentyHosts(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			for b.Loop() {
 				f := newFanOut(b, c.place)
-				bound, once := f.yardstick()
+				bound, once := f.baseline()
 				took := c.send(f)
-				into, home := f.carried()
+				into, fromLauncher := f.carried()
 				b.ReportMetric(took.Seconds(), "s")
 				b.ReportMetric(took.Seconds()/bound, "x-bound")
 				b.ReportMetric(into/once, "copies-into-a-site")
-				b.ReportMetric(home/once, "copies-from-home")
+				b.ReportMetric(fromLauncher/once, "copies-from-home")
 				b.ReportMetric(0, "ns/op")
 			}
 		})
@@ -92,13 +92,13 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 		f.hosts = append(f.hosts, s.Inner...)
 	}
 	for _, h := range f.hosts {
-		limitCard(b, h, "burst 64k rate "+swarmLAN)
+		limitInterface(b, h, "burst 64k rate "+swarmLAN)
 	}
 	return f
 }
 
-// limitCard limits the sending rate of a host with one network interface, with options of tc-tbf(8).
-func limitCard(b *testing.B, h *testbed.Host, options string) {
+// limitInterface limits the sending rate of a host with one network interface, with options of tc-tbf(8).
+func limitInterface(b *testing.B, h *testbed.Host, options string) {
 	e2e.OnHostAs(b, h, "root", `tc qdisc replace dev "$(ip -o -4 address show scope global | awk '{print $2}')" root tbf latency 50ms `+options)
 }
 
@@ -117,21 +117,21 @@ func (f *fanOut) begin() time.Time {
 }
 
 // carried returns two byte counts since begin: the largest into any site, and the total from the launcher.
-func (f *fanOut) carried() (into, home float64) {
+func (f *fanOut) carried() (into, fromLauncher float64) {
 	got := make(map[*testbed.Site]float64)
 	for ends, before := range f.before {
 		n := float64(f.wan.Traffic(ends[0], ends[1]).Bytes - before)
 		got[ends[1]] += n
 		if into = max(into, got[ends[1]]); ends[0] == f.wan.Home {
-			home += n
+			fromLauncher += n
 		}
 	}
-	return into, home
+	return into, fromLauncher
 }
 
-// yardstick returns the seconds that one copy takes over plain TCP, and the bytes that a link carries in
+// baseline returns the seconds that one copy takes over plain TCP, and the bytes that a link carries in
 // that time.
-func (f *fanOut) yardstick() (seconds, bytes float64) {
+func (f *fanOut) baseline() (seconds, bytes float64) {
 	meter := f.wan.Sites[0]
 	meter.SetLines(testbed.Line{}, testbed.Line{Rate: swarmWAN})
 	seconds = 8 * swarmSize / iperfRate(f.b, f.sites[0].Head, meter.Head, "-P", "4", "-O", "1", "-t", "4")
@@ -150,7 +150,7 @@ func (f *fanOut) zorilla() time.Duration {
 	}
 	var first, last time.Time
 	r, _ := f.Run(workload.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
-		e2e.Also(o, func(e record.Event) {
+		e2e.AddListener(o, func(e record.Event) {
 			usualPriority(f.b, byName, e)
 			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {
 				first = f.begin()
@@ -171,7 +171,7 @@ func (f *fanOut) zorilla() time.Duration {
 	return last.Sub(first)
 }
 
-func (f *fanOut) atHome(ctx context.Context, argv ...string) error {
+func (f *fanOut) runOnLauncher(ctx context.Context, argv ...string) error {
 	if out, err := f.wan.Command(ctx, argv...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", argv[0], err, out)
 	}
@@ -187,7 +187,7 @@ func (f *fanOut) copyTo(h *testbed.Host, from, to string) {
 func (f *fanOut) scp() time.Duration {
 	began := f.begin()
 	for _, h := range f.hosts {
-		must(f.b, f.atHome(f.b.Context(), "scp", "-o", "ConnectTimeout=300", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
+		must(f.b, f.runOnLauncher(f.b.Context(), "scp", "-o", "ConnectTimeout=300", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
 	}
 	return time.Since(began)
 }
@@ -201,7 +201,7 @@ func (f *fanOut) rsync() time.Duration {
 	began := f.begin()
 	g, ctx := errgroup.WithContext(f.b.Context())
 	for _, s := range f.sites {
-		must(f.b, f.atHome(f.b.Context(), "rsync", "-W", "-e", "ssh -F "+f.wan.SSHConfig, f.file, s.Head.Name+":/tmp/data"))
+		must(f.b, f.runOnLauncher(f.b.Context(), "rsync", "-W", "-e", "ssh -F "+f.wan.SSHConfig, f.file, s.Head.Name+":/tmp/data"))
 		for _, h := range s.Inner {
 			g.Go(func() error {
 				_, err := s.Head.Exec(ctx, "rsync", "-W", "-e", "ssh -i /tmp/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null", "/tmp/data", h.User+"@"+h.Addr+":/tmp/data")
@@ -249,7 +249,7 @@ func (f *fanOut) aria2() time.Duration {
 		}
 	}
 	torrent := f.file + ".torrent"
-	must(f.b, f.atHome(ctx, "mktorrent", "-l", "18", "-a", "http://"+l.Addr().String()+"/announce", "-o", torrent, f.file))
+	must(f.b, f.runOnLauncher(ctx, "mktorrent", "-l", "18", "-a", "http://"+l.Addr().String()+"/announce", "-o", torrent, f.file))
 	aria2 := []string{"aria2c", "-q", "--enable-dht=false", "--seed-ratio=0", "--file-allocation=none", "--bt-request-peer-speed-limit=10M", fmt.Sprint("--listen-port=", port)}
 	for _, h := range f.hosts {
 		f.copyTo(h, torrent, "/tmp/torrent")
@@ -258,7 +258,7 @@ func (f *fanOut) aria2() time.Duration {
 	await("started")
 	began := f.begin()
 	g.Go(func() error {
-		return f.atHome(ctx, append(aria2, "--bt-seed-unverified", "-d", f.Dir, "-T", torrent)...)
+		return f.runOnLauncher(ctx, append(aria2, "--bt-seed-unverified", "-d", f.Dir, "-T", torrent)...)
 	})
 	await("completed")
 	return time.Since(began)

@@ -164,5 +164,5 @@ func TestWrongClocks(t *testing.T) {
 	}
 	c.NoLeftovers(t)
 	plain.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }

@@ -195,7 +195,7 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 		t.Error("the receipt lists no port of the hub")
 	}
 	remove()
-	b.Clean(r.Run)
+	b.WantClean(r.Run)
 }
 
 // BenchmarkCheckSites checks twenty hosts that are 50 ms away, and compares that with running true on one
@@ -215,7 +215,7 @@ func BenchmarkCheckSites(b *testing.B) {
 		fmt.Fprintf(&text, "[site.%s]\nurl = %q\n", s.Name, x.URL(s.Head))
 	}
 	list := x.Sites(text.String())
-	look := func(list []*sites.Site) time.Duration {
+	timeCheck := func(list []*sites.Site) time.Duration {
 		began := time.Now()
 		for _, c := range check.Sites(b.Context(), list, check.Options{Access: x.Access()}) {
 			if !c.Usable || c.Platform == "" || c.Forwarding == "" {
@@ -234,22 +234,22 @@ func BenchmarkCheckSites(b *testing.B) {
 		return time.Since(began)
 	}
 	for b.Loop() {
-		all, one, yard := time.Hour, time.Hour, time.Hour
+		all, one, baseline := time.Hour, time.Hour, time.Hour
 		for range 5 {
-			all, one, yard = min(all, look(list)), min(one, look(list[:1])), min(yard, ssh())
+			all, one, baseline = min(all, timeCheck(list)), min(one, timeCheck(list[:1])), min(baseline, ssh())
 		}
 		w.SetRTT(w.Home, w.Sites[0], rtt+200*time.Millisecond)
-		far, farYard := time.Hour, time.Hour
+		far, farBaseline := time.Hour, time.Hour
 		for range 3 {
-			far, farYard = min(far, look(list[:1])), min(farYard, ssh())
+			far, farBaseline = min(far, timeCheck(list[:1])), min(farBaseline, ssh())
 		}
 		w.SetRTT(w.Home, w.Sites[0], rtt)
 		b.ReportMetric(all.Seconds(), "s/20-sites")
 		b.ReportMetric(one.Seconds(), "s/1-site")
-		b.ReportMetric(yard.Seconds(), "s/ssh-true")
-		b.ReportMetric(all.Seconds()/yard.Seconds(), "x-ssh-true")
+		b.ReportMetric(baseline.Seconds(), "s/ssh-true")
+		b.ReportMetric(all.Seconds()/baseline.Seconds(), "x-ssh-true")
 		b.ReportMetric((far-one).Seconds()/0.2, "round-trips")
-		b.ReportMetric((farYard-yard).Seconds()/0.2, "round-trips-ssh")
+		b.ReportMetric((farBaseline-baseline).Seconds()/0.2, "round-trips-ssh")
 		b.ReportMetric(0, "ns/op")
 	}
 }

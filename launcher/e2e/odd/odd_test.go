@@ -16,14 +16,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// elsewhere is a setup script that moves alice's authorized keys out of her home directory.
-const elsewhere = `cp /home/alice/.ssh/authorized_keys /etc/keys
+// keysOutsideHome is a setup script that moves alice's authorized keys out of her home directory.
+const keysOutsideHome = `cp /home/alice/.ssh/authorized_keys /etc/keys
 chmod 644 /etc/keys
 sed -i '1i AuthorizedKeysFile /etc/keys' /etc/ssh/sshd_config
 `
 
-// talkative is a csh startup file with typical noisy commands.
-const talkative = `echo "*** welcome, quota 93% used ***"
+// noisyCshrc is a csh startup file with typical noisy commands.
+const noisyCshrc = `echo "*** welcome, quota 93% used ***"
 set prompt = '%m%# '
 alias ls 'ls -F --color=always'
 alias cd 'cd \!*; pwd'
@@ -36,32 +36,32 @@ echo "done\!"
 // oddHosts lists hosts with unusual configurations.
 var oddHosts = []struct {
 	testbed.Oddity
-	site  string    // further keys of the site; empty means two slots
-	says  []string  // data that the error must contain; empty if the job must succeed
-	class gat.Class // the class of that error
-	raw   bool      // the host cannot decompress the pilot, so it is uploaded uncompressed
+	site     string    // further keys of the site; empty means two slots
+	mentions []string  // data that the error must contain; empty if the job must succeed
+	class    gat.Class // the class of that error
+	raw      bool      // the host cannot decompress the pilot, so it is uploaded uncompressed
 }{
 	{Oddity: testbed.Oddity{Name: "csh", Shell: "/bin/bsd-csh"}},
 	{Oddity: testbed.Oddity{Name: "tcsh", Shell: "/bin/tcsh",
-		Setup: "cat >/home/alice/.cshrc <<'E'\n" + talkative + "E\n"}},
+		Setup: "cat >/home/alice/.cshrc <<'E'\n" + noisyCshrc + "E\n"}},
 	{Oddity: testbed.Oddity{Name: "fish", Shell: "/usr/bin/fish",
 		Setup: "install -d -o alice -g alice /home/alice/.config/fish /home/alice/.local /home/alice/.local/share /home/alice/.local/share/fish\necho 'echo welcome to fish; set -x PATH /opt/none $PATH' >/home/alice/.config/fish/config.fish"}},
 	{Oddity: testbed.Oddity{Name: "noisy",
 		Setup: `printf 'seq 20000\necho oops >&2\nset -x\nalias rm="rm -i"\nprintf "no end of line"' >/home/alice/.bashrc`}},
 	{Oddity: testbed.Oddity{Name: "nosftp", Setup: "sed -i /Subsystem/d /etc/ssh/sshd_config"}},
 	{Oddity: testbed.Oddity{Name: "sftponly", SSHD: "ForceCommand internal-sftp\n"},
-		class: gat.Denied, says: []string{"ssh://alice@"}},
+		class: gat.Denied, mentions: []string{"ssh://alice@"}},
 	{Oddity: testbed.Oddity{Name: "nologin", Shell: "/usr/sbin/nologin"},
-		class: gat.Denied, says: []string{"This account is currently not available", "/bin/sh"}},
+		class: gat.Denied, mentions: []string{"This account is currently not available", "/bin/sh"}},
 	{Oddity: testbed.Oddity{Name: "noforward", SSHD: "AllowTcpForwarding no\nAllowStreamLocalForwarding no\nPermitTunnel no\n"}},
 	{Oddity: testbed.Oddity{Name: "onesession", SSHD: "MaxSessions 1\n"}, site: "pilots = 2\nslots = 1\n"},
 	{Oddity: testbed.Oddity{Name: "twosessions", SSHD: "MaxSessions 2\n"}},
 	{Oddity: testbed.Oddity{Name: "oneofall", SSHD: "MaxSessions 1\nMaxStartups 1\nAllowTcpForwarding no\nAllowStreamLocalForwarding no\n"},
 		site: "pilots = 2\nslots = 1\n"},
-	{Oddity: testbed.Oddity{Name: "nohome", Setup: elsewhere + "rm -rf /home/alice"}},
+	{Oddity: testbed.Oddity{Name: "nohome", Setup: keysOutsideHome + "rm -rf /home/alice"}},
 	{Oddity: testbed.Oddity{Name: "unsethome", SSHD: "ForceCommand unset HOME; exec /bin/sh -c \"$SSH_ORIGINAL_COMMAND\"\n"}},
-	{Oddity: testbed.Oddity{Name: "nothishome", Setup: elsewhere + "chown -R bob /home/alice"}},
-	{Oddity: testbed.Oddity{Name: "fullhome", Setup: elsewhere + "mount -t tmpfs -o size=64k,mode=1777 tmpfs /home/alice\ndd if=/dev/zero of=/home/alice/fill bs=1k || true"}},
+	{Oddity: testbed.Oddity{Name: "nothishome", Setup: keysOutsideHome + "chown -R bob /home/alice"}},
+	{Oddity: testbed.Oddity{Name: "fullhome", Setup: keysOutsideHome + "mount -t tmpfs -o size=64k,mode=1777 tmpfs /home/alice\ndd if=/dev/zero of=/home/alice/fill bs=1k || true"}},
 	{Oddity: testbed.Oddity{Name: "readonlyhome", Setup: "mount --bind /home/alice /home/alice\nmount -o remount,ro,bind /home/alice"}},
 	{Oddity: testbed.Oddity{Name: "noexec", Setup: "mount -o remount,noexec /tmp\nmount -o remount,noexec /dev/shm"}},
 	{Oddity: testbed.Oddity{Name: "nogzip", Setup: "rm -f /bin/gzip /usr/bin/gzip"}, raw: true},
@@ -71,18 +71,18 @@ for tool in $(/bin/busybox --list); do ln -s /bin/busybox /opt/busybox/$tool; do
 ln -sf /bin/busybox /bin/sh
 sed -i '1i SetEnv PATH=/opt/busybox' /etc/ssh/sshd_config`}},
 	{Oddity: testbed.Oddity{Name: "squatted", Setup: "install -d -m 755 -o bob /tmp/zorilla-20001\nln -s /home/bob /var/tmp/zorilla-20001"}},
-	{Oddity: testbed.Oddity{Name: "nowhere", Setup: elsewhere + `mount -o remount,noexec /tmp
+	{Oddity: testbed.Oddity{Name: "nowhere", Setup: keysOutsideHome + `mount -o remount,noexec /tmp
 mount -t tmpfs -o size=64k,mode=1777 tmpfs /var/tmp
 dd if=/dev/zero of=/var/tmp/fill bs=1k || true
 chmod 777 /dev/shm`},
-		says: []string{"/tmp/zorilla-20001", "noexec", "/var/tmp/zorilla-20001", "/dev/shm", "scratch"}},
+		mentions: []string{"/tmp/zorilla-20001", "noexec", "/var/tmp/zorilla-20001", "/dev/shm", "scratch"}},
 	{Oddity: testbed.Linux310("linux310")},
 }
 
-// TestForeignProcessors runs a job on a host with a different architecture than this machine, and on one
+// TestOtherArchitecture runs a job on a host with a different architecture than this machine, and on one
 // with the same. The first has no hub, because a hub runs at low priority, and an emulated hub would get
 // too little CPU time on a busy machine.
-func TestForeignProcessors(t *testing.T) {
+func TestOtherArchitecture(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.AArch64(t, "arm"), testbed.Oddity{Name: "same"})
 	b := e2e.NewBenchIn(t, net.Net)
@@ -120,9 +120,9 @@ url = %q
 	net.NoLeftovers(t)
 }
 
-// TestFewSessionsBehind runs a job on inner hosts whose login host allows one session at a time, with and
+// TestInnerHostsWithOneSession runs a job on inner hosts whose login host allows one session at a time, with and
 // without forwarding.
-func TestFewSessionsBehind(t *testing.T) {
+func TestInnerHostsWithOneSession(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "behind1"}, testbed.Oddity{Name: "behind2", Shell: "/bin/bsd-csh"},
 		testbed.Oddity{Name: "open", SSHD: "MaxSessions 1\n"},
@@ -156,8 +156,8 @@ func TestOneSessionOnly(t *testing.T) {
 	net.NoLeftovers(t)
 }
 
-// TestFarAway runs a job on a host that is 100 ms away, with one login.
-func TestFarAway(t *testing.T) {
+// TestDistantHost runs a job on a host that is 100 ms away, with one login.
+func TestDistantHost(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "far"})
 	far := w.Sites[0]
@@ -227,13 +227,13 @@ func TestOddHosts(t *testing.T) {
 				Workers:       2,
 			}
 			site := fmt.Sprintf("[site.bad]\nurl = %q\n", b.URL(h)) + cmp.Or(c.site, "slots = 2\n")
-			if len(c.says) > 0 {
-				b.Fails(e2e.Bad{Site: site, Class: c.class, Says: c.says, Job: job})
+			if len(c.mentions) > 0 {
+				b.WantFailure(e2e.BadSite{Site: site, Class: c.class, Mentions: c.mentions, Job: job})
 			} else {
 				r, _ := b.Run(job, site, nil)
 				e2e.WantOK(t, r)
 				h.NoLeftovers(t)
-				b.NothingHere(r.Run)
+				b.WantNoLocalLeftovers(r.Run)
 				for rank := range 2 {
 					if got, want := b.Stdout(r, rank), c.Name+"\n8000\n"; got != want {
 						t.Errorf("rank %d printed %q, want %q", rank, got, want)

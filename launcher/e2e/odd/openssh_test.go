@@ -36,7 +36,7 @@ func TestQueueOverOpenSSH(t *testing.T) {
 		t.Errorf("the run made %d logins, want 1 (%v)", after-before, err)
 	}
 	c.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
 // The system's ssh also logs in to hosts that only a head node can reach.
@@ -54,7 +54,7 @@ func TestInnerHostsOverOpenSSH(t *testing.T) {
 		}
 	}
 	f.NoLeftovers(t)
-	e2e.NothingHere(t, r.Run)
+	e2e.WantNoLocalLeftovers(t, r.Run)
 }
 
 func needOpenSSH(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 // If the command names a path that only some hosts have, the run uses only those hosts. An argument that
 // merely looks like a path has no such effect.
-func TestPathOfSomeSites(t *testing.T) {
+func TestPathRestrictsHosts(t *testing.T) {
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "has", Setup: "mkdir /opt/genomes; echo acgt >/opt/genomes/hg"}, testbed.Oddity{Name: "lacks"})
 	b := e2e.NewBenchIn(t, net.Net)

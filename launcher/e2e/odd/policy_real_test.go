@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// written returns a setup script that writes a policy file on a host.
-func written(text string) string {
+// writePolicy returns a setup script that writes a policy file on a host.
+func writePolicy(text string) string {
 	return fmt.Sprintf("mkdir -p /etc/zorilla\ncat >/etc/zorilla/policy.toml <<'E'\n%s\nE\n", text)
 }
 
@@ -28,12 +28,12 @@ func TestPolicies(t *testing.T) {
 	t.Parallel()
 	const closed = "deny = true\nmessage = \"maintenance until Monday\""
 	hosts := []testbed.Oddity{
-		{Name: "denies", Setup: written(closed)},
-		{Name: "mute", Setup: "rm -f /usr/bin/awk /usr/bin/mawk /usr/bin/gawk\n" + written(closed)}, // without awk, only the agents can read the policy
-		{Name: "wrong", Setup: written("# ours\nmax_cpus = 4")},
-		{Name: "secret", Setup: written(closed) + "chmod 600 /etc/zorilla/policy.toml"},
-		{Name: "few", Setup: written("max_pilots = 1")},
-		{Name: "small", Setup: written("max_cpu = \"100%\"\nmax_bandwidth = \"2MB/s\"\nmax_lifetime = \"1h\"")},
+		{Name: "denies", Setup: writePolicy(closed)},
+		{Name: "mute", Setup: "rm -f /usr/bin/awk /usr/bin/mawk /usr/bin/gawk\n" + writePolicy(closed)}, // without awk, only the agents can read the policy
+		{Name: "wrong", Setup: writePolicy("# ours\nmax_cpus = 4")},
+		{Name: "secret", Setup: writePolicy(closed) + "chmod 600 /etc/zorilla/policy.toml"},
+		{Name: "few", Setup: writePolicy("max_pilots = 1")},
+		{Name: "small", Setup: writePolicy("max_cpu = \"100%\"\nmax_bandwidth = \"2MB/s\"\nmax_lifetime = \"1h\"")},
 		{Name: "free"},
 	}
 	net := testbed.OddHosts(t, hosts...)
@@ -134,10 +134,10 @@ func TestPolicyOfNodes(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestHubOnHead sends files through a hub on a head node to two inner hosts, and downloads their output.
+// TestHubRespectsBandwidthLimit sends files through a hub on a head node to two inner hosts, and downloads their output.
 // The hub respects the site's bandwidth limit, and control messages are not delayed. With ZORILLA_LONG the
 // test transfers 1 GB.
-func TestHubOnHead(t *testing.T) {
+func TestHubRespectsBandwidthLimit(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)

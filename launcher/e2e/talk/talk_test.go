@@ -36,7 +36,7 @@ func newWorld(t testing.TB, slots int) world {
 	return world{b, w, fmt.Sprintf("[defaults]\nsetup = ['export PATH=%s/bin:$PATH OMP_NUM_THREADS=1']\n%s", env, sites)}
 }
 
-func eachWay(t *testing.T, slots int, f func(*testing.T, world)) {
+func eachMethod(t *testing.T, slots int, f func(*testing.T, world)) {
 	t.Run("seccomp", func(t *testing.T) { f(t, newWorld(t, slots)) })
 	t.Run("namespaces", func(t *testing.T) {
 		w := newWorld(t, slots)
@@ -55,10 +55,10 @@ func (w world) python(workers int, script, file string, args ...string) workload
 	return workload.Job{Workers: workers, App: script, Args: append([]string{"python3", filepath.Base(file)}, args...), Inputs: []workload.Input{{Src: file}}}
 }
 
-func (w world) start(j workload.Job, patience time.Duration) *e2e.Live {
+func (w world) start(j workload.Job, agentLease time.Duration) *e2e.Live {
 	return w.Start(j, w.sites, func(o *runner.Config) {
-		o.AgentLease = patience
-		e2e.Also(o, func(e record.Event) {
+		o.AgentLease = agentLease
+		e2e.AddListener(o, func(e record.Event) {
 			if out, ok := e.Data.(record.OutputWritten); ok && out.Stream == record.Stderr {
 				w.T.Logf("[%d] %s", out.Rank, out.Data)
 			}
@@ -76,7 +76,7 @@ func (w world) want(x *e2e.Live, rank int, text string) {
 	w.wan.NoLeftovers(w.T)
 }
 
-func says(rank int, text string) func(record.Event) bool {
+func printed(rank int, text string) func(record.Event) bool {
 	return func(e record.Event) bool {
 		out, ok := e.Data.(record.OutputWritten)
 		return ok && out.Rank == rank && out.Stream == record.Stdout && strings.Contains(string(out.Data), text)
@@ -84,7 +84,7 @@ func says(rank int, text string) func(record.Event) bool {
 }
 
 func TestPyTorch(t *testing.T) {
-	eachWay(t, 2, func(_ *testing.T, w world) { w.want(w.start(w.python(3, "", "testdata/gloo.py"), 0), 2, "6 6\n") })
+	eachMethod(t, 2, func(_ *testing.T, w world) { w.want(w.start(w.python(3, "", "testdata/gloo.py"), 0), 2, "6 6\n") })
 }
 
 func TestExamples(t *testing.T) {
@@ -94,7 +94,7 @@ func TestExamples(t *testing.T) {
 				dir := root + "examples/" + name + "/"
 				w.want(w.start(w.python(2, dir+name+".sh", dir+"squares.py"), 0), 0, "333328333350000 from 2 workers\n")
 			}
-			eachWay(t, 1, run)
+			eachMethod(t, 1, run)
 			t.Run("host", func(t *testing.T) {
 				w := newWorld(t, 2)
 				w.sites, _, _ = strings.Cut(w.sites, "[site.west]")
@@ -110,7 +110,7 @@ func TestDaskOutlivesASite(t *testing.T) {
 	j := w.python(2, root+"examples/dask/dask.sh", "testdata/survive.py")
 	j.OnFailure = job.Ignore
 	x := w.start(j, 30*time.Second)
-	x.Await("a result on both workers", 4*time.Minute, says(0, "ready"))
+	x.Await("a result on both workers", 4*time.Minute, printed(0, "ready"))
 	if err := w.wan.Sites[1].Head.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -130,14 +130,14 @@ func TestLinkBreaks(t *testing.T) {
 		time.Sleep(outage) //nolint:forbidigo // this is the length of the outage
 		west.Restore()
 		back := time.Now()
-		x.Beyond(2, back, time.Minute)
+		x.OutputAfter(2, back, time.Minute)
 		t.Logf("the workers continued %v after an outage of %v", time.Since(back), outage)
 	}
-	if x.Count(says(0, "reset")) > 0 {
+	if x.Count(printed(0, "reset")) > 0 {
 		t.Fatal("the connection was reset")
 	}
 	west.Cut()
-	x.Await("the reset", 2*time.Minute, says(0, "reset"))
+	x.Await("the reset", 2*time.Minute, printed(0, "reset"))
 	west.Restore()
 	w.want(x, 1, "reset\n")
 }

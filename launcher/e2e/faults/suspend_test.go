@@ -16,13 +16,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestLidClosed suspends the launcher and disconnects the network, like closing the lid of a laptop. The
+// TestResultsSurviveSuspendedLauncher suspends the launcher and disconnects the network, like closing the lid of a laptop. The
 // idle pilot exits, but the busy pilot continues until its worker has finished. When the launcher
 // continues, it downloads the results, and no worker is restarted.
-func TestLidClosed(t *testing.T) {
+func TestResultsSurviveSuspendedLauncher(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := b.StartChild(e2e.Child{App: b.Script(e2e.Waiting + "echo $ZORILLA_ATTEMPT >result\n"), Workers: 1,
-		Sites: fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)), Lease: 5 * time.Minute, Patience: 5 * time.Second})
+		Sites: fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)), Lease: 5 * time.Minute, AgentLease: 5 * time.Second})
 	pilots := func() int { return len(b.Agents(farm.Plain, x.Session, "pilot")) }
 	e2e.Eventually(t, "two pilots are running", 20*time.Second, func() bool { return pilots() == 2 })
 	if err := x.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -44,7 +44,7 @@ func TestLidClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := x.Wait(90 * time.Second); err != nil {
-		t.Errorf("the run ended with %v: %s", err, x.Said.String())
+		t.Errorf("the run ended with %v: %s", err, x.Stderr.String())
 	}
 	for name, want := range map[string]string{"stdout": "attempt 1 ", "result": "1\n"} {
 		data, err := os.ReadFile(filepath.Join(x.Out, "worker-0", name))

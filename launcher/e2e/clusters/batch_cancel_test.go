@@ -35,7 +35,7 @@ func queued(b *e2e.Bench, c *testbed.Cluster) (ids []string) {
 // pilot. That does not count as a failure of the program, and the worker is restarted.
 func TestJobCancelledByOthers(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.Often)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.PollOften)
 	x.Running(2)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
 	x.Await("the loss of a worker", time.Minute, func(e record.Event) bool {
@@ -49,9 +49,9 @@ func TestJobCancelledByOthers(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestJobRunAgain requeues the job of a working pilot while the scheduler rejects new jobs. The pilot of
+// TestRequeuedJobReplacesPilot requeues the job of a working pilot while the scheduler rejects new jobs. The pilot of
 // the job's second run replaces that of the first.
-func TestJobRunAgain(t *testing.T) {
+func TestRequeuedJobReplacesPilot(t *testing.T) {
 	t.Parallel()
 	for _, s := range []struct {
 		spec          testbed.Spec
@@ -69,7 +69,7 @@ func TestJobRunAgain(t *testing.T) {
 			}
 			defer log.Close()
 			x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, s.more), func(o *runner.Config) {
-				e2e.Often(o)
+				e2e.PollOften(o)
 				o.Log = slog.New(slog.NewTextHandler(log, nil))
 			})
 			x.Running(2)

@@ -12,14 +12,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// TestHostLookedAt gives only the name of a cluster's head node. The run detects the scheduler and the
+// TestSchedulerIsDetected gives only the name of a cluster's head node. The run detects the scheduler and the
 // size of the nodes, and runs the workers on them. It logs in once.
-func TestHostLookedAt(t *testing.T) {
+func TestSchedulerIsDetected(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Poppy())
 	logins := b.Logins(c.Head)
-	r, events := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 4}, e2e.Here, func(o *runner.Config) {
-		e2e.Often(o)
-		o.Sites = []*sites.Site{b.Typed(c.Head)}
+	r, events := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 4}, e2e.LocalSite, func(o *runner.Config) {
+		e2e.PollOften(o)
+		o.Sites = []*sites.Site{b.CommandLineSite(c.Head)}
 	})
 	e2e.WantOK(t, r)
 	for rank := range 4 {

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
-// TestCheckpointAtNight lets a worker save its first checkpoint while the launcher is suspended, and then
+// TestCheckpointWhileLauncherIsSuspended lets a worker save its first checkpoint while the launcher is suspended, and then
 // kills the worker's host. When the launcher continues, the worker resumes from that checkpoint.
-func TestCheckpointAtNight(t *testing.T) {
+func TestCheckpointWhileLauncherIsSuspended(t *testing.T) {
 	if !e2e.Long() {
 		t.Skip("waits for leases to expire; set ZORILLA_LONG=1 to run it")
 	}
@@ -41,7 +41,7 @@ func TestCheckpointAtNight(t *testing.T) {
 sleep 8; echo begun
 ` + e2e.GateScript + `echo the night >model; echo 1 >step; mv step "$ZORILLA_CHECKPOINT"; exec sleep 600`)
 			x := b.StartChild(e2e.Child{App: app, Workers: 2, Checkpoint: []string{"model"}, Sites: b.Cluster(east, more) + b.Cluster(west, ""),
-				Lease: 10 * time.Minute, Patience: 20 * time.Second})
+				Lease: 10 * time.Minute, AgentLease: 20 * time.Second})
 			x.Cmd.Process.Signal(syscall.SIGSTOP)
 			e2e.Eventually(t, "the idle pilot has exited", 2*time.Minute, func() bool { return len(b.Agents(west.Inner[0], x.Session, "pilot")) == 0 })
 			b.OpenGates(east.Inner[0])
@@ -54,14 +54,14 @@ sleep 8; echo begun
 			}
 			x.Cmd.Process.Signal(syscall.SIGCONT)
 			err := x.Wait(5 * time.Minute)
-			said, _ := os.ReadFile(filepath.Join(x.Out, "worker-0", "stdout"))
+			stdout, _ := os.ReadFile(filepath.Join(x.Out, "worker-0", "stdout"))
 			journal, _ := os.ReadFile(filepath.Join(b.Dir, "state", "runs", x.Session, "events.jsonl"))
 			want := "resumed from the night."
 			if more != "" {
 				want = "resumed from ."
 			}
-			if !strings.Contains(string(said), want) {
-				t.Errorf("the worker printed %q, want %q; the run ended with %v:\n%s", said, want, err, journal)
+			if !strings.Contains(string(stdout), want) {
+				t.Errorf("the worker printed %q, want %q; the run ended with %v:\n%s", stdout, want, err, journal)
 			}
 		})
 	}
