@@ -59,8 +59,8 @@ func allocationOf(getenv func(string) string) allocation {
 // resources.
 func (a allocation) inJob() bool { return a.job != "" }
 
-// limit returns the agent's wall time: the shorter of the boot record's and the allocation's. It returns 0
-// if neither has a limit.
+// limit returns the agent's wall time limit: the shorter of the limit in its startup configuration b and
+// the time left in its batch job. It returns 0 if neither has a limit.
 func (a allocation) limit(b *boot.Record) time.Duration {
 	limit := time.Duration(b.Walltime)
 	if a.left > 0 && (limit == 0 || a.left < limit) {
@@ -69,9 +69,9 @@ func (a allocation) limit(b *boot.Record) time.Duration {
 	return limit
 }
 
-// offer returns the resources that the pilot offers. It combines the boot record, the host's capacity c
-// and the allocation. If a scheduler neither reports a number of cores nor binds the process to a subset
-// of the cores, the pilot assumes the boot record's number, or else one core.
+// offer returns the resources that the pilot offers. It combines the startup configuration b, the host's
+// capacity c and the batch job's allocation. If a scheduler neither reports a number of cores nor binds
+// the process to a subset of the cores, the pilot assumes the number in b, or else one core.
 func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
 	cores, memory := max(c.Cores, 1), c.Memory/10*9
 	if a.inJob() {
@@ -82,7 +82,7 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 			cores = max(1, min(cores, b.Cores))
 		}
 		switch {
-		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory): // also if a cgroup limits the job to exactly this amount
+		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory): // offer all allocated memory, even if that equals the cgroup's limit
 			memory = a.memory
 		case a.memory == 0 && c.Machine > cores && !c.MemoryLimited:
 			memory = memory / int64(c.Machine) * int64(cores)
@@ -95,8 +95,8 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 		Disk:   c.Disk,
 		GPUs:   uint32(gpus),
 	}
-	// In a batch job, the boot record can only lower the allocated amounts. On other hosts its values are
-	// used as given.
+	// In a batch job, the startup configuration b can only lower the allocated amounts. On other hosts its
+	// values are used as given.
 	if b.Cores > 0 && (!a.inJob() || b.Cores < cores) {
 		o.Cores = uint32(b.Cores)
 	}
@@ -120,8 +120,8 @@ func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Env
 	return env.Check(ctx, b.Programs)
 }
 
-// gpus returns the devices that the pilot offers. It returns an error if the boot record requests a model
-// that the host does not have.
+// gpus returns the devices that the pilot offers. It returns an error if the startup configuration b
+// requests a GPU model that the host does not have.
 func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, error) {
 	all := a.devices("/", os.LookupEnv, b.GPUs)
 	if b.GPUModel == "" {

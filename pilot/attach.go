@@ -38,7 +38,7 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 			conn.Close()
 			return
 		}
-		_ = conn.CloseWrite() // the copy below reports a broken connection
+		_ = conn.CloseWrite() // ignore the error: the copy from conn to out reports a broken connection
 	}()
 	_, err = io.CopyBuffer(struct{ io.Writer }{out}, struct{ io.Reader }{conn}, make([]byte, 256<<10))
 	if err != nil && !errors.Is(err, net.ErrClosed) {

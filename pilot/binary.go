@@ -37,7 +37,7 @@ func removeSentFiles(bootFile string) error {
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(boot))
 	if err != nil {
-		return nil // already removed
+		return nil // the boot file's directory was already removed
 	}
 	program, err := os.Readlink(selfLink)
 	if err != nil || filepath.Dir(program) != dir || disk.CheckDir(dir) != nil {

@@ -87,7 +87,8 @@ func (d *daemon) maintainConnection(ctx context.Context) {
 	}
 }
 
-// reconnectIfUnresponsive makes maintainConnection open a new connection when the core reports a silent peer.
+// reconnectIfUnresponsive makes maintainConnection open a new connection when the node's state machine
+// reports that a peer has stopped responding.
 func (d *daemon) reconnectIfUnresponsive(_ context.Context, fx core.Effects) {
 	if len(fx.Unresponsive) == 0 {
 		return

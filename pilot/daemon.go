@@ -39,7 +39,7 @@ type daemon struct {
 
 	allocation  allocation
 	permit      *permit
-	env         *executor.Environment // for the workers; nil on a hub
+	env         *executor.Environment // the environment in which workers run; nil on a hub
 	loadMonitor *loadMonitor          // nil unless the pilot yields to other users of the host
 
 	dir  *sessiondir.Dir
@@ -75,7 +75,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		env, err = executor.FindEnvironment(ctx, boot, alloc.inJob())
 		if err == nil {
 			defer env.End()
-			if alloc.inJob() { // outside a batch job, the check runs while joining
+			if alloc.inJob() { // outside a batch job, GPUs and programs are checked later, while the node joins the session
 				err = alloc.check(ctx, boot, env)
 			}
 		}

@@ -9,7 +9,8 @@ import (
 )
 
 // A hubList holds the addresses of the hubs to which a node can connect. Initially these are the addresses
-// in the boot record. After a reload, the addresses from the hubs' file come first.
+// in the node's startup configuration. After a reload, the addresses that hubs have published in a file
+// come first.
 type hubList struct {
 	initial []string
 	file    string // path of the file in which hubs publish their addresses; empty if there is none
@@ -26,7 +27,7 @@ func (h *hubList) list() []string {
 	if len(h.initial) > 0 || h.file == "" {
 		return h.initial
 	}
-	_ = h.reload() // the caller reloads again if it reaches no hub
+	_ = h.reload() // ignore the error: the caller reloads again if it reaches no hub
 	return h.load()
 }
 
@@ -46,7 +47,7 @@ func (h *hubList) prefer(address string) {
 	}
 }
 
-// reload reads the hubs' file again.
+// reload reads the file in which hubs publish their addresses again.
 func (h *hubList) reload() error {
 	if h.file == "" {
 		return nil

@@ -21,8 +21,8 @@ var errLauncherExited = errors.New("the launcher has exited")
 // passive reports whether the node knows no hub, and so waits for a launcher to connect to its socket.
 func (d *daemon) passive() bool { return len(d.boot.Hubs) == 0 && d.boot.HubsFile == "" }
 
-// join obtains the node's identity: from a launcher if the node is passive, and from a hub otherwise.
-// If ctx ends first, the error wraps its cause.
+// join obtains the node's identity: from a launcher that connects to it if the node knows no hub, and from
+// a hub otherwise. If ctx ends first, the error wraps its cause.
 func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity, *ca.Signer, error) {
 	if d.passive() {
 		return d.agent.Await(ctx, d.ep)
@@ -96,7 +96,7 @@ func (d *daemon) renewCertificate(ctx context.Context, request ca.JoinRequest, i
 	renewer.run(ctx, id)
 }
 
-// requestOf builds a join request from the credentials in a boot record.
+// requestOf builds a join request from the credentials in the node's startup configuration.
 func requestOf(b *boot.Record) (ca.JoinRequest, error) {
 	pin, err := ca.ParsePin(b.Pin)
 	if err != nil {

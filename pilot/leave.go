@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	drainGrace     = 5 * time.Second  // how long workers have between SIGTERM and SIGKILL in a drain
+	drainGrace     = 5 * time.Second  // how long workers may continue before they are stopped, when a node leaves without a deadline
 	walltimeMargin = 30 * time.Second // by default, a node starts to leave this long before its wall time ends
 	killAfter      = 30 * time.Second // the usual time between a scheduler's SIGTERM and its SIGKILL
 )
@@ -31,7 +31,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 			n.drainWithin(reason, killAfter)
 		case earlier == 0:
 			n.drain(reason)
-		case !n.allocation.inJob(): // a scheduler may repeat its signal without changing its deadline
+		case !n.allocation.inJob(): // only outside a batch job does a second signal force the exit; a scheduler may repeat its signal without changing its deadline
 			n.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: signal})
 		}
 	}

@@ -23,9 +23,9 @@ type loadMonitor struct {
 	offer wire.Offer
 }
 
-// startLoadMonitor starts to measure other users' load. It returns nil unless the boot record requests
-// that and the host reports its load. It also returns nil in a batch job, where the scheduler has reserved
-// the pilot's cores.
+// startLoadMonitor starts to measure other users' load. It returns nil unless the pilot's startup
+// configuration requests that and the host reports its load. It also returns nil in a batch job, where the
+// scheduler has reserved the pilot's cores.
 func startLoadMonitor(boot *boot.Record, alloc allocation) *loadMonitor {
 	if boot.Role != wire.RolePilot || !boot.Free || alloc.inJob() {
 		return nil

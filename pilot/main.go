@@ -124,8 +124,9 @@ func agentMain(policy, self, session, bootFile string) error {
 	return runDaemon(context.Background(), boot, policy, self, program)
 }
 
-// readBootFrom reads the boot record from standard input ("-") or from a file that only this user can
-// access. It removes the file unless the record is marked Keep, for use by other agents.
+// readBootFrom reads the agent's startup configuration (boot record) from standard input ("-") or from a
+// file that only this user can access. It removes the file unless the record is marked Keep, for use by
+// other agents.
 func readBootFrom(name string) (*boot.Record, error) {
 	if name == "-" {
 		return readBootPipe(os.Stdin)
@@ -145,11 +146,11 @@ func readBootFrom(name string) (*boot.Record, error) {
 	return boot, err
 }
 
-// bootTimeout is how long an agent waits for its boot record on a pipe.
+// bootTimeout is how long an agent waits for its startup configuration on a pipe.
 const bootTimeout = time.Minute
 
-// readBootPipe reads the boot record from a pipe within bootTimeout, and closes the pipe. After an error
-// the program should exit, because a read may still be blocked.
+// readBootPipe reads the agent's startup configuration from a pipe within bootTimeout, and closes the
+// pipe. After an error the program should exit, because a read may still be blocked.
 func readBootPipe(pipe io.ReadCloser) (*boot.Record, error) {
 	type result struct {
 		boot *boot.Record

@@ -18,7 +18,7 @@ func eachThread(do func(tid int) error) error {
 	for {
 		names, err := os.ReadDir("/proc/self/task")
 		if err != nil {
-			return do(0) // at least the current thread
+			return do(0) // the threads cannot be listed, so apply do to the current thread only
 		}
 		more := false
 		for _, name := range names {
@@ -47,7 +47,7 @@ const sessionNice = 10
 func renice(nice int) error {
 	err := eachThread(func(tid int) error { return unix.Setpriority(unix.PRIO_PROCESS, tid, nice) })
 	if !reniceSession(nice) {
-		go func() { // ends with the process at the latest, and must not delay its start
+		go func() { // retry in the background, so that the pilot's start is not delayed; the goroutine ends with the process at the latest
 			for range sessionTries {
 				time.Sleep(sessionPause + rand.N(sessionPause)) //nolint:forbidigo // the kernel limits the rate of these changes
 				if reniceSession(nice) {

@@ -24,7 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// errLeaseExpired ends the wait for admission.
+// errLeaseExpired ends the wait to join the session when the node's lease expires.
 var errLeaseExpired = errors.New("the lease expired")
 
 // A service implements the role of a node. It is a [hub.Hub] or an [executor.Executor].
@@ -49,10 +49,10 @@ type node struct {
 	replicas *replica.Node
 	service  service
 	hub      *hub.Hub // the service of a hub; nil for a pilot
-	workers  *workers // the service of a pilot, with its offer; nil for a hub
+	workers  *workers // the executor of a pilot and the resources that it offers; nil for a hub
 	socket   net.Listener
 
-	noNetwork      func() string // waits for the job network test; returns the reason if it failed
+	noNetwork      func() string // waits for the test whether this host supports private networks; returns the reason if it does not
 	background     sync.WaitGroup
 	stopBackground context.CancelFunc
 }
@@ -75,8 +75,8 @@ func (d *daemon) runNode(ctx context.Context) error {
 	if err := n.open(ctx); err != nil {
 		return err
 	}
-	// This starts after open. Otherwise it could mistake the executor's new, still unlocked directory for
-	// a stale one.
+	// Remove stale directories only after n.open. Earlier, the executor's new, still unlocked directory
+	// could be mistaken for a stale one.
 	n.background.Go(func() { d.removeStale(ctx) })
 
 	admission, stopJoin := context.WithCancelCause(ctx)
@@ -171,7 +171,8 @@ func (n *node) shutdown() {
 		_ = n.ep.Close()
 	}
 
-	// Release the resources of the stream handlers, and wait for the processes of the job network test.
+	// Release the resources of the stream handlers, and wait for the processes that test for private
+	// network support.
 	_ = n.replicas.Store.Close()
 	n.noNetwork()
 }
@@ -221,9 +222,9 @@ func (n *node) start(ctx context.Context, identity *ca.Identity, signer *ca.Sign
 		n.background.Go(func() { n.maintainConnection(ctx) })
 		n.background.Go(func() { n.renewCertificate(ctx, n.request, identity) })
 	}
-	if n.workers != nil && !n.allocation.inJob() { // a pilot in a batch job has checked before it joined
+	if n.workers != nil && !n.allocation.inJob() { // a pilot in a batch job has checked its GPUs and programs before it joined
 		if err := n.allocation.check(ctx, n.boot, n.env); err != nil {
-			cfg.Offer = wire.Offer{} // the node runs only to report the error
+			cfg.Offer = wire.Offer{} // offer no slots: the node runs only to report the error
 			n.agent.Go(func() { n.leaveWith(ctx, err) })
 		}
 	}

@@ -13,12 +13,13 @@ import (
 
 const (
 	noticeInterval = time.Second
-	noticeGrace    = 100 * time.Second     // a cloud provider warns two minutes before it reclaims an instance
-	finishGrace    = 1000 * 24 * time.Hour // effectively unlimited: the wall time ends first
+	noticeGrace    = 100 * time.Second     // time to leave after a stop notice; a cloud provider warns two minutes before it reclaims an instance
+	finishGrace    = 1000 * 24 * time.Hour // time for running workers to finish; effectively unlimited, because the wall time ends first
 )
 
-// watchNotices polls the boot record's StopFile and FinishFile. A reason in StopFile makes the pilot
-// leave within noticeGrace. A reason in FinishFile makes it leave once its running workers have finished.
+// watchNotices polls the StopFile and FinishFile of the pilot's startup configuration. A reason in
+// StopFile makes the pilot leave within noticeGrace. A reason in FinishFile makes it leave once its
+// running workers have finished.
 func (d *daemon) watchNotices(ctx context.Context) {
 	for finishing := false; d.boot.StopFile+d.boot.FinishFile != "" && backoff.Sleep(ctx, noticeInterval); {
 		if reason := readNotice(d.boot.StopFile); !reason.IsZero() {

@@ -16,7 +16,8 @@ import (
 // policyInterval is how often an agent reads the host's policy again.
 const policyInterval = time.Minute
 
-// A permit is the host's policy together with the resources that the agent has reserved under it.
+// A permit is the host administrator's policy for agents, together with the resources that this agent has
+// reserved under it.
 type permit struct {
 	policy.Policy
 	host       string
@@ -91,7 +92,8 @@ func (m *permit) release() {
 	m.held = nil
 }
 
-// limitOffer reduces an offer to the cores that the permit has reserved.
+// limitOffer reduces the cores and slots in o to the cores that the pilot has reserved under the host's
+// policy.
 func (m *permit) limitOffer(o wire.Offer) wire.Offer {
 	if m.cores > 0 {
 		o.Cores = min(o.Cores, uint32(m.cores))
@@ -101,7 +103,7 @@ func (m *permit) limitOffer(o wire.Offer) wire.Offer {
 }
 
 // limits returns the agent's bandwidth limit and, for a hub, its CPU limit for bulk transfers. Each is the
-// lower of the values in the policy and the boot record.
+// lower of the values in the host's policy and the startup configuration b.
 func (m *permit) limits(b *boot.Record) throttle.Limits {
 	l := throttle.Limits{Bandwidth: lowerLimit(m.Bandwidth, int64(b.HubBandwidth))}
 	if b.Role == wire.RoleHub {

@@ -31,7 +31,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	if err != nil {
 		n.log.Warn("cannot measure the host's capacity", "error", err)
 	}
-	gpus, _ := n.allocation.gpus(ctx, n.boot) // allocation.check reports the error
+	gpus, _ := n.allocation.gpus(ctx, n.boot) // ignore the error here, because allocation.check reports it
 	offer := n.permit.limitOffer(n.allocation.offer(n.boot, capacity, len(gpus)))
 	if n.loadMonitor != nil {
 		n.loadMonitor.cores = capacity.Cores
@@ -116,7 +116,7 @@ func (d *daemon) fileCache() *store.Cache {
 	switch {
 	case d.boot.CacheFiles:
 		return sessiondir.Files(d.boot.Base, cmp.Or(d.boot.Cache, sessiondir.MaxFiles))
-	case d.boot.Idle != 0: // later jobs may need the same files
+	case d.boot.Idle != 0: // a pilot that waits for more jobs caches files, because later jobs may need the same ones
 		return sessiondir.Files(d.dir.Path, sessiondir.MaxFiles)
 	}
 	return nil

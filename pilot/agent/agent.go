@@ -20,7 +20,8 @@ import (
 // the core's clock does not.
 const maxSleep = 5 * time.Second
 
-// followEvery is how often an agent checks whether the path of a link has changed.
+// followEvery is how often an agent checks whether a link has switched between a direct connection and a
+// route through hubs.
 const followEvery = time.Second
 
 // ErrStopped is returned for calls to an agent whose loop has ended.
@@ -42,16 +43,16 @@ type RetainError struct{ Reason string }
 
 func (e *RetainError) Error() string { return e.Reason }
 
-// An Agent runs one node. It drives a core with real time, links and processes. Its methods may be called
-// from any goroutine.
+// An Agent runs one node. It connects the node's state machine, a [core.Node], to real time, network links
+// and processes. Its methods may be called from any goroutine.
 type Agent struct {
 	log      *slog.Logger
-	receiver Receiver // nil if the node is never a primary
+	receiver Receiver // nil if the node never manages a job
 	handlers []func(context.Context, core.Effects)
 	library  staging.Library
 	swarms   *swarm.Node
 	rosters  roster.Node
-	ctx      context.Context // see Context
+	ctx      context.Context // ends when the agent's loop has stopped; see [Agent.Context]
 	stopped  context.CancelFunc
 
 	ep          *transport.Endpoint
@@ -62,7 +63,7 @@ type Agent struct {
 	followAt    time.Duration
 	early       []transport.Event // events received before Run
 
-	tasks            sync.WaitGroup // goroutines that carry out effects
+	tasks            sync.WaitGroup // goroutines that carry out the actions that the core requests
 	sent             messageCounts  // messages that the core has sent; used only by the loop
 	loggedViolations []string       // misbehaving peers and reasons already logged; used only by the loop
 }
@@ -94,14 +95,15 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	}
 }
 
-// Rosters returns the rosters of the agent's jobs, which locate their workers.
+// Rosters returns the rosters of the agent's jobs. A roster lists the pilot and address of each worker of
+// a job.
 func (a *Agent) Rosters() *roster.Node { return &a.rosters }
 
 // Library returns the files that the agent serves to other nodes.
 func (a *Agent) Library() *staging.Library { return &a.library }
 
-// Handle registers a function that is called on the agent's loop with all effects of the core.
-// The function must not block. Handle must be called before Run.
+// Handle registers a function that is called on the agent's loop with all actions (effects) that the
+// node's state machine requests. The function must not block. Handle must be called before Run.
 func (a *Agent) Handle(f func(context.Context, core.Effects)) { a.handlers = append(a.handlers, f) }
 
 // Go runs f on a goroutine of its own, which Run waits for.
@@ -215,8 +217,8 @@ func (a *Agent) linkUp(now time.Duration, p transport.Peer) {
 	}
 }
 
-// followPaths reports to the core the links that have switched between a route over hubs and a direct
-// carrier.
+// followPaths reports to the core the links that have switched between a route through hubs and a direct
+// connection.
 func (a *Agent) followPaths(now time.Duration) {
 	if now < a.followAt {
 		return

@@ -29,7 +29,8 @@ func Member(id *ca.Identity) core.Config {
 	return cfg
 }
 
-// Await waits until a launcher has connected and admitted this node. It saves other events for Run.
+// Await waits until a launcher has connected and admitted this node to the session. It queues other
+// transport events for [Agent.Run].
 func (a *Agent) Await(ctx context.Context, ep *transport.Endpoint) (*ca.Identity, *ca.Signer, error) {
 	for {
 		select {
@@ -40,7 +41,8 @@ func (a *Agent) Await(ctx context.Context, ep *transport.Endpoint) (*ca.Identity
 			if j, ok := e.(transport.Joined); ok {
 				return j.Identity, j.Signer, nil
 			}
-			// The transport may report the link before the admission.
+			// The transport may report a new link before it reports that this node was admitted, so queue
+			// the event for Run.
 			a.early = append(a.early, e)
 		case <-ctx.Done():
 			return nil, nil, fmt.Errorf("no launcher came to admit this node: %w", context.Cause(ctx))
@@ -72,7 +74,7 @@ func (t *messageCounts) String() string {
 	}
 	b, err := json.Marshal(counts)
 	if err != nil {
-		return err.Error() // unreachable: only strings and numbers
+		return err.Error() // unreachable: a map of strings to numbers can always be encoded
 	}
 	return string(b)
 }

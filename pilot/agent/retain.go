@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// retainTimeout limits the time to retain one result set. A hub may have to fetch the set first.
+// retainTimeout limits the time to move one set of result files to permanent storage at their site. A hub
+// may have to download the files first.
 const retainTimeout = 5 * time.Minute
 
 // retainRedial is how long RequestRetention waits for a route to the node. A broken login is restored
@@ -38,7 +39,8 @@ func (a *Agent) RetainHandler(retain RetainFunc) transport.Handler {
 	})
 }
 
-// RequestRetention asks a node to retain a result set at its site, and returns the location.
+// RequestRetention asks a node to store a set of result files at its site, in a directory that outlives
+// the node. It returns the location of the files.
 func (a *Agent) RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	s, err := a.openRetainStream(ctx, node)

@@ -28,7 +28,7 @@ func ListenUnix(path string) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
-	l.SetUnlinkOnClose(false) // the whole directory is removed later
+	l.SetUnlinkOnClose(false) // the socket is removed later, together with its directory
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()
 		return nil, fmt.Errorf("listen on %s: %w", path, err)

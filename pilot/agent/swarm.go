@@ -15,11 +15,12 @@ import (
 // through the hub on the head node.
 const directWait = time.Second
 
-// Swarms returns the agent's node in the swarms that distribute files.
+// Swarms returns the agent's state in peer-to-peer file distribution. A swarm is a group of nodes that
+// exchange the chunks of one file set.
 func (a *Agent) Swarms() *swarm.Node { return a.swarms }
 
-// Offer serves a file set to the pilots of a job that the agent manages, either individually or through a
-// swarm.
+// Offer serves a file set to the pilots of a job that the agent manages. Each pilot downloads the files
+// from this node, or exchanges chunks with other pilots in a swarm.
 func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
 	a.library.Add(job, set)
 	a.swarms.Offer(job, set)
@@ -62,8 +63,8 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 	}
 }
 
-// OpenExport opens a fetch stream for an input that a hub has exported. The stream is not relayed by the
-// launcher.
+// OpenExport opens a stream to download an input that is stored at a site and served by that site's hub.
+// The launcher does not relay the stream.
 func (a *Agent) OpenExport(ctx context.Context, in wire.SiteInput) (staging.Stream, error) {
 	s, err := transport.Send(ctx, a.ep, in.Hub, wire.StreamSwarm, &wire.SwarmJoin{Job: in.Key, Root: in.Root, Fetch: true})
 	if err != nil {

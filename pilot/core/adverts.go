@@ -10,15 +10,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits on the adverts of other nodes.
+// Limits on the adverts of other nodes. An advert is a message in which the node that manages a job asks
+// for slots.
 const (
-	advertRate  = 256 // adverts handled per primary and second
+	advertRate  = 256 // adverts handled per second from each node that manages jobs
 	advertBurst = 1024
 	maxAuthors  = 1024
-	maxFound    = 512 // tables in one answer, in several messages
+	maxFound    = 512 // maximum number of hubs' tables of free slots in the answer to one Find, which may span several messages
 )
 
-// receiveAdvert handles an advert of another node.
+// receiveAdvert handles an advert, which is another node's request for slots for a job.
 func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	l := ss.overlay.Link(from)
 	switch {
@@ -30,8 +31,9 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 	}
 }
 
-// handleAdvert handles an advert that other nodes may have forwarded. Only new adverts with a valid
-// signature count against the author's rate limit, so other nodes cannot exhaust it.
+// handleAdvert handles a job's request for slots (an advert), which other nodes may have forwarded. Only
+// new adverts with a valid signature count against the author's rate limit, so other nodes cannot exhaust
+// that limit.
 func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	flooded := len(ad.To) == 0
 	switch {
@@ -52,13 +54,14 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 	}
 }
 
-// underLimit reports whether another advert of a primary would be handled.
+// underLimit reports whether the rate limit allows another advert (request for slots) from node id.
 func (ss *slots) underLimit(now time.Duration, id wire.NodeID) bool {
 	b := ss.tables.authors[id]
 	return b == nil || b.Tokens(now, advertRate, advertBurst) >= 1
 }
 
-// countAdvert counts an advert against its primary's rate limit, and reports whether it may be handled.
+// countAdvert counts an advert (request for slots) against the rate limit of its author id, and reports
+// whether the advert may be handled.
 func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 	t := &ss.tables
 	b := t.authors[id]
@@ -144,7 +147,7 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 		if !ss.tables.seen.First(now, flood.QueryOf(ad)) {
 			return
 		}
-		here.Open = 0 // the stored copy must not attract other claims
+		here.Open = 0 // store the advert as needing no workers, so that only the requested slots are claimed
 		if ss.overlay.Board.Post(now, &here) {
 			ss.overlay.ExtendLease(now)
 		}
@@ -157,7 +160,7 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 	}
 }
 
-// floodToPilots sends an advert to all pilots of this hub.
+// floodToPilots sends a job's request for slots to all pilots of this hub.
 func (ss *slots) floodToPilots(ad *wire.Advert) {
 	for _, l := range ss.overlay.Links() {
 		if l.Peer.Role == wire.RolePilot && !l.Routed && !ss.overlay.HasOwnHub(l) {
@@ -200,7 +203,8 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 	return all - workers
 }
 
-// claimAsked claims slots for a job whose advert is addressed to this pilot.
+// claimAsked reserves slots and offers them to a job whose request for slots (advert) is addressed to this
+// pilot.
 func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	if ss.own == nil || ss.leaving {
 		return
@@ -220,16 +224,17 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	ss.tables.freeSent = -1 // the hub's count of our free slots is wrong; send it again
 }
 
-// postAdvert stores a flooded advert and forwards it if it is new.
+// postAdvert stores a request for slots (advert) that is broadcast to all nodes, and forwards it if it is
+// new.
 func (ss *slots) postAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	if ss.overlay.Board.Post(now, ad) {
-		ss.overlay.ExtendLease(now) // the advert shows that its primary is alive
+		ss.overlay.ExtendLease(now) // the advert shows that the node that manages its job is alive
 		ss.overlay.Flood(from, ad)
 	}
 }
 
-// mayManage reports whether a message about a job was written by a node that may manage
-// the job: a launcher, or a node with a launcher's mandate.
+// mayManage reports whether a message about a job was written by a node that may manage the job: a
+// launcher, or a node with a launcher's signed permission (a mandate).
 func (ss *slots) mayManage(now time.Duration, l *member.Link, primary wire.NodeID, id wire.JobID, by *wire.Author, m *wire.Mandate, w member.Signable) bool {
 	switch {
 	case ss.overlay.Config.Sign == nil:
@@ -243,7 +248,8 @@ func (ss *slots) mayManage(now time.Duration, l *member.Link, primary wire.NodeI
 	return false
 }
 
-// hasMandate reports whether a mandate lets a node manage a job now.
+// hasMandate reports whether m is a launcher's valid, unexpired permission for node id to manage the given
+// job.
 func (ss *slots) hasMandate(now time.Duration, id wire.NodeID, about wire.JobID, m *wire.Mandate) bool {
 	if m == nil || m.Node != id || m.Job != about || m.Until < ss.overlay.Date(now) {
 		return false

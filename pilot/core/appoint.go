@@ -8,18 +8,19 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// An appointer chooses the managers of one sweep. It runs on the launcher.
+// An appointer chooses the managers of one sweep: the nodes that continue the sweep at their site while
+// the launcher is offline. It runs on the launcher.
 type appointer struct {
 	sweep    *job.Sweep
 	terms    func(site string) job.Terms
-	hubsOnly bool // tasks have their own input files, which only hubs cache
+	hubsOnly bool // only hubs may be managers, because the tasks have their own input files, which only hubs cache
 	sites    []job.ManagedSite
-	managers map[string][]wire.NodeID // by site, in the order of succession
-	last     time.Duration            // when the managers last got their partitions
+	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
+	last     time.Duration            // when the managers were last sent their shares of the tasks
 	next     time.Duration
 }
 
-// newAppointer returns nil for a job without managers.
+// newAppointer returns the appointer for a job, or nil if the job does not continue without its launcher.
 func newAppointer(now time.Duration, spec *job.Spec, sweep *job.Sweep) *appointer {
 	if spec.Managers == nil || sweep == nil {
 		return nil
@@ -29,14 +30,16 @@ func newAppointer(now time.Duration, spec *job.Spec, sweep *job.Sweep) *appointe
 	return a
 }
 
-// postpone delays the next partitions. The sweep may be short, or reports may be in transit.
+// postpone delays sending the sites' managers their next shares of the tasks. The sweep may end soon, or
+// reports about tasks may be in transit.
 func (a *appointer) postpone(now time.Duration) {
 	a.next = now + a.sweep.Beat()/2
 	a.last = a.next
 }
 
-// choose updates the managers of each site: its hub first, then pilots that work for the job. A pilot
-// remains a manager for as long as it lives, so that no former manager is left with an outdated partition.
+// choose updates the nodes that would manage the sweep at each site: the site's hub first, then pilots
+// that work for the job. A pilot remains a manager for as long as it lives, so that no former manager is
+// left with an outdated share of the tasks.
 func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) bool) {
 	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
 	for _, p := range peers {
@@ -72,7 +75,8 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 	}
 }
 
-// appoint sends the managers of a sweep their mandates and partitions, when it is time.
+// appoint sends each standby manager of a sweep its site's share of the tasks and a signed permission to
+// manage the sweep, if that is due.
 func (js *jobs) appoint(now time.Duration, p *primary) {
 	a := p.appointer
 	if a == nil || now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
@@ -95,7 +99,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 	}
 }
 
-// appointed reports whether a node is one of the managers.
+// appointed reports whether a node was chosen to manage the sweep while the launcher is offline.
 func (a *appointer) appointed(p wire.Peer) bool {
 	return a != nil && slices.Contains(a.managers[p.Site], p.ID)
 }

@@ -28,24 +28,24 @@ type WorkerChanged struct {
 	Key    wire.Key
 	Change job.Change
 	Peer   wire.Peer   // the attempt's pilot, as far as it is known
-	PID    int         // set while the process runs
-	Result wire.Result // set from Exited on
+	PID    int         // the worker's process ID; set while the process runs
+	Result wire.Result // the worker's exit status and outputs; set for job.Exited and later changes
 	From   wire.From   // set when Granted: the state from which the attempt resumes
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
-	Placement job.Placement // set when Granted
+	Placement job.Placement // where the worker runs and which network it uses; set when Granted
 }
 
-// PilotShunned reports that a job accepts no more claims from a pilot, because workers repeatedly fail to
-// start there.
+// PilotShunned reports that a job assigns no more workers to a pilot, for example because workers
+// repeatedly fail to start there.
 type PilotShunned struct {
 	Job    wire.JobID
 	Peer   wire.Peer
 	Reason wire.Reason
 }
 
-// GangDispersed reports that the slots held for a gang were released, because the rest of the gang found
-// no slots in time. The job retries after a pause.
+// GangDispersed reports that the slots reserved for a gang (a job whose workers must start together) were
+// released, because its other workers found no slots in time. The job retries after a pause.
 type GangDispersed struct {
 	Job           wire.JobID
 	Held, Missing int           // workers with slots, and workers without
@@ -56,8 +56,8 @@ type GangDispersed struct {
 // TasksDone reports that the launcher has stored the results of some tasks of a sweep.
 type TasksDone struct {
 	Job    wire.JobID
-	Peer   wire.Peer   // the pilot that ran them, as far as it is known
-	Bundle wire.Bundle // has only the attempts that count; a zero Root means that there were no files
+	Peer   wire.Peer   // the pilot that ran the tasks, as far as it is known
+	Bundle wire.Bundle // the tasks' results, without superseded attempts; a zero Root means that there were no files
 }
 
 // TasksAgain reports tasks that have ended but will run again.
@@ -75,8 +75,8 @@ type JobEnded struct {
 	Exit    int         // exit status for the user
 	Reason  wire.Reason // zero if the job succeeded
 
-	// Idle is the core time for which slots were held for the job while it
-	// waited for others.
+	// Idle is the core time for which slots were reserved for the job but unused, while the job waited for
+	// more slots.
 	Idle time.Duration
 }
 

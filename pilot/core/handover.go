@@ -13,7 +13,8 @@ import (
 // ErrNotSitePilot is returned by a hub for results from a node that is not a pilot of the hub's site.
 var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of this site")
 
-// handOver hands undelivered results to the hub while this pilot is leaving.
+// handOver transfers the results that the launcher has not collected to the site's hub, while this pilot
+// is leaving.
 func (x *leaving) handOver(now time.Duration) {
 	x.handOverAt = 0
 	hub := x.jobs.resultsHub()
@@ -44,8 +45,9 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	return nil
 }
 
-// MayRetain returns an error if the node from may not have a result set retained here. On a pilot in a
-// batch job, it returns the hub that must retain the set, and permits that hub to fetch it.
+// MayRetain returns an error if the node from is not allowed to ask this node to store result files
+// permanently at the site. On a pilot in a batch job, it returns the hub that must store the files, and
+// permits that hub to fetch them.
 func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
@@ -63,22 +65,22 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 	return hub, nil
 }
 
-// Hold records that the shell has stored all results of a worker that pilot handed over. The hub reports
-// the worker to the primary, which collects the results from the hub. A [Discard] effect eventually
-// releases them.
+// Hold records that this hub has stored all results of a worker, which it received from a leaving pilot.
+// The hub reports the worker to the job's managing node, which collects the results from the hub. A
+// [Discard] effect eventually releases the results.
 func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) error {
 	return n.holderFor(now, pilot, m, func(c *hostedJob) error { return c.HoldWorker(now, pilot, m, n.jobs.jobEffects()) })
 }
 
-// HoldTasks is like [Node.Hold] for a bundle of a sweep's tasks. It returns the bundle's number on this
-// hub. The bundle is released by a [BundleAck] with that number or a later one, or when the job is
-// dropped.
+// HoldTasks is like [Node.Hold] for a bundle, which holds the results of several tasks of a sweep. It
+// returns the bundle's number on this hub. The bundle is released by a [BundleAck] with that number or a
+// later one, or when the job is dropped.
 func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
 	err = n.holderFor(now, pilot, m, func(c *hostedJob) error {
 		m.Bundle.Host = n.overlay.Describe(pilot).Name
 		seq, err = c.HoldTasks(now, pilot, m, n.jobs.jobEffects())
 		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
-			n.jobs.applyAdvert(now, ad) // this hub is the primary: report to it before the pilot leaves
+			n.jobs.applyAdvert(now, ad) // this hub manages the sweep itself, so report the results locally before the pilot leaves
 		}
 		return err
 	})

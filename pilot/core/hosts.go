@@ -48,8 +48,8 @@ func (h Hosts) Spare(now time.Duration, host string) {
 	h.n.settle(now)
 }
 
-// Gone calls [Node.Gone] for all nodes of a host. Pilots of other sites that were connected to a hub on
-// that host get the duration within to reach another hub.
+// Gone calls [Node.Gone] for all nodes of a host. If pilots of other sites were connected to a hub on that
+// host, the parameter within is the time that they get to reach another hub.
 func (h Hosts) Gone(now time.Duration, host string, reason wire.Reason, within time.Duration) {
 	for _, peer := range h.peers {
 		if peer.Name == host {

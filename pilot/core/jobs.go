@@ -12,11 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// MaxJobs is how many jobs one node can be the primary of at a time.
+// MaxJobs is how many jobs one node can manage at a time.
 const MaxJobs = 256
 
-// tickDelay is the maximum delay between a change and the next check of the primaries' timers. It avoids
-// checking them for every message.
+// tickDelay is the maximum delay between a change in a managed job and the next check of the jobs' timers.
+// It avoids checking the timers for every message.
 const tickDelay = 50 * time.Millisecond
 
 // jobs holds the jobs that this node manages, and the jobs of other nodes for which it runs workers.
@@ -24,11 +24,11 @@ type jobs struct {
 	overlay *member.Node
 	slots   *slots
 
-	fx           *Effects     // see effects
-	jobFx        *job.Effects // see jobEffects
-	primaries    []*primary   // in the order of their submission
+	fx           *Effects     // pending effects of the node; see [jobs.effects]
+	jobFx        *job.Effects // pending effects of its jobs; see [jobs.jobEffects]
+	primaries    []*primary   // jobs that this node manages, in order of submission
 	next         time.Duration
-	hosted       []*hostedJob  // in order of arrival
+	hosted       []*hostedJob  // jobs for which this node runs workers or stores results, in order of arrival
 	turnAt       time.Duration // when takeTurns is due; 0 means never
 	managerRoles []*managerRole
 	takesTurns   bool // see Config.TakeTurns
@@ -41,14 +41,14 @@ type primary struct {
 	*job.Primary
 	id       wire.JobID
 	search   flood.Search
-	searchAt time.Duration // when the search continues; 0 means when the job changes
-	floodAt  time.Duration // when to flood the next advert, to show that the job still exists
-	findSeq  uint64        // Seq of the unanswered Find
-	mandate  *wire.Mandate // nil on a launcher
+	searchAt time.Duration // when the search for slots continues; 0 means when the job changes
+	floodAt  time.Duration // when to broadcast the next advert, to show that the job still exists
+	findSeq  uint64        // Seq of the unanswered Find message, which asks the hub for free slots
+	mandate  *wire.Mandate // the launcher's permission to manage the job; nil on a launcher
 	closed   *wire.Closed  // the signed Closed message; nil until the job has ended
 
-	appointer  *appointer            // nil if this node appoints no managers for the job
-	membership *membership.Sequencer // nil until a worker uses it
+	appointer  *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
+	membership *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request
 }
 
 // isManager reports whether this node manages the job in place of its launcher.
@@ -114,7 +114,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		}
 	case *wire.Report:
 		if p := js.primary(m.Job); m.Seq == 0 && (p == nil || p.Ended() != nil) {
-			return // it only answers a Stop and needs no reply
+			return // this report only answers a Stop message and needs no reply
 		}
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
 			if js.overlay.RoleOf(from) == wire.RoleHub {
@@ -166,8 +166,8 @@ func (n *Node) Allot(site string, workers int) {
 	n.jobs.allotted[site] = workers
 }
 
-// limitClaim reduces a claim to fit the pilot's offer and its site's allotment. It returns m itself if the
-// claim fits.
+// limitClaim reduces a pilot's offer of slots m to fit the pilot's resources and its site's limit on
+// workers (see [Node.Allot]). It returns m itself if m fits.
 func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Claim) *wire.Claim {
 	pilot := js.overlay.Describe(from)
 	all, more := p.Fits(from, &pilot.Offer)
@@ -206,8 +206,8 @@ func (js *jobs) coresOf(pilot wire.NodeID, needs *wire.Requirements) int {
 	return (per*cores + int(o.Slots) - 1) / int(o.Slots)
 }
 
-// openPrimary returns the primary that a pilot's message is for. If the job has ended or is unknown, it
-// sends the pilot a Closed message and returns nil.
+// openPrimary returns the state of the managed job that a pilot's message is for. If the job has ended or
+// is unknown, it sends the pilot a Closed message and returns nil.
 func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *primary {
 	p := js.primary(id)
 	if js.managerRole(id) != nil && (p == nil || !js.isOfOwnSite(from)) {
@@ -226,7 +226,7 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 		return // only this node can end its own job
 	}
 	if m.Mandate.ForSite() || from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
-		return // a manager cannot end a job
+		return // a node that stands in for the launcher cannot end the job
 	}
 	l := js.overlay.Link(from)
 	if l != nil && !js.overlay.Board.Closed(m.Job, m.Primary) && !js.mayClose(now, l, m) {
@@ -243,9 +243,9 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 	js.closeJob(now, m.Job, m.Primary)
 }
 
-// mayClose reports whether a Closed message really comes from the job's primary. It accepts an unsigned
-// message only directly from the known primary. A primary sends such a message in reply to a message about
-// a job that it does not know, and it is not forwarded.
+// mayClose reports whether a Closed message really comes from the node that manages the job. It accepts an
+// unsigned message only directly from that node. A node sends an unsigned Closed in reply to a message
+// about a job that it does not know, and such a reply is not forwarded.
 func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool {
 	known := js.primaryOf(m.Job)
 	switch {
@@ -261,7 +261,7 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	return js.slots.mayManage(now, l, m.Primary, m.Job, m.Author, m.Mandate, m) && js.slots.countAdvert(now, m.Primary)
 }
 
-// primaryOf returns the node that manages a job or, if that is a manager, the launcher that it replaces.
+// primaryOf returns the node that manages a job or, if that node stands in for a launcher, the launcher.
 // It returns zero if the job is unknown.
 func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
 	if c := js.hostedJob(id); c != nil {
@@ -291,7 +291,8 @@ func (js *jobs) signedEnd(p *primary) *wire.Closed {
 
 func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+tickDelay) }
 
-// absorbJob converts a primary's pending effects into the node's effects and events.
+// absorbJob converts the pending effects of a job that this node manages into the node's effects and
+// events.
 func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	js.tickSoon(now)
 	jx := js.jobEffects()
@@ -329,8 +330,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 }
 
-// absorb moves the pending effects of hosted jobs, and those common to hosted jobs and primaries, into the
-// node's effects.
+// absorb moves into the node's effects the pending job effects that need no conversion. They include all
+// effects of the jobs for which this node runs workers.
 func (js *jobs) absorb(now time.Duration) {
 	jx := js.jobEffects()
 	for _, s := range jx.Sends {
@@ -371,8 +372,8 @@ func (js *jobs) absorb(now time.Duration) {
 	}
 }
 
-// effects returns the node's pending effects, which [Node.Ready] hands to the shell. They are allocated on
-// demand, so that an idle node uses no memory for them.
+// effects returns the node's pending effects, which [Node.Ready] returns to its caller. They are allocated
+// on demand, so that an idle node uses no memory for them.
 func (js *jobs) effects() *Effects {
 	if js.fx == nil {
 		js.fx = new(Effects)
@@ -386,8 +387,8 @@ func (js *jobs) emit(e Event) {
 	fx.Events = append(fx.Events, e)
 }
 
-// jobEffects returns the buffer to which primaries and hosted jobs append their effects. It is allocated
-// on demand, so that an idle node uses no memory for it.
+// jobEffects returns the buffer to which the jobs' state machines append their effects. It is allocated on
+// demand, so that an idle node uses no memory for it.
 func (js *jobs) jobEffects() *job.Effects {
 	if js.jobFx == nil {
 		js.jobFx = new(job.Effects)
@@ -395,9 +396,9 @@ func (js *jobs) jobEffects() *job.Effects {
 	return js.jobFx
 }
 
-// Cancel ends a job of which this node is the primary, with the given outcome. If graceful is true, the
-// workers get their grace period and their output files are collected. Otherwise the job ends immediately.
-// Cancel does nothing for other jobs.
+// Cancel ends a job that this node manages, with the given outcome. If graceful is true, the workers get
+// their grace period and their output files are collected. Otherwise the job ends immediately. Cancel does
+// nothing for other jobs.
 func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, graceful bool) {
 	if p := n.jobs.primary(id); p != nil {
 		p.Cancel(now, outcome, graceful, n.jobs.jobEffects())
@@ -416,8 +417,8 @@ func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
 	n.settle(now)
 }
 
-// Retained answers a [Collect] after the launcher failed to store all results and asked their holder to
-// retain them. The worker does not run again.
+// Retained answers a [Collect] after the launcher failed to store all results, and asked the node that has
+// them to store them at its site. The worker does not run again.
 func (n *Node) Retained(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
 		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
@@ -426,7 +427,7 @@ func (n *Node) Retained(now time.Duration, key wire.Key, why string) {
 	n.settle(now)
 }
 
-// Job returns the counts of a job of which this node is the primary.
+// Job returns the number of workers in each state for a job that this node manages.
 func (n *Node) Job(id wire.JobID) (job.Counts, bool) {
 	if p := n.jobs.primary(id); p != nil {
 		return p.Counts(), true
@@ -434,7 +435,7 @@ func (n *Node) Job(id wire.JobID) (job.Counts, bool) {
 	return job.Counts{}, false
 }
 
-// tickJobs runs the timers of the primaries.
+// tickJobs runs the timers of the jobs that this node manages.
 func (js *jobs) tickJobs(now time.Duration) {
 	if now < js.next {
 		return

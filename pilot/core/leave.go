@@ -13,8 +13,8 @@ import (
 const (
 	collectTimeout = 30 * time.Second // timeout for collecting the results of ended workers
 	killTimeout    = 10 * time.Second // timeout for killed processes to exit
-	retireTimeout  = 10 * time.Second // how long a retiring hub waits for the nodes of its site
-	cleanTimeout   = time.Minute      // timeout for the shell to remove the jobs' files
+	retireTimeout  = 10 * time.Second // how long a leaving hub waits for the nodes of its site to leave first
+	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
 )
 
 // leaving decides when a node leaves, and tracks its progress.
@@ -22,7 +22,7 @@ type leaving struct {
 	overlay *member.Node
 	jobs    *jobs
 
-	reason wire.Reason // why the node leaves; zero until it starts to
+	reason wire.Reason // why the node leaves; zero until it starts to leave
 	done   bool
 	idle   time.Duration // see Config.Idle
 	idleAt time.Duration // when an idle pilot leaves; 0 while it has work
@@ -34,23 +34,23 @@ type leaving struct {
 
 // departure is the state that only a leaving node needs.
 type departure struct {
-	killAt    time.Duration // when to stop the workers; 0 once that is done
+	killAt    time.Duration // when to stop the workers; 0 once they have been stopped
 	until     time.Duration // when uncollected results are abandoned
 	grace     time.Duration // time from the stop signal to the kill; 0 means the job's own grace
 	waitUntil time.Duration // until when a hub waits for the nodes of its site to leave first
 	by        wire.NodeID   // the node that requested the departure, which is not waited for
 
-	cleanBy time.Duration // deadline of the shell's cleanup; 0 until it is requested
+	cleanBy time.Duration // deadline for removing the jobs' files; 0 until the removal is requested
 	cleaned bool
-	remains *wire.Remains // files that the shell could not remove; nil if none
+	remains *wire.Remains // files that could not be removed; nil if none
 
-	pause      time.Duration // delay from a worker's end to the handover of its results; 0 means no handover
-	handOverAt time.Duration // time of the next handover; 0 if none is pending
+	pause      time.Duration // delay from a worker's end until its results are transferred to the hub; 0 means no transfer
+	handOverAt time.Duration // time of the next transfer of results to the hub; 0 if none is pending
 }
 
 // Drain makes this node refuse new work and leave. Its workers have the duration grace to finish before
-// they are killed. Their results can be collected for a while after that. Jobs of which this node is the
-// primary are interrupted.
+// they are killed. Their results can be collected for a while after that. Jobs that this node manages are
+// interrupted.
 func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration) {
 	n.exit.drain(now, reason, max(grace, 0), collectTimeout)
 	n.settle(now)
@@ -73,7 +73,7 @@ func (x *leaving) begin() {
 
 func (x *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	x.begin()
-	if x.reason.IsZero() || x.killAt > now+until { // the first drain, or an earlier one would wait for the workers beyond the deadline
+	if x.reason.IsZero() || x.killAt > now+until { // the node is not leaving yet, or its earlier plan would wait for the workers beyond the new deadline
 		x.grace = grace
 		x.pause = max((until-grace)/4, 1)
 	}
@@ -118,8 +118,8 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 
 // needed reports whether the node must keep running although its lease has expired. That is the case if:
 //   - it runs workers or holds undelivered results, both of which end with the job's own lease;
-//   - it is a hub that still serves pilots (the pilots without such work have left);
-//   - a manager needs workers.
+//   - it is a hub that still serves pilots (pilots without workers or results have already left);
+//   - a node that manages a sweep in place of the launcher needs workers.
 func (x *leaving) needed() bool {
 	_, managed := x.jobs.countOpenJobs()
 	return managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
@@ -203,7 +203,7 @@ func (x *leaving) tick(now time.Duration) {
 	x.jobs.effects().Leave = &Leave{x.reason}
 }
 
-// clean asks the shell, once, to remove the jobs' files. It reports whether that has finished or timed
+// clean asks the agent, once, to remove the jobs' files. It reports whether that has finished or timed
 // out.
 func (x *leaving) clean(now time.Duration) bool {
 	if x.cleanBy == 0 {
@@ -269,7 +269,8 @@ func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason
 	x.drain(now, reason, 0, 0)
 }
 
-// isSameSite reports whether a link leads to a node that retires together with this hub.
+// isSameSite reports whether a link leads to a pilot or hub of this hub's site. Such a node leaves
+// together with this hub.
 func (x *leaving) isSameSite(l *member.Link) bool {
 	return l.Peer.Site == x.overlay.Config.Site && l.Peer.Role != wire.RoleLauncher
 }

@@ -9,32 +9,33 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// PrimaryChange notifies a pilot's executor of a sweep's new primary.
+// PrimaryChange notifies a pilot's executor that a different node now manages a sweep.
 type PrimaryChange = job.PrimaryChange
 
-// Appointment notifies the shell that this node has become, or has ceased to be, a standby manager of a
-// sweep.
+// Appointment notifies the agent that this node has become, or has ceased to be, a standby manager: a node
+// that takes over a sweep if the launcher goes offline.
 type Appointment struct {
 	Job         wire.JobID
-	Appointment *wire.Appointment // the current terms; nil if the appointment has ended
+	Appointment *wire.Appointment // the launcher's latest instructions; nil if this node is no longer a standby manager
 }
 
 const (
-	staleBeats  = 20 // an appointment expires if the launcher is heard for this many beats without renewing it
-	advertBeats = 8  // lifetime of a manager's advert in beats; long enough for its last successor to take over
-	managerHops = 2  // relays that a manager's advert may cross, such as pilots that replace a dead hub
+	staleBeats  = 20 // a node stops being a standby manager after this many launcher heartbeats without a new appointment
+	advertBeats = 8  // lifetime of a stand-in manager's advert in heartbeat intervals; long enough for its last successor to take over
+	managerHops = 2  // maximum number of relays that forward a stand-in manager's advert; pilots relay if their hub is dead
 )
 
-// managerRole is this node's role as a manager of one sweep.
+// managerRole is this node's state as a manager of one sweep, that is, as a node that takes over when the
+// launcher goes offline.
 type managerRole struct {
 	*wire.Appointment
 	latest       job.Latest
-	leaderSeenAt time.Duration // when a leader that precedes this node was last heard
-	age          time.Duration // how long the launcher has been heard since the appointment
+	leaderSeenAt time.Duration // time of the last heartbeat from the launcher or from a manager earlier in the order of succession
+	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
 }
 
-// takeOverAt returns when this node takes over the sweep. Each manager waits two beats longer than its
-// predecessor.
+// takeOverAt returns when this node takes over the sweep. Each standby manager waits two heartbeat
+// intervals longer than its predecessor.
 func (o *managerRole) takeOverAt() time.Duration {
 	return o.leaderSeenAt + time.Duration(1+2*o.Mandate.Place)*o.Beat
 }
@@ -48,7 +49,7 @@ func (js *jobs) managerRole(id wire.JobID) *managerRole {
 	return nil
 }
 
-// leader describes the primary that an advert or a claim names.
+// leader describes node as the managing node of a job. m is its permission from a launcher, or nil.
 func (js *jobs) leader(node wire.NodeID, order uint64, m *wire.Mandate) job.Leader {
 	if !m.ForSite() {
 		return job.Leader{Node: node, Order: order, By: node}
@@ -56,7 +57,7 @@ func (js *jobs) leader(node wire.NodeID, order uint64, m *wire.Mandate) job.Lead
 	return job.Leader{Node: node, Order: order, Place: m.Place, By: m.By, Until: js.endOf(m)}
 }
 
-// endOf returns when a mandate ends, on this node's clock.
+// endOf returns when a launcher's permission to manage a job expires, on this node's clock.
 func (js *jobs) endOf(m *wire.Mandate) time.Duration {
 	return time.Duration(m.Until-js.overlay.Date(0)) * time.Second
 }
@@ -82,7 +83,8 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	js.tickSoon(now)
 }
 
-// resign stops managing a sweep. The sweep's pilots continue, and follow the next leader that they hear.
+// resign stops managing a sweep in place of its launcher. The sweep's pilots continue, and switch to the
+// next node that announces that it manages the sweep.
 func (js *jobs) resign(id wire.JobID) {
 	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.id == id && p.isManager() })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
@@ -98,7 +100,8 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
 
-// tickManagerRoles takes over the sweeps whose leaders are silent, and returns the time of the next check.
+// tickManagerRoles takes over the sweeps whose managing nodes have stopped sending heartbeats, and returns
+// the time of the next check.
 func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 	next := now + time.Hour
 	for _, o := range slices.Clone(js.managerRoles) {
@@ -121,8 +124,8 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 	return next
 }
 
-// applyAdvert applies a verified advert to this node's jobs. In a sweep with managers, the advert is also the
-// primary's heartbeat.
+// applyAdvert applies a verified advert (job announcement) to this node's jobs. In a sweep that can
+// continue without its launcher, the advert is also the heartbeat of the managing node.
 func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) {
 	if c := js.hostedJob(ad.Job); c != nil {
 		c.Remind(now, ad, js.jobEffects())
@@ -150,13 +153,14 @@ func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) {
 	if old := js.overlay.Board.Advert(ad.Job); old == nil || old.Primary != ad.Primary || old.Order != ad.Order {
 		for _, s := range js.slots.interests {
 			if s.job == ad.Job {
-				s.tried, s.settled = 0, 0 // the new primary numbers its adverts independently
+				s.tried, s.settled = 0, 0 // the new managing node numbers its adverts independently
 			}
 		}
 	}
 }
 
-// receiveManagerAdvert handles the advert of a manager, which is valid only at the manager's own site.
+// receiveManagerAdvert handles an advert (job announcement) from a node that stands in for the launcher.
+// Such an advert is valid only at that node's own site.
 func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
 	switch {
@@ -174,7 +178,8 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 	}
 }
 
-// postAtSite applies a manager's advert, and forwards it within the site and to the launcher.
+// postAtSite applies an advert (job announcement) from a node that stands in for the launcher, and
+// forwards it within the site and to the launcher.
 func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	js.applyAdvert(now, ad)
 	js.hadJob = true
@@ -196,7 +201,7 @@ func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert)
 	}
 }
 
-// receiveRejoin adopts a node that has worked for another primary of the sweep.
+// receiveRejoin takes over a node that has worked for the sweep's previous managing node.
 func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
 	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
@@ -211,8 +216,9 @@ func (js *jobs) isOfOwnSite(id wire.NodeID) bool {
 	return id == js.overlay.Config.ID || l != nil && l.Peer.Site == js.overlay.Config.Site
 }
 
-// countOpenJobs counts the jobs that may need this node's site: all open jobs, except those whose manager has
-// enough workers. managed reports whether a manager needs more workers.
+// countOpenJobs counts the jobs that may need this node's site. Those are all announced jobs, except
+// sweeps that run under a stand-in for the launcher and have enough workers. managed reports whether such
+// a stand-in needs more workers.
 func (js *jobs) countOpenJobs() (jobs int, managed bool) {
 	for _, ad := range js.overlay.Board.All() {
 		if !ad.Mandate.ForSite() || ad.Open > 0 {
@@ -223,7 +229,7 @@ func (js *jobs) countOpenJobs() (jobs int, managed bool) {
 	return jobs, managed
 }
 
-// TasksHanded reports that the hub has accepted a bundle after a [Handover].
+// TasksHanded reports that the hub has stored a bundle of task results after a [Handover].
 func (n *Node) TasksHanded(now time.Duration, id wire.JobID, bundle uint64) {
 	if c := n.jobs.hostedJob(id); c != nil {
 		c.TasksHanded(bundle)

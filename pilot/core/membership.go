@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// AskMembership passes a local worker's request to the pool of its job. The answer arrives in
-// [Effects].Membership, unless the job ends first.
+// AskMembership passes a local worker's request (such as join or elect) to its job's membership service.
+// The answer arrives in [Effects].Membership, unless the job ends first.
 func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Request) {
 	if c := n.jobs.hostedJob(id); c != nil && !c.Closing() {
 		if c.membership == nil {
@@ -48,7 +48,7 @@ func (js *jobs) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *
 	fx.Membership = append(fx.Membership, news)
 }
 
-// updateMembership reports the workers that have ended to the job's pool.
+// updateMembership reports the workers that have ended to the job's membership service.
 func (p *primary) updateMembership(updates []job.Update) {
 	if p.membership == nil {
 		return
@@ -62,7 +62,7 @@ func (p *primary) updateMembership(updates []job.Update) {
 	p.membership.End(exits)
 }
 
-// hasMembership reports whether workers here may be members of the job's pool.
+// hasMembership reports whether workers on this pilot may be using the job's membership service.
 func (c *hostedJob) hasMembership() bool { return c.membership != nil && !c.Closing() && !c.Empty() }
 
 func (js *jobs) tickMembership(now time.Duration) {

@@ -25,16 +25,16 @@ type Config struct {
 	member.Config
 
 	// Until is the time by which the node must have left, on the clock that its methods use. 0 means no
-	// limit. The node makes no claim for a job whose workers may run longer. The shell is responsible for
+	// limit. The node offers no slots to a job whose workers may run longer. The caller is responsible for
 	// leaving in time, with [Node.Drain].
 	Until time.Duration
 
 	// Idle is how long a pilot waits for a new job after it has had one. 0 means that it leaves when its
 	// last job ends, and [Forever] that it never leaves for lack of work.
 	Idle time.Duration
-	// TakeTurns gives slots to jobs in turn (see [Quota]), and not to the oldest job first. Idle then
-	// counts whenever this pilot has no work, whatever other pilots have. A launcher relies less on
-	// tables of free slots.
+	// TakeTurns gives slots to jobs in turn (see [Quota]), and not to the oldest job first. The Idle
+	// timeout then runs whenever this pilot has no work, even if other pilots have some. A launcher with
+	// TakeTurns treats the hubs' counts of free slots as possibly outdated.
 	TakeTurns bool
 	// Runtimes are the names of the runtimes that this pilot supports. It offers no slots to a
 	// job that needs another one. Nil disables the check, which the simulator uses.
@@ -47,8 +47,8 @@ type Config struct {
 	// Borrow lets a job that cannot start in free slots run at the lowest priority in slots that other
 	// users occupy.
 	Borrow bool
-	// Blind makes this node search for slots in rings and ignore the tables of free slots.
-	// It exists to compare the two methods.
+	// Blind makes this node search for slots by broadcasting to ever more distant nodes, and ignore the
+	// hubs' tables of free slots. It exists to compare the two methods.
 	Blind bool
 }
 
@@ -63,25 +63,26 @@ type (
 	Handover = job.Handover
 )
 
-// Leave asks the shell to stop. The node has sent its last messages, and its workers have exited.
+// Leave asks the agent to stop. The node has sent its last messages, and its workers have exited.
 type Leave struct {
 	Reason wire.Reason
 }
 
-// Effects is the work that a [Node] asks of its shell. The shell gets it from [Node.Ready] after
-// each input, and must start all of it before the next input. It must not block: slow work runs
-// in the background and reports its outcome with the method that the field's comment names.
+// Effects is the work that a [Node] asks of its shell, which is the code that drives the Node (the agent
+// or the simulation). The shell gets the work from [Node.Ready] after each input, and must start all of it
+// before the next input. It must not block: slow work runs in the background and reports its outcome with
+// the method that the field's comment names.
 //
-// The shell handles the fields in the order of their declaration, and the elements of a slice in
-// their order. The one exception is RosterWatches.
+// The shell handles the fields in the order of their declaration, and the elements of a slice in their
+// order. The one exception is RosterWatches.
 //
-// Each comment ends with the roles whose shell must handle the field. "all" means that package
-// agent handles it for every role. A test in package pilot checks these lines against the code.
+// Each comment ends with the roles whose shell must handle the field. "all" means that package agent
+// handles it for every role. A test in package pilot checks these lines against the code.
 type Effects struct {
 	// The effects of the overlay come first: routes, links and messages.
 	member.Effects
 
-	// RosterWatches are the jobs whose roster the node must follow until the job is dropped.
+	// RosterWatches are the jobs whose worker locations the node must track until the job is dropped.
 	// The shell handles them before it sends any message. Only a pilot gets them.
 	// Roles: all.
 	RosterWatches []job.RosterWatch
@@ -173,9 +174,8 @@ type Effects struct {
 	Leave *Leave
 }
 
-// Node is one member of the overlay: a pilot, a hub or a launcher, and the
-// primary of any number of jobs. Its methods must be called by one goroutine at a time,
-// with a now that never decreases.
+// Node is one member of the overlay: a pilot, a hub or a launcher. It may also manage jobs. Its methods
+// must be called by one goroutine at a time, and their argument now must never decrease.
 type Node struct {
 	overlay *member.Node
 	slots   slots
@@ -285,7 +285,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	if l == nil || n.exit.done {
 		return
 	}
-	away := n.overlay.IsCutOff(now) // the state before this message
+	away := n.overlay.IsCutOff(now) // whether this node was disconnected before this message arrived
 	for _, j := range n.jobs.primaries {
 		if away {
 			j.NoteCutOff(now)
@@ -305,11 +305,12 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	n.settle(now)
 }
 
-// ErrNoMandate is returned by [Node.Submit] on a pilot or hub that has no valid mandate for the job.
+// ErrNoMandate is returned by [Node.Submit] on a pilot or hub that has no valid permission from a launcher
+// to manage the job.
 var ErrNoMandate = errors.New("this node has no mandate from a launcher")
 
-// Submit makes this node the primary of a new job. A node that is not a launcher needs a launcher's
-// mandate in spec.Mandate.
+// Submit starts a new job that this node manages. A node that is not a launcher needs a launcher's signed
+// permission in spec.Mandate.
 func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if !n.exit.reason.IsZero() {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
@@ -333,7 +334,7 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	return nil
 }
 
-// lead makes this node the primary of a job.
+// lead makes this node the managing node (primary) of a job.
 func (js *jobs) lead(now time.Duration, spec job.Spec) error {
 	p, err := job.NewPrimary(now, spec, job.View{
 		Self:  js.overlay.Config.ID,
@@ -349,8 +350,8 @@ func (js *jobs) lead(now time.Duration, spec job.Spec) error {
 	return nil
 }
 
-// leads reports whether this node is the primary of a job other than as a manager. Such a job extends the
-// node's lease.
+// leads reports whether this node manages a job of its own, as opposed to standing in for a launcher. Such
+// a job extends the node's lease.
 func (js *jobs) leads() bool {
 	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.isManager() })
 }

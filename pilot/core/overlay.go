@@ -23,7 +23,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
-		if j.appointer != nil && p.Role == wire.RoleHub { // a manager may be active at that site
+		if j.appointer != nil && p.Role == wire.RoleHub { // the hub's site may have continued the sweep without this launcher, so announce the job at once
 			j.appointer.postpone(now)
 			j.Advertise(now, n.jobs.jobEffects())
 		}
@@ -73,7 +73,7 @@ func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 	n.settle(now)
 }
 
-// Expect sets a deadline, within from now, for the unreachable pilots of a site to reconnect. It replaces
+// Expect gives the unreachable pilots of a site until now+within to reconnect. That deadline replaces
 // their lease. The caller uses it when another hub has replaced the pilots' hub, or when none ever will.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	n.overlay.Expect(now, site, within)
@@ -122,7 +122,7 @@ func (n *Node) Hub() (id wire.NodeID) {
 // Place returns the node's network coordinate, or false if it is unknown.
 func (n *Node) Place() (wire.Coordinate, bool) { return n.overlay.Place() }
 
-// View returns the entries of the node's gossip view.
+// View returns the nodes that this node currently knows through gossip.
 func (n *Node) View(now time.Duration) []wire.Entry { return n.overlay.View(now) }
 
 // Overview returns this node's view of the overlay, including the node itself. A launcher sees the whole

@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// advertise sends an advert for one of this node's jobs to the nodes that the search selects.
+// advertise sends the request for slots (advert) of one of this node's jobs to the nodes that the job's
+// search selects.
 func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	ad.Hubs = js.overlay.Hubs()
 	if p.floodAt == 0 {
@@ -36,7 +37,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		js.overlay.Board.Post(now, ad)
 	} else {
 		closed := *ad
-		closed.Open = 0 // nodes that connect later must not claim
+		closed.Open = 0 // store the advert as needing no workers, so that nodes that connect later offer no slots
 		js.overlay.Board.Post(now, &closed)
 	}
 	switch {
@@ -55,8 +56,8 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 			js.slots.forwardAdvert(now, js.overlay.Config.ID, &one)
 		}
 	}
-	// Flood the advert periodically even if the job needs no workers. Pilots that have worked for the job
-	// then keep waiting for more of its work.
+	// Broadcast the advert periodically even if the job needs no workers. Pilots that have worked for the
+	// job then keep waiting for more of its work.
 	if step.Flood || ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0) {
 		p.floodAt = now + ad.Lease/4
 		p.Open()
@@ -64,7 +65,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	}
 }
 
-// receiveFound handles the hub's answer to a Find.
+// receiveFound handles the tables of free slots that the hub sends in answer to a Find message.
 func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found) {
 	l := js.slots.freeHub()
 	if l == nil || l.Peer.ID != from {
@@ -90,7 +91,7 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 	}
 }
 
-// hubOf returns the hub that counts the slots of the pilot that sent the claim.
+// hubOf returns the hub that counts the free slots of the pilot that sent m.
 func hubOf(m *wire.Claim, self wire.NodeID) wire.NodeID {
 	if len(m.Hubs) > 0 {
 		return m.Hubs[0]
@@ -98,14 +99,14 @@ func hubOf(m *wire.Claim, self wire.NodeID) wire.NodeID {
 	return self
 }
 
-// placeOf returns the known location of a hub and its pilots.
+// placeOf returns the known network position of a hub and its pilots.
 func (ss *slots) placeOf(hub wire.NodeID, site string) flood.Place {
 	p := ss.tables.known.Place(hub, site)
 	p.Links = ss.overlay.HubLinks(hub)
 	return p
 }
 
-// ownPlace returns the location of this node.
+// ownPlace returns the network position of this node.
 func (ss *slots) ownPlace(hub *member.Link) flood.Place {
 	at := flood.Place{Hub: ss.overlay.Config.ID, Site: ss.overlay.Config.Site}
 	if hub != nil && !ss.overlay.Relaying() {

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// slots matches jobs with slots. It claims this node's slots for advertised jobs, and tracks which other
-// nodes have free slots.
+// slots matches jobs with slots. It offers this node's slots to jobs that request some, and tracks which
+// other nodes have free slots.
 type slots struct {
 	overlay *member.Node
 	jobs    *jobs
@@ -21,23 +21,23 @@ type slots struct {
 	until     time.Duration // see Config.Until
 	runtimes  []string      // see Config.Runtimes
 	noNetwork string        // see Config.NoNetwork
-	interests []*interest   // one per job, in order of discovery
+	interests []*interest   // state of the offers to each job, in order of discovery
 	tables    tables
 }
 
-// interest is the state of a pilot's claims for one job.
+// interest is the state of a pilot's claims for one job. A claim is an offer of slots to the job.
 type interest struct {
 	turn
 	job          wire.JobID
-	tried        uint64        // Seq of the last advert that the pilot claimed for
-	retryAt      time.Duration // when to claim again for the same advert; 0 means never
+	tried        uint64        // Seq of the job's last request for slots (advert) that the pilot has handled
+	retryAt      time.Duration // when to offer slots again for the same request; 0 means never
 	refusedUntil time.Duration
 	backoff      time.Duration
-	borrowAt     time.Duration // when the job may borrow withheld slots; 0 unless it waits for them
-	claim        uint64        // Seq of the unanswered claim; 0 if there is none
+	borrowAt     time.Duration // when the job may use slots that other users of the host occupy; 0 unless it waits for them
+	claim        uint64        // Seq of the unanswered offer of slots; 0 if there is none
 	workers      uint32
-	sendAt       time.Duration // when to repeat the claim
-	linked       bool          // a link existed when the claim was sent; otherwise it is queued for the link
+	sendAt       time.Duration // when to retransmit the unanswered offer
+	linked       bool          // a link to the job's managing node existed when the offer was sent; otherwise the offer is queued until the link is up
 }
 
 func (ss *slots) interest(id wire.JobID) *interest {
@@ -51,7 +51,7 @@ func (ss *slots) interest(id wire.JobID) *interest {
 	return s
 }
 
-// claimForJobs claims free slots for open jobs, in the given order.
+// claimForJobs offers free slots to the jobs that need workers, in the given order.
 func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 	defer ss.noteFree(now)
 	for _, ad := range ads {
@@ -86,8 +86,9 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 	}
 }
 
-// How long a job waits before it borrows slots on a busy host, so that hosts with free cores claim it
-// first. A gang waits longer, because one slow worker delays all others.
+// How long a job waits before it uses slots that other users of the host occupy, so that hosts with free
+// cores can offer slots first. A job whose workers start together waits longer, because one slow worker
+// delays all others.
 const (
 	borrowDelay     = 2 * time.Second
 	gangBorrowDelay = 10 * time.Second
@@ -139,7 +140,7 @@ func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
 	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork, LowPriority: c.Borrowed})
 }
 
-// claimAgain repeats the unanswered claims to a node that is reachable again.
+// claimAgain repeats the unanswered offers of slots to a node that is reachable again.
 func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 	for _, s := range ss.interests {
 		if s.claim == 0 || !s.linked {
@@ -151,7 +152,7 @@ func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// release withdraws a claim and notifies the job's primary.
+// release withdraws an offer of slots and notifies the job's managing node.
 func (ss *slots) release(c *flood.Claim, reason wire.Reason) {
 	ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Reason: reason})
 	ss.own.Drop(c)
@@ -167,7 +168,8 @@ func (ss *slots) closeOffer(id wire.JobID, seq uint64) {
 	}
 }
 
-// retry makes all jobs but the given one eligible for a new claim, after slots have become free.
+// retry makes all jobs except the given one eligible for a new offer of slots, after slots have become
+// free.
 func (ss *slots) retry(but wire.JobID) {
 	for _, s := range ss.interests {
 		if s.job != but {
@@ -176,7 +178,8 @@ func (ss *slots) retry(but wire.JobID) {
 	}
 }
 
-// claimOf returns the claim that a primary's message refers to, or nil if there is none.
+// claimOf returns the offer of slots that a message from a job's managing node refers to, or nil if there
+// is none.
 func (ss *slots) claimOf(from wire.NodeID, id wire.JobID, seq uint64) *flood.Claim {
 	if ss.own == nil {
 		return nil

@@ -11,15 +11,15 @@ import (
 type Stats struct {
 	Free, Offered, Held, Committed, Withheld int // number of slots in each state
 
-	Overdue time.Duration // longest time for which a claim has outlived its expiry
-	Stray   int           // claims for jobs that are known to have ended
-	Workers int           // workers of hosted jobs, including ended ones
-	Jobs    int           // known open jobs, except those whose manager needs no more workers
-	Leads   int           // jobs of which this node is the primary
+	Overdue time.Duration // longest time for which an offer of slots has outlived its expiry
+	Stray   int           // offers of slots to jobs that are known to have ended
+	Workers int           // workers on this node, including ended ones
+	Jobs    int           // known unfinished jobs, except sweeps that have enough workers under a stand-in for the launcher
+	Leads   int           // jobs that this node manages
 	Leaving bool
 
 	Manages int // sweeps that this node manages in place of their launcher
-	Pilots  int // pilots that the mandates of those sweeps allow this node to submit
+	Pilots  int // pilots that this node may submit while it stands in for the launcher
 
 	member.Stats
 }

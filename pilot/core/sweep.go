@@ -45,7 +45,7 @@ func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bund
 	n.settle(now)
 }
 
-// Recorded answers a [TasksDone]: the results are on the launcher's disk.
+// Recorded reports that the results in a [TasksDone] event are on the launcher's disk.
 func (n *Node) Recorded(now time.Duration, e TasksDone) {
 	if p := n.jobs.primary(e.Job); p != nil && p.Sweep() != nil {
 		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.jobEffects())
@@ -54,7 +54,7 @@ func (n *Node) Recorded(now time.Duration, e TasksDone) {
 	n.settle(now)
 }
 
-// Sweep returns the state of the tasks of a sweep of which this node is the primary.
+// Sweep returns the state of the tasks of a sweep that this node manages.
 func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		return p.Sweep().Summary(), true

@@ -15,11 +15,11 @@ import (
 const (
 	freePause         = 250 * time.Millisecond // delay to batch changes of a pilot's free slots
 	freeEvery         = time.Minute            // interval at which a pilot repeats its count, in case a message was lost
-	tablePause        = 500 * time.Millisecond // delay to batch changes of a hub's table
+	tablePause        = 500 * time.Millisecond // delay to batch changes of a hub's table of free slots
 	tablePollInterval = 2 * time.Second        // interval at which a hub checks for changes that no message reports
 
-	maxKinds   = 64   // classes of pilots that one hub distinguishes
-	tableRate  = 2000 // tables accepted per link and second
+	maxKinds   = 64   // maximum number of classes of pilots (equal resources, platform and time left) in one hub's table
+	tableRate  = 2000 // tables of free slots accepted per link and second
 	tableBurst = 8192
 )
 
@@ -28,23 +28,23 @@ const (
 type tables struct {
 	known      flood.Tables
 	seen       flood.Seen
-	authors    map[wire.NodeID]*member.Bucket // advert rate limit of each primary
+	authors    map[wire.NodeID]*member.Bucket // rate limit for the adverts of each node that manages jobs
 	*slotTable                                // nil for a pilot that has never relayed
 
 	// The following fields are used by pilots.
 	freeHub  *member.Link
 	freeSeq  uint64
 	freeSent int
-	freeAt   time.Duration // when to send the next Free; 0 if none is pending
+	freeAt   time.Duration // when to report the free slots to the hub; 0 if no report is pending
 	findSeq  uint64
 }
 
-// slotTable is the part of tables that only relays have.
+// slotTable is the information about free slots that only nodes that relay for others have.
 type slotTable struct {
 	pilots     []*pilotSlots // pilots whose slots this node counts, sorted by identity
 	own        *wire.Table
 	sentAt     time.Duration
-	moveAt     time.Duration // earliest time to send a table for a changed coordinate alone
+	moveAt     time.Duration // earliest time to resend the table if only the hub's network coordinate has changed
 	moved      time.Duration // current backoff delay for moveAt
 	checkAt    time.Duration
 	checkedAt  time.Duration
@@ -58,14 +58,15 @@ type pilotSlots struct {
 	seq        uint64
 	free       int
 	until      time.Duration // when the pilot leaves; 0 means unknown
-	asked      int           // free slots that recent adverts have requested
-	askedUntil time.Duration // when asked expires
+	asked      int           // free slots that jobs have recently requested
+	askedUntil time.Duration // when the count in the field asked expires
 }
 
-// update is a hub's table that is to be sent to all neighbours but the one it came from.
+// update identifies a hub's changed table of free slots, which is to be sent to all neighbours except the
+// one it came from.
 type update struct{ hub, from wire.NodeID }
 
-// neighbour is an adjacent hub or launcher that receives all tables.
+// neighbour is an adjacent hub or launcher that receives all tables of free slots.
 type neighbour struct {
 	link  *member.Link
 	spent member.Bucket
@@ -177,13 +178,13 @@ func (ss *slots) available(now time.Duration, s *pilotSlots, l *member.Link) int
 	return max(0, free)
 }
 
-// checkSoon schedules a recomputation of this hub's table.
+// checkSoon schedules a recomputation of this hub's table of free slots.
 func (ss *slots) checkSoon(now time.Duration) {
 	t := &ss.tables
 	t.checkAt = min(t.checkAt, max(now+freePause/2, t.checkedAt+tablePause))
 }
 
-// summarize makes this hub's table.
+// summarize computes this hub's table of free slots.
 func (ss *slots) summarize(now time.Duration) *wire.Table {
 	t := &ss.tables
 	t.pilots = slices.DeleteFunc(t.pilots, func(s *pilotSlots) bool { return ss.overlay.Link(s.id) == nil })
@@ -225,13 +226,13 @@ func sameSlots(a, b *wire.Table) bool {
 	return a != nil && a.Pilots == b.Pilots && slices.Equal(a.Classes, b.Classes)
 }
 
-// sameCoordinate reports whether two tables have equal coordinates. A hub's coordinate changes slightly
-// all the time, so tickTables publishes such changes at increasing intervals.
+// sameCoordinate reports whether two tables of free slots have equal network coordinates. A hub's
+// coordinate changes slightly all the time, so tickTables publishes such changes at increasing intervals.
 func sameCoordinate(a, b *wire.Table) bool {
 	return a != nil && (a.Coordinate == nil) == (b.Coordinate == nil) && (a.Coordinate == nil || *a.Coordinate == *b.Coordinate)
 }
 
-// tickTables sends the Free messages and tables that are due.
+// tickTables sends a pilot's count of free slots, or a hub's tables of free slots, if that is due.
 func (ss *slots) tickTables(now time.Duration) {
 	t := &ss.tables
 	if !ss.overlay.Relaying() {
@@ -267,7 +268,7 @@ func (ss *slots) tickTables(now time.Duration) {
 	ss.overlay.Explore(now, &t.known)
 }
 
-// sendTables sends updated tables to the hubs and launchers next to this node. A new
+// sendTables sends updated tables of free slots to the hubs and launchers next to this node. A new
 // neighbour gets all tables.
 func (ss *slots) sendTables(now time.Duration) {
 	t := &ss.tables
@@ -305,8 +306,8 @@ func (ss *slots) sendTables(now time.Duration) {
 	}
 }
 
-// linked reports whether two hubs have a link to each other, so that one gets the
-// other's tables without this node.
+// linked reports whether two hubs have a link to each other, so that this node need not forward tables of
+// free slots between them.
 func (ss *slots) linked(a, b wire.NodeID) bool {
 	return slices.ContainsFunc(ss.overlay.HubLinks(a), func(h wire.HubLink) bool { return h.ID == b })
 }
@@ -323,7 +324,7 @@ func (t *tables) neighbour(now time.Duration, l *member.Link) *neighbour {
 	return s
 }
 
-// receiveTables handles the tables of other hubs.
+// receiveTables handles other hubs' tables of free slots.
 func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tables) {
 	l := ss.overlay.Link(from)
 	if l == nil || !ss.overlay.IsRelay(l) || !ss.overlay.Relaying() {
@@ -351,7 +352,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 	}
 }
 
-// isNewTable reports whether a table is newer than the known one, and signed by its hub.
+// isNewTable reports whether a table of free slots is newer than the known one, and signed by its hub.
 func (ss *slots) isNewTable(now time.Duration, l *member.Link, t *wire.Table) bool {
 	if old := ss.tables.known.Get(t.Hub); old != nil && t.Seq <= old.Seq {
 		return false

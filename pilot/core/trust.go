@@ -9,9 +9,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// mayGrant returns the reason why this pilot must reject a grant from a node, or "" if the grant is
-// authorized. m is the mandate from the advert that the pilot claimed for, and was verified with that
-// advert.
+// mayGrant returns the reason why this pilot must reject the workers that a node assigns in g, or "" if
+// the node is authorized. m is the launcher's signed permission to manage the job. It came with the node's
+// request for slots, and was verified with that request.
 func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *wire.Mandate) string {
 	switch {
 	case js.overlay.RoleOf(from) == wire.RoleLauncher:
@@ -28,9 +28,9 @@ func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *
 	return ""
 }
 
-// MayRead reports whether the node with may fetch files of a job from this node:
-//   - A node that was granted workers may fetch the job's inputs from the primary.
-//   - The primary may fetch the output files of this node's workers.
+// MayRead reports whether the node given by the parameter with may fetch files of a job from this node:
+//   - A node that was assigned workers may fetch the job's inputs from the job's managing node.
+//   - The managing node may fetch the output files of this node's workers.
 //   - The hub that will manage a sweep may fetch its inputs from the launcher or from the pilots of its
 //     site.
 func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
@@ -41,7 +41,7 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	return c != nil && (c.MayRead(with) || c.IsSweep() && with == n.jobs.resultsHub())
 }
 
-// Runs reports whether this node is the job's primary, and node runs the current attempt a.
+// Runs reports whether this node manages the job, and a is a current attempt that runs on node.
 func (n *Node) Runs(id wire.JobID, node wire.NodeID, a wire.Attempt) bool {
 	p := n.jobs.primary(id)
 	return p != nil && p.Runs(node, a)
@@ -55,12 +55,12 @@ func (n *Node) LocalKey(key wire.Key) wire.Key {
 	return key
 }
 
-// Mandate returns a signed mandate with which the node to may manage a job for this launcher. It is valid
-// for the duration last, and at most for [wire.MaxTime]. That node submits the job with the mandate in its
-// Spec.
+// Mandate returns this launcher's signed permission for another node, given by the parameter to, to manage
+// a job. The permission is valid for the duration last, and at most for [wire.MaxTime]. The other node
+// submits the job with the permission in Spec.Mandate.
 func (n *Node) Mandate(now time.Duration, to wire.NodeID, spec job.Spec, last time.Duration) (*wire.Mandate, error) {
 	if n.overlay.Config.Role != wire.RoleLauncher {
-		return nil, errors.New("only a launcher can issue a mandate")
+		return nil, errors.New("only a launcher can authorize another node to manage a job")
 	}
 	spec, err := spec.Complete()
 	if err != nil {

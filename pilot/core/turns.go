@@ -14,7 +14,7 @@ import (
 // stopped for this. The workers of a sweep, which would otherwise hold their slots until the sweep ends,
 // exit between two tasks.
 
-// minTurn is how long a sweep keeps its last worker on a pilot while others wait.
+// minTurn is how long a sweep keeps its last worker on a pilot while other jobs wait for slots.
 const minTurn = 5 * time.Second
 
 // A Quota limits the number of a sweep's workers on this pilot. Workers over the limit exit instead of
@@ -27,11 +27,12 @@ type Quota struct {
 // turn is a pilot's per-job state for taking turns.
 type turn struct {
 	slots   int           // slots that the job's workers have on this pilot
-	since   time.Duration // when slots last changed to or from zero; 0 for a new job
-	settled uint64        // Seq of an advert that needs nothing more from this pilot
+	since   time.Duration // when the field slots last changed to or from zero; 0 for a new job
+	settled uint64        // Seq of the job's request for slots (advert) that needs nothing more from this pilot
 }
 
-// claimants returns the adverts that may claim slots now, in order.
+// claimants returns the adverts (requests for slots) of the jobs that may get slots now, in order of
+// priority.
 func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	switch ss := js.slots; {
 	case ss.own == nil || ss.leaving || ss.overlay.Board.Len() == 0:
@@ -42,7 +43,8 @@ func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	return js.overlay.Board.All() // the oldest job first
 }
 
-// takeTurns sets the quotas of sweeps, and returns the adverts whose turn it is.
+// takeTurns sets the sweeps' limits on workers, and returns the adverts (requests for slots) of the jobs
+// whose turn it is.
 func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	ss := js.slots
 	ads := ss.overlay.Board.All()
@@ -128,8 +130,8 @@ func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*inte
 	return nil
 }
 
-// answered notes a primary's answer to a claim. When that is a refusal, or grants all that the advert
-// asks for, no sweep has to make room for this advert.
+// answered records a job's answer to an offer of slots. If the job refuses the slots, or now has all that
+// its request (advert) asked for, no sweep has to free slots for that request.
 func (ss *slots) answered(id wire.JobID, granted int) {
 	if ad := ss.overlay.Board.Advert(id); ad != nil && (granted == 0 || granted >= int(ad.Open)) {
 		ss.interest(id).settled = ad.Seq

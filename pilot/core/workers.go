@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	claimEvery = time.Second // interval at which an unanswered claim is repeated
+	claimEvery = time.Second // interval at which an unanswered offer of slots (claim) is repeated
 )
 
-// claimBackoff paces new claims after a claim has expired unanswered.
+// claimBackoff paces new offers of slots after an offer has expired unanswered.
 var claimBackoff = backoff.Policy{First: claimEvery, Max: 30 * time.Second}
 
 // hostedJob is a job for which this pilot runs workers.
@@ -26,7 +26,7 @@ type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
 
-	membership *membership.Replica // nil until a worker here uses it
+	membership *membership.Replica // this pilot's copy of the job's membership state; nil until a worker here uses it
 }
 
 func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
@@ -38,7 +38,8 @@ func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
 	return nil
 }
 
-// receiveWork handles the messages from a primary to a pilot. It returns false for any other message.
+// receiveWork handles the messages from a job's managing node to a pilot. It returns false for any other
+// message.
 func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Hold:
@@ -92,8 +93,8 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	return true
 }
 
-// ignores reports whether a sweep continues on this pilot under a primary other than node. The pilot must
-// not report to node that it has nothing of the job, because node would then run the tasks again.
+// ignores reports whether a sweep continues on this pilot but is not managed by node. The pilot must not
+// report to node that it has no work of the job, because node would then run the tasks again.
 func (js *jobs) ignores(id wire.JobID, node wire.NodeID) bool {
 	c := js.hostedJob(id)
 	return c != nil && c.IsSweep() && !c.Obeys(node)
@@ -158,13 +159,14 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	js.slots.retry(m.Job)
 }
 
-// workerLease returns how long workers on this pilot continue without their primary. The site's setting takes
-// precedence over the job's lease.
+// workerLease returns how long workers on this pilot continue without the job's managing node. The site's
+// setting takes precedence over the job's lease.
 func (js *jobs) workerLease(lease time.Duration) time.Duration {
 	return cmp.Or(js.overlay.Config.Alone, lease)
 }
 
-// renew handles a primary's heartbeat. The reply shows which claims of the job this pilot no longer has.
+// renew handles a heartbeat from a job's managing node. The reply shows which of its offers of slots to
+// the job this pilot no longer has.
 func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 	if js.ignores(m.Job, from) {
 		return
@@ -201,7 +203,7 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 	js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindRenew, Seq: m.Seq, Before: before})
 }
 
-// closeJob ends the workers of a job that is over, and gives up the claims for it.
+// closeJob ends the workers of a job that is over, and releases the slots offered to it.
 func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
 	js.endManagerRole(id)
 	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate.ForSite() {
@@ -253,7 +255,7 @@ func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
 	n.settle(now)
 }
 
-// clip makes an arbitrary string from the shell fit in a message.
+// clip shortens an arbitrary error text so that it fits in a message.
 func clip(s string) string { return wire.Clip(s, wire.MaxReason) }
 
 // clipAll makes a list of warnings fit in a message. It drops the last ones, because the first matter
@@ -272,7 +274,8 @@ func clipAll(list []string) []string {
 	return out
 }
 
-// tickHosted runs the timers of the tables, claims and hosted jobs.
+// tickHosted runs the timers of the tables of free slots, the offers of slots, and the jobs for which this
+// node runs workers.
 func (js *jobs) tickHosted(now time.Duration) {
 	js.slots.tickTables(now)
 	for _, ad := range js.overlay.Board.Expire(now) {

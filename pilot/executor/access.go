@@ -20,10 +20,10 @@ import (
 type gate struct {
 	alive  context.Context // ends when the worker has exited, or has failed to start
 	close  context.CancelFunc
-	opened chan struct{} // closed when launch is set
-	launch *launch       // the launch of the running worker; read-only
+	opened chan struct{} // closed when the field launch is set
+	launch *launch       // how the running worker was started; read-only
 
-	meetings chan meeting // requests of worker 0, which arrive before the start; see meetWorkers
+	meetings chan meeting // connections on which worker 0 assigns this worker its directory and devices before it starts; see meetWorkers
 }
 
 func newGate(ctx context.Context) gate {

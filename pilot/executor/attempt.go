@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// An attempt is one start of a worker. It lives from the core's Start until its Discard, and so
-// outlives the worker's launch and process.
+// An attempt is one start of a worker. It lives from a [core.Start] effect until the matching
+// [core.Discard], and so outlives the worker's process.
 type attempt struct {
 	x          *Executor
 	start      core.Start
@@ -31,7 +31,7 @@ type attempt struct {
 	killer killer
 	gate   gate
 
-	// These remain after the worker has exited.
+	// The following fields remain valid after the worker has exited.
 	workDir   *process.WorkDir
 	outputs   []*output // stdout and stderr
 	results   *resultSet
@@ -55,7 +55,8 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 	return t, starting
 }
 
-// newLaunch returns the launch of the attempt's worker, before any stage has run.
+// newLaunch returns the initial description of the worker's process, which the pipeline's stages then
+// complete.
 func (t *attempt) newLaunch() *launch {
 	key := t.start.Key
 	l := &launch{
@@ -91,8 +92,8 @@ func (t *attempt) run(ctx context.Context) {
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
 
-// execute prepares the worker's launch, runs it, and undoes the preparation. An error means that
-// the worker could not start, or that a sweep's worker cannot run further tasks.
+// execute prepares the worker's process, runs it, and undoes the preparation. An error means that the
+// worker could not start, or that a sweep's worker cannot run further tasks.
 func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
 	l := t.newLaunch()
 	undo, err := t.x.pipeline.prepare(ctx, l)
@@ -132,7 +133,7 @@ func (t *attempt) started(l *launch, pid int) {
 // the worker has changed are collected for its next attempt.
 func (t *attempt) kill(grace time.Duration, save bool) {
 	hadProcess := t.killer.kill(grace, save)
-	if !hadProcess || t.tasks != nil { // a sweep's worker must not start another task
+	if !hadProcess || t.tasks != nil { // also cancel the context of a sweep's worker, so that it starts no further task
 		t.killer.cancelStart()
 	}
 }
@@ -170,9 +171,9 @@ type killer struct {
 	cancelStart context.CancelFunc
 
 	mu      sync.Mutex
-	process *process.Process // the most recently started one, or nil
+	process *process.Process // the most recently started process, or nil
 	killed  bool
-	save    bool // the next attempt needs all files that this one has changed
+	save    bool // collect all files that the worker has changed, for its next attempt
 }
 
 // track records a process that has started, and kills it if the worker has been killed meanwhile.

@@ -22,9 +22,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// bundles holds the results of a sweep's tasks until the launcher has stored them. The results of
-// tasks that end at about the same time form one bundle, which is one [resultSet]. The directory of
-// a bundle has the packed outputs, and a directory for each task that has files.
+// bundles holds the results of a sweep's tasks until the launcher has stored them. The results of tasks
+// that end at about the same time form one bundle, which is one [resultSet]. The directory of a bundle has
+// one file with the tasks' short stdout and stderr, and a directory for each task that has files.
 type bundles struct {
 	x   *Executor
 	job wire.JobID
@@ -36,9 +36,9 @@ type bundles struct {
 	err           error          // error from creating dir
 	created       bool           // creation of dir has been attempted
 	first         time.Time      // when the first task ended
-	current       *bundle        // the open bundle, or nil
+	current       *bundle        // the bundle to which new results are added, or nil
 	last          uint64         // number of the newest bundle
-	closed        []*bundle      // closed bundles not yet reported to the core, in order
+	closed        []*bundle      // completed bundles not yet reported to the node's state machine, in order
 	reporting     bool           // a goroutine is running reportClosed
 	reported      []*bundle      // reported bundles that the launcher has not stored yet
 	hub           *core.Handover // the hub that receives the reported bundles, or nil
@@ -53,9 +53,9 @@ type bundle struct {
 	set             *resultSet
 	dir             string
 	created         bool        // dir exists
-	root            *os.Root    // dir, open while the set is offered
+	root            *os.Root    // the open directory dir; open while its files can be downloaded
 	times           []time.Time // end time of each task
-	packed          []byte      // short outputs of the tasks
+	packed          []byte      // short stdout and stderr of the tasks, in the format of [sweep.Output]
 	closeTimer      *time.Timer
 	handoverStarted bool // the handover to the hub has begun
 }
@@ -64,7 +64,8 @@ func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
 	return &bundles{x: x, job: job, ctx: ctx, dir: x.Dir.Own("tasks-" + job.Short()), log: x.Log.With("job", job.Short())}
 }
 
-// ready creates the directory on the first call, and returns the error from that.
+// ready creates the directory for the bundles on the first call. Every call returns the error from
+// creating it.
 func (s *bundles) ready() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,8 +165,8 @@ func (b *bundle) take(dir string, index uint32) error {
 	return syscall.Rename(dir, filepath.Join(b.dir, strconv.FormatUint(uint64(index), 10)))
 }
 
-// idle closes the open bundle. It is called when a worker has no task, so no more results will follow
-// soon.
+// idle completes the current bundle of task results. It is called when a worker has no task, so no more
+// results will follow soon.
 func (s *bundles) idle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,7 +214,7 @@ func (s *bundles) reportClosed() {
 		s.offer(b)
 		b.Clip()
 		s.mu.Lock()
-		s.reported = append(s.reported, b) // from now on it may be handed over
+		s.reported = append(s.reported, b) // from now on the bundle may be transferred to the hub
 		s.mu.Unlock()
 		if s.ctx.Err() != nil {
 			s.removeThrough(b.Seq) // the job was dropped meanwhile
@@ -284,7 +285,7 @@ func (b *bundle) noteMissing(found *staging.Collected) {
 			end.Warnings = append(end.Warnings, unsentWarning(s))
 		}
 	}
-	if unlisted > 0 { // the list was cut off, so any task may be incomplete
+	if unlisted > 0 { // the list of skipped files was truncated, so any task may lack files
 		for _, end := range ends {
 			end.Missing = max(end.Missing, 1)
 		}
@@ -302,11 +303,11 @@ func (s *bundles) find(seq uint64) *resultSet {
 	return s.reported[i].set
 }
 
-// maxHandovers is the number of bundles that are sent to the hub concurrently. Time is short during a
-// handover, and there may be thousands of bundles after a night without the launcher.
+// maxHandovers is the number of result bundles that are sent to the hub concurrently. A pilot that is
+// leaving has little time, and there may be thousands of bundles after the launcher was offline overnight.
 const maxHandovers = 8
 
-// handOver gives a hub the bundles that the launcher has not stored yet, and all later ones.
+// handOver transfers to a hub the result bundles that the launcher has not stored yet, and all later ones.
 func (s *bundles) handOver(h core.Handover) {
 	s.mu.Lock()
 	s.hub = &h
@@ -314,7 +315,8 @@ func (s *bundles) handOver(h core.Handover) {
 	s.startHandovers()
 }
 
-// startHandovers starts goroutines that hand over bundles, if a handover has been requested.
+// startHandovers starts goroutines that transfer result bundles to the hub, if [bundles.handOver] has been
+// called.
 func (s *bundles) startHandovers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -328,7 +330,7 @@ func (s *bundles) startHandovers() {
 
 func (b *bundle) awaitsHandover() bool { return !b.handoverStarted }
 
-// handOverPending hands over bundles one at a time until none is left.
+// handOverPending transfers result bundles to the hub one at a time until none is left.
 func (s *bundles) handOverPending() {
 	for {
 		s.mu.Lock()

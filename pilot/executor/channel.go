@@ -12,7 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// channels counts the open channels between workers and the launcher.
+// channels counts the open channels. A channel is a two-way byte stream between a worker's program and the
+// launcher.
 type channels struct {
 	mu   sync.Mutex
 	open int

@@ -24,7 +24,7 @@ const terminalVariable = "GAT_TERMINAL"
 type Environment struct {
 	shells       loginenv.Shells
 	stop         context.CancelFunc
-	ready        chan struct{} // closed when the fields below are set
+	ready        chan struct{} // closed when env and the other results are set
 	env          []string
 	fromTerminal bool     // env comes from the user's terminal
 	desktop      bool     // env comes from a terminal on this machine
@@ -64,7 +64,8 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		}
 		s.env = env
 		if hasTerminal {
-			// The shells between the terminal and the pilot drop functions such as module.
+			// Add the shell functions of the login environment, such as module, because the shells between
+			// the terminal and the pilot drop them.
 			s.env = append(slices.Clone(base), slices.DeleteFunc(env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
 		}
 	}
@@ -89,7 +90,7 @@ func (s *Environment) End() {
 	s.shells.Wait()
 }
 
-// get waits for the environment.
+// get returns the workers' base environment, and waits until it has been determined.
 func (s *Environment) get(ctx context.Context) ([]string, error) {
 	select {
 	case <-s.ready:
@@ -132,8 +133,8 @@ func valueOf(env []string, name string) (value string) {
 }
 
 // environ returns this process's environment without the variables that are meant only for this process:
-// those of the scheduler's job, and those of a parallel launcher such as mpirun. A worker that inherited
-// the latter would contact that launcher in place of the pilot.
+// those of the scheduler's job, and those of a process manager such as mpirun. A worker that inherited the
+// latter would contact the process manager in place of the pilot.
 func environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		return slices.ContainsFunc([]string{"GAT_", "PMI_", "PMI2_", "PMIX_", "OMPI_COMM_WORLD_", "MPI_LOCALRANKID=", "PALS_"}, func(own string) bool {

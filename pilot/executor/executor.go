@@ -36,7 +36,7 @@ type Config struct {
 	Networks    *network.Node
 	Dir         *sessiondir.Dir
 	Program     string // a path by which this process can execute its own binary
-	Name        string // argv[0] for those processes
+	Name        string // argv[0] for the processes that are started from Program
 	Offer       wire.Offer
 	GPUs        []process.GPU
 	Environment *Environment
@@ -47,8 +47,8 @@ type Config struct {
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
 	Log         *slog.Logger
 
-	// Job scripts see these in their variables. Queue and Account are those of the pilot's own
-	// batch job, if it has one.
+	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
+	// those of the pilot's own batch job, if it has one.
 	Site, Queue, Account string
 }
 
@@ -60,7 +60,7 @@ type Executor struct {
 	supervisor *process.Supervisor
 	running    sync.WaitGroup // goroutines that Close waits for
 
-	// Resources that the stages of all attempts share.
+	// Resources that all workers share.
 	slotMemory   int64 // bytes per slot
 	gpus         *gpuAllocator
 	temps        tempDirs
@@ -71,17 +71,17 @@ type Executor struct {
 	reversePorts access.ReversePorts
 	submitPaths  submitPaths
 	channels     channels
-	shellSlots   chan int               // the free slots for shells
-	programFile  func() (string, error) // copyProgram, called once
+	shellSlots   chan int               // the numbers of the free slots for "zorilla shell" sessions
+	programFile  func() (string, error) // returns the path of a copy of the pilot's binary; calls copyProgram once
 	parked       *sessiondir.Results
 
 	attempts   map[wire.Key]*attempt
 	tasks      map[wire.JobID]*tasks
 	siteInputs map[wire.JobID][]*siteInput
 
-	// Tests replace these.
+	// Tests replace the following functions.
 	diskFree   func(path string) (int64, error)
-	tasksEnded func(wire.JobID, wire.Bundle) // reports a bundle to the core
+	tasksEnded func(wire.JobID, wire.Bundle) // reports a bundle of task results to the node's state machine
 
 	cleaned  chan struct{} // nil until the cleanup starts; closed when it is done
 	cleanErr error         // error for files that the cleanup could not remove
@@ -287,7 +287,7 @@ func (x *Executor) clean() error {
 		x.Log.Warn("timed out waiting for workers to exit")
 	}
 	x.installs.close()
-	x.Environment.End() // before the supervisor kills the login shells as strays
+	x.Environment.End() // end the login shells before the supervisor kills them as leftover processes
 	err := errors.Join(x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
 	if err != nil {
 		x.Log.Warn("cannot remove all files and processes of workers", "error", err)

@@ -34,9 +34,9 @@ type jobFiles struct {
 	fetching        sync.WaitGroup
 	previousRemoved <-chan struct{} // closed when the job's earlier files are removed; nil if there were none
 	dropped         bool
-	cacheInputs     sync.Once             // caches only the first set, the inputs; later sets are of no use to other runs
+	cacheInputs     sync.Once             // ensures that only the job's first file set, its inputs, is cached; later sets are of no use to other runs
 	holders         []wire.NodeID         // nodes that have the files, according to the first fetch
-	sets            map[staging.Name]bool // sets that have been fetched
+	sets            map[staging.Name]bool // file sets that have been fetched
 }
 
 // expect registers a fetch and returns a function that performs it. The function fails if the job has been
@@ -45,7 +45,7 @@ func (s *fileSets) expect(ctx context.Context, f core.Fetch) (fetch func() error
 	return s.expectOver(ctx, f, s.open)
 }
 
-// An opener opens a fetch stream.
+// An opener opens a stream for downloading files from the node holder.
 type opener = func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
 
 // expectOver is like expect, but opens its streams with open.
@@ -113,7 +113,7 @@ func (s *fileSets) holders(job wire.JobID) []wire.NodeID {
 	return nil
 }
 
-// has reports whether a set was fetched for a job.
+// has reports whether a file set was fetched for a job.
 func (s *fileSets) has(job wire.JobID, set staging.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -37,8 +37,8 @@ type gpuAllocator struct {
 	all []process.GPU
 
 	mu   sync.Mutex
-	used []bool // reserved by a worker; indexed like all
-	busy []bool // in use according to SetBusyGPUs; nil means none
+	used []bool // whether each GPU is reserved by a worker; same indexes as the field all
+	busy []bool // whether each GPU is in use according to SetBusyGPUs; nil means none
 }
 
 func newGPUAllocator(all []process.GPU) *gpuAllocator {

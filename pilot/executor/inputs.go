@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// makeWorkDir creates the worker's directory. The directory holds the results, so the attempt
-// removes it when they are discarded, and the stage has no undo.
+// makeWorkDir creates the worker's directory. It returns no undo function, because the directory holds the
+// results and is removed only when they are discarded.
 func makeWorkDir(_ context.Context, l *launch) (func(), error) {
 	dir, err := l.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)
 	if err != nil {

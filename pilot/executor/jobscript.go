@@ -41,11 +41,12 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	l.spec.Argv = slices.Insert(l.spec.Argv, 0, starter)
 	l.spec.Env = append(l.spec.Env, variable)
 	l.script = job
-	if l.kind == kindWorker { // a sweep checks these after each task
+	if l.kind == kindWorker { // a sweep checks for refused commands and requeue requests after each task instead
 		l.onExit(func(o *outcome) {
 			o.Warnings = append(o.Warnings, job.Refusals()...)
 			if job.Requeued() && o.Exit.Reason == wire.ExitProgram {
-				// The next attempt gets the files of this one, as after a drain.
+				// Report the exit as if the pilot had stopped the worker, so that the next attempt gets
+				// this attempt's files.
 				o.Exit = wire.Exit{Reason: wire.ExitDrained, Why: wire.Reason{Code: wire.ReasonScriptRequeued}}
 				o.Requeued = true
 			}
@@ -86,7 +87,7 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
 func (l *launch) pilotProgram() (string, error) {
 	switch {
-	case l.program.Once != nil || l.submitted() != nil: // the worker may get a mount namespace
+	case l.program.Once != nil || l.submitted() != nil: // use a copy of the binary, because the worker may get a mount namespace
 		return l.x.programFile()
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil

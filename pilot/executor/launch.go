@@ -22,19 +22,20 @@ type launch struct {
 	kind    launchKind
 	x       *Executor
 	attempt *attempt
-	program *wire.Program // shared with other workers, so a stage may replace but not change it
-	task    task          // set for kindTask
+	program *wire.Program // shared with other workers, so a stage may replace the pointer but must not modify the Program
+	task    task          // the sweep task to run; set only for kindTask
 
-	// The process.
+	// The following fields describe the process to start.
 	spec      process.Spec
 	entry     enter.Spec
 	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
-	exitHooks []func(*outcome)                           // see onExit
+	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
 
-	// The results of stages. Each is zero if the job does not use the feature.
+	// The following fields are the results of pipeline stages. Each is zero if the job does not use the
+	// feature.
 	gpus     []int // indexes into Config.GPUs
 	dir      *process.WorkDir
-	root     string // the job's directory, by the path that commands use for it
+	root     string // path of the job's directory as the worker's commands see it
 	packages *install.Place
 	baseline *staging.Baseline
 	follower *replica.Follower
@@ -81,7 +82,7 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 		spec.Program = ""
 	}
 	if l.openStdin != nil {
-		opened := spec // only launches with an input pay for the allocation
+		opened := spec // a separate copy, so that spec escapes to the heap only for processes with standard input
 		if err := l.openStdin(ctx, &opened); err != nil {
 			return nil, err
 		}
@@ -96,7 +97,7 @@ func (l *launch) startDir() string {
 	return filepath.Join(l.dir.Path(), filepath.FromSlash(l.spec.Dir))
 }
 
-// submitted returns nil unless the job was submitted with zorilla's sbatch.
+// submitted returns the details of a job that was submitted with zorilla's sbatch, and nil for other jobs.
 func (l *launch) submitted() *wire.Submitted {
 	if s := l.program.Script; s != nil {
 		return s.Submitted
@@ -104,8 +105,8 @@ func (l *launch) submitted() *wire.Submitted {
 	return nil
 }
 
-// An unfitError is a failure of a stage that would recur for every worker of the job on this pilot,
-// or on this site.
+// An unfitError is a failure to prepare a worker that would recur for every worker of the job on this
+// pilot, or on this site.
 type unfitError struct {
 	error
 	where wire.Unfit

@@ -8,8 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// restoreAndFollowFiles restores the saved files and the checkpoint of a worker's previous attempt.
-// It then starts to send the worker's live files and checkpoints.
+// restoreAndFollowFiles restores the saved files and the checkpoint of a worker's previous attempt. It
+// then starts to send the worker's checkpoints and live files, which are output files that are copied
+// while the worker runs.
 func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
 	start := l.attempt.start
 	if err := l.newFollower(start.Key.Rank, start.Key.Attempt); err != nil {
@@ -23,7 +24,8 @@ func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
 	return l.follower.Close, l.follower.Start(ctx)
 }
 
-// followTaskFiles restores a task's checkpoint, and starts to send its live files and checkpoints.
+// followTaskFiles restores a task's checkpoint. It then starts to send the task's checkpoints and live
+// files, which are output files that are copied while the task runs.
 func followTaskFiles(ctx context.Context, l *launch) (func(), error) {
 	if err := l.newFollower(l.task.index, l.task.attempt); err != nil {
 		return nil, stagingFailure(err)
@@ -37,11 +39,12 @@ func followTaskFiles(ctx context.Context, l *launch) (func(), error) {
 	return l.follower.Close, nil
 }
 
-// maxFollowedTasks bounds the estimate of how many tasks send files at a time. The size of a sweep
-// is only an upper limit for its workers.
+// maxFollowedTasks bounds the estimate of how many running tasks send checkpoints or output files at a
+// time. A sweep's worker count is only an upper limit, and may be far too high.
 const maxFollowedTasks = 1000
 
-// newFollower sets l.follower for a worker or task, if the job has live files or checkpoints.
+// newFollower sets l.follower, which sends files while a worker or task runs, if the job has checkpoints
+// or other such files.
 func (l *launch) newFollower(rank, attempt uint32) (err error) {
 	t, p := l.attempt, l.program
 	if len(p.Live)+len(p.Checkpoint) == 0 {
@@ -51,7 +54,8 @@ func (l *launch) newFollower(rank, attempt uint32) (err error) {
 	if l.kind == kindTask {
 		workers = min(workers, maxFollowedTasks)
 	}
-	// After a takeover, the program of the first launcher does not know of the newer checkpoints.
+	// If another launcher has taken over, always look for a checkpoint: the program description from the
+	// first launcher does not list the newer ones.
 	takenOver := t.primary().Launcher != t.firstLauncher()
 	l.follower, err = l.x.Replicas.Follow(replica.Program{
 		Job:        t.start.Key.Job,
@@ -73,8 +77,8 @@ func (l *launch) newFollower(rank, attempt uint32) (err error) {
 	return err
 }
 
-// firstLauncher returns the launcher that created the attempt's program. If a manager has granted
-// the attempt, it returns that manager.
+// firstLauncher returns the launcher that created the attempt's program description. If the worker was
+// assigned by a node that stands in for the launcher, it returns that node.
 func (t *attempt) firstLauncher() wire.NodeID {
 	if holders := t.start.Program.Holders; t.tasks != nil && len(holders) > 0 {
 		return holders[len(holders)-1]

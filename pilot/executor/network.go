@@ -19,12 +19,13 @@ import (
 // peers describes the other workers of a job whose workers communicate with each other.
 type peers struct {
 	roster    *roster.Roster
-	table     *roster.Table // the roster when the worker started
+	table     *roster.Table // the locations of the job's workers when this worker started
 	hostsFile string        // the file that $ZORILLA_HOSTS names
 }
 
-// awaitRoster waits until the job's roster lists this attempt, and briefly for the other workers.
-// The job's lease bounds the wait. The stage then maintains the file with the workers' addresses.
+// awaitRoster waits until the job's table of worker locations (its roster) lists this attempt, and briefly
+// for the other workers' addresses. The job's lease bounds the wait. It then keeps the file with the
+// workers' addresses up to date.
 func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 	if l.program.Network == "" {
 		return nil, nil
@@ -43,8 +44,8 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 	return l.attempt.maintainHostsFile(job, l.peers.hostsFile, table.Hosts())
 }
 
-// maintainHostsFile writes text to a file, and rewrites the file whenever the roster changes.
-// Stop removes the file.
+// maintainHostsFile writes text to a file, and rewrites the file whenever the workers' addresses change.
+// Calling stop removes the file.
 func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte) (stop func(), err error) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		return nil, fmt.Errorf("write the hosts file: %w", err)
@@ -132,8 +133,8 @@ func openReversePorts(_ context.Context, l *launch) (func(), error) {
 // torchPort is PyTorch's default port. It is always free in a job's private network.
 const torchPort = "29500"
 
-// torchVariables returns defaults for the variables with which torch.distributed, torchrun and
-// similar programs find the other workers. Env holds the user's settings.
+// torchVariables returns defaults for the variables with which torch.distributed, torchrun and similar
+// programs find the other workers. The parameter env holds the user's settings.
 func (l *launch) torchVariables(env []string) []string {
 	if l.peers == nil || l.program.Once != nil {
 		return nil
@@ -154,7 +155,8 @@ func (l *launch) torchVariables(env []string) []string {
 		if free := table.Member(0).Port; free != 0 {
 			port = strconv.Itoa(int(free))
 		}
-		// Gloo would use the address of the host's name, which is often a loopback address.
+		// Name the interface, because PyTorch's Gloo backend would otherwise use the address of the host's
+		// name, which is often a loopback address.
 		if name := interfaceOf(table.Address(int(start.Key.Rank))); name != "" {
 			list = append(list, "GLOO_SOCKET_IFNAME="+name)
 		}

@@ -29,8 +29,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// once is a worker's part in a job whose command runs only in worker 0; see package mpi. The
-// process of every other worker is a command server.
+// once is a worker's state in a job whose command runs only in worker 0; see package mpi. The process of
+// every other worker is a command server, which starts processes on request of worker 0.
 type once struct {
 	l        *launch
 	dir      string      // holds the socket and mpirun's files
@@ -39,18 +39,19 @@ type once struct {
 	undo     undoList
 }
 
-// A meeting is a connection on which worker 0 sends another worker its directory, memory and GPUs in the
-// job.
+// A meeting is a connection on which worker 0 sends another worker the directory, memory and GPUs that it
+// must use.
 type meeting struct {
 	conn net.Conn
 	done chan struct{} // closed when conn is no longer used
 }
 
 const (
-	// meetingFailureDelay is how long a worker waits after another one has made the meeting fail.
-	// That worker then reports the real cause first.
+	// meetingFailureDelay is how long a worker waits before it reports that the startup exchange with
+	// worker 0 failed because of another worker. That other worker then reports the real cause first.
 	meetingFailureDelay = 10 * time.Second
-	// releaseGrace is the kill grace for processes that still run when the command has exited.
+	// releaseGrace is the time between the termination and kill signals for processes that still run when
+	// worker 0's command has exited.
 	releaseGrace = 5 * time.Second
 )
 
@@ -84,7 +85,7 @@ func (o *once) meet(ctx context.Context) error {
 		return err
 	}
 	peers.table = table
-	o.undo = append(o.undo, func() { _ = disk.Remove(o.dir) }) // the executor's Close tries again
+	o.undo = append(o.undo, func() { _ = disk.Remove(o.dir) }) // ignore the error: the executor's Close tries again
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return err
 	}
@@ -106,8 +107,8 @@ func (o *once) meet(ctx context.Context) error {
 	return o.attend(ctx, offer)
 }
 
-// lead runs the meeting in worker 0. It then creates the command's host files, and the agent with which
-// the command starts processes in other workers.
+// lead runs worker 0's side of the startup exchange with the other workers. It then creates the command's
+// host files, and the helper with which the command starts processes in other workers.
 func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	l := o.l
 	program, err := l.x.programFile()
@@ -124,7 +125,7 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	if err != nil {
 		return err
 	}
-	for i, kv := range fixed { // --env overrides them
+	for i, kv := range fixed { // the user's --env settings override the variables in fixed
 		name, value, _ := strings.Cut(kv, "=")
 		fixed[i] = name + "=" + cmp.Or(valueOf(l.program.Env, name), value)
 	}
@@ -144,8 +145,8 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 
 func (o *once) socket() string { return filepath.Join(o.dir, mpi.SocketName) }
 
-// dialMeeting asks a worker to meet, and retries while that worker's files are being prepared. If the
-// worker is lost, the job ends the wait.
+// dialMeeting connects to a worker for the startup exchange, and retries while that worker's files are
+// being prepared. If the worker is lost, the job ends the wait.
 func (o *once) dialMeeting(ctx context.Context, rank int) (net.Conn, error) {
 	lastReply := time.Now()
 	retry := backoff.Policy{First: 10 * time.Millisecond, Max: time.Second}
@@ -185,7 +186,8 @@ func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn,
 	return c, access.Ask(ctx, c, access.Request{Op: op, Worker: key})
 }
 
-// relayAgent connects mpirun's agent to the command server of a worker, until that worker is lost.
+// relayAgent connects the helper that mpirun uses in place of ssh to the command server of a worker, until
+// that worker is lost.
 func (o *once) relayAgent(c net.Conn) {
 	t, job := o.l.attempt, o.l.peers.roster
 	r, err := access.Read(c)
@@ -231,7 +233,8 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 	}
 }
 
-// attend waits for the meeting with worker 0, and makes this worker's process a command server.
+// attend waits for the startup exchange with worker 0, and makes this worker's process a server that runs
+// commands for worker 0.
 func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 	l := o.l
 	if l.network != nil {
@@ -259,7 +262,7 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 	})
 }
 
-// firstSite returns the site of worker 0, and whether it is this pilot's.
+// firstSite returns the site of worker 0, and whether this pilot is at the same site.
 func (o *once) firstSite() (name string, here bool) {
 	l := o.l
 	name = l.peers.table.Member(0).Site
@@ -277,7 +280,7 @@ func (o *once) mpiMismatch(own, first string) error {
 	return unfitError{err, wire.UnfitSite}
 }
 
-// applyPlace gives the launch the directory, memory and GPUs that the meeting has assigned to it.
+// applyPlace sets the process's directory, memory and GPUs to those that worker 0 has assigned.
 func (o *once) applyPlace(place mpi.Place) {
 	l := o.l
 	p := l.program
@@ -292,7 +295,7 @@ func (o *once) applyPlace(place mpi.Place) {
 			env = append(env, name+"="+strings.Join(place.GPUs, ","))
 		}
 	}
-	if place.Beside { // in /dev/shm the ranks of two daemons would use the same files
+	if place.Beside { // use a private directory, because in /dev/shm the ranks of two Open MPI daemons would use the same files
 		env = append(env, "OMPI_MCA_btl_vader_backing_directory="+o.dir)
 	}
 	if p.Once.Threads > 0 && valueOf(p.Env, "OMP_NUM_THREADS") == "" {
@@ -322,7 +325,8 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	}
 	noNamespace := enter.CheckBinds(ctx, root)
 	if noNamespace == nil {
-		// A submitted job has a bind of the worker's own directory at this path.
+		// Replace the bind mount of the worker's own directory that a job from zorilla's sbatch has at
+		// this path.
 		others := slices.DeleteFunc(l.entry.Binds, func(b mountns.Bind) bool { return b.Path == root.Path })
 		l.entry.Binds = append(others, root)
 		return nil
@@ -335,8 +339,8 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	return fmt.Errorf("%w, and %w", noNamespace, err)
 }
 
-// exited translates the exit of the worker's process. After a success, worker 0 releases the
-// others itself, so that their slots become free even while the launcher is offline.
+// exited adjusts the outcome of the worker's process. After a success, worker 0 stops the other workers
+// itself, so that their slots become free even while the launcher is offline.
 func (o *once) exited(result *outcome) {
 	t := o.l.attempt
 	result.Warnings = append(result.Warnings, o.warnings...)
@@ -363,5 +367,5 @@ func (o *once) releaseOthers() {
 			return c.Close()
 		})
 	}
-	_ = group.Wait() // the primary stops the other workers too
+	_ = group.Wait() // ignore errors: the job's managing node also stops the other workers
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
-// These limit how long another process may hold the empty pipe of an exited worker open. Such a process
-// either could not be killed, or received the pipe without being a descendant of the worker.
+// holdProbe and maxHoldProbes limit how long another process may hold the empty output pipe of an exited
+// worker open. Such a process either could not be killed, or received the pipe without being a descendant
+// of the worker.
 const (
 	holdProbe     = time.Second
-	maxHoldProbes = 5 // consecutive probes
+	maxHoldProbes = 5 // number of consecutive checks that find the pipe empty before it is closed
 )
 
 // An output streams one file descriptor of a worker to the launcher.
@@ -23,7 +24,7 @@ type output struct {
 	fd    uint8
 	pipe  *os.File
 	spool *spool.Spool
-	done  chan struct{} // closed when the spool has stopped
+	done  chan struct{} // closed when sending the output has ended
 }
 
 // streamOutput starts to send the worker's stdout or stderr to the launcher.
@@ -61,7 +62,7 @@ func (o *output) drain(ctx context.Context, every time.Duration) bool {
 			return true
 		case <-probe.C:
 			switch {
-			case held == maxHoldProbes: // the pipe is closed, but the spool may still be waiting for memory
+			case held == maxHoldProbes: // the pipe is already closed, but its reader may still be waiting for buffer memory
 			case !isDrained(o.pipe):
 				held = 0
 			default:

@@ -28,7 +28,8 @@ type installs struct {
 	store   *install.Store
 	timeout time.Duration // timeout for one installation
 	minFree int64         // bytes that an installation must leave free on the disk
-	// request requests a file set from the job's primary. Outside tests it is (*attempt).askForPackages.
+	// request asks the job's managing node for the file set with the packages. Outside tests it is
+	// (*attempt).askForPackages.
 	request func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
 
 	mu   sync.Mutex
@@ -40,7 +41,7 @@ type installation struct {
 	lock    chan struct{} // semaphore, held by the attempt that installs
 	place   *install.Place
 	err     error       // why the packages cannot be installed on this host
-	primary wire.NodeID // the primary when err occurred; another primary may have the packages
+	primary wire.NodeID // the job's managing node when err occurred; another managing node may have the packages
 }
 
 func (s *installs) of(job wire.JobID) *installation {
@@ -165,7 +166,7 @@ func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Pla
 	}
 }
 
-// installSet downloads the launcher's artifacts for this host and installs them.
+// installSet downloads the package files that the launcher provides for this host, and installs them.
 func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
 	set, err := t.x.installs.request(t, ctx, want)
 	if err != nil {
@@ -207,13 +208,13 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	})
 }
 
-// askForPackages asks the job's primary for the packages of this host's platform.
+// askForPackages asks the job's managing node for the packages of this host's platform.
 func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 	return t.askForSet(ctx, wire.StreamPackages, want)
 }
 
-// askForSet requests a file set from the job's primary. While the primary builds the set, it sends replies
-// with Wait set.
+// askForSet requests a file set from the job's managing node. While that node builds the set, it sends
+// replies with Wait set.
 func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
 	s, err := transport.Send(ctx, t.x.Agent, t.primary().Primary, kind, request)
@@ -244,8 +245,8 @@ const installDiskCheckInterval = time.Second
 // errDiskFull stops an installation that would leave too little free disk space.
 var errDiskFull = errors.New("the disk is almost full")
 
-// runStep runs one command of a recipe in the attempt's slot. If the command fails, the error includes the
-// end of its output.
+// runStep runs one command of a package installation in the worker's slot. If the command fails, the error
+// includes the end of its output.
 func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) error {
 	p, err := t.x.supervisor.Start(ctx, spec)
 	if err != nil {

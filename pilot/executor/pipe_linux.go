@@ -13,7 +13,7 @@ func isDrained(pipe *os.File) bool {
 		return false
 	}
 	n := -1
-	err = raw.Control(func(fd uintptr) { // not Fd, which makes reads uninterruptible
+	err = raw.Control(func(fd uintptr) { // avoid pipe.Fd, which makes reads uninterruptible
 		if unread, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ); err == nil {
 			n = unread
 		}

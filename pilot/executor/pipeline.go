@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// newPipeline returns the stages that prepare a launch, in the order in which they run.
+// newPipeline returns the stages that prepare the start of a process, in the order in which they run.
 func newPipeline() pipeline {
 	const (
 		worker = kindWorker
@@ -44,16 +44,17 @@ func newPipeline() pipeline {
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},
 
-		// The exit hooks of these four stages change a worker's result, in this order.
+		// The following four stages register functions that change a worker's result when it exits. The
+		// functions run in this order.
 		{worker | sweep, watchMemory},
 		{worker, detectPreemption},
 		{worker | sweep, installJobScript},
-		{worker, meetWorkers}, // may replace the command by a command server
+		{worker, meetWorkers}, // may replace the command by a server that runs commands for worker 0
 
 		{shell, runCommandServer},
-		{sweep, openTaskSlot}, // records what all tasks have in common
+		{sweep, openTaskSlot}, // prepares the state that all tasks of the worker share
 
-		// These run for every task, so they must be cheap.
+		// The following stages run for every task, so they must be cheap.
 		{task, captureTaskOutput},
 		{task, addTaskInputs},
 		{task, followTaskFiles},
@@ -61,19 +62,19 @@ func newPipeline() pipeline {
 	}
 }
 
-// A launchKind is a set of the kinds of launches.
+// A launchKind is a bit set of the kinds of processes that the pipeline prepares.
 type launchKind uint8
 
 const (
 	kindWorker launchKind = 1 << iota // a worker that runs the job's program once
 	kindSweep                         // a worker of a sweep; it starts no process itself
 	kindTask                          // one task; it begins as a copy of its sweep worker's launch
-	kindShell                         // a command server beside a running worker of either kind
+	kindShell                         // the server for "zorilla shell", which runs beside a running worker
 )
 
-// A stage prepares one aspect of a launch.
+// A stage prepares one aspect of a process that is about to start, such as its files or environment.
 type stage struct {
-	kinds launchKind // the launches to which the stage applies
+	kinds launchKind // the kinds of processes to which the stage applies
 
 	// prepare changes the launch, and returns a function that releases what it has acquired, or
 	// nil. That function is called even if prepare also returns an error. Ctx ends when the launch

@@ -34,7 +34,8 @@ func (n *Preemption) Record(reason wire.Reason) {
 	})
 }
 
-// detectPreemption reports an exit that the scheduler has caused as a drain, not as a failure of the program.
+// detectPreemption reports an exit that the scheduler has caused as [wire.ExitDrained], not as a failure
+// of the program.
 func detectPreemption(_ context.Context, l *launch) (func(), error) {
 	if preemption := l.x.Preemption; preemption != nil {
 		l.onExit(func(o *outcome) { o.Exit = preemption.classify(l.attempt.ctx, o.Exit, o.ended, o.ran) })

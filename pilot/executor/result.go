@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// collect finds the worker's result files and offers them to the primary. If all is set, it takes
+// collect finds the worker's result files and makes them available for download. If all is set, it takes
 // every changed file, for the next attempt, or none if any of them cannot be read.
 func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	if t.ctx.Err() != nil {
@@ -27,8 +27,8 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	}
 	if all && err == nil {
 		globs = nil
-		// This may remove an input that was partly overwritten. The input is not listed as removed,
-		// so the next attempt gets the original.
+		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
+		// input. The input is not listed as removed, so the next attempt gets the original.
 		var removed bool
 		removed, err = l.follower.Complete(t.ctx)
 		if removed {

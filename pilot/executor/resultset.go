@@ -25,7 +25,8 @@ type resultSet struct {
 	ctx    context.Context // ends when the set is withdrawn
 	cancel context.CancelFunc
 
-	// These are set before the core learns of the set, and do not change afterwards.
+	// The following fields are set before the results are reported to the node's state machine, and do not
+	// change afterwards.
 	dir   sessiondir.Movable // contains the files; nil if there is no directory
 	files *staging.Collected // nil if there are no files
 }
@@ -43,7 +44,7 @@ func (r *resultSet) offer(files *staging.Collected) staging.Name {
 	return files.Set.Name()
 }
 
-// withdraw ends the offer and any handover. The caller removes the files.
+// withdraw stops serving the result files and cancels any transfer to a hub. The caller removes the files.
 func (r *resultSet) withdraw() {
 	r.cancel()
 	if r.files != nil {
@@ -74,11 +75,12 @@ func unmatchedWarning(pattern string) string {
 	return fmt.Sprintf("--output %s matches no file", pattern)
 }
 
-// handoverBackoff paces the attempts to hand results over to a hub.
+// handoverBackoff paces the attempts to transfer results to a hub.
 var handoverBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
 
-// handOver gives the set to a hub, and reports whether the hub has it. It retries until the set is
-// withdrawn. The caller sets the worker or the bundle of m. The outputs follow m on the stream.
+// handOver transfers the result files to a hub, and reports whether the hub has them. It retries until
+// [resultSet.withdraw] is called. The caller sets m.Worker or m.Bundle. The worker's stdout and stderr
+// follow m on the stream.
 func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*output) bool {
 	m.Job = r.job
 	m.Epoch = h.Epoch
@@ -118,9 +120,9 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*ou
 	return nil
 }
 
-// park retains a result set that the launcher cannot store. A pilot in a batch job sends the set to its
-// hub, because the user cannot log in to a compute node after the job has ended. The set is retained on
-// this host if the hub refuses it, or if it has files that cannot be sent.
+// park stores at the site a set of result files that the launcher cannot store. A pilot in a batch job
+// sends the set to its hub, because the user cannot log in to a compute node after the job has ended. The
+// set is stored on this host if the hub refuses it, or if it has files that cannot be sent.
 func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var (
 		set     *resultSet
@@ -151,7 +153,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 	return wire.Retained{Dir: place}, err
 }
 
-// findResultSet returns the set that a request names, or nil. It is called on the agent's loop.
+// findResultSet returns the result files that a request names, or nil. It is called on the agent's loop.
 func (x *Executor) findResultSet(m *wire.Retain) *resultSet {
 	if m.Worker == nil {
 		if s := x.tasks[m.Job]; s != nil {

@@ -20,7 +20,7 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
 	fetch := files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: l.program.Holders})
 	fetched := make(chan error, 1)
-	go func() { fetched <- fetch() }() // dropping the job waits for it
+	go func() { fetched <- fetch() }() // the cleanup of a dropped job waits for this download
 	select {
 	case err := <-fetched:
 		if err != nil {

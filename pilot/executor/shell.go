@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// maxShells is how many shells a pilot runs at a time. Each has a slot of the supervisor, after
-// the slots of the workers.
+// maxShells is how many "zorilla shell" sessions a pilot runs at a time. Each uses a slot of the process
+// supervisor, numbered after the slots of the workers.
 const maxShells = 16
 
 // newShellSlots returns a channel that holds the numbers of all slots for shells.
@@ -85,12 +85,12 @@ func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
 	}
 	l.dir = dir
 	return func() {
-		_ = dir.Remove() // the supervisor tries again when it closes
+		_ = dir.Remove() // ignore the error: the process supervisor tries again when it closes
 		release()
 	}, nil
 }
 
-// runCommandServer makes a shell's process a command server.
+// runCommandServer makes the process of a "zorilla shell" session a server that runs the user's commands.
 func runCommandServer(_ context.Context, l *launch) (func(), error) {
 	return nil, l.serveCommandsAt(l.shellSocket())
 }

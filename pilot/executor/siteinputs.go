@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A siteInput is an input that a hub serves. Its files are stored as if they belonged to a separate job,
-// whose ID is the input's Key.
+// A siteInput is an input that is stored at a site and served by that site's hub. Its files are stored as
+// if they belonged to a separate job, whose ID is the input's Key.
 type siteInput struct {
 	wire.SiteInput
 	done chan struct{} // closed when dir and err are set
@@ -29,8 +29,8 @@ func (in *siteInput) failed() bool {
 	}
 }
 
-// fetchSiteInputs returns the site inputs of a worker's job. It starts to fetch those that are neither
-// present nor already being fetched.
+// fetchSiteInputs returns the inputs of a worker's job that come from a site instead of the launcher. It
+// starts to fetch those that are neither present nor already being fetched.
 func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
 	old := x.siteInputs[s.Key.Job]
 	for _, want := range s.Program.SiteInputs {
@@ -68,7 +68,8 @@ func (x *Executor) dropSiteInputs(job wire.JobID) {
 	delete(x.siteInputs, job)
 }
 
-// linkSiteInputs waits for the job's site inputs, and links to them from the worker's directory.
+// linkSiteInputs waits for the job's inputs that come from a site instead of the launcher, and links to
+// them from the worker's directory.
 func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
 	root := l.dir.Root()
 	for _, in := range l.attempt.siteInputs {

@@ -18,15 +18,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// submitPaths is a pilot's state for submitted jobs, which see their files at the paths that these
-// have on the submitting machine.
+// submitPaths is a pilot's state for jobs from zorilla's sbatch. Such jobs see their files at the same
+// paths as on the submitting machine.
 type submitPaths struct {
 	checked sync.Map      // the project paths for which a mount namespace has worked
-	linked  chan struct{} // a semaphore for links, since a path can lead to only one job's directory
+	linked  chan struct{} // a semaphore that lets one job at a time create symbolic links, since a path can lead to only one job's directory
 }
 
-// fetchSubmittedInputs downloads the files of a submitted job. The launcher reads them only now,
-// as a scheduler would.
+// fetchSubmittedInputs downloads the files of a job from zorilla's sbatch. The launcher reads the files
+// only now, when the job starts, as a scheduler would.
 func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error) {
 	set, err := t.askForSet(ctx, wire.StreamInputs, &t.start.Key)
 	if err != nil {
@@ -41,7 +41,7 @@ func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 		Swarm: p.Swarm,
 	})
 	done := make(chan error, 1)
-	x.Agent.Go(func() { done <- fetch() }) // it ends when the job is dropped
+	x.Agent.Go(func() { done <- fetch() }) // the download ends at the latest when the job is dropped
 	select {
 	case err = <-done:
 	case <-ctx.Done():
@@ -50,8 +50,8 @@ func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 	return set, err
 }
 
-// exposeSubmitPaths makes a submitted job's files appear at their paths on the submitting machine.
-// It uses mounts, or symbolic links if the host forbids mounts and the user allows links.
+// exposeSubmitPaths makes the files of a job from zorilla's sbatch appear at their paths on the submitting
+// machine. It uses mounts, or symbolic links if the host forbids mounts and the user allows links.
 func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	s := l.submitted()
 	if s == nil {
@@ -88,8 +88,8 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	return undo.run, err
 }
 
-// submitBinds lists the directories that a submitted job must see. The project comes last, because
-// it may be inside the Python environment.
+// submitBinds lists the directories that a job from zorilla's sbatch must see. The project comes last,
+// because it may be inside the Python environment.
 func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error) {
 	dir := l.dir.Path()
 	for i, path := range s.Inputs {
@@ -111,8 +111,8 @@ func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error
 	return append(binds, mountns.Bind{Path: s.Root, Real: dir}), err
 }
 
-// link waits until no other job of this pilot has links, and makes a link for each bind. The
-// caller must run the returned list, also after an error.
+// link waits until no other job of this pilot has symbolic links, and makes a link for each directory in
+// binds. The caller must run the returned list, also after an error.
 func (p *submitPaths) link(ctx context.Context, binds []mountns.Bind) (undoList, error) {
 	select {
 	case p.linked <- struct{}{}:
@@ -123,7 +123,7 @@ func (p *submitPaths) link(ctx context.Context, binds []mountns.Bind) (undoList,
 	for _, b := range binds {
 		remove, err := mountns.Link(b)
 		if link, ok := errors.AsType[*os.LinkError](err); ok {
-			err = link.Err // without the worker's directory, all jobs report the same error
+			err = link.Err // drop the worker's directory from the message, so that all jobs report the same error
 		}
 		if err != nil {
 			return undo, unfit(fmt.Errorf("this host allows neither a mount namespace nor a symbolic link at %s: %w", b.Path, err))

@@ -49,7 +49,7 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	if err := s.ready(); err != nil {
 		return err
 	}
-	at, err := os.MkdirTemp(s.dir, "inputs-") // batch numbers are not unique, because each primary restarts them
+	at, err := os.MkdirTemp(s.dir, "inputs-") // use a random name: batch numbers restart when another node takes over the sweep
 	if err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (o *taskOutputs) open() error {
 	if o.created {
 		return nil
 	}
-	const mode = 0o777 // it becomes task-N at the launcher; its parent is private
+	const mode = 0o777 // the directory becomes task-N at the launcher; its parent is private
 	err := o.umask.Mkdir(disk.Paths{}, o.dir, mode)
 	o.created = err == nil
 	return err
@@ -105,7 +105,7 @@ func (o *taskOutputs) take(k task, files staging.ResetResult) (taskResult, error
 // discard removes the output of a task, with the directory.
 func (o *taskOutputs) discard() error {
 	o.stdout.finish() //nolint:errcheck // the output is not wanted
-	o.stderr.finish() //nolint:errcheck // as above
+	o.stderr.finish() //nolint:errcheck // the output is not wanted
 	o.created = false
 	return disk.Remove(o.dir)
 }

@@ -60,7 +60,7 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 		return slices.Contains(taskVariables, name)
 	})
 	l.spec.Env = nil
-	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common) // each task reports a missing program
+	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common) // ignore the error: each task reports a missing program
 	return func() {
 		space.Close()
 		if err := l.dir.Renew(); err != nil {
@@ -70,8 +70,8 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 	}, nil
 }
 
-// runTasks runs one task after another, until the worker is killed or exceeds its job's quota.
-// An error means that the worker cannot run further tasks.
+// runTasks runs one task after another, until the worker is killed or its job has more workers than its
+// limit on this pilot. An error means that the worker cannot run further tasks.
 func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, error) {
 	t.started(worker, os.Getpid())
 	defer t.tasks.leave(t.start.Key)
@@ -103,7 +103,8 @@ func (l *launch) initTask(worker *launch, k task) {
 	l.exitHooks = nil
 }
 
-// A taskFailure is an error of a stage that ends only the task. After any other error the worker stops.
+// A taskFailure is an error in preparing a task that ends only that task. After any other error the worker
+// stops.
 type taskFailure struct{ exit wire.Exit }
 
 func (f taskFailure) Error() string { return "task failed: " + f.exit.Reason.String() }
@@ -175,8 +176,9 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 	return exit, nil
 }
 
-// finishTask resets the slot after a task, and adds the task's exit and results to a bundle.
-// RunErr is the error of runTask. An error means that the worker cannot run further tasks.
+// finishTask resets the worker's directory after a task, and adds the task's exit and results to the
+// current result bundle. runErr is the error of runTask. An error means that the worker cannot run further
+// tasks.
 func (t *attempt) finishTask(ctx context.Context, l *launch, exit wire.Exit, took time.Duration, runErr error) error {
 	files, err := l.resetSlot(ctx)
 	err = errors.Join(runErr, err)

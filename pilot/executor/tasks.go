@@ -21,12 +21,12 @@ type tasks struct {
 	results *bundles
 	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
-	primary atomic.Pointer[core.PrimaryChange] // nil while the first launcher manages the sweep
+	primary atomic.Pointer[core.PrimaryChange] // the sweep's current managing node and launcher; nil while the first launcher manages the sweep
 
 	mu      sync.Mutex
-	waiting []waitingTasks // in the order in which they are to run
+	waiting []waitingTasks // the queued tasks, in the order in which they are to run
 	more    chan struct{}  // closed to wake the waiting workers; nil if none waits
-	file    *os.File       // the table's file; nil until a worker has the job's files
+	file    *os.File       // the file with the tasks' arguments; nil until a worker has the job's files
 	table   *sweep.Table
 	workers map[wire.Key]bool // workers that take tasks; true once the worker has had a task
 	quota   int               // limit on workers, or -1 for none; see [core.Quota]
@@ -58,7 +58,7 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 	return s
 }
 
-// primary returns the nodes that currently manage the attempt's job.
+// primary returns the node that currently manages the attempt's job, and the job's launcher.
 func (t *attempt) primary() core.PrimaryChange {
 	if t.tasks != nil {
 		if l := t.tasks.primary.Load(); l != nil {
@@ -188,8 +188,8 @@ func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, result taskRes
 	s.results.add(wire.TaskEnd{Index: t.index, Attempt: t.attempt, Exit: exit, Took: took}, result)
 }
 
-// open returns the table of tasks, and opens it from path on the first call. It removes the file from the
-// worker's directory, because programs need not see it.
+// open returns the table with the tasks' arguments, and opens it from path on the first call. It removes
+// the file from the worker's directory, because the job's program need not see it.
 func (s *tasks) open(path string) (*sweep.Table, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -215,7 +215,8 @@ func (s *tasks) open(path string) (*sweep.Table, error) {
 	return s.table, nil
 }
 
-// close removes the results and closes the table. The job's workers must have ended.
+// close removes the tasks' results and closes the file with their arguments. The job's workers must have
+// ended.
 func (s *tasks) close() error {
 	s.cancel()
 	s.mu.Lock()

@@ -32,7 +32,7 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 			log.Warn("cannot remove temporary files", "error", err)
 		}
 	})
-	l.onExit(func(*outcome) { empty() }) // collecting the results may need the disk space
+	l.onExit(func(*outcome) { empty() }) // remove the temporary files at exit, because collecting the results may need the disk space
 	return empty, nil
 }
 
@@ -113,7 +113,7 @@ func (t *taskTemp) clear() error {
 	}
 	t.empty = nil
 	if os.Chtimes(t.path, time.Time{}, time.Now().Add(-time.Hour)) != nil {
-		return nil // the directory is then recreated for each task
+		return nil // without an old modification time, the directory is recreated for each task
 	}
 	t.empty, err = os.Lstat(t.path)
 	return err

@@ -52,8 +52,8 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 }
 
 // startClock starts to measure the worker's run time. That time includes the waits for the login
-// environment and for the other workers. These would recur on another pilot, and so count against the
-// pilot's wall time.
+// environment and for the other workers. These waits would recur on another pilot, and so count against
+// the pilot's wall time.
 func startClock(_ context.Context, l *launch) (func(), error) {
 	l.began = time.Now()
 	return nil, nil

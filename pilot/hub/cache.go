@@ -22,7 +22,7 @@ import (
 
 const (
 	retryDelay  = time.Minute // retry delay after a failed download
-	orderWait   = time.Minute // how long readiness waits for a grow order; some queues never send one
+	orderWait   = time.Minute // how long the hub delays its "ready" report while it waits for instructions to submit pilots; some sites never get any
 	nearHolders = 2           // number of pilots that are asked for files before the launcher
 )
 
@@ -32,14 +32,14 @@ type sweepCache struct {
 	job         wire.JobID
 	cancel      context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
-	wake        chan struct{} // signals a new appointment; capacity 1
+	wake        chan struct{} // signals that the launcher has sent a new share of the tasks; capacity 1
 	complete    atomic.Bool   // the job's files and packages have been fetched
 
-	// These belong to the goroutine of run. dir is set before tasks has an entry.
+	// The following fields belong to the goroutine of run. dir is set before tasks has an entry.
 	dir     string
 	reserve int64 // bytes that must stay free: half of the initial free space
 	store   *staging.Store
-	sets    map[staging.Name]bool // sets that are in the store
+	sets    map[staging.Name]bool // file sets that are in the store
 
 	mu       sync.Mutex
 	packages []Packages
@@ -83,7 +83,8 @@ func (s *sweepCache) run(ctx context.Context) {
 	}
 }
 
-// fill fetches the missing files for the current appointment.
+// fill fetches the missing files that the hub needs to run its current share of the sweep without the
+// launcher.
 func (s *sweepCache) fill(ctx context.Context) error {
 	a := s.appointment.Load()
 	if !a.Queue && !a.Inputs {
@@ -168,7 +169,7 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	return nil
 }
 
-// fetch downloads a set into the store, preferably from pilots of the hub's site.
+// fetch downloads a file set into the store, preferably from pilots of the hub's site.
 func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 	if s.sets[set] {
 		return nil
@@ -201,9 +202,9 @@ func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool)
 
 func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
-// missing removes the inputs of tasks that are no longer in share, the hub's partition. It returns the
-// tasks whose inputs are not cached. The list is in descending order, because the launcher dispatches from
-// the lowest index.
+// missing removes the inputs of tasks that are no longer in share, the tasks that this site would run
+// without the launcher. It returns the tasks whose inputs are not cached. The list is in descending order,
+// because the launcher dispatches from the lowest index.
 func (s *sweepCache) missing(share []wire.Range) (list []uint32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,13 +13,13 @@ import (
 // maxTasks is the largest number of tasks in one [Query].
 const maxTasks = 64
 
-// A Query asks a launcher for packages or for the inputs of tasks. A Query that asks for neither reports
-// that the hub has fetched everything that it can.
+// A Query is a hub's request to a launcher for packages or for the inputs of tasks. A Query that asks for
+// neither reports that the hub has fetched everything that it can.
 type Query struct {
 	Job      wire.JobID
 	Platform string   // the hub's platform; requests the packages that its site needs
 	Tasks    []uint32 // requests the inputs of these tasks
-	Trouble  string   // why the hub could not fetch everything
+	Trouble  string   // why the hub could not fetch all of the sweep's files; empty if it could
 }
 
 // Validate checks a query that came from the network.
@@ -31,10 +31,10 @@ func (q *Query) Validate() error {
 	return wanted.Validate()
 }
 
-// An Answer names file sets that the hub may fetch.
+// An Answer is the launcher's reply to a [Query]. It names file sets that the hub may fetch.
 type Answer struct {
 	Packages []Packages
-	Inputs   staging.Name // contains a directory INDEX for each task that has files
+	Inputs   staging.Name // a file set with one directory, named by task index, for each task that has input files
 	Error    string
 }
 

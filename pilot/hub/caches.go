@@ -15,18 +15,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// caches holds the files that a hub needs to manage sweeps in place of their launcher: each job's
-// files and packages, for pilots that start later, and the inputs of the tasks in the hub's partition.
-// Package core decides when the hub manages a sweep.
+// caches holds the files that a hub needs to manage sweeps in place of their launcher: each job's files
+// and packages, for pilots that start later, and the inputs of the site's share of the tasks. Package core
+// decides when the hub manages a sweep.
 //
-// The hub downloads while the launcher is online, from the pilots of its site if they have the files.
-// A sweep uses at most half of the free space. Its files are removed when the appointment ends.
+// The hub downloads while the launcher is online, from the pilots of its site if they have the files. A
+// sweep uses at most half of the free space. Its files are removed when the hub is no longer the sweep's
+// standby manager.
 type caches struct {
 	agent *agent.Agent
 	dir   string // the parent of the sweeps' directories
 	log   *slog.Logger
 
-	ordered atomic.Bool // see growOrdered
+	ordered atomic.Bool // the hub has the launcher's instructions for submitting pilots
 
 	mu   sync.Mutex
 	jobs map[wire.JobID]*sweepCache
@@ -42,7 +43,8 @@ func (m *caches) of(job wire.JobID) *sweepCache {
 	return m.jobs[job]
 }
 
-// growOrdered records that the hub has a grow order, and so can replace pilots.
+// growOrdered records that the hub has the launcher's instructions for submitting pilots, and so can
+// replace pilots.
 func (m *caches) growOrdered() { m.ordered.Store(true) }
 
 // anyComplete reports whether a new pilot would find all files of at least one sweep here.
@@ -57,7 +59,7 @@ func (m *caches) anyComplete() bool {
 	return false
 }
 
-// apply handles the effects that concern the manager of a sweep.
+// apply handles the effects for a hub that may manage a sweep in place of the launcher.
 func (m *caches) apply(ctx context.Context, fx core.Effects) {
 	for _, o := range fx.Appointments {
 		m.appoint(ctx, o)

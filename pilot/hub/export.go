@@ -12,17 +12,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// replyTimeout is how long a reply waits for the input's files to be read. The launcher then asks again.
+// replyTimeout is how long the hub delays its reply to the launcher while it reads an input's files. The
+// launcher then asks again.
 const replyTimeout = 2 * time.Second
 
-// exports makes a hub the origin of inputs that are stored on its host. It is safe for concurrent use.
+// exports lets a hub serve input files that are stored on its host. It is safe for concurrent use.
 //
 // Only a launcher can name a path. The hub reads the files in place and writes nothing. Until the job
-// ends, it serves them to every node that knows the key from the job's grants.
+// ends, it serves them to every node that knows the input's key, which pilots receive with their workers.
 type exports struct {
 	node    *swarm.Node
 	site    string
-	sites   sync.Once // sets the session's sites, which never change
+	sites   sync.Once // ensures that the list of the session's sites, which never changes, is set only once
 	ctx     context.Context
 	cancel  context.CancelFunc
 	reading sync.WaitGroup
@@ -53,7 +54,8 @@ func (x *exports) close() {
 	x.reading.Wait()
 }
 
-// serveExport starts an export if it is new, and reports its progress.
+// serveExport starts to serve an input from the hub's host, unless it is already served, and reports the
+// progress of its distribution.
 func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()

@@ -28,23 +28,24 @@ const (
 	maxGrowFileSize = 2*wire.MaxFrame + 64 // bytes
 )
 
-// A grower runs the scheduler commands of the launcher's grow order on the hub's host.
+// A grower runs scheduler commands on the hub's host to submit, poll and cancel pilots while the launcher
+// is offline. It follows the launcher's instructions, called the grow order.
 //
-// It saves the order and its progress in a file beside the hub's socket. After a crash, the next
-// hub continues from that file.
+// It saves the order and its progress in a file beside the hub's socket. After a crash, the next hub
+// continues from that file.
 type grower struct {
 	ctx    context.Context // ends when the hub closes
 	agent  *agent.Agent
 	caches *caches
 	site   string
 	lease  time.Duration
-	file   string // empty if the hub has no socket
+	file   string // path of the file with the saved state; empty if the hub has no socket
 	log    *slog.Logger
 
 	mu      sync.Mutex   // held while a command runs, so that a report includes its outcome
-	growth  *grow.Growth // nil until the first order
+	growth  *grow.Growth // nil until the launcher first sends instructions for submitting pilots
 	managed bool         // the hub has managed a sweep since it last heard the launcher
-	closed  bool         // no further orders are accepted
+	closed  bool         // no further instructions from the launcher are accepted
 	running sync.WaitGroup
 }
 
@@ -82,7 +83,7 @@ func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowO
 	return g.growth.Report()
 }
 
-// run follows the current order until the hub closes.
+// run follows the launcher's current instructions for submitting pilots until the hub closes.
 func (g *grower) run() {
 	g.caches.growOrdered()
 	for g.ctx.Err() == nil {
@@ -113,7 +114,8 @@ func (g *grower) view(ctx context.Context) (*grow.View, error) {
 	return v, err
 }
 
-// step runs the next scheduler command, if one is due. It returns the order's polling interval.
+// step runs the next scheduler command, if one is due. It returns the polling interval that the launcher
+// has set.
 func (g *grower) step(ctx context.Context) time.Duration {
 	v, err := g.view(ctx)
 	g.mu.Lock()
@@ -124,9 +126,9 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	}
 	if v.Quiet >= g.lease && !v.Manages {
 		if !g.managed {
-			return order.Interval // more pilots would find no work
+			return order.Interval // the lease has expired, so more pilots would find no work
 		}
-		v.Work = false // the mandate has ended
+		v.Work = false // the hub no longer manages the sweep, so cancel the queued pilots
 	}
 	g.managed = v.Manages || g.managed && v.Quiet >= order.Away
 	step := g.growth.Next(*v)
@@ -166,7 +168,8 @@ func (g *grower) cancelAll() {
 	}
 }
 
-// save writes the order and its progress to the file. The caller holds g.mu.
+// save writes the launcher's instructions and the state of the batch jobs to g.file. The caller holds
+// g.mu.
 func (g *grower) save() {
 	if g.file == "" {
 		return
@@ -181,7 +184,8 @@ func (g *grower) save() {
 	}
 }
 
-// resume continues the order that an earlier hub has saved, unless a newer one has arrived.
+// resume continues with the instructions for submitting pilots that an earlier hub has saved, unless newer
+// ones have arrived.
 func (g *grower) resume() {
 	if g.file == "" {
 		return

@@ -22,9 +22,9 @@ import (
 
 // Limits of the results that a hub holds.
 const (
-	maxHeldWorkers = 512 // each needs up to two open files
+	maxHeldWorkers = 512 // workers whose results are stored; each needs up to two open files
 	maxIncoming    = 16  // result sets that may be arriving at a time
-	holdFraction   = 2   // the arriving sets may use at most 1/holdFraction of the free space
+	holdFraction   = 2   // arriving results may use at most 1/holdFraction of the free disk space
 )
 
 var errNoSpace = errors.New("not enough disk space on the hub's host")
@@ -35,16 +35,16 @@ type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
 	dir      string
-	link     func(wire.Key) string // see [sessiondir.Dir.Finished]
+	link     func(wire.Key) string // returns the path of the link to a finished worker's files; see [sessiondir.Dir.Finished]
 	parked   *sessiondir.Results
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
 
 	mu       sync.Mutex
 	jobs     map[wire.JobID]*heldJob
-	workers  int   // the number of held workers of all jobs
-	reserved int64 // bytes reserved for the sets that are arriving
-	limit    int64 // bytes that a new store may use
+	workers  int   // the number of workers, of all jobs, whose results are stored here
+	reserved int64 // bytes reserved for the results that are arriving
+	limit    int64 // bytes that a new file store for a job's results may use
 	busy     sync.WaitGroup
 }
 
@@ -55,11 +55,11 @@ type heldJob struct {
 	dir   string
 	store *staging.Store
 
-	// These are guarded by holder.mu.
+	// The following fields are guarded by holder.mu.
 	users     int // requests in progress
 	workers   map[wire.Attempt]*heldWorker
-	last      uint64 // the newest bundle, as the core numbers them
-	delivered uint64 // the newest bundle that the launcher has stored
+	last      uint64 // number of the newest bundle of task results, as returned by [core.Node.HoldTasks]
+	delivered uint64 // number of the newest bundle of task results that the launcher has stored
 }
 
 // A heldWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
@@ -69,7 +69,7 @@ type heldWorker struct {
 	ctx      context.Context // context for sending the output
 	cancel   context.CancelFunc
 	sending  sync.WaitGroup
-	complete bool // the handover is complete; guarded by holder.mu
+	complete bool // the pilot has transferred all results of the worker; guarded by holder.mu
 }
 
 func newHolder(ctx context.Context, cfg Config) *holder {
@@ -85,8 +85,8 @@ func newHolder(ctx context.Context, cfg Config) *holder {
 	}
 }
 
-// serveHandover stores the results that a pilot hands over. The worker's output follows the request on the
-// stream.
+// serveHandover stores the results that a leaving pilot transfers to this hub. The worker's stdout and
+// stderr follow the request on the stream.
 func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
 	if err := k.receive(ctx, s, h); err != nil {
@@ -144,7 +144,8 @@ func (k *holder) receiveBundle(ctx context.Context, j *heldJob, pilot wire.NodeI
 	})
 }
 
-// receiveWorker reads a worker's output from the stream, fetches its files, and passes it to the core.
+// receiveWorker reads a worker's stdout and stderr from the stream, fetches its files, and reports the
+// worker to the node's state machine.
 func (k *holder) receiveWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
 	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
 		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
@@ -157,7 +158,7 @@ func (k *holder) receiveWorker(ctx context.Context, j *heldJob, w *heldWorker, s
 	if err := k.fetch(ctx, j, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, w.pilot); err != nil {
 		return err
 	}
-	w.send(k, h.Primary) // the launcher accepts the output as soon as it knows of the handover
+	w.send(k, h.Primary) // start now, because the launcher accepts the output as soon as it learns that the hub has the results
 	return k.announce(func(now time.Duration, n *core.Node) error {
 		err := n.Hold(now, w.pilot, h)
 		w.complete = err == nil
@@ -165,8 +166,9 @@ func (k *holder) receiveWorker(ctx context.Context, j *heldJob, w *heldWorker, s
 	})
 }
 
-// expose writes a worker's output files to a directory in the background, and links to that as a
-// pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
+// expose writes a worker's output files to a directory in the background, and creates a symbolic link to
+// that directory, as a pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by
+// the link.
 func (k *holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -189,7 +191,7 @@ func (k *holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
 	})
 }
 
-// materialize writes a set to a new directory. After an error the directory is removed.
+// materialize writes a file set to a new directory. After an error the directory is removed.
 func materialize(ctx context.Context, set staging.Name, store *staging.Store, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
@@ -212,8 +214,8 @@ func (k *holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot 
 	return j.store.Fetch(ctx, k.request(j.id, set, pilot))
 }
 
-// announce calls f on the agent's loop with the mutex held. It does not use the context of the request:
-// the pilot may be killed now, and a set that the core has accepted must not be removed.
+// announce calls f on the agent's loop with k.mu held. It does not use the context of the pilot's request:
+// the pilot may be killed now, and results that the node's state machine has accepted must not be removed.
 func (k *holder) announce(f func(time.Duration, *core.Node) error) error {
 	result := make(chan error, 1)
 	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
@@ -281,8 +283,8 @@ func (k *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func()
 	}, nil
 }
 
-// addWorker registers a worker whose handover begins. again reports that the same pilot has already
-// completed this handover.
+// addWorker registers a worker whose results are about to arrive. duplicate reports that the same pilot
+// has already transferred them.
 func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, duplicate bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -290,7 +292,7 @@ func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *he
 		if old.complete && old.pilot == pilot {
 			return nil, true, nil
 		}
-		return nil, false, errors.New("another handover of the worker is in progress")
+		return nil, false, errors.New("another transfer of this worker's results is in progress")
 	}
 	if k.workers >= maxHeldWorkers {
 		return nil, false, fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
@@ -302,8 +304,8 @@ func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *he
 	return w, false, nil
 }
 
-// checkSpace creates the holder's directory, and returns an error if it has no space for room more bytes. The
-// caller holds k.mu.
+// checkSpace creates the directory for stored results, and returns an error if it has no space for the
+// given number of additional bytes. The caller holds k.mu.
 func (k *holder) checkSpace(bytes int64) error {
 	if err := os.Mkdir(k.dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
@@ -379,7 +381,7 @@ func (k *holder) removeWorker(j *heldJob, a wire.Attempt) {
 	}
 }
 
-// removeIfUnused removes a job's store if all its sets have been delivered. The mutex is held.
+// removeIfUnused removes a job's file store if all its results have been delivered. The caller holds k.mu.
 func (k *holder) removeIfUnused(j *heldJob) {
 	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
 		return
@@ -400,7 +402,7 @@ func (k *holder) removeIfUnused(j *heldJob) {
 // close removes all results. The agent's loop has stopped, and k.ctx has ended.
 func (k *holder) close() {
 	for range maxIncoming {
-		k.incoming <- struct{}{} // waits for the arriving sets, and blocks new ones
+		k.incoming <- struct{}{} // filling the semaphore waits for the arriving results, and blocks new ones
 	}
 	k.busy.Wait()
 	var all core.Effects

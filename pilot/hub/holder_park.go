@@ -13,8 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// park moves a result set to a directory that outlives this hub. The launcher requests this for a set that
-// was handed over. A pilot of the site requests it for one of its own sets.
+// park moves a set of result files to a directory that outlives this hub. The launcher requests this for
+// results that a pilot has already transferred to the hub. A pilot of the site requests it for its own
+// results.
 func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	var refused error

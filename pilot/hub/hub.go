@@ -89,8 +89,8 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 // ServeProgram answers an HTTP request for the pilot's binary. See [transport.Config.Request].
 func (h *Hub) ServeProgram(conn net.Conn) error { return h.program.serve(conn) }
 
-// Start is called when the node has been admitted, before the agent runs. It takes over the
-// addresses and the grow order of an earlier hub of the session, if one has crashed.
+// Start is called when the node has been admitted, before the agent runs. If an earlier hub of the session
+// has crashed, Start takes over its addresses and its instructions for submitting pilots.
 func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 	h.tokens.signer = signer
 	h.tokens.now = identity.Now

@@ -23,17 +23,17 @@ const resolveTimeout = 5 * time.Second
 
 // listeners are the TCP ports on which a hub accepts pilots.
 type listeners struct {
-	ctx     context.Context // the ports close when it ends
+	ctx     context.Context // the ports close when this context ends
 	serve   func(context.Context, net.Listener, transport.CarrierKind)
-	files   []string // where the addresses are published
+	files   []string // paths of the files in which the hub publishes its addresses
 	session wire.SessionID
 	log     *slog.Logger
 
 	publishing sync.Mutex // held while the files are written
 
 	mu     sync.Mutex
-	site   []net.Listener // for the pilots of the hub's site
-	public net.Listener   // for the pilots of all sites; nil unless the hub is public
+	site   []net.Listener // listeners for the pilots of the hub's site
+	public net.Listener   // listener for the pilots of all sites; nil unless the hub is public
 }
 
 func newListeners(ctx context.Context, cfg Config) *listeners {
@@ -75,8 +75,8 @@ func (ls *listeners) open(ctx context.Context, request *wire.Listen) (address st
 	return address, nil
 }
 
-// listen listens on an IP address of this host, unless the hub does so already. Host may include a
-// port. The returned address always does.
+// listen listens on an IP address of this host, unless the hub does so already. The parameter host may
+// include a port. The returned address always includes one.
 func (ls *listeners) listen(host string) (string, error) {
 	want, err := netip.ParseAddrPort(host)
 	if err != nil {
@@ -151,7 +151,7 @@ func localAddressToward(ctx context.Context, host string) (netip.Addr, error) {
 			continue
 		}
 		local := conn.LocalAddr().(*net.UDPAddr).AddrPort()
-		_ = conn.Close() // nothing was written
+		_ = conn.Close() // ignore the error: nothing was written
 		return local.Addr().Unmap(), nil
 	}
 	return netip.Addr{}, fmt.Errorf("no route from the hub to %s: %w", host, errors.Join(errs...))

@@ -29,9 +29,9 @@ const (
 // be trusted.
 type programServer struct {
 	path      string // path of the binary
-	name      string // name that a request must have; if it is empty, all requests fail
+	name      string // the URL path that a download request must have; if it is empty, all requests fail
 	sendFile  func(net.Conn, *os.File) error
-	downloads chan struct{} // a semaphore
+	downloads chan struct{} // a semaphore that enforces maxDownloads
 }
 
 func newProgramServer(cfg Config) *programServer {

@@ -124,8 +124,8 @@ func (ls *listeners) resume() {
 	}
 }
 
-// removePublished removes the session directories that contain the published files. Normally the
-// launcher does that.
+// removePublished removes the session directories that contain the hub's address files. Normally the
+// launcher removes them.
 func (ls *listeners) removePublished() {
 	for _, path := range ls.files {
 		dir := filepath.Dir(path)

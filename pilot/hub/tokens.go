@@ -9,13 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// tokens synchronises the join tokens of the hub's signer with the launcher's list. Only the agent's loop
-// may use it.
+// tokens keeps the tokens with which pilots may join at this hub equal to the launcher's list. Only the
+// agent's loop may use it.
 type tokens struct {
 	site   string
 	log    *slog.Logger
 	signer *ca.Signer
-	now    func() time.Time // the time of the certificate authority
+	now    func() time.Time // returns the current time on the certificate authority's clock
 	names  []string         // names of the current tokens
 }
 

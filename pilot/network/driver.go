@@ -28,7 +28,8 @@ type driver struct {
 
 type attachFunc func(ctx context.Context, rank int, r sock.Router) (attachment, error)
 
-// An attachment connects one worker to a driver. Packages seccomp and netns document the methods.
+// An attachment connects one worker to the mechanism that intercepts its network traffic. Packages seccomp
+// and netns document the methods.
 type attachment interface {
 	Entry() enter.Spec
 	Dial(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error)
@@ -38,11 +39,12 @@ type attachment interface {
 	Close()
 }
 
-// tryTimeout is the timeout for testing one driver. A test normally takes milliseconds.
+// tryTimeout is the timeout for testing one mechanism for intercepting traffic. A test normally takes
+// milliseconds.
 const tryTimeout = 20 * time.Second
 
-// try returns the name of the driver that works on this host, or an error if none does. The first call
-// tests the drivers with a real process and a real connection.
+// try returns the name of the traffic interception mechanism (driver) that works on this host, or an error
+// if none does. The first call tests the drivers with a real process and a real connection.
 func (n *Node) try() (string, error) {
 	driver, err := n.chosen()
 	return driver.name, err
@@ -98,7 +100,8 @@ func (w driver) try() error {
 	return entry.Try(ctx, entry.Program(), Command, "trial")
 }
 
-// A greeter is the router used for testing a driver. It sends one byte on each connection.
+// A greeter is the [sock.Router] used to test whether traffic can be intercepted on this host. It sends
+// one byte on each connection.
 type greeter struct{}
 
 func (greeter) Send(uint16, netip.AddrPort, []byte) {}
@@ -111,7 +114,8 @@ func (greeter) Connect(_ uint16, _ netip.AddrPort, p sock.Pending) {
 	}
 }
 
-// trial is the main function of the worker process that tests a driver.
+// trial is the main function of the process that tests whether a worker's traffic can be intercepted on
+// this host.
 func trial() error {
 	if name, _ := os.Hostname(); name != roster.Name(0) {
 		return errors.New("the pilot cannot write to the memory of a worker")

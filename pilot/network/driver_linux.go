@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// drivers returns the drivers in order of preference.
+// drivers returns the mechanisms for intercepting a worker's traffic, in order of preference.
 func drivers() []driver { return []driver{{"seccomp", openSeccomp}, {"namespaces", openNamespaces}} }
 
 func openSeccomp(ctx context.Context, size int) (attachFunc, error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
-// Workers resolve names by DNS (RFC 1035). Whichever server they query, the pilot answers the queries
-// about the job's names and forwards the others.
+// Workers resolve host names by DNS (RFC 1035). Whichever server they query, the pilot answers the queries
+// about the job's host names, such as worker-0, and forwards all other queries.
 
 const (
 	pilotName = "zorilla"
@@ -84,7 +84,8 @@ func exchange(server netip.AddrPort, message []byte) ([]byte, error) {
 	return reply[:n], err
 }
 
-// lookup returns the reply to a query about the job's names or addresses, and nil for any other query.
+// lookup returns the reply to a DNS query about the host names or addresses in the job's private network,
+// and nil for any other query.
 func (j *job) lookup(q question) []byte {
 	name, domain, _ := strings.Cut(q.name, ".")
 	if rank, isWorker := roster.RankNamed(name); isWorker && rank < j.size || name == pilotName {
@@ -115,7 +116,7 @@ func (j *job) lookup(q question) []byte {
 }
 
 type question struct {
-	name string // in lower case
+	name string // the queried host name, in lower case
 	kind uint16
 	raw  []byte // the message up to the end of the question section
 }

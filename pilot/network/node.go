@@ -17,7 +17,7 @@ import (
 
 // Limits of one pilot.
 const (
-	maxConnections = 16000 // further connections are refused; a low limit on open files reduces this
+	maxConnections = 16000 // maximum number of open connections; a low limit on open files reduces it
 	maxOpening     = 64    // streams to one pilot that are being opened concurrently; further ones wait
 )
 
@@ -38,7 +38,7 @@ type Node struct {
 	jobs map[*roster.Roster]*job
 }
 
-// New returns a node that looks up the members of jobs in rosters.
+// New returns a node that looks up the locations of each job's workers in rosters.
 func New(rosters *roster.Node, log *slog.Logger) *Node {
 	n := &Node{rosters: rosters, log: log, drivers: drivers(), jobs: make(map[*roster.Roster]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
@@ -60,8 +60,9 @@ func (n *Node) reserve() bool {
 
 func (n *Node) release() { <-n.connections }
 
-// A job is the network of one job on this pilot. It lives as long as its roster, so that the data that a
-// worker has sent still arrives after the worker has exited. All its goroutines end with it.
+// A job is the network of one job on this pilot. It lives as long as the job's table of worker locations,
+// so that the data that a worker has sent still arrives after the worker has exited. All its goroutines
+// end with it.
 type job struct {
 	node   *Node
 	roster *roster.Roster
@@ -143,7 +144,7 @@ type request struct {
 	ToPort   uint16        `cbor:"6,keyasint,omitempty"`
 	ID       uint64        `cbor:"7,keyasint,omitempty"` // ID of the connection, unique at the requesting pilot
 	Setup    time.Duration `cbor:"8,keyasint,omitempty"` // how long it took to open the stream
-	ToPilot  bool          `cbor:"9,keyasint,omitempty"` // see [Worker.DialPilot]
+	ToPilot  bool          `cbor:"9,keyasint,omitempty"` // connect to the worker's pilot instead of a port; see [Worker.DialPilot]
 }
 
 const (
@@ -162,7 +163,7 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, r *request) {
 	}
 }
 
-// runsAttempt reports whether a is a current attempt that was granted to pilot.
+// runsAttempt reports whether a is a current attempt of a worker and was assigned to pilot.
 func (j *job) runsAttempt(ctx context.Context, pilot wire.NodeID, a wire.Attempt) bool {
 	table, ok := j.roster.Soon(ctx, func(t *roster.Table) bool { return t.Member(int(a.Rank)).Attempt >= a.Attempt })
 	return ok && isCurrentAttempt(table, a) && table.Member(int(a.Rank)).Node == pilot

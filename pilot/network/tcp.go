@@ -83,7 +83,7 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	if err != nil {
 		return err
 	}
-	if !w.job.node.reserve() { // a local connection uses two descriptors
+	if !w.job.node.reserve() { // count a local connection twice, because it uses two descriptors
 		tunnel.Reset(targetConn)
 		return errRefused
 	}
@@ -250,8 +250,8 @@ func (j *job) resume(s *transport.Stream, r request) bool {
 	return true
 }
 
-// track wraps near in a tunnel and registers it with the job. The connection lasts until end is called or
-// the job ends.
+// track wraps workerConn in a tunnel and registers it with the job. The connection lasts until end is
+// called or the job ends.
 func (w *Worker) track(id connectionID, workerConn net.Conn, peer wire.Attempt) (c *connection, end func()) {
 	j := w.job
 	c = &connection{tunnel.New(workerConn, &j.node.buffers), w, peer}

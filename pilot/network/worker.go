@@ -119,8 +119,8 @@ func (w *Worker) Environ(env []string) []string {
 	table, _ := w.job.roster.Table()
 	m := table.Member(int(w.self.Rank))
 	defaults := []string{
-		"NCCL_IB_DISABLE=1", "UCX_TLS=^ib", "FI_PROVIDER=tcp", // InfiniBand does not reach the other sites
-		"NCCL_HOSTID=" + m.Site + "/" + m.Host, // workers with different host names may still share memory and GPU links
+		"NCCL_IB_DISABLE=1", "UCX_TLS=^ib", "FI_PROVIDER=tcp", // disable InfiniBand, which does not reach the other sites
+		"NCCL_HOSTID=" + m.Site + "/" + m.Host, // name the real host, so that NCCL uses shared memory and GPU links between workers with different host names
 	}
 	if _, err := os.Stat("/var/run/nscd/socket"); err == nil {
 		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " ")) // makes glibc bypass nscd, which does not know the workers' names
@@ -199,7 +199,7 @@ func attemptAddr(a wire.Attempt, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(roster.Addr(int(a.Rank)), port)
 }
 
-// router adapts a Worker to the interface that its driver calls.
+// router adapts a Worker to [sock.Router], which receives the worker's intercepted traffic.
 type router struct{ *Worker }
 
 var _ sock.Router = router{}

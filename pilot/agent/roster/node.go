@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// A Node holds the rosters of the jobs that one node manages or runs workers for. The zero value is ready
-// to use.
+// A Node holds the rosters (tables of worker locations) of the jobs that one node manages or runs workers
+// for. The zero value is ready to use.
 type Node struct {
 	Host string // name of this host; must be set before the first Apply
 
@@ -91,7 +91,7 @@ func (n *Node) drop(id wire.JobID) {
 	}
 }
 
-// granted records a new attempt. It runs on the primary.
+// granted records that a worker was assigned to a pilot. It runs on the node that manages the job.
 func (j *Roster) granted(e core.WorkerChanged) {
 	j.change(func() {
 		j.network = e.Placement.Network
@@ -116,7 +116,7 @@ func hostName(name string) string {
 	}, strings.TrimLeft(name, "-"))
 }
 
-// ended records the end of an attempt. It runs on the primary.
+// ended records that a worker has ended or was lost. It runs on the node that manages the job.
 func (j *Roster) ended(e core.WorkerChanged) {
 	j.change(func() {
 		switch m := &j.members[e.Key.Rank]; {

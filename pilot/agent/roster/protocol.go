@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxEntries = 256 // entries in one update
+	maxEntries = 256 // maximum number of workers listed in one update message
 
 	// The pause between updates is proportional to the cost of building one for every pilot, so that in a
 	// large job each update covers many changes. New workers have to wait for the next update.
@@ -23,21 +23,22 @@ const (
 	maxPause      = 2 * time.Second
 )
 
-// followBackoff paces the attempts to open the roster stream to the primary.
+// followBackoff paces the attempts to open the stream on which the job's managing node sends the worker
+// locations.
 var followBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
 type hello struct {
 	Job     wire.JobID `cbor:"1,keyasint"`
 	Address string     `cbor:"2,keyasint"`
 	Port    uint16     `cbor:"3,keyasint"`
-	Host    string     `cbor:"4,keyasint"` // a claim may reach the primary before the pilot's name does
+	Host    string     `cbor:"4,keyasint"` // the pilot's host name, which the job's managing node may not know yet when it assigns the workers
 }
 
 type update struct {
 	Network wire.Network `cbor:"1,keyasint"`
 	Size    uint32       `cbor:"2,keyasint"`
 	Entries []entry      `cbor:"3,keyasint"`
-	More    bool         `cbor:"4,keyasint,omitempty"` // the next update belongs to the same table
+	More    bool         `cbor:"4,keyasint,omitempty"` // the list of entries continues in the next update message
 }
 
 type entry struct {
@@ -47,7 +48,8 @@ type entry struct {
 	Pilot   *Pilot `cbor:"4,keyasint,omitempty"` // nil means the pilot of the previous entry
 }
 
-// Serve sends a pilot the table of a job that this node manages, and its changes.
+// Serve sends a pilot the table of worker locations of a job that this node manages, and then each change
+// of the table.
 func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	defer s.Reset()
 	j := n.Job(h.Job)
@@ -134,7 +136,8 @@ func difference(from, to *Table) (list []entry) {
 	return list
 }
 
-// follow keeps the table synchronized with the primary's until ctx ends.
+// follow keeps the local table of worker locations equal to the table on the job's managing node, until
+// ctx ends.
 func (j *Roster) follow(ctx context.Context, primary wire.NodeID, host string) {
 	h := hello{j.id, ownAddress(j.ep).String(), freePort(), wire.Clip(host, wire.MaxName)}
 	if primary == j.Self() {

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// lateTimeout is how much later than another pilot this one may receive an update.
+	// lateTimeout is the longest expected delay between two pilots receiving the same update of the worker
+	// locations.
 	lateTimeout = 5 * time.Second
 	// directWait is how long the first stream to a pilot of the same site waits for a direct connection.
 	directWait = time.Second
@@ -24,14 +25,14 @@ type Roster struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	unfollow context.CancelFunc // stops following the primary; nil if not following; used only by the agent's loop
+	unfollow context.CancelFunc // stops receiving updates from the job's managing node; nil if none are received; used only by the agent's loop
 
 	mu            sync.Mutex
 	primary       wire.NodeID
 	network       wire.Network
 	members       []Member
 	pilots        map[wire.NodeID]*Pilot
-	table         *Table // snapshot of the fields above; nil if none was made since the last change
+	table         *Table // cached snapshot of network and members; nil if none was made since the last change
 	changed       chan struct{}
 	firstOpenedAt map[wire.NodeID]time.Time // when the first stream to a node was opened
 }
@@ -52,7 +53,8 @@ func (j *Roster) Primary() wire.NodeID {
 	return j.primary
 }
 
-// Table returns the table, and a channel that is closed when there is a newer one.
+// Table returns the current table of worker locations, and a channel that is closed when there is a newer
+// table.
 func (j *Roster) Table() (*Table, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -99,8 +101,8 @@ func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error)
 	}
 }
 
-// Soon is like Wait with a timeout of a few seconds. It is for an update that another pilot may already
-// have received.
+// Soon is like [Roster.Wait] with a timeout of a few seconds. Use it to wait for a change of the table
+// that another pilot may already have received.
 func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
 	ctx, cancel := context.WithTimeout(ctx, lateTimeout)
 	defer cancel()
@@ -108,7 +110,7 @@ func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) 
 	return t, err == nil
 }
 
-// Open opens a stream to another pilot of the job, or to its primary.
+// Open opens a stream to another pilot of the job, or to the node that manages the job.
 func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	self := j.Self()
 	j.mu.Lock()

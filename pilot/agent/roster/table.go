@@ -13,21 +13,21 @@ import (
 
 // A Table is an immutable snapshot of the locations of a job's workers.
 type Table struct {
-	Network wire.Network // NetworkHost or NetworkJob; empty before the primary's first update
-	Members []Member     // indexed by rank; empty before the primary's first update
+	Network wire.Network // NetworkHost or NetworkJob; empty until the job's managing node has sent the table
+	Members []Member     // indexed by rank; empty until the job's managing node has sent the table
 
 	listed sync.Once
 	hosts  []byte
 }
 
-// A Member is the newest attempt of a rank.
+// A Member describes the latest start (attempt) of one worker of a job.
 type Member struct {
 	Attempt uint32
 	State   State
-	*Pilot  // never nil; empty while the rank waits
+	*Pilot  // the pilot that runs the worker; never nil, but empty while the worker has no slots
 }
 
-// State is the state of a member.
+// State is the state of one worker in a [Table].
 type State uint8
 
 // The states.
@@ -38,8 +38,8 @@ const (
 	Lost                 // the attempt's node was lost, or its process could not start
 )
 
-// A Pilot is a node on which members run. Host, Address and Port are reported by the pilot and are not
-// verified.
+// A Pilot is a node that runs workers of the job. Host, Address and Port are reported by the pilot and are
+// not verified.
 type Pilot struct {
 	Node    wire.NodeID `cbor:"1,keyasint"`
 	Hub     wire.NodeID `cbor:"2,keyasint,omitzero"`
@@ -57,7 +57,7 @@ func (t *Table) Member(rank int) Member {
 	return t.Members[rank]
 }
 
-// Complete reports whether the pilots of all live members have reported their addresses.
+// Complete reports whether the pilots of all workers in state [Live] have reported their addresses.
 func (t *Table) Complete() bool {
 	return !slices.ContainsFunc(t.Members, func(m Member) bool { return m.State == Live && m.Address == "" })
 }

@@ -43,14 +43,14 @@ func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep
 		m.live = insert(m.live, s.Attempt.Rank)
 		m.renewAt = now
 		r.node = hub
-		r.claim = 0 // a hub has no claims
+		r.claim = 0 // a hub offers no slots, so the attempt has no claim number there
 		r.confirmed = true
 		p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{})
 	}
 	p.Report(now, hub, rep, fx)
 }
 
-// status handles one worker of a report.
+// status handles the status of one worker in a pilot's report.
 func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effects) {
 	a := s.Attempt
 	if p.ranks.get(a.Rank) == nil {
@@ -122,7 +122,7 @@ func (p *Primary) restart(now time.Duration, i uint32, c Change, reason wire.Rea
 // lose handles an attempt that has ended for a reason other than its program.
 func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	r := &p.ranks.all[i]
-	if r.state == rankOpen { // an earlier loss has restarted all workers
+	if r.state == rankOpen { // the loss of another worker has already restarted all workers
 		return
 	}
 	if r.result == nil {
@@ -150,7 +150,7 @@ func (p *Primary) loseWhere(now time.Duration, m *member, why wire.Reason, fx *E
 	}
 }
 
-// stop sends a Stop to a pilot, and stores it to be repeated.
+// stop sends a pilot a Stop message for a worker, and stores the message for retransmission.
 func (p *Primary) stop(now time.Duration, m *member, s stop, fx *Effects) {
 	if m.gone {
 		return

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Claim handles the claim of a pilot at a site. It returns the number of newly claimed workers,
-// whether or not they are granted.
+// Claim handles a claim, in which a pilot at the given site offers slots for the job's workers. It returns
+// the number of newly offered workers, whether or not the job uses them.
 func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wire.Claim, fx *Effects) int {
 	m := p.pilots.add(now, from)
 	if m == nil {
@@ -71,8 +71,8 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	return int(c.Workers)
 }
 
-// room returns for how many workers claims are accepted. A job that has invited spare claims
-// accepts them too, to choose among them.
+// room returns the number of workers for which the job accepts more offers of slots (claims). A job that
+// has requested spare slots accepts those offers too, to choose among them.
 func (p *Primary) room(now time.Duration) int {
 	g := &p.gathering
 	switch {
@@ -84,9 +84,10 @@ func (p *Primary) room(now time.Duration) int {
 	return max(0, len(p.ranks.open)+g.spare-g.workers)
 }
 
-// Fits returns how many workers of the job fit into a pilot's offer, and how many more the pilot may
-// claim now. A pilot may have twice what it offers, because the reports that end its earlier workers
-// and claims can still be in transit. An offer without slots is unknown and sets no limit.
+// Fits returns how many workers of the job fit into a pilot's resources o, and for how many more workers
+// the pilot may offer slots now. The pilot's workers and pending offers may add up to twice its capacity,
+// because the reports that end earlier ones can still be in transit. If o has no slots, the capacity is
+// unknown and there is no limit.
 func (p *Primary) Fits(pilot wire.NodeID, o *wire.Offer) (all, more int) {
 	if o.Slots == 0 {
 		return wire.MaxRanks, wire.MaxRanks
@@ -115,9 +116,9 @@ func (p *Primary) WorkersAt(site string) int {
 	return n
 }
 
-// Postpone stores a claim that does not fit yet, and reports whether it did. A claim can overtake
-// the report that frees its slots, and a refusal would leave them idle for a second.
-// A repeated claim is not postponed again.
+// Postpone stores a pilot's offer of slots (a claim) that exceeds the pilot's known free capacity, and
+// reports whether it stored the claim. A claim can overtake the report that frees its slots, and a refusal
+// would leave the slots idle for a second. A repeated claim is not postponed again.
 func (p *Primary) Postpone(now time.Duration, pilot wire.NodeID, c *wire.Claim) bool {
 	m := p.pilots.byID[pilot]
 	if m == nil || len(m.live) == 0 || p.Wanted(now) == 0 {
@@ -131,7 +132,7 @@ func (p *Primary) Postpone(now time.Duration, pilot wire.NodeID, c *wire.Claim) 
 	return true
 }
 
-// Postponed returns a pilot's postponed claim, or nil.
+// Postponed returns the pilot's offer of slots that [Primary.Postpone] has stored, or nil.
 func (p *Primary) Postponed(now time.Duration, pilot wire.NodeID) *wire.Claim {
 	if m := p.pilots.byID[pilot]; m != nil && now < m.earlyUntil && m.early.Seq > m.claim {
 		return m.early
@@ -139,7 +140,8 @@ func (p *Primary) Postponed(now time.Duration, pilot wire.NodeID) *wire.Claim {
 	return nil
 }
 
-// grantHeld gives the open ranks to the held claims, and refuses the claims that get none.
+// grantHeld assigns the ranks that need a worker to the pending offers of slots (claims), and refuses the
+// offers that get no rank.
 func (p *Primary) grantHeld(now time.Duration, fx *Effects) {
 	g := &p.gathering
 	list := p.allot()
@@ -183,7 +185,8 @@ func (p *Primary) grantHeld(now time.Duration, fx *Effects) {
 	}
 }
 
-// grant returns the Grant for the unconfirmed workers of a claim, or nil if there are none.
+// grant returns the Grant message for the workers that were assigned to claim number seq and that the
+// pilot has not confirmed yet. It returns nil if there are none.
 func (p *Primary) grant(m *member, seq uint64) *wire.Grant {
 	if p.stopping != nil {
 		return nil
@@ -214,7 +217,8 @@ func (p *Primary) grant(m *member, seq uint64) *wire.Grant {
 	}
 }
 
-// sendHolds asks the pilots to keep their slots for all held claims that have had no answer.
+// sendHolds asks the pilots to keep their offered slots reserved. It sends a Hold message for each pending
+// offer (claim) that has had no answer.
 func (p *Primary) sendHolds(fx *Effects) {
 	p.gathering.holdAt = 0
 	for _, m := range p.pilots.sorted {
@@ -231,12 +235,13 @@ func (p *Primary) sendHold(m *member, h *heldClaim, fx *Effects) {
 	fx.send(m.id, &wire.Hold{Job: p.spec.ID, Epoch: p.epoch, Seq: h.seq, Workers: uint32(h.workers), TTL: p.spec.Lease})
 }
 
-// refuse refuses a claim. The pilot must not claim again during pause.
+// refuse refuses a pilot's offer of slots with number seq. The pilot must not offer slots again during
+// pause.
 func (p *Primary) refuse(m *member, seq uint64, pause time.Duration, fx *Effects) {
 	fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: seq, Backoff: pause})
 }
 
-// refuseHeld refuses and drops all held claims of a pilot.
+// refuseHeld refuses and drops all pending offers of slots (claims) of a pilot.
 func (p *Primary) refuseHeld(now time.Duration, m *member, pause time.Duration, fx *Effects) {
 	for _, h := range m.claims {
 		p.refuse(m, h.seq, pause, fx)
@@ -244,7 +249,7 @@ func (p *Primary) refuseHeld(now time.Duration, m *member, pause time.Duration, 
 	p.gathering.dropAll(now, m)
 }
 
-// answerAgain answers a repeated claim.
+// answerAgain answers an offer of slots (a claim) that the pilot has retransmitted.
 func (p *Primary) answerAgain(m *member, seq uint64, fx *Effects) {
 	for i := range m.claims {
 		if m.claims[i].seq == seq {
@@ -259,7 +264,8 @@ func (p *Primary) answerAgain(m *member, seq uint64, fx *Effects) {
 	}
 }
 
-// Release handles a pilot's withdrawal of claims, or its request to give one up for an older job.
+// Release handles a pilot's message that withdraws offered slots, or that asks to give them to an older
+// job.
 func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release, fx *Effects) {
 	m := p.pilots.byID[from]
 	if m == nil {
@@ -269,7 +275,8 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 	why := cmp.Or(rel.Reason, wire.Reason{Code: wire.ReasonClaimReleased})
 	switch {
 	case rel.Ask:
-		// A granted claim is not given up, because that would tear a complete gang apart.
+		// Slots that already have workers assigned are not given up, because a job whose workers start
+		// together would lose some of them.
 		held := p.gathering.drop(now, m, rel.Seq, rel.Seq)
 		if held || !p.ranks.grantedTo(m, rel.Seq) {
 			p.gathering.wound(now)
@@ -289,7 +296,8 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 	p.advance(now, fx)
 }
 
-// dropClaimsUpTo drops a pilot's claims up to number seq, and marks their attempts as lost.
+// dropClaimsUpTo drops a pilot's offers of slots (claims) up to number seq, and marks the workers in those
+// slots as lost.
 func (p *Primary) dropClaimsUpTo(now time.Duration, m *member, seq uint64, why wire.Reason, fx *Effects) {
 	p.gathering.drop(now, m, 0, seq)
 	p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.claim <= seq })

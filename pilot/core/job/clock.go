@@ -54,7 +54,8 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 	case p.busy(m) && now >= p.lostAt(m):
 		p.PilotsDown(now, []wire.NodeID{m.id}, wire.Reason{Code: wire.ReasonPilotSilent, Time: p.spec.Lease}, fx)
 	case p.active() && now >= m.grantedAt+grantTimeout && m.lastContact >= m.grantedAt+grantTimeout/2 && p.ranks.unconfirmed(m):
-		// The pilot sends messages but ignores its grants, so it has claimed slots that it lacks.
+		// The pilot sends messages but does not confirm the workers assigned to it, so it has offered
+		// slots that it lacks.
 		why := wire.Reason{Code: wire.ReasonGrantIgnored}
 		p.shun(now, m, why, fx)
 		p.loseWhere(now, m, why, fx, func(r *rank) bool { return !r.confirmed })
@@ -64,12 +65,12 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 	}
 }
 
-// busy reports whether a pilot has claims, work or results of the job.
+// busy reports whether a pilot has reserved slots, work or results of the job.
 func (p *Primary) busy(m *member) bool {
 	return len(m.live) > 0 || len(m.claims) > 0 || len(m.stops) > 0 || p.policy.uses(m.id)
 }
 
-// awaitsAnswer reports whether a pilot has not answered a Closed, a Stop or a Grant.
+// awaitsAnswer reports whether a pilot has yet to answer a Closed, Stop or Grant message.
 func (p *Primary) awaitsAnswer(m *member) bool {
 	if p.end != nil {
 		return m.involved
@@ -114,7 +115,8 @@ func (p *Primary) resend(m *member, fx *Effects) {
 	}
 }
 
-// haltIfStuck ends a job that has had only shunned pilots for stuckTimeout.
+// haltIfStuck ends a job whose pilots have all been excluded from it (see [Primary.shun]) for
+// stuckTimeout.
 func (p *Primary) haltIfStuck(now time.Duration, fx *Effects) {
 	idle := p.active() && p.ranks.live == 0 && p.gathering.workers == 0
 	switch {

@@ -7,28 +7,28 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Send is a message to pass to the transport. If there is no link to To, the shell opens one, directly or
-// through hubs, and reports it to the node. Until then it may drop messages for To.
+// Send is a message to pass to the transport. If there is no link to To, the agent opens one, directly or
+// through hubs, and reports it to the node. Until then the agent may drop messages for To.
 type Send struct {
 	To  wire.NodeID
 	Msg wire.Message // must not be modified: other Sends may share it
 }
 
-// Fetch asks the shell to download a job's files. The shell answers it once.
+// Fetch asks the agent to download a job's files. The agent reports the outcome once.
 type Fetch struct {
 	Job   wire.JobID
 	Root  wire.Digest   // digest of the manifest
-	From  []wire.NodeID // holders, the origin last
+	From  []wire.NodeID // nodes that can serve the files; the last one is their original source
 	Times wire.Digest   // digest of the files' modification times
 	Swarm int64         // as in [wire.Program]
 	Size  int64         // total size of the files in bytes; 0 means unknown
 }
 
-// Start asks the shell to start a worker's process. The shell answers once when the process is running and
+// Start asks the agent to start a worker's process. The agent reports once when the process is running and
 // again when it has ended. For a failed start it reports only the end.
 type Start struct {
 	Key     wire.Key
-	Primary wire.NodeID   // destination of the output; never a manager, see [PrimaryChange]
+	Primary wire.NodeID   // the node that receives the worker's output; never a node that only stands in for the launcher, see [PrimaryChange]
 	Slots   []int         // indices of the worker's slots, ascending
 	Size    int           // total number of workers that the job needs
 	Program *wire.Program // must not be modified
@@ -37,7 +37,7 @@ type Start struct {
 	LowPriority bool // other users occupy the cores, so the worker must run at the lowest CPU priority
 }
 
-// Kill asks the shell to stop a worker's process. Its exit is reported like any other. A second Kill for
+// Kill asks the agent to stop a worker's process. Its exit is reported like any other. A second Kill for
 // the same worker shortens the grace period.
 type Kill struct {
 	Key    wire.Key
@@ -51,9 +51,9 @@ type Discard struct {
 	Key wire.Key
 }
 
-// Collect asks the primary's shell to download a worker's results: its output files, and its output
-// streams up to the sizes in Result. The request is cancelled once the worker is reported as [Lost] or the
-// job has ended.
+// Collect asks the agent that manages a job to download a worker's results: its output files, and its
+// output streams up to the sizes in Result. The request is cancelled once the worker is reported as [Lost]
+// or the job has ended.
 type Collect struct {
 	Key    wire.Key
 	Node   wire.NodeID // the worker's pilot
@@ -69,12 +69,12 @@ type Update struct {
 	Key    wire.Key
 	Change Change
 	Node   wire.NodeID // the attempt's pilot
-	PID    int         // set while the process runs
-	Result wire.Result // set from Exited on
+	PID    int         // the worker's process ID; set while the process runs
+	Result wire.Result // the worker's exit status and outputs; set for Exited and later changes
 	From   wire.From   // set when Granted: the state from which the attempt resumes; see [Start]
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
-	Placement Placement // set when Granted
+	Placement Placement // where the worker runs and which network it uses; set when Granted
 }
 
 // End describes how a job ended.
@@ -84,13 +84,14 @@ type End struct {
 	Reason  wire.Reason // zero if the job succeeded
 }
 
-// Shunned reports that a job accepts no more claims from a pilot.
+// Shunned reports that a job assigns no more workers to a pilot.
 type Shunned struct {
 	Node   wire.NodeID
 	Reason wire.Reason
 }
 
-// Dispersed reports that a gang has released the slots that were held for it.
+// Dispersed reports that a job whose workers must start together has released its reserved slots, because
+// it did not get enough slots in time.
 type Dispersed struct {
 	Held    int           // workers that had slots
 	Missing int           // workers that had no slots
@@ -110,7 +111,7 @@ type Effects struct {
 	Discards      []Discard
 	DroppedJobs   []wire.JobID   // jobs whose files can be removed
 	Freed         []int          // slots that workers no longer use
-	Adverts       []*wire.Advert // adverts to send
+	Adverts       []*wire.Advert // requests for slots to send
 	Updates       []Update
 	Shunned       []Shunned
 	Ended         *End

@@ -41,12 +41,14 @@ func exitOf(o Outcome) int {
 	return 1
 }
 
-// sitesFailed returns the end of a job that cannot continue after its latest failure.
+// sitesFailed returns the outcome of a job that cannot continue because its sites have failed. The reason
+// is the latest failure.
 func (p *Primary) sitesFailed() End {
 	return End{Outcome: Sites, Exit: ExitSites, Reason: p.lastFailure}
 }
 
-// advance runs after a change. It reschedules the next advert, and ends the job if it is complete.
+// advance runs after the job's state has changed. It reschedules the next request for slots, and ends the
+// job if it is complete.
 func (p *Primary) advance(now time.Duration, fx *Effects) {
 	p.replan(now)
 	p.finish(now, fx)
@@ -84,7 +86,8 @@ func (p *Primary) halt(now time.Duration, end End, fx *Effects) {
 	p.replan(now)
 }
 
-// close ends the job now and notifies its pilots. The outcome of an earlier halt overrides end.
+// close ends the job now and notifies its pilots. If [Primary.halt] was called earlier, its outcome
+// overrides the parameter end.
 func (p *Primary) close(now time.Duration, end End, fx *Effects) {
 	p.end = cmp.Or(p.stopping, &end)
 	p.endedAt = now

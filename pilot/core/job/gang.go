@@ -13,15 +13,15 @@ import (
 type Gang struct {
 	p       *Primary
 	history []history // by rank
-	once    *once     // nil unless only worker 0 runs the program
+	once    *once     // rules for a program that runs only in worker 0; nil for other jobs
 }
 
-// history is what a gang remembers of a rank across attempts.
+// history is the state of one worker that persists across its restarts.
 type history struct {
 	retries int         // attempts in which the program failed
 	losses  int         // lost attempts that count towards [MaxFails]
 	saving  bool        // the attempt was stopped, and its changed files are being collected
-	missing wire.Reason // why its outputs are missing or incomplete
+	missing wire.Reason // why the worker's outputs are missing or incomplete
 	limit   wire.Reason // the limit that prevents another attempt
 }
 
@@ -43,7 +43,8 @@ func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
 	return r != nil && r.state <= rankRunning
 }
 
-// A gang has no state at its pilots besides the attempts, which the Primary tracks.
+// The following policy methods have nothing to do for a Gang, whose only state on pilots is its workers.
+// The Primary tracks those.
 func (g *Gang) workersChanged(time.Duration, *member, *Effects) {}
 func (g *Gang) pilotUp(time.Duration, *member)                  {}
 func (g *Gang) pilotLost(*member)                               {}
@@ -95,7 +96,7 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	}
 }
 
-// collect asks the shell to fetch the outputs of rank i.
+// collect asks the agent to fetch the outputs of rank i.
 func (g *Gang) collect(i uint32, save bool, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	r.state = rankExited
@@ -133,8 +134,9 @@ func (g *Gang) Collected(now time.Duration, key wire.Key, err string, fx *Effect
 	p.advance(now, fx)
 }
 
-// Retained answers a [Collect] whose results the launcher could not store completely. The shell has
-// already asked the holder to retain them; see [wire.Retain]. The program does not run again.
+// Retained answers a [Collect] whose results the launcher could not store completely. The agent has
+// already asked the node that has the results to store them at its site; see [wire.Retain]. The program
+// does not run again.
 func (g *Gang) Retained(now time.Duration, key wire.Key, why wire.Reason, fx *Effects) {
 	if g.collecting(key) == nil {
 		return
@@ -162,7 +164,8 @@ func (g *Gang) settle(now time.Duration, i uint32, counts bool, reason wire.Reas
 	p.update(fx, i, Stopped, reason)
 }
 
-// saved continues a stopped attempt's rank after its changed files have arrived or, if err is not empty, were lost.
+// saved decides whether rank i restarts, after the files that its stopped worker changed have been
+// downloaded. A non-empty err means that the files were lost.
 func (g *Gang) saved(now time.Duration, i uint32, err string, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	futile := r.saved.futile(r.result, err == "")
@@ -194,7 +197,7 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	switch {
 	case g.once != nil:
 		g.once.lost(now, i, exit, fx)
-	case p.ranks.all[i].result.Unfit != 0: // nothing has run
+	case p.ranks.all[i].result.Unfit != 0: // the host was unsuitable and the program never ran, so always try elsewhere
 		p.ranks.reopen(i)
 	case onFailure == Ignore:
 		p.ranks.finish(i, rankIgnored)

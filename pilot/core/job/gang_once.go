@@ -18,7 +18,8 @@ type once struct {
 	haltAt time.Duration // when the job is stopped because a worker is lost; 0 if none is
 }
 
-// exited handles the end of an attempt. It returns false if the rules of all gangs apply.
+// exited handles the end of the worker with rank i. It returns false if the caller must apply the ordinary
+// rules of a [Gang] instead.
 func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
 	p := o.p
 	r := &p.ranks.all[i]
@@ -96,7 +97,7 @@ func (o *once) takeRetry() bool {
 	return h.retries <= o.p.spec.Retries
 }
 
-// restartAll ends all attempts and gathers the gang again.
+// restartAll ends all workers, and makes the job wait again until it has slots for all of them.
 func (o *once) restartAll(now time.Duration, fx *Effects) {
 	p := o.p
 	p.gathering.started = false

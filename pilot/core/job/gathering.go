@@ -10,40 +10,40 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Intervals and limits of a gathering.
+// Intervals and limits for collecting slots before a job starts.
 const (
-	holdDelay  = 400 * time.Millisecond // invited claims get no Hold if the job starts within this time
-	settleTime = 100 * time.Millisecond // to wait for spare claims, so that the job can choose
-	maxPlaces  = 1024                   // bounds the work of choosing among claims
+	holdDelay  = 400 * time.Millisecond // delay before pilots that were asked for slots get a Hold message, which is unnecessary if the job starts first
+	settleTime = 100 * time.Millisecond // how long to wait for spare offers of slots, so that the job can choose
+	maxPlaces  = 1024                   // maximum number of hubs for which the job chooses among offered slots by network distance
 )
 
 // woundBackoff is how long a job that has lost slots to an older job waits before it advertises again. The
 // name comes from wound-wait deadlock prevention, in which an older transaction "wounds" a younger one.
 var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
 
-// A gathering counts the claims that are held until there are enough for the job to start.
-// Once the job has started, each claim is granted at once.
+// A gathering counts the pilots' offers of slots (claims), which stay reserved until there are enough for
+// the job to start. Once the job has started, each claim gets its workers at once.
 type gathering struct {
 	started bool
 
-	workers   int           // number of workers in held claims
-	cores     int           // total cores of those workers
-	changedAt time.Duration // when workers last changed
+	workers   int           // number of workers for which slots are reserved
+	cores     int           // total cores of the reserved slots
+	changedAt time.Duration // when the field workers last changed
 	idle      time.Duration // core time for which slots have been held
 
-	since       time.Duration // when the first held claim arrived; 0 if there is none
-	holdAt      time.Duration // when waiting claims get a Hold; 0 if all have one
-	settleAt    time.Duration // when the job stops waiting for spare claims; 0 if it does not wait
-	pausedUntil time.Duration // no claims are wanted before this time
+	since       time.Duration // when the first slots were reserved; 0 if none are
+	holdAt      time.Duration // when to send Hold messages for the unanswered offers of slots; 0 if all are answered
+	settleAt    time.Duration // when the job stops waiting for spare offers of slots; 0 if it does not wait
+	pausedUntil time.Duration // the job accepts no offers of slots before this time
 
-	invited bool // see [Primary.Invite]
-	spare   int  // invited claims beyond those that are needed
+	invited bool // only selected pilots were asked for slots; see [Primary.Invite]
+	spare   int  // number of workers requested beyond those that the job needs
 
-	wounds       int           // claims given up to older jobs during this gathering
-	woundedUntil time.Duration // no advert is sent before this time
+	wounds       int           // number of times that reserved slots were given up to older jobs
+	woundedUntil time.Duration // no request for slots is sent before this time
 }
 
-// hold adds a pilot's claim.
+// hold records a pilot's offer of slots as reserved.
 func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
 	m.claims = append(m.claims, h)
 	g.count(now, h.workers, h.cores)
@@ -52,7 +52,8 @@ func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
 	}
 }
 
-// drop removes a pilot's claims with numbers from first to last, and reports whether there was one.
+// drop removes a pilot's offers of slots with numbers from first to last, and reports whether there was
+// one.
 func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool {
 	before := len(m.claims)
 	m.claims = slices.DeleteFunc(m.claims, func(h heldClaim) bool {
@@ -65,7 +66,7 @@ func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool 
 	return len(m.claims) < before
 }
 
-// dropAll removes all claims of a pilot.
+// dropAll removes all pending offers of slots of a pilot.
 func (g *gathering) dropAll(now time.Duration, m *member) { g.drop(now, m, 0, m.claim) }
 
 // count changes the held workers and cores by the given amounts.
@@ -76,7 +77,7 @@ func (g *gathering) count(now time.Duration, workers, cores int) {
 	g.changedAt = now
 }
 
-// reset stops the timers, after all held claims were granted or refused.
+// reset stops the timers, after all pending offers of slots were accepted or refused.
 func (g *gathering) reset() {
 	g.since = 0
 	g.holdAt = 0
@@ -84,8 +85,8 @@ func (g *gathering) reset() {
 	g.wounds = 0
 }
 
-// complete reports whether the held claims can be granted. A job that needs all its workers waits
-// briefly for the spare claims that it has invited.
+// complete reports whether enough slots are reserved to assign workers to them. A job that needs all its
+// workers waits briefly for the spare slots that it has requested.
 func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
 	switch {
 	case g.started:
@@ -101,8 +102,8 @@ func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
 	return now >= g.settleAt
 }
 
-// wound delays the next advert after an older job has taken slots. Without the delay the job would
-// claim other slots at once, and lose those too.
+// wound delays the job's next request for slots after an older job has taken some of its reserved slots.
+// Without the delay the job would reserve other slots at once, and lose those too.
 func (g *gathering) wound(now time.Duration) {
 	if !g.started {
 		g.woundedUntil = now + woundBackoff.Delay(g.wounds)
@@ -110,20 +111,21 @@ func (g *gathering) wound(now time.Duration) {
 	}
 }
 
-// Invite records that only as many pilots were asked as the job needs, plus spare workers.
-// Their claims should arrive in a moment, so the job delays its Holds and chooses among the claims.
+// Invite records that only enough pilots were asked for slots to cover the job's workers plus spare more.
+// Their offers should arrive in a moment, so the job delays its Hold messages and chooses among the
+// offers.
 func (p *Primary) Invite(spare int) {
 	p.gathering.invited = true
 	p.gathering.spare = max(0, spare)
 }
 
-// Open records that claims may come from any pilot at any time. It undoes [Primary.Invite].
+// Open records that any pilot may offer slots at any time. It undoes [Primary.Invite].
 func (p *Primary) Open() {
 	p.gathering.invited = false
 	p.gathering.spare = 0
 }
 
-// disperse refuses the held claims and pauses, so that other jobs can use the slots.
+// disperse releases the job's reserved slots and pauses its search, so that other jobs can use the slots.
 func (p *Primary) disperse(now time.Duration, fx *Effects) {
 	g := &p.gathering
 	fx.Dispersed = &Dispersed{
@@ -140,15 +142,16 @@ func (p *Primary) disperse(now time.Duration, fx *Effects) {
 	p.replan(now)
 }
 
-// An allotment is the number of workers that a held claim will get.
+// An allotment is the number of workers that a pilot's offer of slots will get.
 type allotment struct {
 	pilot   *member
 	seq     uint64
 	workers int
 }
 
-// allot divides the open ranks among the held claims, in the order of sites and pilots, so that
-// neighbouring ranks are at the same site. Of surplus claims it takes those that are near each other.
+// allot divides the ranks that need a worker among the pending offers of slots. It goes in the order of
+// sites and pilots, so that neighbouring ranks are at the same site. If more slots are offered than
+// needed, it takes those that are near each other in the network.
 func (p *Primary) allot() []allotment {
 	var list []allotment
 	for _, m := range p.pilots.sorted {
@@ -178,12 +181,13 @@ func (p *Primary) allot() []allotment {
 	return list
 }
 
-// Places returns the job's claims and attempts by hub.
+// Places returns, for each hub, its network position and the number of the job's workers that have slots
+// on its pilots.
 func (p *Primary) Places() []flood.Place {
 	return p.pilots.places(p.view, func(m *member) int { return m.claimed() + len(m.live) })
 }
 
-// places adds up the workers of the pilots by hub. It returns nil if the view has no positions.
+// places adds up the workers of the pilots by hub. It returns nil if view provides no network positions.
 func (s *pilotSet) places(view View, workers func(*member) int) []flood.Place {
 	if view.Place == nil {
 		return nil

@@ -7,43 +7,44 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A member is a primary's record of one pilot in its job.
+// A member is the state that a job's managing node keeps about one of the job's pilots.
 type member struct {
 	id        wire.NodeID
 	site      string
 	hub       wire.NodeID // the hub that relays to the pilot; zero if unknown
-	noNetwork string      // as in [wire.Claim]
+	noNetwork string      // why the pilot cannot provide a private network; empty if it can
 
-	claim   uint64         // the highest claim number seen
-	claims  []heldClaim    // claims that are not granted yet
+	claim   uint64         // the highest number of the pilot's offers of slots (claims) seen so far
+	claims  []heldClaim    // offers of slots that have no workers assigned yet
 	live    []uint32       // the pilot's ranks, ascending
-	stops   []stop         // unacknowledged stops, sorted by attempt
-	adopted []wire.Attempt // the ranks that the pilot got when it rejoined a sweep
+	stops   []stop         // unacknowledged Stop messages, sorted by attempt
+	adopted []wire.Attempt // the ranks given to the pilot's running workers when this node took over their sweep
 
-	early      *wire.Claim // see [Primary.Postpone]
+	early      *wire.Claim // an offer of slots that arrived before the slots were reported free; see [Primary.Postpone]
 	earlyUntil time.Duration
 
 	involved     bool // the pilot must be notified of the job's end
 	failedStarts int  // number of consecutive failed starts
 	shunned      bool // the pilot gets no more workers
-	silent       bool // the pilot has stopped answering renewals
-	gone         bool // no Stop must be sent to the pilot
+	silent       bool // the pilot has stopped answering lease renewals
+	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
 	lastContact time.Duration
-	grantedAt   time.Duration // time of its oldest unconfirmed grant, or of its latest report
+	grantedAt   time.Duration // when the pilot's oldest unconfirmed worker was assigned, or when it last reported
 	repeatAt    time.Duration // when unanswered messages are repeated
 	backoff     time.Duration
 	renewAt     time.Duration
 	renewals    uint64
-	unanswered  int // renewals since its last message
+	unanswered  int // lease renewals sent since the pilot's last message
 }
 
-// A heldClaim is a claim for which the pilot reserves slots until the primary answers.
+// A heldClaim is a pilot's pending offer of slots. The pilot reserves the slots until the job's managing
+// node accepts or refuses them.
 type heldClaim struct {
 	seq      uint64
 	workers  int
 	cores    int  // total cores of the claim's workers
-	holdSent bool // a Hold was sent for the claim
+	holdSent bool // the pilot was asked, with a Hold message, to keep the slots reserved
 }
 
 // A stop is a [wire.Stop] that is repeated until the pilot has obeyed it.
@@ -53,7 +54,7 @@ type stop struct {
 	reason    wire.Reason
 }
 
-// claimed returns the number of workers in the pilot's held claims.
+// claimed returns the number of workers for which the pilot has pending offers of slots.
 func (m *member) claimed() int {
 	n := 0
 	for _, h := range m.claims {
@@ -76,7 +77,7 @@ func (m *member) expectAnswer(now time.Duration) {
 // A pilotSet holds the pilots of a job.
 type pilotSet struct {
 	byID       map[wire.NodeID]*member
-	sorted     []*member              // by ID, so that effects have a deterministic order
+	sorted     []*member              // the pilots sorted by ID, so that effects have a deterministic order
 	unfitSites map[string]wire.Reason // sites that get no workers, with the reason
 }
 
@@ -100,7 +101,8 @@ func (s *pilotSet) remove(m *member) {
 	s.sorted = slices.DeleteFunc(s.sorted, func(x *member) bool { return x == m })
 }
 
-// allShunned reports whether the set has pilots, and all that have ever claimed are shunned.
+// allShunned reports whether the set has pilots, and all that have ever offered slots are excluded from
+// the job.
 func (s *pilotSet) allShunned() bool {
 	usable := func(m *member) bool { return !m.shunned && m.claim > 0 }
 	return len(s.sorted) > 0 && !slices.ContainsFunc(s.sorted, usable)
@@ -129,8 +131,8 @@ func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
 	}
 }
 
-// PilotsDown records that pilots have died, and marks their attempts as lost. One advert requests all
-// replacements.
+// PilotsDown records that pilots have died, and marks their workers as lost. A single advert then requests
+// slots for all replacements.
 func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
 	known := false
 	for _, id := range ids {
@@ -157,7 +159,7 @@ func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.R
 	}
 }
 
-// Ack handles the acknowledgement of a Renew or a Closed.
+// Ack handles a pilot's acknowledgement of a Renew or Closed message.
 func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effects) {
 	m := p.pilots.byID[from]
 	switch {
@@ -170,7 +172,7 @@ func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effe
 	}
 }
 
-// shun excludes a pilot from the job. It refuses the pilot's held claims and all later ones.
+// shun excludes a pilot from the job. It refuses the pilot's pending and future offers of slots.
 func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	if m.shunned {
 		return
@@ -180,8 +182,8 @@ func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effect
 	p.refuseHeld(now, m, p.spec.Lease, fx)
 }
 
-// checkStart shuns a pilot whose starts fail repeatedly. A failure that would recur shuns the
-// pilot, or its whole site, at once.
+// checkStart excludes a pilot from the job if its workers repeatedly fail to start. A failure that would
+// certainly recur excludes the pilot, or its whole site, at once.
 func (p *Primary) checkStart(now time.Duration, m *member, res *wire.Result, fx *Effects) {
 	why := res.Exit.Why
 	switch {

@@ -7,21 +7,23 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// otherSitePause is how long a pilot waits before it claims again, if replacements must come from another site.
+// otherSitePause is how long a refused pilot waits before it offers slots again, if the job accepts
+// replacement workers only from another site.
 const otherSitePause = 3 * time.Second
 
-// RosterWatch asks a pilot's shell to maintain the roster of a job until the job is dropped.
+// RosterWatch asks a pilot to keep an up-to-date table of the locations of a job's workers (the roster)
+// until the job is dropped.
 type RosterWatch struct {
 	Job     wire.JobID
 	Primary wire.NodeID
 }
 
-// Placement describes where an attempt was granted, and how it reaches the other workers.
+// Placement describes where a worker was placed, and how it reaches the other workers.
 type Placement struct {
 	Network wire.Network // NetworkHost or NetworkJob; empty if the workers do not get each other's addresses
 	Size    int          // number of workers in the job
-	Hub     wire.NodeID  // the hub that relays to its pilot
-	Bound   bool         // replacements come from the same site while any worker runs
+	Hub     wire.NodeID  // the hub that relays to the worker's pilot
+	Bound   bool         // replacements for lost workers must come from the same site while any worker runs
 }
 
 // A networkChoice is the network of a job's workers. Workers that run at the same time have the same
@@ -43,8 +45,8 @@ func (n *networkChoice) needsJobNetwork(spec *Spec, running func() bool) bool {
 // excludes reports whether a worker at a site could not reach the running workers.
 func (n *networkChoice) excludes(site string) bool { return n.onlySite != "" && n.onlySite != site }
 
-// choose selects the network for the claims that are about to be granted. If they need a private
-// network that some of their pilots cannot provide, it changes nothing and returns those pilots.
+// choose selects the network for the workers that are about to be assigned. If they need a private network
+// that some of their pilots cannot provide, it changes nothing and returns those pilots.
 func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, started bool) (unable []*member) {
 	if wanted == "" {
 		return nil
@@ -62,8 +64,8 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 		}
 	}
 	sites = slices.Compact(sites)
-	// After the start, claims arrive one by one. The remaining ones are expected from the same site
-	// if the job was there before, or if it could not run there with a private network.
+	// After the job has started, offers of slots arrive one by one. The remaining offers are expected from
+	// the same site if the job was there before, or if it could not run there with a private network.
 	oneSite := len(sites) == 1 && (workers == open || started && (sites[0] == n.onlySite || unable != nil))
 	switch {
 	case oneSite && wanted != wire.NetworkJob:

@@ -10,18 +10,18 @@ import (
 )
 
 // Pilot is the state of one job on a pilot. It tracks the job's workers on that pilot and reports them to
-// the primary.
+// the primary, which is the node that manages the job.
 type Pilot struct {
 	job         wire.JobID
 	epoch       uint32
 	primary     wire.NodeID
 	lease       time.Duration
-	lastContact time.Duration // time of the last message from the primary, from which the lease counts
-	renewed     time.Duration // when the primary last renewed this pilot
+	lastContact time.Duration // time of the last message from the job's managing node, from which the lease counts
+	renewed     time.Duration // when the job's managing node last renewed the lease on this pilot
 	ended       bool          // the lease has expired and the workers were stopped
-	first       uint64        // lowest number of a granted claim
+	first       uint64        // lowest number of this pilot's offers of slots (claims) that the job has accepted
 	size        int
-	program     *wire.Program // from the latest grant; never modified
+	program     *wire.Program // the program from the latest Grant message; never modified
 	files       fileState
 	workers     []*worker     // sorted by rank and attempt
 	hub         wire.NodeID   // the hub that may fetch the workers' results; zero if none
@@ -33,8 +33,8 @@ type Pilot struct {
 
 	following
 
-	seq      uint64 // number of the latest change
-	acked    uint64 // the primary has acknowledged changes up to this number
+	seq      uint64 // sequence number of the latest state change of a worker
+	acked    uint64 // the job's managing node has acknowledged the workers' state changes up to this number
 	inFlight uint64 // Seq of the unacknowledged report; 0 means none
 	due      time.Duration
 	backoff  time.Duration
@@ -50,28 +50,28 @@ const (
 
 type worker struct {
 	wire.Attempt
-	local   wire.Attempt // the shell's key for the worker; unchanged when a new primary assigns another rank
+	local   wire.Attempt // the executor's key for the worker; unchanged when a new managing node assigns another rank
 	claim   uint64
 	from    wire.From
-	ends    time.Duration // end of its wall time; 0 if it has no limit or is not running
+	ends    time.Duration // when the worker's wall time ends; 0 if it has no limit or is not running
 	slots   []int
 	state   wire.WorkerState
-	started bool // its Start effect was emitted
+	started bool // the agent was asked to start the worker's process
 	pid     int
 	result  *wire.Result
 	changed uint64
 
-	killed  wire.ExitReason // why the pilot killed it; 0 if it was not killed
-	why     wire.Reason     // the exact reason
+	killed  wire.ExitReason // why the pilot killed the worker; 0 if it was not killed
+	why     wire.Reason     // the detailed reason for killing the worker
 	grace   time.Duration
 	discard bool // remove the worker as soon as it exits
 
-	ended  time.Duration // when it exited
-	handed bool          // its results are being handed to the hub
-	of     wire.NodeID   // on a hub: the pilot that handed it over
+	ended  time.Duration // when the worker exited
+	handed bool          // the worker's results are being transferred to the hub
+	of     wire.NodeID   // on a hub: the pilot that transferred the worker's results to the hub
 }
 
-// NewPilot returns the Pilot for a job's first grant.
+// NewPilot returns a job's state on a pilot that has received its first workers in g.
 func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, lastContact: now, renewed: now, first: g.Seq, backoff: repeatBackoff.First, program: &g.Program}
 	c.leader, c.launcher = Leader{Node: primary, By: primary}, primary
@@ -82,17 +82,17 @@ func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 	return c
 }
 
-// Primary returns the node that the workers belong to.
+// Primary returns the node that manages the job.
 func (c *Pilot) Primary() wire.NodeID { return c.primary }
 
-// First returns the lowest number of a claim that was granted.
+// First returns the lowest number of this pilot's offers of slots (claims) that the job has accepted.
 func (c *Pilot) First() uint64 { return c.first }
 
 // Closing reports whether the pilot accepts no more workers for the job.
 func (c *Pilot) Closing() bool { return c.closing }
 
-// NoteContact records that a message has arrived from the primary. A message from a manager does not extend the
-// lease.
+// NoteContact records that a message has arrived from the node that manages the job. The message extends
+// the lease, unless that node only stands in for the launcher.
 func (c *Pilot) NoteContact(now time.Duration) {
 	c.primarySeenAt = now
 	if !c.Managed() {
@@ -100,9 +100,9 @@ func (c *Pilot) NoteContact(now time.Duration) {
 	}
 }
 
-// expires returns when the job expires here if the primary remains silent. That is the end of the lease
-// while workers run. Once they were stopped, it is the end of the longer period for which undelivered
-// results are stored.
+// expires returns when the job expires on this pilot if its managing node remains silent. That is the end
+// of the lease while workers run. Once they were stopped, it is the end of the longer period for which
+// undelivered results are stored.
 func (c *Pilot) expires() time.Duration {
 	if c.ended {
 		return c.lastContact + Retention(c.lease)
@@ -128,7 +128,8 @@ func (c *Pilot) leaseExpired(now time.Duration, fx *Effects) {
 	}
 }
 
-// Renew handles a renewal from the primary. It sets the job's lease, unless the primary is a manager.
+// Renew handles a lease renewal from the node that manages the job. It sets the length of the lease,
+// unless that node only stands in for the launcher.
 func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 	if !c.Managed() {
 		c.lease = lease
@@ -138,8 +139,8 @@ func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Renewed(now, sx) })
 }
 
-// Granted reports whether g repeats an earlier grant. If so, it reports the grant's workers to the primary
-// again.
+// Granted reports whether g repeats an earlier assignment of workers. If so, it reports those workers to
+// the job's managing node again.
 func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	again := false
 	for _, w := range c.workers {
@@ -156,10 +157,11 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	return again
 }
 
-// Grant handles a new grant. slots has the slot indices for each of its workers.
+// Grant handles a new assignment of workers to this pilot. slots has the slot indices for each worker in
+// g.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
 	c.size, c.first = int(g.Size), min(c.first, g.Seq)
-	if c.changes == 0 || c.files == filesNone { // otherwise keep using the files of the earlier launcher
+	if c.changes == 0 || c.files == filesNone { // after a change of the managing node, keep using the files that were already fetched
 		c.program = &g.Program
 	}
 	if c.program.Network != "" {
@@ -171,12 +173,12 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		}
 		c.supersede(now, a, fx)
 		w := &worker{Attempt: a, local: a, claim: g.Seq, slots: slots[i], state: wire.WorkerStaging}
-		w.local.Attempt += c.changes << 16 // each primary numbers attempts from 1, so keep local keys unique
+		w.local.Attempt += c.changes << 16 // each managing node numbers attempts from 1, so keep local keys unique
 		if i < len(g.From) {
 			w.from = g.From[i]
 		}
 		at, found := c.find(a)
-		if found { // only a faulty primary grants an attempt twice
+		if found { // only a faulty node assigns the same attempt twice
 			fx.Freed = append(fx.Freed, slots[i]...)
 			continue
 		}
@@ -189,7 +191,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 	case c.files == filesNone:
 		c.files = filesFetching
 		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm, c.program.Size})
-		if c.Managed() { // only a launcher can track a swarm
+		if c.Managed() { // download directly: only a launcher can coordinate peer-to-peer distribution
 			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
 		}
 	}
@@ -218,8 +220,9 @@ func (c *Pilot) key(w *worker) wire.Key {
 	return wire.Key{Job: c.job, Rank: w.local.Rank, Attempt: w.local.Attempt}
 }
 
-// LocalKey returns the key under which the executor knows an attempt of the present primary. The
-// two differ after a change of the primary. It returns an unknown attempt's key as it is.
+// LocalKey returns the key under which the executor knows the worker that the job's managing node calls
+// key. The two keys differ after the managing node has changed. The key of an unknown worker is returned
+// unchanged.
 func (c *Pilot) LocalKey(key wire.Key) wire.Key {
 	if i, ok := c.find(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}); ok {
 		return c.key(c.workers[i])
@@ -297,7 +300,7 @@ func (c *Pilot) exited(w *worker, r wire.Result, fx *Effects) {
 	c.touch(w)
 }
 
-// SetLease sets how long workers continue without a heartbeat from the primary.
+// SetLease sets how long workers continue without a heartbeat from the node that manages the job.
 func (c *Pilot) SetLease(lease time.Duration) { c.lease = lease }
 
 // Needed reports whether the job has work or undelivered results on this pilot.
@@ -305,7 +308,7 @@ func (c *Pilot) Needed() bool {
 	if c.closing || c.queue == nil {
 		return !c.closing && len(c.workers) > 0
 	}
-	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0 // a sweep's workers can be idle, so they count only under a manager
+	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0 // a sweep's workers can be idle, so they count only while another node stands in for the launcher
 }
 
 // Empty reports whether the job has no workers here, including ended ones, and no tasks or task results.

@@ -9,13 +9,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// A Leader is a node that announces in an advert that it manages a sweep.
+// A Leader is a node that announces that it manages a sweep: the launcher, or a manager, which stands in
+// for the launcher at one site.
 type Leader struct {
 	Node  wire.NodeID
-	Order uint64        // Order of its adverts; increases when a manager takes over again
-	Place uint8         // 0 for a launcher, otherwise the Place in its mandate
-	By    wire.NodeID   // the launcher: Node itself, or the issuer of its mandate
-	Until time.Duration // when the mandate ends, on this node's clock
+	Order uint64        // the Order field of the leader's adverts; increases when the same node takes over again
+	Place uint8         // position in the order of succession; 0 for a launcher
+	By    wire.NodeID   // the launcher: Node itself, or the launcher that authorized Node
+	Until time.Duration // when the launcher's permission to manage the sweep ends, on this node's clock
 }
 
 // Before reports whether l takes precedence over o when both are active.
@@ -23,8 +24,8 @@ func (l Leader) Before(o Leader) bool {
 	return cmp.Or(cmp.Compare(l.Place, o.Place), l.Node.Compare(o.Node)) < 0
 }
 
-// Latest records the newest advert from a job's launchers. Hubs store adverts and replay them to new
-// neighbours, so only a newer advert counts as a heartbeat.
+// Latest records the newest advert (job announcement) from a job's launchers. Hubs store adverts and
+// replay them to new neighbours, so only a newer advert counts as a heartbeat.
 type Latest struct {
 	epoch uint32
 	seq   uint64
@@ -39,34 +40,34 @@ func (l *Latest) Advance(ad *wire.Advert) bool {
 	return true
 }
 
-// PrimaryChange notifies the executor of a sweep's new primary.
+// PrimaryChange notifies the executor that a different node now manages a sweep.
 type PrimaryChange struct {
 	Job      wire.JobID
-	Primary  wire.NodeID // serves the job's files and packages
+	Primary  wire.NodeID // the new managing node, which serves the job's files and packages
 	Launcher wire.NodeID
 }
 
-// following is a pilot's state for changes of a sweep's primary.
+// following is the state that a pilot needs to switch to another managing node (primary) of a sweep.
 type following struct {
 	leader        Leader
 	launcher      wire.NodeID
 	latest        Latest
-	primarySeenAt time.Duration // when the primary was last heard
-	changes       uint32        // number of times that the primary has changed
-	offered       []*worker     // workers offered in the pending Rejoin
+	primarySeenAt time.Duration // when the last message from the sweep's managing node arrived
+	changes       uint32        // number of times that the sweep's managing node has changed
+	offered       []*worker     // running workers that the unanswered Rejoin message offers to the new managing node
 }
 
-// noRank is the rank of workers that the primary does not know.
+// noRank is the rank of workers that the job's current managing node does not know.
 const noRank = wire.MaxRanks
 
-// silentBeats is the number of beats for which a pilot waits for its primary before it follows a leader
-// with lower precedence.
+// silentBeats is the number of heartbeat intervals for which a pilot waits for a sweep's managing node,
+// before it switches to a node that is later in the order of succession.
 const silentBeats = 2
 
 // Launcher returns the node that receives the job's results.
 func (c *Pilot) Launcher() wire.NodeID { return c.launcher }
 
-// Managed reports whether the primary is a manager.
+// Managed reports whether the sweep is managed by a node that stands in for the launcher.
 func (c *Pilot) Managed() bool { return c.leader.Place > 0 }
 
 // Obeys reports whether the pilot currently accepts orders from the given node.
@@ -77,7 +78,8 @@ func (c *Pilot) IsSweep() bool { return c.queue != nil }
 
 func (c *Pilot) joining() bool { return c.queue != nil && c.queue.Joining() }
 
-// SetManager records that the first primary of a new Pilot is the manager l.
+// SetManager records that a new Pilot got its first workers from l, a node that stands in for the
+// launcher.
 func (c *Pilot) SetManager(l Leader, fx *Effects) {
 	if c.queue != nil {
 		c.leader, c.launcher, c.lastContact = l, l.By, l.Until-c.lease
@@ -86,8 +88,8 @@ func (c *Pilot) SetManager(l Leader, fx *Effects) {
 	}
 }
 
-// Follow handles an advert of a sweep that has managers. The pilot switches to the advert's leader if that
-// has precedence over the current primary, or if the current primary is silent.
+// Follow handles an announcement that node l manages the sweep. The pilot switches to l if l has
+// precedence over the current managing node, or if the current one is silent.
 func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
 	if c.queue == nil || l.Place == 0 && !c.latest.Advance(ad) {
 		return
@@ -130,8 +132,8 @@ func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
 	fx.send(c.primary, m)
 }
 
-// Rejoined handles the new primary's answer to a Rejoin. The workers continue with the ranks that it
-// assigns.
+// Rejoined handles the answer of the sweep's new managing node to a Rejoin message. The workers continue
+// with the ranks that the answer assigns.
 func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	awaited := false
 	c.withQueue(fx, func(sx *sweep.Effects) { awaited = c.queue.Rejoined(now, m, sx) })
@@ -154,9 +156,9 @@ func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	c.report(now, fx)
 }
 
-// ReleaseIfIdle releases a pilot in a batch job for which a manager has no more work. The pilot hands its
-// results to the hub and then drops the job. Otherwise it would occupy its node until the launcher
-// returns.
+// ReleaseIfIdle releases a pilot in a batch job when the node that stands in for the launcher has no more
+// tasks for it. The pilot transfers its results to the hub and then drops the job. Otherwise it would
+// occupy its host until the launcher returns.
 func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	if c.queue == nil || !c.Managed() || len(c.workers) > 0 || !c.queue.Idle() {
 		return
@@ -168,7 +170,7 @@ func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	}
 }
 
-// TasksHanded records that the hub has accepted a bundle.
+// TasksHanded records that the hub has stored the bundle of task results with number seq.
 func (c *Pilot) TasksHanded(seq uint64) {
 	if c.queue != nil {
 		c.queue.Handed(seq)

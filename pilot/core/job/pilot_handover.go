@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// ErrNotPrimary is returned for a request about results that names a job that has ended, or a node that is
-// not the job's primary.
+// ErrNotPrimary is returned for a request about results that names a job that has ended, or a node that
+// does not manage the job.
 var ErrNotPrimary = errors.New("the job has ended or has a different primary")
 
 // A worker's results remain on its pilot until the launcher has collected them. A pilot that must leave at
@@ -18,7 +18,7 @@ var ErrNotPrimary = errors.New("the job has ended or has a different primary")
 // workers and takes the pilot's place towards the primary. It reports the workers and serves their
 // results. It drops them when the primary orders that or the job's lease ends.
 
-// Handover asks a pilot's shell to transfer a worker's results to a hub. The transfer has no timeout.
+// Handover asks a pilot to transfer a worker's results to a hub. The transfer has no timeout.
 type Handover struct {
 	Key     wire.Key
 	Tasks   bool // hand over all current and future task bundles that are not yet acknowledged
@@ -29,9 +29,9 @@ type Handover struct {
 	Result  wire.Result
 }
 
-// HandOver hands over the results of workers that ended at least pause ago. The pause lets the launcher
-// collect small results directly. HandOver returns when it must be called again, or 0 if that is not
-// needed.
+// HandOver transfers to the hub the results of workers that ended at least pause ago. The pause lets the
+// launcher collect small results directly. HandOver returns the time at which it must be called again, or
+// 0 if that is not needed.
 func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
 	for _, w := range c.workers {
 		switch {
@@ -69,7 +69,8 @@ func (c *Pilot) handOver(w *worker, hub wire.NodeID, fx *Effects) {
 	fx.Handovers = append(fx.Handovers, Handover{Key: c.key(w), Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease, Result: *w.result})
 }
 
-// collected reports whether the primary collects the files of an attempt with result r.
+// collected reports whether the job's managing node downloads the files of a worker that ended with result
+// r.
 func collected(r *wire.Result) bool {
 	switch r.Exit.Reason {
 	case wire.ExitProgram, wire.ExitLimit:
@@ -86,14 +87,15 @@ func (c *Pilot) MayRead(with wire.NodeID) bool { return with == c.launcher || wi
 // AllowReader permits a hub to fetch the workers' results.
 func (c *Pilot) AllowReader(hub wire.NodeID) { c.hub = hub }
 
-// NewHolder returns the Pilot in which a hub tracks the handed-over results of a job.
+// NewHolder returns the Pilot in which a hub tracks the results that leaving pilots have transferred to it
+// for one job.
 func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
 	c.primarySeenAt -= wire.MaxTime // the hub has not heard from the launcher yet
 	return c
 }
 
-// HoldWorker adds a worker that a pilot has handed over.
+// HoldWorker records on a hub that a leaving pilot has transferred a worker's results to it.
 func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) error {
 	i, found := c.find(m.Worker)
 	switch {
@@ -111,8 +113,8 @@ func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handove
 	return nil
 }
 
-// HoldTasks adds a bundle of a sweep's tasks that a pilot has handed over. It returns the number under
-// which the bundle will be acknowledged.
+// HoldTasks records on a hub that a leaving pilot has transferred a bundle of task results to it. It
+// returns the number under which the bundle will be acknowledged.
 func (c *Pilot) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
 	if c.closing {
 		return 0, ErrNotPrimary

@@ -15,7 +15,8 @@ func (c *Pilot) touch(w *worker) {
 	w.changed = c.seq
 }
 
-// report sends the unacknowledged changes to the primary. Only one report is in flight at a time.
+// report sends the workers' unacknowledged state changes to the job's managing node. Only one report is in
+// flight at a time.
 func (c *Pilot) report(now time.Duration, fx *Effects) {
 	if c.inFlight == 0 && !c.closing && !c.joining() && c.acked < c.seq {
 		c.backoff = repeatBackoff.First
@@ -63,7 +64,7 @@ func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 	c.report(now, fx)
 }
 
-// Up records that the primary is reachable, and repeats the unacknowledged messages.
+// Up records that the job's managing node is reachable, and repeats the unacknowledged messages.
 func (c *Pilot) Up(now time.Duration, fx *Effects) {
 	if c.joining() {
 		c.rejoin(now, fx)
@@ -73,12 +74,14 @@ func (c *Pilot) Up(now time.Duration, fx *Effects) {
 	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })
 }
 
-// remindAfter is longer than two renewal intervals of any primary.
+// remindAfter is how long a pilot waits for a lease renewal before it reports its workers again. It is
+// longer than two renewal intervals of any job.
 const remindAfter = 70 * time.Second
 
-// Remind handles an advert. If the primary advertises but no longer renews this pilot, it considers the
-// pilot dead. The workers would then hold their slots for the whole lease. So Remind reports them again,
-// the primary stops them, and the slots can be claimed again.
+// Remind handles an announcement (advert) of the job. If the managing node announces the job but no longer
+// renews this pilot's lease, it considers the pilot dead. The workers would then occupy their slots for
+// the whole lease. So Remind reports the workers again, the managing node stops them, and the slots become
+// free.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
 	if !c.Obeys(ad.Primary) || now < c.renewed+remindAfter {
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Stop handles a primary's Stop message.
+// Stop handles a Stop message from the node that manages the job.
 func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 	for _, a := range m.Workers {
 		i, ok := c.find(a)
@@ -18,7 +18,7 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 		}
 		w := c.workers[i]
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= c.acked {
-			c.touch(w) // the primary has acknowledged the exit but seems not to know it
+			c.touch(w) // report the exit again: the managing node acknowledged it, but still asks to stop the worker
 		}
 		grace := c.grace()
 		if m.Now {
@@ -78,7 +78,7 @@ func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitRea
 
 func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, defaultKillGrace) }
 
-// remove drops a worker that has ended, and notifies the primary.
+// remove drops a worker that has ended, and notifies the job's managing node.
 func (c *Pilot) remove(w *worker, fx *Effects) {
 	if w.started {
 		fx.Discards = append(fx.Discards, Discard{Key: c.key(w)})

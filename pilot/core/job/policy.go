@@ -6,7 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A policy makes the decisions in which gangs and sweeps differ.
+// A policy makes the decisions in which the two kinds of job, [Gang] and [Sweep], differ.
 type policy interface {
 	demand
 	recovery
@@ -16,9 +16,9 @@ type policy interface {
 
 // demand reports how much work a job has, and where.
 type demand interface {
-	// wanted returns how many of the open ranks should get a worker.
+	// wanted returns how many of the ranks without a worker should get one.
 	wanted() int
-	// acceptsClaims reports whether claims may be granted now.
+	// acceptsClaims reports whether the job accepts pilots' offers of slots now.
 	acceptsClaims() bool
 	// remaining, uses and runs implement the methods of [Primary] with these names.
 	remaining() int
@@ -53,7 +53,8 @@ type lifetime interface {
 	next() (time.Duration, bool)
 	// finish calls [Primary.halt] or [Primary.close] if the job has nothing more to do.
 	finish(now time.Duration, fx *Effects)
-	// waitsForPilots reports whether the job continues although all its pilots are shunned.
+	// waitsForPilots reports whether the job waits for new pilots, instead of failing, when all its pilots
+	// are excluded.
 	waitsForPilots() bool
 	// postponeFailure is called when no site can supply pilots any more. If it returns true, the
 	// policy ends the job later.

@@ -10,13 +10,13 @@ import (
 
 // Limits and intervals of a Primary.
 const (
-	maxPilots = 64 << 10 // pilots that may claim for one job
+	maxPilots = 64 << 10 // maximum number of pilots that may offer slots to one job
 	MaxFails  = 6        // attempts of one rank that may be lost before the job ends
 	shunAfter = 3        // consecutive failed starts after which a pilot gets no more workers
 
-	stuckTimeout   = 10 * time.Second // a job ends if it has only shunned pilots for this long
-	grantTimeout   = 60 * time.Second // for a reachable pilot to confirm a grant
-	collectTimeout = 30 * time.Second // for the outputs of a job that is being stopped
+	stuckTimeout   = 10 * time.Second // a job ends if all its pilots have been excluded from it for this long
+	grantTimeout   = 60 * time.Second // time for a reachable pilot to confirm the workers assigned to it
+	collectTimeout = 30 * time.Second // time to collect the outputs of a job that is being stopped
 )
 
 // repeatBackoff paces the retransmission of unanswered messages.
@@ -29,13 +29,14 @@ func repeatWithin(lease time.Duration) backoff.Policy {
 	return p
 }
 
-// renewEvery returns how often a primary renews a lease of the given length.
+// renewEvery returns the interval at which a job's managing node renews a lease of the given length.
 func renewEvery(lease time.Duration) time.Duration {
 	return min(max(lease/6, 2*time.Second), 30*time.Second, lease/3)
 }
 
-// A Primary manages one job. It advertises open ranks, grants them to the claims of pilots, and
-// tracks the attempts. Its policy, a [Gang] or a [Sweep], makes all other decisions.
+// A Primary manages one job. It requests slots for the ranks that have no worker, assigns the ranks to the
+// slots that pilots offer, and tracks each start (attempt) of a worker. Its policy, a [Gang] or a [Sweep],
+// makes all other decisions.
 //
 // Methods take the time on the node's monotonic clock and append to an [Effects].
 type Primary struct {
@@ -50,7 +51,7 @@ type Primary struct {
 	network   networkChoice
 	advert    advertiser
 
-	cutOffUntil time.Duration // see [Primary.NoteCutOff]
+	cutOffUntil time.Duration // the last time at which this node was disconnected; see [Primary.NoteCutOff]
 	lastTick    time.Duration
 	wokeAt      time.Duration // the first Tick after this machine slept; 0 if it never did
 	stuckAt     time.Duration // when the job ends for lack of usable pilots; 0 if it has some
@@ -62,7 +63,8 @@ type Primary struct {
 	endedAt      time.Duration
 }
 
-// A View is what a primary needs to know about its node and the overlay. The functions are optional.
+// A View is what a [Primary] needs to know about its node and the overlay network. The functions are
+// optional.
 type View struct {
 	Self  wire.NodeID
 	Order uint64 // the job's age, see [wire.Advert]
@@ -108,13 +110,13 @@ func (p *Primary) Sweep() *Sweep {
 	return s
 }
 
-// Epoch returns the primary's epoch, which grows with each take-over.
+// Epoch returns the job's epoch, a number that grows each time a new launcher takes over the job.
 func (p *Primary) Epoch() uint32 { return p.epoch }
 
 // active reports whether the job is neither being stopped nor has ended.
 func (p *Primary) active() bool { return p.stopping == nil && p.end == nil }
 
-// Wanted returns the number of additional workers for which the job accepts claims now.
+// Wanted returns the number of additional workers for which the job accepts offers of slots now.
 func (p *Primary) Wanted(now time.Duration) int {
 	if !p.active() || now < p.gathering.pausedUntil {
 		return 0
@@ -130,8 +132,8 @@ func (p *Primary) Remaining() int {
 	return p.policy.remaining()
 }
 
-// Uses reports whether a node has work of the job, or results that the launcher still lacks.
-// Slots that are only held do not count.
+// Uses reports whether a node has work of the job, or results that the launcher still lacks. Slots that
+// are only reserved do not count.
 func (p *Primary) Uses(id wire.NodeID) bool { return p.policy.uses(id) }
 
 // Runs reports whether a is the newest attempt of a rank or task, and is still running on node.
@@ -148,12 +150,12 @@ type Counts struct {
 	Want, Open, Held, Live, Done int
 	Waiting                      int // pilots that have not answered a message
 
-	// Idle is the core time for which slots were held while the job waited for more, up to the
-	// latest change.
+	// Idle is the core time for which slots were reserved but unused while the job waited for more slots.
+	// It is counted up to the latest change of the reservations.
 	Idle time.Duration
 }
 
-// Counts returns the job's counts.
+// Counts returns the number of the job's workers in each state.
 func (p *Primary) Counts() Counts {
 	c := Counts{
 		Want: p.spec.Want,

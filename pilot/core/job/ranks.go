@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A rankState is the state of a rank's newest attempt. States only grow during one attempt.
+// A rankState is the state of a rank's newest attempt. During one attempt, the value only increases.
 type rankState uint8
 
 const (
@@ -30,9 +30,9 @@ type rank struct {
 	state     rankState
 	confirmed bool // the pilot has reported the attempt
 	node      wire.NodeID
-	claim     uint64        // the pilot's claim that the attempt was granted to
-	began     time.Duration // when its process started
-	result    *wire.Result  // nil until it has ended
+	claim     uint64        // number of the pilot's offer of slots (claim) in which the attempt runs
+	began     time.Duration // when the worker's process started
+	result    *wire.Result  // the attempt's exit status and outputs; nil until it has ended
 	saved     savedFiles
 }
 
@@ -60,7 +60,8 @@ func (t *rankTable) get(i uint32) *rank {
 	return &t.all[i]
 }
 
-// current returns the rank of a if a is its newest attempt and is assigned to node. Otherwise it returns nil.
+// current returns the rank of attempt a, if a is that rank's newest attempt and is assigned to node.
+// Otherwise it returns nil.
 func (t *rankTable) current(node wire.NodeID, a wire.Attempt) *rank {
 	r := t.get(a.Rank)
 	if r == nil || r.attempt != a.Attempt || r.node != node || !r.state.between(rankGranted, rankExited) {
@@ -136,7 +137,7 @@ func (t *rankTable) unconfirmed(m *member) bool {
 	return slices.ContainsFunc(m.live, func(i uint32) bool { return !t.all[i].confirmed })
 }
 
-// grantedTo reports whether a pilot has an attempt that was granted to the claim with number seq.
+// grantedTo reports whether a pilot has a worker in the slots of its offer (claim) with number seq.
 func (t *rankTable) grantedTo(m *member, seq uint64) bool {
 	return slices.ContainsFunc(m.live, func(i uint32) bool { return t.all[i].claim == seq })
 }

@@ -19,7 +19,7 @@ type savedFiles struct {
 
 	moves     int // attempts that started from scratch because the files were from another site
 	timeouts  int // attempts that used the whole wall time of a pilot
-	fruitless int // the latest consecutive timeouts that left nothing new for the next attempt
+	fruitless int // number of consecutive attempts, up to the latest, that ran out of wall time without saving new files
 }
 
 // moveTo records the site of the rank's next attempt. Saved files are restored only at the site that

@@ -37,7 +37,7 @@ func ParseFailurePolicy(s string) (FailurePolicy, error) {
 	return "", fmt.Errorf("%q: want replace, ignore or cancel", s)
 }
 
-// Spec describes a job to its primary.
+// Spec describes a job to the node that manages it (the primary).
 type Spec struct {
 	ID      wire.JobID
 	Want    int // workers wanted, at least 1
@@ -55,38 +55,39 @@ type Spec struct {
 	// Mandate authorizes a node that is not a launcher to manage the job.
 	Mandate *wire.Mandate
 
-	// Managers enables a sweep to continue without its launcher. It returns the terms for a site's
-	// managers, and the node calls it periodically. Nil means that the job has no managers.
+	// Managers enables a sweep to continue without its launcher. It returns the limits for a site's
+	// managers, the nodes that stand in for the launcher. The node calls it periodically. Nil means that
+	// the job has no managers.
 	Managers func(site string) Terms
-	// Beat is the maximum interval between two adverts of a sweep with managers. 0 means a value derived
-	// from the leases.
+	// Beat is the heartbeat interval of a sweep that can continue without its launcher: the maximum time
+	// between two adverts. 0 means a value derived from the leases.
 	Beat time.Duration
 	// Epoch is greater than 1 if this launcher takes over the sweep of a launcher that died.
 	Epoch uint32
 
-	// Lease is how long the primary waits for an unreachable node before its workers count as lost. 0
-	// means [DefaultLease].
+	// Lease is how long the job's managing node waits for an unreachable pilot before that pilot's workers
+	// count as lost. 0 means [DefaultLease].
 	Lease time.Duration
-	// Alone is how long the job's workers continue without a heartbeat from the primary. Their results are
-	// stored for longer; see [Retention]. 0 means Lease.
+	// Alone is how long the job's workers continue without a heartbeat from the job's managing node. Their
+	// results are stored for longer; see [Retention]. 0 means Lease.
 	Alone time.Duration
-	// Shortest is the shortest lease that any pilot uses in place of Alone. The primary sends heartbeats
-	// often enough for that lease. 0 means that no pilot overrides Alone.
+	// Shortest is the shortest lease that any pilot uses in place of Alone. The job's managing node sends
+	// heartbeats often enough for that lease. 0 means that no pilot overrides Alone.
 	Shortest time.Duration
-	// GangWait is the maximum time for which claims are held while they cover fewer than Min workers.
-	// After that the primary refuses them and starts to gather claims again. 0 means defaultGangWait.
+	// GangWait is the maximum time for which slots stay reserved while they cover fewer than Min workers.
+	// After that the job releases them and starts to collect slots again. 0 means defaultGangWait.
 	GangWait time.Duration
 }
 
-// maxBeat is the usual time between two adverts of a sweep that has managers.
+// maxBeat is the usual heartbeat interval of a sweep that can continue without its launcher.
 const maxBeat = 10 * time.Second
 
 // defaultRetention is how long undelivered results are stored by default.
 const defaultRetention = 3 * 24 * time.Hour
 
-// Retention returns how long a node stores undelivered results, given how long its workers continue without the
-// primary. That is three days, or alone if that is longer. If alone is shorter than [DefaultLease], the
-// results expire together with the workers.
+// Retention returns how long a node stores undelivered results. The parameter alone is how long its
+// workers continue without the job's managing node. The result is three days, or alone if that is longer.
+// If alone is shorter than [DefaultLease], the results expire together with the workers.
 func Retention(alone time.Duration) time.Duration {
 	if alone < DefaultLease {
 		return alone

@@ -62,23 +62,26 @@ func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep 
 	s.p.advance(now, fx)
 }
 
-// Prepared answers a [sweep.InputRequest].
+// Prepared reports that the input files of a batch of tasks are ready or, if err is not empty,
+// unavailable. It answers a [sweep.InputRequest].
 func (s *Sweep) Prepared(now time.Duration, batch uint64, root, times wire.Digest, err string, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Prepared(now, batch, root, times, err, sx) })
 	s.p.finish(now, fx)
 }
 
-// Gathered answers a [sweep.BundleCollect].
+// Gathered reports that a bundle of task results was downloaded or, if err is not empty, that the download
+// failed. It answers a [sweep.BundleCollect].
 func (s *Sweep) Gathered(now time.Duration, node wire.NodeID, bundle uint64, err string, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Gathered(now, node, bundle, err, sx) })
 	if s.p.stopping != nil && err == "" {
-		// Thousands of bundles may have accumulated while the launcher was away.
+		// Extend the deadline while downloads succeed: thousands of result bundles may have accumulated
+		// while the launcher was offline.
 		s.p.stopDeadline = max(s.p.stopDeadline, now+collectTimeout)
 	}
 	s.p.advance(now, fx)
 }
 
-// Recorded answers a [sweep.Done].
+// Recorded reports that a bundle of task results is on the launcher's disk. It answers a [sweep.Done].
 func (s *Sweep) Recorded(now time.Duration, node wire.NodeID, bundle uint64, fx *Effects) {
 	s.dispatch(now, fx, func(*sweep.Effects) { s.tasks.Recorded(now, node, bundle) })
 	s.p.finish(now, fx)
@@ -127,7 +130,8 @@ func (s *Sweep) hostOf(pilot wire.NodeID) string {
 
 func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 
-// acceptsClaims returns false during a roll call, so that running workers get their ranks first.
+// acceptsClaims returns false while pilots report their existing work after a takeover (the roll call), so
+// that running workers get their ranks first.
 func (s *Sweep) acceptsClaims() bool { return !s.tasks.InRollCall() }
 
 func (s *Sweep) remaining() int {
@@ -173,7 +177,8 @@ func (s *Sweep) pilotLost(m *member)                  { s.tasks.Lost(m.id) }
 func (s *Sweep) stop(why wire.Reason)                 { s.tasks.Stop(why) }
 func (s *Sweep) next() (time.Duration, bool)          { return s.tasks.Next() }
 
-// tick also ends the workers for which no tasks are left.
+// tick runs the task dispatcher's timers, detects silent pilots, and ends the workers for which no tasks
+// are left.
 func (s *Sweep) tick(now time.Duration, fx *Effects) {
 	p := s.p
 	for _, m := range p.pilots.sorted {

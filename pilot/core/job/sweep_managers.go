@@ -9,35 +9,40 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Terms define what the managers of a site may do. A manager is a node that continues its site's partition
-// of a sweep while the launcher is offline. A site with the zero Terms gets no managers.
+// Terms define what the managers of a site may do. A manager is a node that continues its site's share of
+// a sweep's tasks while the launcher is offline. A site with the zero Terms gets no managers.
 type Terms struct {
 	Lease  time.Duration // how long the managers continue without the launcher
 	Queue  bool          // the site's pilots come from a batch queue
-	Pilots int           // how many pilots the site's hub may submit during that time
-	Shared bool          // its pilots could run the sweep, but may be busy with other jobs of the session
+	Pilots int           // how many pilots the site's hub may submit while the launcher is offline
+	Shared bool          // the site's pilots could run the sweep, but may be busy with other jobs of the session
 }
 
 // MayGetWorkers reports whether a site without workers of the sweep may get some while the launcher is away.
 func (t Terms) MayGetWorkers() bool { return t.Queue || t.Shared }
 
-// A ManagedSite is a site that has managers.
+// A ManagedSite is a site with managers, which are nodes that continue a sweep while the launcher is
+// offline.
 type ManagedSite struct {
 	Name string
 	Terms
-	Reached bool // a manager can be sent a new partition now
+	Reached bool // one of the site's managers is connected, so it can be sent a new share of the tasks
 }
 
-// Beat returns the longest time between two adverts of a sweep that has managers, and otherwise 0.
+// Beat returns the heartbeat interval of a sweep that can continue without its launcher, and 0 for other
+// sweeps.
 func (s *Sweep) Beat() time.Duration { return s.p.spec.Beat }
 
-// IsManager reports whether this primary stands in for a launcher. A manager never ends the job.
+// IsManager reports whether this node manages the sweep in place of its launcher. Such a node never ends
+// the job.
 func (s *Sweep) IsManager() bool { return s.p.spec.Sweep.Manager }
 
-// InRollCall reports whether a roll call is in progress, in which nodes report their work for another primary.
+// InRollCall reports whether this node has taken over the sweep and still waits for pilots to report their
+// existing tasks and results.
 func (s *Sweep) InRollCall() bool { return s.tasks.InRollCall() }
 
-// PartitionsStale reports whether the sites should get new partitions soon.
+// PartitionsStale reports whether so many tasks were assigned that each site's share of the remaining
+// tasks should be recomputed soon.
 func (s *Sweep) PartitionsStale() bool { return s.tasks.Stale() }
 
 // RunsOn reports whether a worker runs on a pilot, which therefore has the job's files and packages.
@@ -46,8 +51,9 @@ func (s *Sweep) RunsOn(pilot wire.NodeID) bool {
 	return m != nil && slices.ContainsFunc(m.live, func(i uint32) bool { return s.p.ranks.all[i].state == rankRunning })
 }
 
-// Appointments divides the open tasks and the workers among sites, which must have the same order in
-// every call. The pilots of the near sites stop when the launcher does. The caller completes the mandates.
+// Appointments divides the unfinished tasks and the workers among sites, which must have the same order in
+// every call. near lists the sites whose pilots stop when the launcher does. The caller completes and
+// signs the Mandate in each appointment.
 func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointment {
 	spec := &s.p.spec
 	var names []string
@@ -100,8 +106,8 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	return list
 }
 
-// weigh returns the weight of each site, which is its number of workers. A site whose pilots are all
-// queued or busy gets the average weight.
+// weigh returns the weight of each site for dividing the tasks, which is its number of workers. A site
+// whose pilots are all queued or busy gets the average weight.
 func weigh(sites []ManagedSite, workers []int) []int {
 	sum, working := 0, 0
 	for i, n := range workers {
@@ -119,7 +125,8 @@ func weigh(sites []ManagedSite, workers []int) []int {
 	return weights
 }
 
-// ManagerSpec returns the job that an appointed node manages.
+// ManagerSpec returns the specification of the job that a node manages when it stands in for the launcher
+// under appointment a.
 func ManagerSpec(a *wire.Appointment) Spec {
 	program := a.Program
 	program.Holders = []wire.NodeID{a.Mandate.Node}
@@ -143,7 +150,8 @@ func ManagerSpec(a *wire.Appointment) Spec {
 	}
 }
 
-// Rejoin takes over a node that has worked for another primary. At most room() of its workers continue.
+// Rejoin takes over a node that has worked for the sweep's previous managing node. At most room() of its
+// workers continue.
 func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire.Rejoin, room func() int, fx *Effects) {
 	p := s.p
 	if s.Beat() == 0 {

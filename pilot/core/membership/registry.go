@@ -6,12 +6,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// maxBytes limits the total size of the signals, candidacies and suspicions that members may add to a
-// pool, because every pilot stores all events until the job ends.
+// maxBytes limits the total size of the events that a job's workers may cause by sending signals, entering
+// elections and suspecting other workers. Every pilot stores all events until the job ends.
 const maxBytes = 8 << 20
 
-// registry holds the state of a pool and turns requests into events. Events are numbered from 1, and 0
-// means no event.
+// registry holds the state of a pool (the workers of a job that have joined) and turns their requests into
+// events. Events are numbered from 1, and 0 means no event.
 type registry struct {
 	size      int // number of ranks in the job
 	log       []wire.MembershipEvent
@@ -109,8 +109,8 @@ func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64
 	return event, 0
 }
 
-// end removes members that have left or died at the same time. Their elections are decided only
-// afterwards, so that none of them wins an election from another.
+// end removes members that have left or died at the same time. The elections that they had won are
+// repeated only after all are removed, so that no removed member becomes the new winner.
 func (r *registry) end(ends []wire.MembershipEvent) {
 	var vacant []*election
 	for _, e := range ends {
@@ -179,7 +179,7 @@ func (r *registry) signal(q *wire.MembershipEvent) (event uint64, refusal wire.M
 	return r.add(wire.MembershipEvent{Kind: q.Kind, Member: q.Member, Name: q.Name, Data: q.Data, To: q.To}), 0
 }
 
-// handleSuspicion handles one member's suspicion of another.
+// handleSuspicion handles one worker's report that another worker may be dead.
 func (r *registry) handleSuspicion(q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
 	if len(q.To) != 1 || r.members[q.To[0]] == nil {
 		return 0, wire.RefusedNoSuchMember
@@ -201,8 +201,8 @@ func (r *registry) suspect(m *member) {
 	}
 }
 
-// refute clears the suspicion of m if its pilot has received the event that announced the suspicion. have
-// is the number of events that the pilot has received.
+// refute marks a suspected worker m as alive again, if its pilot has received the event that announced the
+// suspicion. have is the number of events that the pilot has received.
 func (r *registry) refute(m *member, have uint64) {
 	if m.ended == 0 && m.suspected != 0 && have >= m.suspected {
 		m.suspected = 0

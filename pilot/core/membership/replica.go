@@ -10,7 +10,8 @@ import (
 // beatEvery is the interval at which a pilot sends a heartbeat and retransmits its requests.
 const beatEvery = 2 * time.Second
 
-// Request is a worker's request to its pool.
+// Request is a worker's request to its job's membership service, for example to join or to enter an
+// election.
 type Request struct {
 	Ticket uint64 // copied into the Answer
 	Event  wire.MembershipEvent
@@ -29,8 +30,9 @@ type News struct {
 	Answers []Answer
 }
 
-// A Replica is a pilot's copy of the pool. It forwards each request exactly once and delivers each event
-// exactly once. Its methods return the message to send to the primary, or nil.
+// A Replica is a pilot's copy of a job's membership state. It forwards each request exactly once and
+// delivers each event exactly once. Its methods return the message to send to the job's managing node, or
+// nil.
 type Replica struct {
 	id          wire.JobID
 	incarnation uint64
@@ -76,7 +78,7 @@ func (r *Replica) acknowledgement() *wire.MembershipRequests {
 	return &wire.MembershipRequests{Job: r.id, Life: r.incarnation, Have: r.have}
 }
 
-// Receive handles a message from the primary.
+// Receive handles events and answers from the job's managing node.
 func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
 	news := News{Job: r.id}
 	if m.Life != r.incarnation {

@@ -8,21 +8,22 @@ import (
 )
 
 const (
-	// Timeouts count rounds, not elapsed time, so that a primary that was suspended does not suspect
-	// members when it resumes.
+	// round is the unit of the timeouts. They count rounds, not elapsed time, so that a node that was
+	// suspended does not suspect workers of being dead when it resumes.
 	round         = time.Second
-	suspectRounds = 6  // silent rounds until a pilot's members are suspected
+	suspectRounds = 6  // rounds without a message from a pilot until its workers are suspected of being dead
 	firstRepeat   = 2  // rounds until events are retransmitted
-	lastRepeat    = 16 // limit for that delay, which doubles each time
+	lastRepeat    = 16 // maximum rounds between retransmissions; the delay doubles each time
 
 	batchBytes   = 32 << 10  // target size of the events in one message
-	siteWindow   = 512 << 10 // limit on bytes in flight to a site, whose pilots share a link to the primary
+	siteWindow   = 512 << 10 // limit on bytes in flight to a site, whose pilots share a link to the job's managing node
 	messageBytes = 64        // size of a message without events
-	// sendPause is the pause after a flush, per message sent. A large pool therefore sends larger batches.
+	// sendPause is the pause after sending events to the pilots, per message sent. A job with many pilots
+	// therefore sends larger batches.
 	sendPause = 50 * time.Microsecond
 )
 
-// Job is the interface through which a [Sequencer] queries the job's primary.
+// Job is the interface through which a [Sequencer] queries the state of its job.
 type Job interface {
 	// Granted reports whether a pilot has workers of the job.
 	Granted(pilot wire.NodeID) bool
@@ -36,7 +37,8 @@ type Send struct {
 	Msg *wire.MembershipEvents
 }
 
-// A Sequencer is the primary's side of the pool. It orders the events and sends them to the pilots.
+// A Sequencer is the membership service on the node that manages a job. It orders the events and sends
+// them to the pilots.
 type Sequencer struct {
 	id  wire.JobID
 	job Job
@@ -61,24 +63,24 @@ type follower struct {
 	incarnation uint64
 	have        uint64
 	batch       uint64                  // number of the last batch handled
-	answers     []wire.MembershipAnswer // answers to that batch
+	answers     []wire.MembershipAnswer // answers to the last batch of requests
 	awaits      uint64                  // newest event that the answers name; 0 if not in Sequencer.awaitingEvents
 	silence     int                     // rounds since the pilot's last message
 
-	inFlight int // size in bytes of the single unacknowledged message with events
-	age      int // age of that message in rounds
-	timeout  int // age at which that message is considered lost
+	inFlight int // size in bytes of the unacknowledged message with events; there is at most one
+	age      int // age of the unacknowledged message in rounds
+	timeout  int // age in rounds at which the unacknowledged message is considered lost
 }
 
-// NewSequencer returns an empty pool for a job with size ranks.
+// NewSequencer returns a Sequencer without members for a job with size ranks.
 func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequencer {
 	return &Sequencer{id: id, job: job, roundAt: now + round,
 		reg:    registry{size: size, members: make(map[wire.Attempt]*member), elections: make(map[string]*election)},
 		pilots: make(map[wire.NodeID]*follower), inFlight: make(map[string]int)}
 }
 
-// Receive handles a message from a pilot at site, and returns the reply or nil. It ignores pilots without
-// a grant.
+// Receive handles a message from a pilot at site, and returns the reply or nil. It ignores pilots that
+// have no workers of the job.
 func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
 	f := s.pilots[from]
 	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.incarnation {
@@ -201,8 +203,8 @@ func (s *Sequencer) countRound() {
 	}
 }
 
-// flush sends the missing events to each pilot, as far as the window of its site allows. Pilots whose
-// workers wait for an answer go first.
+// flush sends the missing events to each pilot, as far as its site's limit on bytes in flight allows.
+// Pilots whose workers wait for an answer go first.
 func (s *Sequencer) flush() (sends []Send) {
 	s.flushed, s.ready = s.reg.last(), false
 	s.awaitingEvents = slices.DeleteFunc(s.awaitingEvents, func(f *follower) bool {

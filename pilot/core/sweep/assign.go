@@ -17,8 +17,8 @@ const (
 	firstRTT      = 200 * time.Millisecond // round-trip time assumed until it is measured
 	tickPause     = 50 * time.Millisecond  // longest delay between a change and the next Tick
 	trialTime     = time.Minute            // a host without failures for this long may prefetch tasks
-	maxCollecting = 64                     // limit on bundles fetched concurrently
-	maxGathers    = 64                     // a pilot with this many undelivered bundles gets no more tasks
+	maxCollecting = 64                     // limit on result bundles that are downloaded concurrently
+	maxGathers    = 64                     // a pilot with this many undelivered result bundles gets no more tasks
 
 	batchRanges  = 256
 	recallRanges = 32
@@ -48,7 +48,7 @@ func (d *Dispatcher) estimate(now time.Duration) {
 		}
 		p.pace = cmp.Or(p.took, d.took)
 		if p.pace == 0 && now-p.since >= trialTime {
-			p.pace = now - p.since // a lower bound
+			p.pace = now - p.since // no task has ended yet, so the elapsed time is a lower bound on a task's duration
 		}
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
@@ -226,7 +226,7 @@ func (d *Dispatcher) queueRecall(p *pilot, list []uint32) []uint32 {
 		return nil
 	}
 	slices.Sort(list)
-	list = slices.Compact(list) // the pilot may have had a task more than once
+	list = slices.Compact(list) // list may contain a task twice, if the pilot was given it more than once
 	var ranges []wire.Range
 	for _, i := range list {
 		ranges = appendIndex(ranges, i)
@@ -237,7 +237,7 @@ func (d *Dispatcher) queueRecall(p *pilot, list []uint32) []uint32 {
 	return list[len(list)-count(ranges):]
 }
 
-// ranges returns the number of ranges in the pilot's unacknowledged batches.
+// ranges returns the number of task index ranges in the pilot's unacknowledged batches.
 func (p *pilot) ranges() (n int) {
 	for i := range p.batches {
 		n += len(p.batches[i].Ranges)

@@ -13,8 +13,8 @@ const maxLosses = 6
 
 const unusedPause = 10 * time.Second // delay before idle workers are released, as a lost task may need one
 
-// Dispatcher is the primary's state of a sweep. It tracks where each task is and which tasks each pilot
-// has.
+// Dispatcher is the state of a sweep on the node that manages it (the primary). It tracks where each task
+// is and which tasks each pilot has.
 type Dispatcher struct {
 	job   wire.JobID
 	spec  Spec
@@ -26,9 +26,9 @@ type Dispatcher struct {
 	pilots      []*pilot // indexed by pilot.index
 	index       map[wire.NodeID]*pilot
 	hosts       map[string]*host
-	hasSuspects bool          // some hosts may be suspect
+	hasSuspects bool          // some host may have had only failed tasks; see [host.suspect]
 	slots       int           // total slots of all pilots
-	lease       time.Duration // how long pilots continue without the primary
+	lease       time.Duration // how long pilots continue without the sweep's managing node
 
 	// Estimates from the latest Tick.
 	idle    int           // slots without a task
@@ -37,14 +37,14 @@ type Dispatcher struct {
 	took    time.Duration // average duration of a task; 0 until one has ended
 	seq     uint64        // sequence number of the newest batch
 
-	collectQueue []BundleCollect // collect requests that wait until earlier ones are answered
-	collecting   int             // number of unanswered collect requests
+	collectQueue []BundleCollect // requests to download results that wait until earlier ones are answered
+	collecting   int             // number of unanswered requests to download results
 
-	unrecorded int // number of bundles, of all pilots, that wait for Recorded
+	unrecorded int // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
 
 	sites     map[wire.NodeID]string
 	siteBits  map[string]uint32
-	successor bool // this dispatcher took over from another primary
+	successor bool // this dispatcher took over the sweep from another node
 	roll      rollCall
 	moved     int // tasks assigned since the last call of Partitions
 
@@ -67,7 +67,7 @@ type task struct {
 	attempt   uint32 // the attempt that counts; pilot is the index of its pilot
 	pilot     int32
 	earlier   uint32 // attempt on a lost pilot, which may still return a result first; 0 means none
-	owner     int32  // index of the pilot of the earlier attempt
+	owner     int32  // index of the lost pilot that has the attempt in the field earlier
 	state     taskState
 	recalled  bool
 	lost      bool            // the task's pilot was lost before it answered
@@ -77,9 +77,9 @@ type task struct {
 	retries   uint16
 	status    int32  // exit status of the program
 	retried   uint16 // bit set of the attempts counted in retries; see attemptBit
-	partition uint16 // 1 + index of the site whose partition has the task; 0 means none
+	partition uint16 // 1 + index of the site that runs the task if the launcher goes offline; 0 means none
 	sites     uint32 // bit set of the sites that have had the task; see siteBit
-	holder    int32  // on a manager, 1 + index of the node with the result; 0 means the launcher
+	holder    int32  // when standing in for the launcher: 1 + index of the node that stores the result; 0 means the launcher
 }
 
 // pilot is the dispatcher's state of one node.
@@ -87,29 +87,29 @@ type pilot struct {
 	id    wire.NodeID
 	index int32
 	host  *host
-	site  uint32 // see siteBit
+	site  uint32 // the bit of the pilot's site in task.sites; see siteBit
 	slots int    // number of workers that run tasks
 
 	silent bool // the pilot appears to be disconnected
 	spared bool // the pilot will leave when its tasks have ended
 
-	rejoined bool   // the pilot may have results of tasks from another primary
-	replay   uint64 // last bundle that was closed before the pilot rejoined
-	holds    bool   // on a manager: the pilot stores results
+	rejoined bool   // the pilot may have results of tasks that the sweep's previous managing node assigned
+	replay   uint64 // number of the last result bundle that the pilot completed before it switched to this dispatcher
+	holds    bool   // when standing in for the launcher: the pilot stores results
 
 	incarnation    uint64 // incarnation of the pilot's Queue; 0 until it has reported
 	term           uint32
 	seen           uint64 // newest batch that the pilot has acknowledged
 	batches        []batch
 	assigned       int // number of assigned tasks that are unanswered
-	recalled       int // number of those that are recalled and expected back
+	recalled       int // number of assigned tasks that are recalled and expected back
 	recallDeadline time.Duration
 	obsolete       []uint32 // tasks that another pilot has finished in the meantime
 	order          []uint32 // tasks in order of assignment, including some that have ended
 
-	known, delivered, announced uint64 // newest bundle reported, delivered, and announced to the pilot as delivered
+	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
 	gathers                     []gather
-	unrecorded                  []uint64 // gathered bundles that wait for [Dispatcher.Recorded]
+	unrecorded                  []uint64 // downloaded result bundles that wait for [Dispatcher.Recorded]
 
 	rtt     time.Duration
 	took    time.Duration // average duration of a task on this pilot; 0 until one has ended
@@ -133,8 +133,8 @@ type gather struct {
 	ended  bool
 }
 
-// New returns the dispatcher of a new sweep. lease is the job's lease, during which pilots continue
-// without the primary.
+// New returns the dispatcher of a new sweep. lease is how long pilots continue without the sweep's
+// managing node.
 func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
@@ -313,7 +313,8 @@ func (d *Dispatcher) Up(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Wanted returns how many more workers the remaining tasks could use, up to most.
+// Wanted returns how many more workers the remaining tasks could use. The result does not exceed the
+// parameter most.
 func (d *Dispatcher) Wanted(most int) int {
 	if !d.stopped.IsZero() {
 		return 0

@@ -6,14 +6,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// BundleBytes is the size at which the executor closes the current bundle. It also closes the bundle when
-// a worker finds no waiting task, when the bundle has [wire.MaxEnded] tasks, and [BundleWait] after the
-// bundle's first task ended.
+// BundleBytes is the size at which the executor completes the current bundle, which is a group of task
+// results that are transferred together. It also completes the bundle when a worker finds no waiting task,
+// when the bundle has [wire.MaxEnded] tasks, and [BundleWait] after the bundle's first task ended.
 const BundleBytes = 1 << 20
 
-// BundleWait returns how long a bundle stays open after its first task has ended. sinceFirst is the time
-// since the job's first task on this pilot ended. The wait starts short so that the user sees the first
-// results soon, and grows to save messages.
+// BundleWait returns how long the executor adds task results to a bundle after the bundle's first task has
+// ended. sinceFirst is the time since the job's first task on this pilot ended. The wait starts short so
+// that the user sees the first results soon, and grows to save messages.
 func BundleWait(sinceFirst time.Duration) time.Duration {
 	return min(max(sinceFirst/10, 100*time.Millisecond), maxBundleWait)
 }
@@ -26,8 +26,8 @@ type TaskBatch struct {
 	Batch wire.Batch // read-only
 }
 
-// BundleAck reports that all bundles up to and including Bundle are delivered, so their files can be
-// removed.
+// BundleAck reports that the launcher has stored all bundles of task results up to and including number
+// Bundle, so their files can be removed.
 type BundleAck struct {
 	Job    wire.JobID
 	Bundle uint64
@@ -36,7 +36,7 @@ type BundleAck struct {
 // InputRequest asks the launcher for the file set with the per-task inputs of a batch.
 type InputRequest struct {
 	Job   wire.JobID
-	Batch wire.Batch // read-only; the request is for the value of its Root
+	Batch wire.Batch // the tasks whose inputs are requested; read-only
 }
 
 // BundleCollect asks the launcher to fetch the results of tasks. Its bundle lists only the tasks whose
@@ -50,7 +50,7 @@ type BundleCollect struct {
 // Done reports that results of tasks have reached the launcher.
 type Done struct {
 	Node   wire.NodeID
-	Bundle wire.Bundle // lists only the attempts that count
+	Bundle wire.Bundle // the tasks' results, without superseded attempts
 }
 
 // Again reports that tasks that have ended will run again.
@@ -82,7 +82,7 @@ type Effects struct {
 	Again          []Again
 	Broken         []Broken
 
-	Reports     []*wire.TaskReport // messages for the primary
+	Reports     []*wire.TaskReport // messages for the sweep's managing node
 	TaskBatches []TaskBatch
 	BundleAcks  []BundleAck
 }

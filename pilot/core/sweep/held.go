@@ -6,8 +6,9 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 // hub stores them in a [Queue] and reports the bundles as its own. Each bundle names the pilot that ran
 // its tasks.
 
-// AddHolder allows a hub to report bundles that pilots have handed over to it. In a sweep with managers,
-// the bundles may come from pilots that this primary never knew.
+// AddHolder allows a hub to report the task results that leaving pilots have transferred to it. managers
+// is true if the sweep can continue without its launcher. The results may then come from pilots that this
+// dispatcher never knew.
 func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	if d.index[hub] == nil {
 		d.add(hub, new(host)) // no task runs on a hub
@@ -15,8 +16,8 @@ func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	d.index[hub].rejoined = managers
 }
 
-// ranBy returns the pilot that ran the tasks of bundle b, which is stored on node at. It returns nil if
-// that pilot is unknown.
+// ranBy returns the pilot that ran the tasks of bundle b. The parameter at is the node that stores the
+// bundle. It returns nil if the pilot is unknown.
 func (d *Dispatcher) ranBy(at *pilot, b *wire.Bundle) *pilot {
 	if b.Of.IsZero() {
 		return at

@@ -13,7 +13,7 @@ import (
 // this way, the program is at fault and the sweep stops.
 const (
 	suspectAfter     = 5
-	onlyHostFailures = 20 // failures allowed if there is no other host
+	onlyHostFailures = 20 // number of failed tasks without a success that stops the sweep if there is only one host
 )
 
 type host struct {
@@ -52,8 +52,8 @@ func (d *Dispatcher) failedAt(h *host, i uint32) {
 // markSucceeded records that a task has succeeded on h, which clears any suspicion.
 func (h *host) markSucceeded() { h.succeeded, h.failed = true, nil }
 
-// checkHosts marks suspect hosts as broken if a task has succeeded elsewhere. It stops the sweep if all hosts
-// are failing.
+// checkHosts marks hosts on which all tasks have failed as broken, if a task has succeeded elsewhere. It
+// stops the sweep if all hosts are failing.
 func (d *Dispatcher) checkHosts(fx *Effects) {
 	if !d.hasSuspects || d.InRollCall() || !d.stopped.IsZero() {
 		return
@@ -80,7 +80,7 @@ func (d *Dispatcher) checkHosts(fx *Effects) {
 	}
 }
 
-// failedAlone reports whether a suspect host has reached onlyHostFailures failures.
+// failedAlone reports whether some host has had onlyHostFailures failed tasks and no successful one.
 func (d *Dispatcher) failedAlone() bool {
 	for _, h := range d.hosts {
 		if h.suspect() && len(h.failed) >= onlyHostFailures {

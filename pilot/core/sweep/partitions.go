@@ -20,8 +20,9 @@ func (d *Dispatcher) siteBit(site string) uint32 {
 	return d.siteBits[site]
 }
 
-// mayHave reports whether the site of p has ever had task t, in a batch or in its partition. A primary
-// that has taken over cannot know, and reports true.
+// mayHave reports whether the site of p was ever given task t, either to run or as part of its share for
+// when the launcher is offline. A dispatcher that has taken over from another node cannot know, and
+// reports true.
 func (d *Dispatcher) mayHave(p *pilot, t *task) bool { return d.successor || t.sites&p.site != 0 }
 
 // Partitions divides the unfinished tasks among the named sites, which must be in the same order in every
@@ -43,7 +44,8 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 			free += p.assigned
 		}
 	}
-	// A task stays in its partition if there is room, because its input files may already be at that site.
+	// A task stays in its site's share if there is room, because its input files may already be at that
+	// site.
 	room := Divide(free, weights)
 	var rest []*task
 	for i := len(d.tasks) - 1; i >= 0; i-- {

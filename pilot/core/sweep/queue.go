@@ -19,28 +19,28 @@ var repeatBackoff = backoff.Policy{First: 4 * time.Second, Max: 30 * time.Second
 // everything covers all tasks. It is used to recall every task that has not started.
 var everything = []wire.Range{{Count: wire.MaxTasks}}
 
-// Queue is a pilot's state of one sweep. It sits between the sweep's primary and the executor, which holds
-// the waiting and running tasks.
+// Queue is a pilot's state of one sweep. It sits between the node that manages the sweep (the primary) and
+// the executor, which holds the waiting and running tasks.
 type Queue struct {
 	job         wire.JobID
 	incarnation uint64
-	greeted     bool // the primary knows the current incarnation
+	greeted     bool // the sweep's managing node knows the current value of incarnation
 	term        uint32
 	seen        uint64        // sequence number of the newest batch
-	seenAt      time.Duration // when that batch arrived
-	ackAt       time.Duration // when to acknowledge that batch; 0 if no acknowledgement is pending
-	running     int           // number of tasks that the executor has not answered
+	seenAt      time.Duration // when the newest batch arrived
+	ackAt       time.Duration // when to acknowledge the newest batch; 0 if no acknowledgement is pending
+	running     int           // number of tasks whose end the executor has not reported
 	leaving     bool
 
 	record
 	joining  bool // see [Queue.Joining]
-	followed bool // the queue has had another primary
-	managed  bool // the primary is a manager, which may not have results removed
+	followed bool // the sweep's managing node has changed since the queue was created
+	managed  bool // the managing node only stands in for the launcher, so its acknowledgements do not remove results
 
-	bundles   []wire.Bundle   // undelivered bundles
+	bundles   []wire.Bundle   // bundles of task results that the launcher has not stored yet
 	handed    map[uint64]bool // undelivered bundles that the hub has a copy of
-	known     uint64          // newest bundle that the primary knows of
-	last      uint64          // newest bundle
+	known     uint64          // number of the newest result bundle that the managing node knows of
+	last      uint64          // number of the newest result bundle
 	delivered uint64
 	inFlight  uint64 // newest bundle in the unacknowledged report; 0 means none
 	due       time.Duration
@@ -53,7 +53,8 @@ func NewQueue(job wire.JobID, incarnation uint64) *Queue {
 	return &Queue{job: job, incarnation: incarnation}
 }
 
-// Tasks handles a message from the primary.
+// Tasks handles a message in which the sweep's managing node assigns or recalls tasks, or acknowledges
+// results.
 func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	seen := q.seen
 	if m.Term > q.term {
@@ -63,8 +64,8 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	case q.joining, m.Term < q.term:
 		return
 	case (m.Life != 0 || q.followed) && m.Life != q.incarnation, m.After > seen, m.Known > q.last:
-		// The message is for an earlier incarnation of this queue. Report the current one so that the
-		// primary notices.
+		// The message is for an earlier incarnation of this queue. Report the current incarnation number,
+		// so that the sender notices the restart.
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: m.Term, Life: q.incarnation})
 		return
 	case m.Term > q.term && q.term != 0:
@@ -85,7 +86,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	}
 	switch {
 	case len(m.Batches) == 0:
-	case first || q.seen == seen: // the primary is measuring the round trip, or has not seen the acknowledgement
+	case first || q.seen == seen: // acknowledge at once: the sender is measuring the round trip, or has missed the last acknowledgement
 		q.ackAt = max(now, 1)
 	case q.ackAt == 0:
 		q.ackAt = now + quietPause
@@ -115,7 +116,7 @@ func (q *Queue) take(b wire.Batch, fx *Effects) {
 	fx.TaskBatches = append(fx.TaskBatches, TaskBatch{q.job, b})
 }
 
-// Ended adds the executor's next bundle.
+// Ended adds the executor's next bundle of task results.
 func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	if b.Seq != q.last+1 {
 		return
@@ -131,10 +132,11 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	q.Tick(now, fx)
 }
 
-// Hold adds a pilot's bundle to a hub's queue, and returns the bundle's number in this queue.
+// Hold adds a pilot's bundle of task results to a hub's queue, and returns the bundle's number in this
+// queue.
 func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
 	b.Seq, b.Of = q.last+1, pilot
-	q.term = max(q.term, 1) // a hub receives no tasks that would set the term
+	q.term = max(q.term, 1) // Tick sends no reports while the term is 0, and a hub receives no Tasks message that would set it
 	q.running += len(b.Ended)
 	q.Ended(now, b, fx)
 	return b.Seq
@@ -163,15 +165,16 @@ func (q *Queue) HasUndelivered() bool { return q.delivered != q.last }
 // Empty reports whether every task has ended and all results are delivered.
 func (q *Queue) Empty() bool { return q.Idle() && !q.HasUndelivered() }
 
-// Renewed handles a sign of life from the primary. If the primary does not know this queue yet, Renewed
-// sends it a report.
+// Renewed handles a heartbeat from the sweep's managing node. If that node does not know this queue yet,
+// Renewed sends it a report.
 func (q *Queue) Renewed(now time.Duration, fx *Effects) {
 	if !q.greeted {
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: max(q.term, 1), Life: q.incarnation})
 	}
 }
 
-// Up records that the primary has become reachable, and retransmits unacknowledged bundles.
+// Up records that the sweep's managing node has become reachable, and reports the unacknowledged results
+// again.
 func (q *Queue) Up(now time.Duration, fx *Effects) {
 	q.inFlight = 0
 	q.Tick(now, fx)

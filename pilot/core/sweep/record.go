@@ -8,10 +8,12 @@ import (
 )
 
 // maxRecent is the minimum number of successful tasks that a pilot remembers after their results were
-// delivered. A manager's partition is some seconds old and may still list them.
+// delivered. A node that takes over from the launcher has a task list that is some seconds old, and could
+// otherwise run them again.
 const maxRecent = 4096
 
-// record is the state that a pilot sends to a new primary, in addition to its bundles.
+// record is the state that a pilot sends to a sweep's new managing node, in addition to its undelivered
+// results.
 type record struct {
 	held   []wire.HeldTasks // unanswered tasks, in the order in which they run
 	recent []uint32
@@ -49,21 +51,22 @@ func (r *record) noteDelivered(b *wire.Bundle) {
 	}
 }
 
-// Follow starts a new incarnation of the queue under another primary. The tasks continue. The queue sends
-// no reports of bundles until [Queue.Rejoined] is called.
+// Follow starts a new incarnation of the queue, because another node now manages the sweep. The tasks
+// continue. The queue reports no results until [Queue.Rejoined] is called.
 func (q *Queue) Follow(now time.Duration, manager bool) {
 	q.incarnation = max(q.incarnation+1, uint64(now))
 	q.joining, q.followed, q.managed = true, true, manager
 	q.seen, q.ackAt, q.inFlight, q.known = 0, 0, 0, q.delivered
 }
 
-// UnderManager records that the first primary of a new queue is a manager.
+// UnderManager records that a new queue gets its tasks from a node that stands in for the launcher.
 func (q *Queue) UnderManager() { q.managed = true }
 
-// Joining reports whether the new primary has not answered yet.
+// Joining reports whether the sweep's new managing node has yet to answer the Rejoin message.
 func (q *Queue) Joining() bool { return q.joining }
 
-// Rejoin returns the queue's part of the message to the new primary.
+// Rejoin returns the message for the sweep's new managing node, with the tasks that this pilot has or
+// recently finished. The caller adds the workers.
 func (q *Queue) Rejoin() *wire.Rejoin {
 	var done []wire.Range
 	for _, i := range slices.Compact(slices.Sorted(slices.Values(q.recent))) {
@@ -73,7 +76,8 @@ func (q *Queue) Rejoin() *wire.Rejoin {
 		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
 }
 
-// Rejoined handles the new primary's answer, and reports whether the queue was waiting for it.
+// Rejoined handles the answer of the sweep's new managing node, and reports whether the queue was waiting
+// for it.
 func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool {
 	if !q.joining || m.Life != q.incarnation {
 		return false
@@ -83,7 +87,7 @@ func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool 
 	return true
 }
 
-// Handed notes that the hub has a copy of a bundle.
+// Handed records that the hub has a copy of the bundle of task results with number seq.
 func (q *Queue) Handed(seq uint64) {
 	if seq <= q.delivered || seq > q.last {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A primary that takes over first holds a roll call, in which nodes report their tasks and results. It
-// assigns no tasks during the roll call, because it might start tasks that are already done.
+// A node that takes over a sweep first holds a roll call, in which the other nodes report their tasks and
+// results. It assigns no tasks during the roll call, because it might start tasks that are already done.
 const (
 	rollQuiet = 2 * time.Second // a roll call ends after this long without reports
 	rollMax   = time.Minute     // maximum duration of a roll call
@@ -19,7 +19,7 @@ const (
 const maxAttempt = 1 << 30
 
 type rollCall struct {
-	until  time.Duration // 0 if no roll call is in progress
+	until  time.Duration // when the roll call ends unless more reports arrive; 0 if none is in progress
 	limit  time.Duration
 	absent []string // sites that have not answered; some logins take longer than others
 }
@@ -31,24 +31,28 @@ func (r *rollCall) end() time.Duration {
 	return r.until
 }
 
-// TakeOver records that another primary has managed the sweep until now, and starts a roll call. It is
-// called on a new dispatcher.
+// TakeOver records that another node has managed the sweep until now, and starts a roll call, in which
+// nodes report their tasks and results. It is called on a new dispatcher.
 func (d *Dispatcher) TakeOver(now time.Duration) {
 	d.successor = true
 	d.extendRollCall(now)
 	d.roll.absent = slices.Clone(d.spec.Earlier)
 }
 
-// AwaitNoSites lets the roll call end without the sites that have not answered.
+// AwaitNoSites stops waiting for the sites that have not reported their tasks and results after a
+// takeover.
 func (d *Dispatcher) AwaitNoSites() { d.roll.absent = nil }
 
-// InRollCall reports whether a roll call is under way.
+// InRollCall reports whether the dispatcher has taken over the sweep and still waits for nodes to report
+// their tasks and results.
 func (d *Dispatcher) InRollCall() bool { return d.roll.until != 0 }
 
-// Gathering reports whether results are being collected, or are being reported in a roll call.
+// Gathering reports whether results are being collected, or nodes are still reporting them after a
+// takeover.
 func (d *Dispatcher) Gathering() bool { return d.collecting > 0 || d.unrecorded > 0 || d.InRollCall() }
 
-// extendRollCall extends the roll call, or begins one.
+// extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
+// are assigned.
 func (d *Dispatcher) extendRollCall(now time.Duration) {
 	if now < d.roll.limit {
 		d.roll.until = min(now+rollQuiet, d.roll.limit)
@@ -57,8 +61,9 @@ func (d *Dispatcher) extendRollCall(now time.Duration) {
 	}
 }
 
-// Rejoin takes over the tasks of a node that has worked for another primary. It returns the node's term
-// and whether the message was new. A term of 0 means that the node gets no answer now.
+// Rejoin takes over the tasks of a node that has worked for the sweep's previous managing node. It returns
+// the node's term, a counter that grows each time the node's tasks are requeued, and whether the message
+// was new. A term of 0 means that the node gets no answer now.
 func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := d.index[id]
 	if p == nil {
@@ -72,7 +77,7 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 	}
 	d.extendRollCall(now)
 	d.roll.absent = slices.DeleteFunc(d.roll.absent, func(site string) bool { return site == d.sites[id] })
-	if len(p.gathers) > 0 { // wait until those bundles are collected or have failed
+	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
 	}
 	d.Lost(id)
@@ -96,7 +101,8 @@ func (d *Dispatcher) each(r wire.Range, f func(i uint32)) {
 	}
 }
 
-// markDelivered records on a manager that the launcher has the result of task i.
+// markDelivered records, on a node that stands in for the launcher, that the launcher has the result of
+// task i.
 func (d *Dispatcher) markDelivered(i uint32) {
 	if t := &d.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
 		d.release(i, nil)
@@ -109,7 +115,7 @@ func (d *Dispatcher) markDelivered(i uint32) {
 // belong to p, it is recalled instead.
 func (d *Dispatcher) hold(p *pilot, i, attempt uint32) {
 	t := &d.tasks[i]
-	if t.state == taskExcluded && d.spec.Manager { // the launcher assigned the task after it computed the partition
+	if t.state == taskExcluded && d.spec.Manager { // the launcher assigned the task after it computed this site's share
 		d.queue(i)
 		d.left++
 	}
@@ -141,8 +147,8 @@ func (d *Dispatcher) release(i uint32, newOwner *pilot) {
 	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaiting, 0, false, false, false
 }
 
-// adopt handles the end of an attempt that another primary started. It reports whether the attempt is the
-// result of the unfinished task, in which case it becomes the attempt that counts.
+// adopt handles the end of an attempt that the sweep's previous managing node started. It reports whether
+// the attempt is the result of the unfinished task, in which case it becomes the attempt that counts.
 func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
 	t := &d.tasks[e.Index]
 	t.newest = max(t.newest, min(e.Attempt, maxAttempt))
@@ -164,10 +170,11 @@ func (d *Dispatcher) adopt(p *pilot, e wire.TaskEnd) bool {
 
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
-// setHolder records on a manager that p stores the result of t.
+// setHolder records, on a node that stands in for the launcher, that p stores the result of t.
 func (t *task) setHolder(p *pilot) { t.holder, p.holds = p.index+1, true }
 
-// loseResults requeues, on a manager, the tasks whose results were stored on p.
+// loseResults requeues the tasks whose results were stored only on the lost node p. It applies only on a
+// node that stands in for the launcher.
 func (d *Dispatcher) loseResults(p *pilot) {
 	if !p.holds {
 		return

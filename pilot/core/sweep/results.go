@@ -22,7 +22,7 @@ func (p *pilot) unsent() bool {
 	return n > 0 && p.batches[n-1].sent == 0
 }
 
-// send sends a pilot its unacknowledged batches and the current acknowledgements of its bundles.
+// send sends a pilot its unacknowledged batches of tasks, and the current acknowledgements of its results.
 func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
 	m := &wire.Tasks{Job: d.job, Life: p.incarnation, Term: p.term, After: p.seen, Known: p.known, Delivered: p.delivered}
 	hasNew := false
@@ -52,7 +52,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	}
 	if rep.Life > p.incarnation {
 		if len(p.gathers) > 0 {
-			return // wait until the fetches from the previous incarnation have failed
+			return // wait until the downloads from the pilot's previous queue have failed
 		}
 		if p.incarnation != 0 {
 			d.Lost(from)
@@ -117,12 +117,12 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		t := &d.tasks[e.Index]
 		if t.state == taskCollecting && at != p && t.pilot == p.index && t.attempt == e.Attempt {
-			t.heldByHub = true // the pilot may exit before the fetch from it completes
+			t.heldByHub = true // also fetch from the hub, because the pilot may exit before the fetch from it completes
 			want = append(want, e)
 			continue
 		}
 		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
-			t.setHolder(at) // the hub outlives the pilot
+			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
 		}
 		if t.state != taskAssigned && t.state != taskWaiting {
 			continue
@@ -182,8 +182,8 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	d.requestCollects(fx)
 }
 
-// requestCollects emits waiting collect requests, with at most maxCollecting outstanding. Thousands of bundles may wait
-// after the launcher was offline overnight.
+// requestCollects emits the queued requests to download results, with at most maxCollecting outstanding.
+// Thousands of result bundles may wait after the launcher was offline overnight.
 func (d *Dispatcher) requestCollects(fx *Effects) {
 	for len(d.collectQueue) > 0 && d.collecting < maxCollecting {
 		fx.BundleCollects = append(fx.BundleCollects, d.collectQueue[0])
@@ -195,7 +195,7 @@ func (d *Dispatcher) requestCollects(fx *Effects) {
 // retry counts a failure of t and reports whether the task should run again.
 func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 	switch {
-	case why == wire.ExitLimit: // the task would exceed the limit again
+	case why == wire.ExitLimit: // no retry: the task would exceed its time limit again
 		return false
 	case why == wire.ExitProgram:
 		t.retries++
@@ -226,7 +226,7 @@ func (p *pilot) settle(now time.Duration) {
 	}
 	switch {
 	case p.delivered <= p.announced:
-	case p.slots == 0: // the pilot may be waiting to exit
+	case p.slots == 0: // acknowledge at once, because the pilot may be waiting to exit
 		p.ackAt = max(now, 1)
 	case p.ackAt == 0:
 		p.ackAt = now + quietPause
@@ -260,7 +260,7 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
 				p.assigned--
 				d.left--
-				if !d.spec.Manager { // under a manager, the launcher runs the task later
+				if !d.spec.Manager { // on a node that stands in for the launcher this is no failure, because the launcher runs the task later
 					d.fails++
 				}
 				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Why: why}})
@@ -329,8 +329,8 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	}
 }
 
-// Recorded answers a [Done]. It means that the results are in place and in the table, where the next
-// launcher would find them. The node may then remove its copy.
+// Recorded answers a [Done]. It means that the results are in the output directory and in the launcher's
+// record of finished tasks, where the next launcher would find them. The node may then remove its copy.
 func (d *Dispatcher) Recorded(now time.Duration, node wire.NodeID, seq uint64) {
 	p := d.index[node]
 	if p == nil {

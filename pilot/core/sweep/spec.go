@@ -15,9 +15,9 @@ const RefusalName = ".zorilla-refusal"
 // with missing results.
 const RefusalStatus = 3
 
-// Spec describes a sweep to the primary of its job.
+// Spec describes a sweep to the node that manages the sweep's job (the primary).
 type Spec struct {
-	Tasks    int          // number of tasks in the table
+	Tasks    int          // number of tasks in the sweep's [Table]
 	Run      []wire.Range // tasks to run, in ascending order; nil means all, and empty means none
 	Inputs   bool         // tasks have their own input files; see [InputRequest]
 	Retries  int          // how often a task is restarted after its program failed
@@ -26,11 +26,12 @@ type Spec struct {
 	// AwaitRecord makes nodes keep their copy of a result until the launcher has it on its disk,
 	// see [Dispatcher.Recorded].
 	AwaitRecord bool
-	// Earlier names the sites that worked for the previous launcher. The roll call waits for them.
+	// Earlier names the sites that worked for the previous launcher. A new launcher waits for their
+	// reports before it assigns tasks.
 	Earlier []string
 
-	// Manager is set if the primary stands in for a launcher. A manager runs only the tasks in Run and
-	// those that its pilots already have, and does not collect results.
+	// Manager is set if the managing node stands in for a launcher. Such a node runs only the tasks in Run
+	// and those that its pilots already have, and does not collect results.
 	Manager bool
 }
 

@@ -38,7 +38,7 @@ type Arg struct {
 	Text string
 }
 
-// Argv returns a copy of the command line program with the task's arguments applied.
+// Argv returns a copy of program, the job's command line, with the task's arguments applied.
 func (t *Task) Argv(program []string) []string {
 	argv := append(make([]string, 0, len(program)+1), program...)
 	for _, w := range t.Args {
@@ -124,7 +124,7 @@ func appendText(b []byte, s string) []byte {
 // check returns an error if an argument, variable or input path of t is invalid.
 func (t *Task) check() error {
 	for _, w := range t.Args {
-		if w.At < 0 || w.At >= wire.MaxArgs { // NUL bytes are allowed: they are wire.DirMark
+		if w.At < 0 || w.At >= wire.MaxArgs { // the text is not checked for NUL bytes, because wire.DirMark uses them
 			return fmt.Errorf("task %d: invalid position %d of argument %.64q", t.Number, w.At, w.Text)
 		}
 	}

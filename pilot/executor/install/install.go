@@ -20,7 +20,7 @@ const (
 
 // A LackingError reports that a host lacks a prerequisite that the launcher can send.
 type LackingError struct {
-	What string // the value of [Step.Lacks]
+	What string // the name of the missing prerequisite, from [Step.Lacks]
 	Err  error
 }
 
@@ -30,9 +30,9 @@ func (e *LackingError) Unwrap() error { return e.Err }
 // A Run runs one command to completion. If the command fails, the error includes its error output.
 type Run func(ctx context.Context, argv, env []string) error
 
-// Install builds the tree by running recipe r on the artifacts in the directory files. Afterwards
-// [Place.Ready] reports true, and other processes can use the tree too. If a step with a prerequisite
-// fails, the error is a [*LackingError].
+// Install installs the packages by running recipe r on the downloaded artifacts (such as wheels) in the
+// directory files. Afterwards [Place.Ready] reports true, and other processes can use the packages too. If
+// a step with a prerequisite fails, the error is a [*LackingError].
 func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) error {
 	if err := p.begin(); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 // saves the environment to $2.
 const activateScript = `env -0 >"$1"; for script in "$3"/*.sh; do [ ! -f "$script" ] || . "$script"; done; env -0 >"$2"`
 
-// activate returns the variables that the recipe's scripts set.
+// activate returns the environment variables that the recipe's activation scripts set.
 func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) (more []string, err error) {
 	if r.Activate == "" {
 		return nil, nil

@@ -8,20 +8,22 @@ import (
 	"strings"
 )
 
-// RecipeName is the name of the recipe's file among the artifacts.
+// RecipeName is the name of the file with the [Recipe], among the files that the launcher sends for an
+// installation.
 const RecipeName = "recipe.json"
 
 // Placeholders for directories in the strings of a [Recipe].
 const (
 	Tree  = "{tree}"  // final location of the packages
-	Files = "{files}" // location of the artifacts during the installation
-	Cache = "{cache}" // writable directory beside the tree
+	Files = "{files}" // location of the downloaded package files during the installation
+	Cache = "{cache}" // writable directory beside the installed packages
 )
 
 // maxSteps limits the steps of a recipe.
 const maxSteps = 64
 
-// A Recipe describes how to install packages from artifacts.
+// A Recipe describes how to install packages from the files that the launcher sends, such as wheels and
+// archives.
 type Recipe struct {
 	Steps []Step `json:"steps"`
 	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
@@ -33,12 +35,12 @@ type Recipe struct {
 	Links map[string]string `json:"links,omitempty"`
 }
 
-// A Step is a command that a host runs in the directory of the artifacts.
+// A Step is one installation command. It runs in the directory of the downloaded package files.
 type Step struct {
 	Argv []string `json:"argv"`
-	Env  []string `json:"env,omitempty"` // added to the workers' environment
-	// Lacks names the prerequisite that the host lacks if the command fails, so that the launcher can send
-	// it too.
+	Env  []string `json:"env,omitempty"` // variables, as K=V, that the command gets in addition to the workers' environment
+	// Lacks names the prerequisite that the host lacks if the command fails. The launcher then also sends
+	// that prerequisite.
 	Lacks string `json:"lacks,omitempty"`
 }
 

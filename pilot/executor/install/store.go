@@ -31,18 +31,19 @@ const MaxCacheBytes = 20e9
 // lockRetryInterval is the interval between attempts to take a lock that another process holds.
 const lockRetryInterval = 100 * time.Millisecond
 
-// A Store holds trees of packages in a dedicated directory.
+// A Store holds installed packages in a dedicated directory, with one directory tree for each set of
+// packages.
 type Store struct {
 	Dir string
-	// MaxBytes limits the total size of all trees in bytes. A new tree evicts the least recently used ones. 0
-	// means no limit.
+	// MaxBytes limits the total size in bytes of all installed packages. A new installation evicts the
+	// least recently used ones. 0 means no limit.
 	MaxBytes int64
-	// MaxAge is how long after its creation a tree is trusted to be complete. Some hosts remove old files
-	// from scratch space one by one. 0 means no limit.
+	// MaxAge is how long after its creation an installation is trusted to be complete. Some hosts remove
+	// old files from scratch space one by one. 0 means no limit.
 	MaxAge time.Duration
 }
 
-// ready is the content of the file that marks a tree as complete.
+// ready is the content of the file that marks a package installation as complete.
 type ready struct {
 	Env   []string          `json:"env,omitempty"`
 	Links map[string]string `json:"links,omitempty"`
@@ -50,8 +51,8 @@ type ready struct {
 	Made  time.Time         `json:"made"`
 }
 
-// A Place is the locked directory of one tree, which may not be installed yet. No other process removes
-// the tree until Close is called.
+// A Place is the locked directory of one set of packages, which may not be installed yet. No other process
+// removes the packages until Close is called.
 type Place struct {
 	store *Store
 	path  string
@@ -59,8 +60,9 @@ type Place struct {
 	ready *ready
 }
 
-// Open locks and returns the place of the named tree. It waits while another process installs the tree. If
-// [Place.Ready] reports false, the caller holds an exclusive lock and should install the tree.
+// Open locks and returns the directory for the named set of packages. It waits while another process
+// installs them. If [Place.Ready] reports false, the caller holds an exclusive lock and should install the
+// packages.
 func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 	if err := s.createDir(); err != nil {
 		return nil, err
@@ -219,15 +221,15 @@ func protect(dir string) (size int64, err error) {
 	return size, err
 }
 
-// CachedTree describes a tree in a store.
+// CachedTree describes one installed set of packages in a [Store].
 type CachedTree struct {
 	Path  string
 	Bytes int64
 	Used  time.Time // time of the last use
 }
 
-// List returns the store's trees, most recently used first. An incomplete or expired tree is listed with a
-// size of 0.
+// List returns the store's package installations, most recently used first. An incomplete or expired
+// installation is listed with a size of 0.
 func (s *Store) List() (list []CachedTree) {
 	if disk.CheckDir(s.Dir) != nil {
 		return nil
@@ -251,8 +253,8 @@ func (s *Store) List() (list []CachedTree) {
 	return list
 }
 
-// Prune removes incomplete trees, and trees that exceed the store's size limit. It skips trees that are in
-// use, and the tree at the path except.
+// Prune removes incomplete package installations, and those that exceed the store's size limit. It skips
+// installations that are in use, and the one at the path except.
 func (s *Store) Prune(except string) error {
 	var errs []error
 	total := int64(0)
@@ -287,8 +289,8 @@ func (p *Place) remove() (gone bool, err error) {
 	return true, os.Remove(p.path + lockSuffix)
 }
 
-// Clear removes all trees that are not in use, and then the store's directory if it is empty. It returns
-// the removed trees.
+// Clear removes all package installations that are not in use, and then the store's directory if it is
+// empty. It returns the removed installations.
 func (s *Store) Clear() (removed []CachedTree, err error) {
 	var errs []error
 	for _, k := range s.List() {

@@ -85,7 +85,7 @@ var (
 
 // App describes an application that InspectAs has examined.
 type App struct {
-	Path string // as passed to InspectAs
+	Path string // the application's path, as passed to InspectAs
 	Kind Kind
 
 	// For a JVM application, MainClass is the class to start. Java is the oldest Java version that can

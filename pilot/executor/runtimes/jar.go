@@ -16,7 +16,7 @@ import (
 const (
 	jarTail     = 1 << 16   // bytes searched for the end record; the size limit of its comment
 	jarDir      = 128 << 20 // bytes of central directory
-	jarEntries  = 1 << 18   // entries
+	jarEntries  = 1 << 18   // maximum number of entries in the archive
 	jarManifest = 1 << 20   // bytes of manifest, unpacked
 	classHeader = 8         // bytes of a class file needed to read its version
 )
@@ -49,7 +49,7 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 		switch {
 		case strings.EqualFold(f.Name, "META-INF/MANIFEST.MF"):
 			if manifest {
-				continue // java takes the first
+				continue // java uses only the first manifest
 			}
 			manifest = true
 			if app.MainClass, err = mainClass(f); err != nil {

@@ -42,7 +42,7 @@ type Launch struct {
 // adds the name of the site to the error.
 func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error) {
 	if app.Kind == Command {
-		return Launch{Argv: append([]string{o.App}, o.Args...)}, nil // the caller looks it up on the worker's PATH
+		return Launch{Argv: append([]string{o.App}, o.Args...)}, nil // the caller looks the command up on the worker's PATH
 	}
 	if !filepath.IsLocal(filepath.FromSlash(o.App)) {
 		return Launch{}, fmt.Errorf("prepare %q: not a path inside the working directory", o.App)

@@ -8,22 +8,22 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits that apply while a hub follows a grow order.
+// Limits that apply while a hub submits pilots for an offline launcher.
 const (
 	maxFailedSubmits = 3  // consecutive failed submissions after which the hub stops submitting
 	maxMisses        = 2  // consecutive polls that omit a job before it counts as done
 	MaxBatch         = 64 // jobs per submit or cancel command
 )
 
-// A Growth is the progress of a grow order. It is a pure state machine that takes the current state of the
-// site and returns the next command.
+// A Growth tracks the batch jobs that a hub submits under a launcher's instructions (a [wire.GrowOrder]).
+// It is a pure state machine that takes the current state of the site and returns the next command.
 //
 // Missing information does not mean that a job has ended. A job that the scheduler briefly omits may still
 // be running. A connected pilot counts as present, regardless of the state reported for its job.
 type Growth struct {
 	Order      wire.GrowOrder
-	receivedAt time.Duration // when the order was received
-	jobs       []growJob     // in order of submission
+	receivedAt time.Duration // when the launcher's instructions were received
+	jobs       []growJob     // the batch jobs, in order of submission
 	Done       wire.Grown
 	pollAt     time.Duration
 	submitAt   time.Duration
@@ -47,7 +47,7 @@ type View struct {
 	Work   bool            // there is a job that may need pilots
 
 	Manages  bool // the hub manages a sweep in place of the launcher
-	Mandated int  // if Manages is set, the limit on submitted pilots, which overrides the order's
+	Mandated int  // if Manages is set, the limit on submitted pilots, which overrides Order.MaxSubmits
 }
 
 // A growStep is a command to run: at most one of its fields is set.
@@ -57,7 +57,7 @@ type growStep struct {
 	Submit int
 }
 
-// New returns the Growth for an order received at now.
+// New returns the Growth for a launcher's instructions o, received at time now.
 func New(now time.Duration, o wire.GrowOrder) *Growth {
 	g := &Growth{Order: o, receivedAt: now, Done: wire.Grown{Seq: o.Seq}}
 	for _, id := range o.Jobs {
@@ -135,8 +135,8 @@ func (g *Growth) Next(v View) growStep {
 	return growStep{}
 }
 
-// polled reports whether the scheduler has been queried about every inherited job whose pilot has not
-// connected. Until then the number of missing pilots is unknown.
+// polled reports whether the scheduler has been queried about every batch job that this hub did not submit
+// and whose pilot has not connected. Until then the number of missing pilots is unknown.
 func (g *Growth) polled() bool {
 	return !slices.ContainsFunc(g.jobs, func(j growJob) bool {
 		return j.isPending() && j.State == wire.GrowUnknown && j.misses == 0 && !j.Ours
@@ -177,8 +177,8 @@ func (g *Growth) Record(s growStep, out string, err error) {
 	}
 }
 
-// applyStatus updates the jobs in asked from the output of the status command. A held job counts as queued,
-// because another job would be held too.
+// applyStatus updates the batch jobs listed in asked from the output of the status command. A job that the
+// scheduler has put on hold counts as queued, because a replacement would be put on hold too.
 func (g *Growth) applyStatus(asked []string, out string) {
 	states := make(map[string]wire.GrowState)
 	for line := range strings.Lines(out) {

@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Write saves the order and its progress to w. now and wall are the current time on the core's clock and
-// on the wall clock.
+// Write saves the launcher's instructions and the state of the batch jobs to w. now and wall are the
+// current time on the node's monotonic clock and on the wall clock.
 func (g *Growth) Write(w io.Writer, now time.Duration, wall time.Time) error {
 	if err := binary.Write(w, binary.BigEndian, wall.Add(g.receivedAt-now).UnixNano()); err != nil {
 		return err

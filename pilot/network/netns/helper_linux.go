@@ -29,7 +29,8 @@ func Helper(rank int, device string) error {
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2) // a scheduler sends these to all processes of a job
 	runtime.LockOSThread()
 	addr, thread := roster.Addr(rank), unix.Gettid()
-	// Without ARP a device sends to its own hardware address, so both ends get the same address.
+	// Without ARP a device sends to its own hardware address, so both ends of the veth pair get the same
+	// address.
 	link := sock.Link{Name: device, Index: innerIndex, Flags: unix.IFF_NOARP, Hardware: sock.HardwareAddr(addr), Prefix: netip.PrefixFrom(addr, sock.PrefixBits)}
 	var outside int
 	made := make(chan error)
@@ -47,7 +48,8 @@ func Helper(rank int, device string) error {
 	if err != nil {
 		return err
 	}
-	// Workers may follow /proc/THREAD/exe only if the thread has no more capabilities than they have.
+	// Drop all capabilities, because workers may follow /proc/THREAD/exe only if the thread has no more
+	// capabilities than they have.
 	var none [2]unix.CapUserData
 	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
 		return err
@@ -59,7 +61,8 @@ func Helper(rank int, device string) error {
 	return nil
 }
 
-// serveSockets answers each byte with a TCP socket of this thread's namespace.
+// serveSockets answers each byte that it reads from conn by sending a new TCP socket of this thread's
+// namespace.
 func serveSockets(conn uintptr) {
 	f, request := os.NewFile(conn, "pilot"), make([]byte, 1)
 	for {

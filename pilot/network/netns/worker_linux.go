@@ -23,7 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// helperTimeout bounds the wait for an answer of the helper.
+// helperTimeout bounds the wait for an answer of the helper process that holds the worker's namespaces.
 const helperTimeout = time.Minute
 
 // A Worker is the pilot's side of one worker's namespaces.
@@ -40,7 +40,7 @@ type Worker struct {
 	watching     sync.WaitGroup
 
 	mu       sync.Mutex
-	pending  map[packet]bool // SYNs that the router is handling; the kernel retransmits them
+	pending  map[packet]bool // SYNs that the router is handling, recorded so that their retransmissions are ignored
 	diverted map[netip.AddrPort]*sock.Hold
 }
 
@@ -97,7 +97,8 @@ func (w *Worker) startHelper() error {
 	return err
 }
 
-// Close stops the helper. The namespaces disappear with their last process and socket.
+// Close stops the helper process that holds the namespaces. The namespaces disappear with their last
+// process and socket.
 func (w *Worker) Close() {
 	for _, f := range w.packets {
 		_ = f.SetReadDeadline(time.Now())
@@ -230,7 +231,8 @@ func (w *Worker) connect(syn packet, loopback bool) {
 	})
 }
 
-// A channel is the pilot's connection to one thread of the helper.
+// A channel is the pilot's connection to one thread of the helper process that holds the worker's
+// namespaces.
 type channel struct {
 	mu   sync.Mutex
 	conn *net.UnixConn

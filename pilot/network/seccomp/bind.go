@@ -26,8 +26,9 @@ func (w *Worker) bound(udp bool, port uint16) (binding, bool) {
 	return b, ok
 }
 
-// onLocalhost returns the binding that the localhost address a refers to. This is the case if the program
-// bound the port on all addresses, while the socket is really bound only to the worker's address.
+// onLocalhost returns the worker's bound port that the localhost address a refers to, and reports whether
+// there is one. There is one if the program bound the port on all addresses, while the socket is really
+// bound only to the worker's address.
 func (w *Worker) onLocalhost(udp bool, a netip.AddrPort) (binding, bool) {
 	b, ok := w.bound(udp, a.Port())
 	return b, ok && isLocalhost(a.Addr()) && b.requested.Addr().IsUnspecified() && w.net.has(b.actual.Addr())
@@ -83,9 +84,9 @@ func (w *Worker) bind(c *call) error {
 	s, everywhere := c.socket, a.Addr().IsUnspecified()
 	var err error
 	switch {
-	case everywhere && a.Port() == 0: // the socket may be about to connect to any host
+	case everywhere && a.Port() == 0: // keep the wildcard address, because the socket may be about to connect to any host
 		err = s.bind(a.Addr(), 0)
-	case everywhere && s.onlyV6(): // no worker connects to it, so any port will do if another worker has this one
+	case everywhere && s.onlyV6(): // no worker connects to an IPv6-only socket, so any port will do if another worker has this one
 		if s.tcp && !w.reserve(a.Port()) || s.bind(a.Addr(), a.Port()) != nil {
 			err = s.bind(a.Addr(), 0)
 		}
@@ -125,7 +126,7 @@ func (w *Worker) reserve(port uint16) bool {
 // root, or if a program of the host has bound it on all addresses.
 func (w *Worker) bindOwn(s socket, port uint16) error {
 	own := w.net.loopback(w.addr)
-	if b, ok := w.bound(s.udp, port); ok { // the kernel reports whether the earlier socket still exists
+	if b, ok := w.bound(s.udp, port); ok { // try the earlier binding's real port; the kernel reports whether that socket still exists
 		return s.bind(own, b.actual.Port())
 	}
 	err := s.bind(own, port)
@@ -136,7 +137,8 @@ func (w *Worker) bindOwn(s socket, port uint16) error {
 }
 
 // bindElsewhere handles a bind to an address outside the job's network. If the address is on localhost, it
-// ensures that the port no longer refers to an earlier socket of the worker. It returns errPass.
+// ensures that the port no longer refers to an earlier socket of the worker. It returns errPass, so that
+// the kernel executes the call unchanged.
 func (w *Worker) bindElsewhere(s socket, a netip.AddrPort) error {
 	if b, ok := w.onLocalhost(s.udp, a); ok {
 		key := w.endpoint(s.udp, a.Port())

@@ -33,11 +33,12 @@ type notification struct {
 type call struct {
 	notification
 	listener syscall.RawConn
-	socket   socket // the first argument, once fetchSocket has been called
+	socket   socket // a copy of the socket in the call's first argument, once fetchSocket has been called
 	value    int    // return value on success
 }
 
-// A handler of a call returns nil, an errno, a [*blocked], or one of these values.
+// A handler of an intercepted system call returns nil, an errno, a [*blocked], or one of the following
+// values.
 const (
 	errPass     = unix.Errno(1 << 20)   // let the kernel execute the call unchanged
 	errAnswered = unix.Errno(1<<20 + 1) // the thread needs no further answer
@@ -65,7 +66,7 @@ func errorOf(errno unix.Errno) error {
 // finish answers the call with a handler's result.
 func (c *call) finish(err error) {
 	if c.socket.cookie != 0 {
-		unix.Close(c.socket.fd) // before answering, or the socket could outlive the program's close
+		unix.Close(c.socket.fd) // close the copy before answering, or the socket could outlive the program's close
 	}
 	response := struct {
 		id    uint64
@@ -85,7 +86,7 @@ func (c *call) finish(err error) {
 	default:
 		response.errno = -int32(errno)
 	}
-	_, _ = c.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&response)) // the thread may be gone
+	_, _ = c.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&response)) // ignore the error: the thread may have exited
 }
 
 // isPending reports whether the thread is still in this call.
@@ -109,7 +110,7 @@ func (c *call) installFD(fd int, flags uint64) (err error) {
 // succeeded.
 func (c *call) fetchSocket() bool {
 	c.socket = socketOf(int(c.thread), int(int32(c.args[0])))
-	return c.socket.cookie != 0 && c.isPending() // otherwise the thread ID may have been reused
+	return c.socket.cookie != 0 && c.isPending() // if the call is no longer pending, the thread ID may have been reused
 }
 
 // read returns n bytes of the program's memory, or nil if it cannot read all of them.
@@ -235,7 +236,7 @@ func signals(thread int) (own, shared bool) {
 	field := status(thread)
 	open := ^field("SigBlk", 16)
 	shared = field("ShdPnd", 16)&open != 0
-	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared // the kernel prefers the main thread
+	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared // the kernel prefers the main thread for a signal to the whole process
 }
 
 // status reads /proc/THREAD/status and returns a function that parses its numeric fields.

@@ -14,8 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// Install puts the filter on the calling thread and hands it to the pilot that listens on socket.
-// The caller must be locked to its thread, and must execute the worker's program next.
+// Install installs the seccomp filter on the calling thread and passes its notification descriptor to the
+// pilot that listens on socket. The caller must be locked to its thread, and must execute the worker's
+// program next.
 func Install(socket string) error {
 	pilot, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err == nil {
@@ -63,7 +64,7 @@ func loadFilter() (listener int, err error) {
 	return 0, err
 }
 
-// A condition holds when the low half of an argument lies in a range.
+// A condition holds when the low 32 bits of a system call's argument lie in a range.
 type condition struct{ arg, low, high uint32 }
 
 // filter returns the BPF program that selects the calls to intercept.
@@ -83,8 +84,8 @@ func filter() []unix.SockFilter {
 	allow := result(unix.SECCOMP_RET_ALLOW)
 	code := []unix.SockFilter{
 		load(architecture), jump(unix.BPF_JEQ, native, 1, 0), allow, load(number),
-		// Connections made through io_uring would bypass the filter. Libraries fall back to ordinary calls
-		// without it.
+		// Disable io_uring, because connections made through it would bypass the filter. Libraries then
+		// fall back to ordinary system calls.
 		jump(unix.BPF_JEQ, unix.SYS_IO_URING_SETUP, 0, 1), result(unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)),
 	}
 	catch := func(call uint32, when ...condition) {

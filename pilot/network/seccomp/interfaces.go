@@ -96,7 +96,7 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 		end := func(errno syscall.Errno) {
 			reply(unix.NLMSG_ERROR, 0, append(sock.Uint32(-int(errno)), buf[:unix.NLMSG_HDRLEN]...))
 		}
-		const get = unix.RTM_GETLINK - unix.RTM_NEWLINK // kinds come in fours: new, delete, get, set
+		const get = unix.RTM_GETLINK - unix.RTM_NEWLINK // rtnetlink message types come in groups of four: new, delete, get, set
 		dump := kind%4 == get && flags&unix.NLM_F_DUMP != 0
 		switch found := w.lookup(kind, dump, buf[unix.NLMSG_HDRLEN:]); {
 		case dump:
@@ -115,7 +115,7 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 	}
 }
 
-// lookup returns the links, addresses or routes that a request asks for.
+// lookup returns the interfaces, addresses or routes that a netlink request asks for.
 func (w *Worker) lookup(kind uint16, dump bool, request []byte) (found [][]byte) {
 	const operational = 6 // IF_OPER_UP
 	lo, own := w.links()

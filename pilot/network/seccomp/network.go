@@ -18,7 +18,7 @@ import (
 
 const (
 	privateBase  = 198<<24 | 18<<16
-	loopbackBase = 127<<24 | 16<<16 // other programs use the lower addresses
+	loopbackBase = 127<<24 | 16<<16 // start of the loopback addresses for jobs; other programs use the lower ones
 	blockSize    = 1 << 12          // a job reserves whole blocks of addresses
 	blocks       = (255 - 16) << 16 / blockSize
 	pilotOffset  = 254 // offset of the address of the pilot's own sockets, which no worker has
@@ -33,7 +33,7 @@ type Network struct {
 
 	mu          sync.Mutex
 	workers     map[netip.Addr]*Worker
-	byRequested map[endpoint]binding // by the worker's address and the port that the program sees
+	byRequested map[endpoint]binding // bound ports, by the worker's address and the port that the program sees
 	byActual    map[endpoint]binding
 }
 

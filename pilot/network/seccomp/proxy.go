@@ -14,7 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// maxProxies limits the proxies of a worker. The least recently used proxy is closed first.
+// maxProxies limits the UDP sockets with which the pilot represents remote addresses to one worker. The
+// least recently used one is closed first.
 const maxProxies = 1024
 
 // A proxy is a UDP socket of the pilot that represents one remote address to one worker.

@@ -99,7 +99,7 @@ func (w *Worker) connect(c *call) error {
 		defer w.connecting.Unlock()
 		return s.connect(at)
 	}
-	blocks := s.blocks() // read this first, because refuse changes it briefly
+	blocks := s.blocks() // read the blocking mode first, because Worker.refuse changes it briefly
 	err := connect()
 	if errors.Is(err, unix.EINPROGRESS) && at == w.net.hold.Addr {
 		w.route(c, to)
@@ -138,7 +138,7 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 			if !w.claimPending(from, &to) || w.refuse(socketOf(thread, number), cookie) {
 				return
 			}
-			if conn, err := accept(); err == nil { // the socket has another descriptor number by now
+			if conn, err := accept(); err == nil { // the program has moved the socket to another descriptor, so accept and reset the connection instead
 				tunnel.Reset(conn)
 			}
 		},

@@ -25,13 +25,13 @@ import (
 
 const enterTimeout = time.Minute
 
-// A Worker answers the calls of all processes of one worker.
+// A Worker answers the intercepted system calls of all processes of one worker.
 type Worker struct {
 	net     *Network
 	name    string
 	addr    netip.Addr
 	router  sock.Router
-	entry   *net.UnixListener // socket through which processes hand over their filters
+	entry   *net.UnixListener // socket through which the worker's processes pass their seccomp filters to the pilot
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -41,12 +41,12 @@ type Worker struct {
 	unclaimed  map[uint64]accepted // by listener: a connection whose accept was interrupted; guarded by accepting
 
 	mu       sync.Mutex
-	peers    map[uint64]*netip.AddrPort         // by cookie: the peer that the program sees for a routed socket
-	waiting  map[netip.AddrPort]*netip.AddrPort // the same peers by local address, while the connect is in progress
+	peers    map[uint64]*netip.AddrPort         // by socket cookie (SO_COOKIE): the peer address that the program sees for a connection through the router
+	waiting  map[netip.AddrPort]*netip.AddrPort // by local address: the peer addresses of the connects that are in progress
 	diverted map[uint16]bool                    // ports of localhost that go to the router
 	reserved map[uint16]net.Listener            // locks on ports of the host, see [Worker.reserve]
-	netlink  map[uint64]int                     // by cookie: port IDs of the sockets that emulate netlink sockets
-	proxies  map[netip.AddrPort]*proxy          // by the remote address that they represent
+	netlink  map[uint64]int                     // by socket cookie (SO_COOKIE): port IDs of the sockets that emulate netlink sockets
+	proxies  map[netip.AddrPort]*proxy          // the pilot's UDP sockets, by the remote address that they represent
 	proxyAt  map[netip.AddrPort]*proxy
 }
 
@@ -70,7 +70,7 @@ func (n *Network) Add(ctx context.Context, rank int, router sock.Router) (*Worke
 	return w, nil
 }
 
-// Socket returns the name that [Install] needs.
+// Socket returns the name of the Unix socket to pass to [Install].
 func (w *Worker) Socket() string { return w.entry.Addr().String() }
 
 // Close removes the worker from the network. The intercepted calls of its processes fail from now on.
@@ -96,7 +96,7 @@ func (w *Worker) Close() {
 	}
 }
 
-// acceptFilters accepts filters from the processes of this user.
+// acceptFilters accepts seccomp filters from the processes of this user.
 func (w *Worker) acceptFilters() {
 	for {
 		conn, err := w.entry.AcceptUnix()
@@ -141,7 +141,8 @@ func (w *Worker) takeFilter(conn net.Conn, pid int) error {
 	return nil
 }
 
-// serve answers the calls of one filter until no process uses the filter any more.
+// serve answers the system calls that one seccomp filter intercepts, until no process uses the filter any
+// more.
 func (w *Worker) serve(listener *os.File) {
 	defer listener.Close()
 	defer context.AfterFunc(w.ctx, func() { listener.Close() })()
@@ -184,7 +185,7 @@ func (w *Worker) handle(c *call) error {
 		return w.accept(c)
 	case unix.SYS_CONNECT:
 		return w.connect(c)
-	case unix.SYS_GETSOCKOPT: // SO_ERROR must not see a refusal that is half done
+	case unix.SYS_GETSOCKOPT: // wait for Worker.refuse to finish, so that SO_ERROR does not see an intermediate state
 		w.connecting.Lock()
 		defer w.connecting.Unlock()
 	case unix.SYS_GETSOCKNAME:

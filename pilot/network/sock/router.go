@@ -17,7 +17,7 @@ type Router interface {
 // Pending is a worker's connect that is in progress. The router calls Accept or Refuse, and calls Done
 // when the connection has ended.
 type Pending struct {
-	Accept func() (net.Conn, error) // returns the pilot's end
+	Accept func() (net.Conn, error) // completes the connect and returns the pilot's end of the connection
 	Refuse func()
 	Done   func()
 }

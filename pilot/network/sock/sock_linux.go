@@ -135,5 +135,5 @@ func (h *Hold) Close() {
 	h.filler.Close()
 }
 
-// FilledBy reports whether an address is that of the connection which fills the queue.
+// FilledBy reports whether a is the local address of the connection that fills the listener's queue.
 func (h *Hold) FilledBy(a netip.AddrPort) bool { return h.filler.LocalAddr().String() == a.String() }

@@ -15,8 +15,8 @@ const (
 	kindData  = iota + 1
 	kindEnd   // the worker has closed its sending side
 	kindReset // the connection is broken
-	kindAck   // the number counts the delivered frames of the three kinds above
-	kindStart // the number counts the frames of those kinds that precede the next one
+	kindAck   // the frame's number is the count of delivered data, end and reset frames
+	kindStart // the frame's number is the count of data, end and reset frames that precede the next one
 
 	headerSize = 5
 	smallFrame = 2 << 10
@@ -35,7 +35,7 @@ func (f frame) cost() int { return len(f) + 64 }
 const (
 	ackAfter   = 16 << 10  // delivered bytes that trigger an acknowledgement
 	reserved   = 32 << 10  // bytes that a tunnel may retain regardless of other tunnels
-	minWindow  = 512 << 10 // per tunnel
+	minWindow  = 512 << 10 // minimum limit on the unacknowledged bytes of one tunnel
 	maxWindow  = 64 << 20
 	maxUnacked = 128 << 20 // unacknowledged frames of all tunnels
 	maxQueued  = 1 << 30   // undelivered frames of all tunnels; peers that obey their windows stay far below
@@ -44,7 +44,7 @@ const (
 // Buffers is the memory that the tunnels of one pilot share. The zero value is ready to use.
 type Buffers struct {
 	unacked, queued atomic.Int64
-	large           sync.Pool // of *[largeFrame]byte
+	large           sync.Pool // pool of *[largeFrame]byte buffers
 }
 
 // Held returns the number of bytes buffered in all tunnels.

@@ -80,7 +80,8 @@ func (t *Tunnel) release(s Stream) {
 	}
 }
 
-// finished reports whether all work is done, except possibly a last acknowledgement.
+// finished reports whether the connection has ended in both directions or was reset, so that at most a
+// last acknowledgement remains to be sent.
 func (t *Tunnel) finished() bool {
 	return t.lastDelivered == kindReset || len(t.unacked) == 0 && (t.lastRead == kindReset || t.lastRead == kindEnd && t.lastDelivered == kindEnd)
 }
@@ -179,7 +180,7 @@ func (t *Tunnel) enqueue(number uint32, f frame) (valid bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if number != t.received {
-		return int32(number-t.received) < 0 // a duplicate is valid
+		return int32(number-t.received) < 0 // a duplicate frame is valid and is ignored; a gap is invalid
 	}
 	if t.closed || t.queuedCost > 2*maxWindow || t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued {
 		return false

@@ -36,7 +36,7 @@ type Tunnel struct {
 	queuedCost    int
 	received      uint32
 	delivered     uint32
-	pendingAck    int  // cost of the frames delivered but not yet acknowledged
+	pendingAck    int  // size in memory of the frames delivered but not yet acknowledged
 	lastDelivered byte // the kind of the last delivered frame
 }
 
@@ -48,7 +48,7 @@ func New(local net.Conn, b *Buffers) *Tunnel {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.resumeTimer = time.AfterFunc(ResumeTimeout, t.Abort)
-	go t.readLocal() // both end when the socket is closed
+	go t.readLocal() // both goroutines end when the socket is closed
 	go t.writeLocal()
 	return t
 }
