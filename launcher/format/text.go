@@ -1,7 +1,6 @@
 package format
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -39,15 +38,6 @@ func Shortened(s string, n int) string {
 		return s
 	}
 	return strings.ToValidUTF8(s[:n-3], "") + "..."
-}
-
-// DidYouMean returns `; did you mean "x"?` for the known word that is nearest to got, or "" if none is
-// near.
-func DidYouMean(got string, known []string) string {
-	if word := Nearest(got, known); word != "" {
-		return fmt.Sprintf("; did you mean %q?", word)
-	}
-	return ""
 }
 
 // maxEdits is the largest edit distance at which [Nearest] suggests a word.
