@@ -69,7 +69,7 @@ var permitted = []class{
 			return false
 		}
 		mayLose := d.umask | fs.ModeSetgid | fs.ModeSticky
-		if d.want.names > 1 && !d.want.mode.IsDir() { // it shares the limits of its other names
+		if d.want.names > 1 && !d.want.mode.IsDir() { // hard links share one mode
 			mayLose |= 0o077
 		}
 		if d.before != nil {
@@ -163,7 +163,7 @@ func mentions(line, name string) bool {
 func (c *comparison) check(want, complete *result, omit []string) {
 	c.checkOutput(want.outcome)
 
-	// The omitted files stay where they are, and so do their directories.
+	// The omitted files and their directories must remain unchanged in the project.
 	files := maps.Clone(want.after)
 	for _, name := range omit {
 		for p := name; p != "." && files[p] == nil; p = path.Dir(p) {

@@ -68,8 +68,8 @@ func seedRange(t *testing.T) (first, last uint64) {
 // A mode is one way to run a program under Zorilla.
 type mode struct {
 	name    string
-	args    []string // of zorilla run
-	dirs    []string // in the output directory, one for each run of the program
+	args    []string // the arguments of zorilla run
+	dirs    []string // subdirectories of the output directory, one for each run of the program
 	session bool
 	script  bool // the output goes to jobStdout and jobStderr too
 }
@@ -107,7 +107,7 @@ type lab struct {
 	runs     int
 	equal    int            // runs without any difference
 	failures int            // runs with a difference that is not permitted
-	found    map[string]int // runs by the class of permitted difference
+	found    map[string]int // number of runs with each class of permitted difference
 }
 
 func newLab(t *testing.T, net *testbed.Net, site string) *lab {
@@ -158,7 +158,7 @@ func (l *lab) execute(dir, state string, umask fs.FileMode, argv []string) (outc
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
 	argv = append([]string{"sh", "-c", fmt.Sprintf(`umask %o && exec "$@"`, uint32(umask)), "sh"}, argv...)
-	if os.Geteuid() == 0 { // permissions must bind root as they bind the user at the site
+	if os.Geteuid() == 0 { // root must obey permissions, like the user at the site
 		const caps = "-dac_override,-dac_read_search"
 		argv = append([]string{"setpriv", "--inh-caps=" + caps, "--bounding-set=" + caps}, argv...)
 	}
@@ -256,7 +256,7 @@ type subject struct {
 	*program
 	dir    string
 	copies int
-	direct map[string]*result // by the names of the files that the project lacked
+	direct map[string]*result // results of direct runs, by the names of the omitted files
 }
 
 // A result is the outcome of a command, and the project before and after it.
@@ -404,7 +404,7 @@ func union(trees ...tree) []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// sameContent reports whether two entries are equal but for their permissions. Nil is a missing entry.
+// sameContent reports whether two entries are equal except for their permissions. Nil is a missing entry.
 func sameContent(a, b *entry) bool {
 	if a == nil || b == nil {
 		return a == b

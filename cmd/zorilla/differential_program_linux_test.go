@@ -76,7 +76,7 @@ func generate(seed uint64) *program {
 		g.step(p)
 	}
 	// A link with ".." comes last. After a rename, a write through it could leave the project.
-	// The dots are hidden, because a job script that names them takes the parent directory along.
+	// The dots are hidden, because Zorilla sends the parent directory if a job script names it.
 	if g.oneIn(5) {
 		g.try("ln -s %s %s", `$(printf "\56\56")/`+pick(g, "notes.txt", "missing", "data/../notes.txt", "../outside"), shellquote.Word("data/"+g.baseName()))
 	}
@@ -233,7 +233,7 @@ func (g *generator) step(p *program) {
 	}
 }
 
-// local returns a word for sh that no command takes for a flag.
+// local returns a shell argument that no command can mistake for a flag.
 func local(name string) string { return shellquote.Word("./" + name) }
 
 // within reports whether name is dir or a path below it.
