@@ -56,7 +56,8 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	return backgroundSession(cfg, client, info, names), nil
 }
 
-// backgroundSession returns a session whose jobs run at the named sites, or at all if there are no names.
+// backgroundSession returns a handle for the background session that client is connected to. Its jobs run
+// only at the named sites, or at all sites if names is empty.
 func backgroundSession(cfg Config, client *daemon.Client, info Info, names []string) *Session {
 	if len(names) == len(info.Addresses) {
 		names = nil

@@ -34,7 +34,7 @@ func (e *SessionSkippedError) Unwrap() error { return ErrNoSession }
 func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 	state, err := record.OpenState(cfg.StateDir)
 	if err != nil {
-		return nil, ErrNoSession // the new session reports the error
+		return nil, ErrNoSession // starting a new session will fail in the same way and report the error
 	}
 	up, _ := state.SessionNames()
 	if len(up) == 0 {
@@ -72,7 +72,7 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 	return nil, skipped
 }
 
-// A typedSite is an element of Config.Sites.
+// A typedSite is a site as the user gave it in Config.Sites: a name, a URL or a host.
 type typedSite struct {
 	arg  string
 	site *sites.Site // the site that arg selects for a new session; nil if arg selects none
@@ -152,7 +152,8 @@ func sitesProblem(names, missing []string, info Info) string {
 	return ""
 }
 
-// onlySites returns info without the sites and pilots that names does not list. Empty names list all.
+// onlySites returns a copy of info that has only the named sites and their pilots. If names is empty, it
+// returns info unchanged.
 func onlySites(info Info, names []string) Info {
 	if len(names) == 0 {
 		return info

@@ -109,7 +109,8 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 	}, nil
 }
 
-// target describes some sites to [workload.Resolve].
+// target returns the description of the listed sites that [workload.Resolve] needs to turn a Spec into a
+// job.
 func (cfg *Config) target(list []*sites.Site) workload.Target {
 	hasSetup := func(s *sites.Site) bool { return len(s.Setup) > 0 }
 	t := workload.Target{

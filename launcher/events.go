@@ -26,7 +26,7 @@ type eventBuffer struct {
 // add appends an event, and drops the oldest ones beyond the limits.
 func (b *eventBuffer) add(e Event) {
 	if piece, ok := e.Data.(OutputWritten); ok {
-		piece.Data = bytes.Clone(piece.Data) // the sender reuses its buffer
+		piece.Data = bytes.Clone(piece.Data) // copy the output, because the event's sender reuses its buffer
 		e.Data = piece
 	}
 	b.mu.Lock()

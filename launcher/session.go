@@ -26,13 +26,13 @@ var ErrClosed = errors.New("the session is closed")
 type Session struct {
 	cfg Config
 
-	// Exactly one of these is set.
+	// Exactly one of runner and client is set.
 	runner *runner.Runner // the session is in this process
 	client *daemon.Client // the session is in the background
 
 	backends []gat.Backend // the backends that runner was opened with
 	sites    []string      // the sites of a background session that jobs are restricted to; empty means all
-	first    Info          // the state when Open or Connect returned
+	first    Info          // the state of the session when Open or Connect returned
 	packages workload.PackageCache
 
 	mu      sync.Mutex
@@ -86,7 +86,7 @@ func (s *Session) Submit(ctx context.Context, spec Spec) (*Job, error) {
 	}
 	j := newJob()
 	s.running[j] = true
-	go func() { // Job.Wait and Close wait for it
+	go func() { // Job.Wait and Session.Close wait for this goroutine
 		j.run(ctx, submission)
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -81,7 +81,7 @@ func (s *Submission) Run(ctx context.Context, hooks Hooks) Result {
 
 func (s *Submission) closeStdin() {
 	if s.stdin != nil {
-		_ = s.stdin.Close() // it was only read
+		_ = s.stdin.Close() // ignore the error, because the file was only read
 	}
 }
 
@@ -141,7 +141,7 @@ func skippedRemarks(err error) []string {
 type soleJob struct {
 	*workload.Job
 	session runner.Config
-	saved   *runner.SavedJob // the source of Job in a take-over; may be nil
+	saved   *runner.SavedJob // the saved job when a killed launcher's sweep is taken over; otherwise nil
 }
 
 // resolveAlone resolves a job that gets a session of its own.
@@ -173,7 +173,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	if err != nil {
 		return job, err
 	}
-	job.session.MaxCost = 0 // the consent to spend applied only to the first launcher
+	job.session.MaxCost = 0 // clear the cost limit, because the user's consent to spend applied only to the first launcher
 	target := cfg.target(job.session.Sites)
 	target.SamePath = false
 	target.Cores = job.session.Size.Cores

@@ -24,8 +24,8 @@ type (
 // None is an explicit zero, for the fields of a [Spec] in which zero means a default.
 const None = workload.None
 
-// An Event is something that happened in a session or a job. Its Data is mostly one of the types
-// below. Later versions may add types.
+// An Event is something that happened in a session or a job. Its Data is usually one of this package's
+// event types, such as [RunStarted] or [WorkerChanged]. Later versions may add types.
 type Event = record.Event
 
 // Types of an event's Data.
@@ -64,13 +64,13 @@ type Result = runner.Result
 // An Outcome classifies how a job ended.
 type Outcome = record.Outcome
 
-// The outcomes.
+// The values of [Outcome].
 const (
 	OutcomeOK          = record.OutcomeOK          // all workers or tasks succeeded
 	OutcomeApp         = record.OutcomeApp         // the program failed
 	OutcomeUsage       = record.OutcomeUsage       // the Spec has a mistake
 	OutcomeSites       = record.OutcomeSites       // the sites failed, or results are missing
-	OutcomeLimit       = record.OutcomeLimit       // a limit of the user ended the job
+	OutcomeLimit       = record.OutcomeLimit       // a limit that the user has set ended the job
 	OutcomeInterrupted = record.OutcomeInterrupted // the job was cancelled
 )
 

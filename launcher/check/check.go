@@ -23,7 +23,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// These scripts run on a host under /bin/sh. Their arguments are treated as data.
+// The shell scripts that inspect a host. They run there under /bin/sh, and never evaluate their arguments
+// as code.
 var (
 	//go:embed check.sh
 	checkScript string
@@ -47,12 +48,12 @@ func inspectScript() string {
 // Concurrency limits and timeouts of site checks.
 const (
 	checkSites     = 64               // sites at a time; sites.maxLogins limits their logins
-	checkProbes    = 32               // probes at a time, which may wait in queues
-	checkHosts     = 10               // inner hosts of one site at a time
+	checkProbes    = 32               // test jobs at a time, which may wait in a scheduler's queue
+	checkHosts     = 10               // hosts behind one site's login host that are checked at a time
 	loginTimeout   = 20 * time.Second // timeout of one login
 	checkTimeout   = 60 * time.Second // timeout for a site, including its inner hosts
 	silenceTimeout = 15 * time.Second // timeout for a site that does not respond
-	scriptTimeout  = 45 * time.Second // the same timeout once a script has started there
+	scriptTimeout  = 45 * time.Second // timeout for a site that does not respond after a script has started there
 )
 
 // SiteCheck is the result of checking one site. The check leaves nothing behind there.
@@ -105,9 +106,9 @@ type SiteCheck struct {
 	Java        []JavaCheck `json:"java,omitempty"`
 	JavaModules []string    `json:"java_modules,omitempty"` // environment modules that provide Java
 
-	InnerHosts []HostCheck `json:"hosts,omitempty"` // inner hosts, reached through the login host
+	InnerHosts []HostCheck `json:"hosts,omitempty"` // results for the hosts that are reached through the site's login host
 	Queue      *QueueCheck `json:"queue,omitempty"` // nil if the site has no queueing system
-	Probe      *ProbeCheck `json:"probe,omitempty"` // report of the probe worker, if one was sent
+	Probe      *ProbeCheck `json:"probe,omitempty"` // report of the test job, if one was run
 }
 
 // JavaCheck is one Java runtime.
@@ -116,7 +117,7 @@ type JavaCheck struct {
 	Path    string `json:"path"`
 }
 
-// HostCheck is the result of checking an inner host of a site.
+// HostCheck is the result of checking an inner host: a host that is reached through a site's login host.
 type HostCheck struct {
 	Host     string `json:"host"`
 	Platform string `json:"platform,omitempty"`
@@ -146,7 +147,7 @@ type QueueLimit struct {
 	Slots    int     `json:"slots,omitempty"`
 	State    string  `json:"state,omitempty"`
 	Usable   bool    `json:"usable"`
-	Why      string  `json:"why,omitempty"` // the reason if Usable is false
+	Why      string  `json:"why,omitempty"` // why the queue cannot be used, if Usable is false
 }
 
 // Options configures [Sites].
@@ -221,7 +222,7 @@ func (c *SiteCheck) fail(format string, args ...any) {
 	c.Problems = append(c.Problems, flatten(fmt.Sprintf(format, args...)))
 }
 
-// note records a detail.
+// note adds an informational message to the result of the site check.
 func (c *SiteCheck) note(format string, args ...any) {
 	c.Notes = append(c.Notes, flatten(fmt.Sprintf(format, args...)))
 }
@@ -285,7 +286,7 @@ func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error
 func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	c = SiteCheck{Site: site.Name, Usable: true}
 	traits := provision.TraitsOf(site)
-	if !traits.Remote && runtime.GOOS == "windows" { // there is no shell for the scripts
+	if !traits.Remote && runtime.GOOS == "windows" { // skip the inspection scripts, because Windows has no shell to run them
 		c.URL, c.Platform, c.Cores = site.URLs[0].String(), runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU()
 		return c
 	}
@@ -388,7 +389,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 // warnIfSchedulerUnused adds a note if a host that is configured to run workers directly has a queueing system. It runs
 // after all other checks, because a server may allow only one session at a time.
 func (c *SiteCheck) warnIfSchedulerUnused(ctx context.Context, g *gat.Site, site *sites.Site) {
-	name, _ := g.FindQueue(ctx) // an unsupported system needs no warning
+	name, _ := g.FindQueue(ctx) // ignore the error: a scheduler that Zorilla does not support needs no warning
 	if name == "" {
 		return
 	}
@@ -444,7 +445,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	}
 	if err != nil {
 		text := gat.TrimSite(site.Name, err.Error())
-		if traits.Scheduler != "" { // pilots and their scratch space are on other nodes
+		if traits.Scheduler != "" { // only warn, because pilots and their scratch space are on the compute nodes
 			c.warn("on the login host: %s", text)
 			return
 		}
@@ -461,7 +462,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	}
 }
 
-// checkInnerHosts checks the inner hosts of a site concurrently.
+// checkInnerHosts concurrently checks the hosts that are reached through a site's login host.
 func checkInnerHosts(ctx context.Context, g *gat.Site, site *sites.Site) []HostCheck {
 	checks := make([]HostCheck, len(site.Hosts))
 	var wg sync.WaitGroup
@@ -477,7 +478,7 @@ func checkInnerHosts(ctx context.Context, g *gat.Site, site *sites.Site) []HostC
 	return checks
 }
 
-// checkInnerHost checks one inner host of a site.
+// checkInnerHost checks one host that is reached through a site's login host.
 func checkInnerHost(ctx context.Context, g *gat.Site, site *sites.Site, name string) HostCheck {
 	c := HostCheck{Host: name}
 	inner, err := g.Inner(ctx, name, nil)

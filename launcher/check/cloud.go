@@ -22,6 +22,6 @@ func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 		c.fail("%v", err)
 		return
 	}
-	c.Warnings = slices.Clone(c.Notes) // they are about prices and running instances
+	c.Warnings = slices.Clone(c.Notes) // show all notes as warnings, because they are about prices and running instances
 	c.URL, c.Login = site.URLs[0].Scheme+"://"+site.URLs[0].Host, time.Since(began).Seconds()
 }

@@ -39,19 +39,19 @@ type ProbeCheck struct {
 	Memory   int64       `json:"memory,omitempty"`   // total bytes of the node
 	Scratch  string      `json:"scratch,omitempty"`  // directory of the worker
 	Free     int64       `json:"free,omitempty"`     // free bytes in Scratch
-	Network  string      `json:"network,omitempty"`  // as in [SiteCheck]
+	Network  string      `json:"network,omitempty"`  // how a job would get a private network; see [SiteCheck.Network]
 	Python   string      `json:"python,omitempty"`
 	Java     []JavaCheck `json:"java,omitempty"`
 	Link     string      `json:"link,omitempty"` // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
-	Hub      bool        `json:"hub,omitempty"`  // Link leads to a hub
+	Hub      bool        `json:"hub,omitempty"`  // the pilot's connection that Link describes leads to a hub
 	Error    string      `json:"error,omitempty"`
 }
 
-// Limits of a probe.
+// Limits of the test job that [ProbeSite] runs.
 const (
 	probeWalltime    = 3 * time.Minute        // wall time requested from a queueing system
-	probeTimeout     = time.Minute            // timeout from the first pilot's join to the end
-	linkPollInterval = 150 * time.Millisecond // interval between polls of the pilot's link
+	probeTimeout     = time.Minute            // timeout for the test job, counted from when its pilot joins
+	linkPollInterval = 150 * time.Millisecond // interval between queries for the type of the pilot's connection
 	maxLinkPolls     = 40
 	maxProbeOut      = 64 << 10 // approximate limit on the worker's output, in bytes
 )
@@ -141,7 +141,7 @@ type probe struct {
 	out      bytes.Buffer
 	site     record.SiteChanged // last state of the site before any timeout
 	timedOut bool               // the probe timed out
-	polled   bool               // polling of the link has finished
+	polled   bool               // the queries for the type of the pilot's connection have finished
 	done     bool               // the probe was stopped because it is complete
 }
 
@@ -218,7 +218,8 @@ func (p *probe) pollLink(ctx context.Context, run, node string) {
 	}
 }
 
-// linkOf returns the path type of a node's link. It prefers a link to a hub.
+// linkOf returns the type of a node's connection in the overlay network, such as direct or routed, and
+// whether it leads to a hub. It prefers a connection to a hub.
 func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 	hubs := make(map[string]bool)
 	for _, n := range o.Nodes {

@@ -69,10 +69,10 @@ type hostProperties struct {
 	missing  bool            // the configured shared directory does not exist
 	readOnly bool            // the configured shared directory is not writable
 	offset   time.Duration   // how far the host's clock is ahead of the local one
-	outbound string          // see [SiteCheck]
+	outbound string          // "route" if the host has a default route, otherwise "none"
 	network  string          // the private network method, or "none" and a reason
 	busy     int             // thousandths of a core that are in use
-	gpus     map[string]bool // whether each GPU is in use, by index
+	gpus     map[string]bool // whether each GPU is in use, by GPU index
 }
 
 // parseProperties parses the output of check.sh. The argument asked is the local time at which the

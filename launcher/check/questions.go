@@ -6,7 +6,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// A Question is a key of a site for which only the user can choose the value.
+// A Question is a setting of a site, such as its queue or account, for which only the user can choose the
+// value.
 type Question struct {
 	Key      string
 	Choices  []string // the valid values; empty if the scheduler does not list them

@@ -77,7 +77,7 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 	case !ok && site.Queue == "" && !slices.ContainsFunc(info.Queues, func(q gat.QueueState) bool { return q.Usable }):
 		c.fail("none of the queues accepts your jobs")
 	case !ok && site.Queue == "":
-		return // the scheduler chooses
+		return // no default queue is known, so the scheduler chooses one at submission
 	case !ok && strings.ContainsAny(site.Queue, ",@"):
 		return // a list or a part of a queue, which only the scheduler can check
 	case !ok:

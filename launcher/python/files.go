@@ -13,13 +13,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// maxWatched is the maximum number of files and directories that a pool checks for changes before calls.
+// maxWatched is the maximum number of project files and directories that a pool checks for changes before
+// it sends function calls to workers.
 const maxWatched = 50_000
 
 // modulesDir is the directory in a worker's directory that holds the pool's Python modules.
 const modulesDir = ".zorilla-pool"
 
-// sendFileList sends Python the list of the files that new workers would get now.
+// sendFileList sends the user's Python process the list of the files that new workers would get now.
 func (p *Pool) sendFileList() {
 	submission, err := p.Session.Prepare(p.workerSpec(nil))
 	if err != nil {

@@ -23,10 +23,11 @@ import (
 )
 
 const (
-	// exitDisconnected is the exit status of a worker whose channel was closed.
+	// exitDisconnected is the exit status of a Python worker whose connection to the pool was closed.
 	exitDisconnected = 75
-	// exitTimeout is how long to wait for a worker's exit status after its channel has closed. After that
-	// the worker counts as lost, and its call runs again.
+	// exitTimeout is how long to wait for a worker's exit status after its connection to the pool has
+	// closed. After that the worker counts as lost, and the function call that it was executing runs
+	// again.
 	exitTimeout = 10 * time.Second
 )
 
@@ -114,7 +115,7 @@ func (j *job) event(e record.Event) {
 		if d.State.Ended() && d.State != record.WorkerDone {
 			j.ended(d)
 		}
-		if d.State == record.WorkerDone { // the job replaces only workers that are lost
+		if d.State == record.WorkerDone { // report that the job has one worker fewer, because it replaces only workers that are lost
 			j.pool.notify("fewer", j.number)
 		}
 	default:
@@ -137,7 +138,8 @@ func (j *job) ended(w record.WorkerChanged) {
 	close(a.ended)
 }
 
-// serve forwards the frames of one worker's channel, and then reports to Python how the worker ended.
+// serve forwards messages between one worker's connection and the user's Python process, and then reports
+// to that process how the worker ended.
 func (j *job) serve(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()

@@ -22,7 +22,8 @@ import (
 // waiting.
 const maxYieldInterval = time.Minute
 
-// A Pool serves one Executor.
+// A Pool runs the workers of one Executor, the object in the user's Python process to which function calls
+// are submitted.
 type Pool struct {
 	Session *launcher.Session
 	// Spec describes the workers. The pool sets their number, their output and Spec.Pool.
@@ -81,8 +82,9 @@ func (p *Pool) workerSpec(env []string) launcher.Spec {
 	spec.CommandLine = command()
 	spec.Stdin = ""
 	spec.OnEnd = ""
-	// The files that calls write return over the channel. Without a pattern they would return again
-	// at the end, so the pattern matches only an empty file that each worker creates.
+	// Files that the Python functions write are already sent back over the worker's connection. Without an
+	// output pattern they would be downloaded again when the worker ends, so set a pattern that matches
+	// only an empty file that each worker creates.
 	spec.Outputs = []string{modulesDir + "/started"}
 	return spec
 }
@@ -93,7 +95,8 @@ type request struct {
 	Env             []string
 }
 
-// read reads and dispatches Python's frames. It never blocks on a worker.
+// read reads messages from the user's Python process, and passes each to its worker or to the requests
+// channel. It never blocks on a worker.
 func (p *Pool) read(ctx context.Context, in io.Reader, requests chan<- request) {
 	for {
 		var header [12]byte
@@ -176,7 +179,7 @@ func command() []string { return []string{"python", "pool", strconv.Itoa(os.Getp
 func (p *Pool) sendStatus(ctx context.Context, others *yielder) {
 	info, err := p.Session.Info(ctx)
 	if err != nil {
-		return // the jobs report the cause
+		return // skip this status message; the pool's jobs report the session's failure
 	}
 	slots, sites := 0, []string{}
 	for _, site := range info.Sites {
@@ -192,14 +195,14 @@ func (p *Pool) sendStatus(ctx context.Context, others *yielder) {
 // workers would hold their slots forever. The other jobs may be unable to use a released slot, so the
 // interval between releases grows.
 type yielder struct {
-	served int // workers of the other jobs at the last check
+	served int // number of workers that the session's other jobs had at the last check
 	pause  time.Duration
 	next   time.Time
 }
 
 func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
 	own := 0
-	workers, waiting := make(map[string]int), make(map[string]bool) // by command, because another pool has many jobs
+	workers, waiting := make(map[string]int), make(map[string]bool) // keyed by command line, so that the many jobs of another pool count as one
 	for _, j := range jobs {
 		if slices.Equal(j.Command, command()) {
 			own += j.Workers

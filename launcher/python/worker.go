@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// A worker is the channel of one Python process.
+// A worker is the pool's connection to one Python worker process.
 type worker struct {
 	number int
 	conn   net.Conn
-	wake   chan struct{} // has a buffer of one
+	wake   chan struct{} // signals that there are frames to send; capacity 1
 
 	mu     sync.Mutex
-	frames net.Buffers // frames to send; Python limits them to the worker's queued calls and one blob
+	frames net.Buffers // messages waiting to be sent; the Python side limits them to the worker's queued calls and one large data object
 }
 
 func (p *Pool) add(c net.Conn) *worker {

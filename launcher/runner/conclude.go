@@ -26,8 +26,8 @@ func (e *usageError) Unwrap() error { return e.err }
 // A countError reports only the number of workers or tasks that failed.
 type countError struct{ error }
 
-// conclude emits the last event, writes the report and returns the result. The leftovers argument is nil
-// if the job's session continues.
+// conclude emits the job's last event, writes its report and returns its result. The leftovers are the
+// resources that may remain at the sites, or nil if the job's session continues.
 func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
 	r := j.resultOf(end, err)
 	if r.Out != "" {
@@ -104,7 +104,7 @@ func (j *jobRun) resultOf(end core.JobEnded, err error) Result {
 		}
 	}
 	if r.Outcome == record.OutcomeUsage && j.out.Unused() || j.neverStarted(r) && j.out.Disposable() {
-		r.Out = "" // so that the user has nothing to remove before the next try
+		r.Out = "" // discard the output directory, so that the user has nothing to remove before the next try
 		return r
 	}
 	removed := j.out.Removed()
@@ -140,7 +140,7 @@ func (r *Result) fail(err error) {
 	}
 }
 
-// report returns the report of a job whose last event is in its journal.
+// report returns the final report of the job. The job's last event must already be in its event journal.
 func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Leftover) record.Report {
 	journal := j.record.Journal
 	report := journal.Report()
@@ -161,8 +161,9 @@ func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Lef
 	return report
 }
 
-// writeSummaries writes the report, unless the job is unlisted. It also writes the receipt if the job
-// shares the session's record, which holds the ledger.
+// writeSummaries writes the job's report to the output directory. If the job has a session of its own, it
+// also writes the receipt, which is derived from the session's ledger of resources created at sites. It
+// does nothing for a job that is hidden from the list of runs.
 func (j *jobRun) writeSummaries(report record.Report) error {
 	if j.job.Unlisted {
 		return nil
@@ -207,7 +208,7 @@ func (j *jobRun) writeReport(report record.Report) error {
 		}
 	}
 	if j.out.Removed() {
-		return nil // the user has been warned
+		return nil // the user was already warned that the output directory was removed
 	}
 	return err
 }

@@ -18,8 +18,8 @@ type Config struct {
 	Sites []*sites.Site // at least one
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
 
-	// Request is the user's request for machines. [Up] saves it for a launcher that takes the session
-	// over.
+	// Request is the user's choice of sites and limits. [Up] saves it, so that another launcher can take
+	// the session over if this one is killed.
 	Request workload.Machines
 
 	// Name is the name by which other commands find the session. Empty means the name of its run.
@@ -29,8 +29,8 @@ type Config struct {
 	// Idle is how long a pilot waits for the next job. Zero means 10 minutes. The pilots of
 	// [Run] do not wait.
 	Idle time.Duration
-	// Killed names the run of the killed session that a job with Resume belonged to. It is empty if that
-	// job had a session of its own.
+	// Killed is set when a job is resumed after its launcher was killed. It is the run name of the session
+	// that the job belonged to, or empty if the job had a session of its own.
 	Killed string
 
 	// MaxCost caps the cost of all clouds together, and is the user's consent to spend that much.

@@ -31,12 +31,12 @@ import (
 // followed is a job's state for the live files and checkpoints that pilots send while the job's programs
 // run.
 type followed struct {
-	live         *results.Mirrors     // nil without --live and --checkpoint
-	checkpoints  *checkpoints.Tracker // nil without --checkpoint
-	preview      *inplace.Preview     // nil without --live and --out .
+	live         *results.Mirrors     // local copies of the files of running programs; nil without --live and --checkpoint
+	checkpoints  *checkpoints.Tracker // tracks the job's checkpoints; nil without --checkpoint
+	preview      *inplace.Preview     // shows live files at their final paths; nil unless both --live and "--out ." are given
 	layout       checkpoints.Layout
 	fileWarnings format.Once
-	secret       wire.Secret // see [checkpoints.Config]
+	secret       wire.Secret // the job's secret for its checkpoints; see [checkpoints.Config]
 
 	// carried is the set of [wire.Attempt] values for which the previous attempt's files have been dealt
 	// with: they were either passed on complete or moved aside.
@@ -64,7 +64,8 @@ func checkFollowed(job *workload.Job) error {
 	return nil
 }
 
-// follow prepares to receive live files and checkpoints. It runs on the node's loop.
+// follow prepares to receive the --live files and checkpoints that pilots send while programs run. It runs
+// on the event loop of the launcher's node.
 func (j *jobRun) follow() error {
 	if len(j.job.Live)+len(j.job.Checkpoint) == 0 {
 		return nil
@@ -73,7 +74,7 @@ func (j *jobRun) follow() error {
 	if err != nil {
 		return err
 	}
-	liveGlobs, _ := glob.ParseList(j.job.Live) // PreviewFilter has validated them
+	liveGlobs, _ := glob.ParseList(j.job.Live) // ignore the error: PreviewFilter has validated the globs
 	if len(liveGlobs) > 0 {
 		j.preview = j.inPlace.Preview()
 	}
@@ -130,8 +131,9 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 	return checkpoints.New(j.work, cfg), nil
 }
 
-// depotLease implements [checkpoints.Config.Lease]. It returns 0 for paid sites, so that no cloud instance
-// keeps running only to hold checkpoints.
+// depotLease returns how long the named site may store checkpoints without contact to the launcher; see
+// [checkpoints.Config.Lease]. It returns 0 for paid sites, so that no cloud instance keeps running only to
+// hold checkpoints.
 func (j *jobRun) depotLease(name string) time.Duration {
 	for _, site := range j.session.Sites() {
 		if site.Name == name && !provision.TraitsOf(site).Paid {
@@ -167,7 +169,9 @@ func (j *jobRun) warnAboutFiles(rank uint32, text string) {
 	}
 }
 
-// answerVersions answers a pilot about the live files or checkpoints of an attempt that it runs.
+// answerVersions handles a pilot's message about the live files or checkpoints of an attempt that it runs:
+// a request for a checkpoint, a request for the nodes that store checkpoints, or the announcement of new
+// files.
 func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire.Message) (reply wire.VersionReply, err error) {
 	pilot := wire.Peer{ID: from.ID, Site: from.Site}
 	running := func(id wire.JobID, a wire.Attempt) bool {
@@ -215,7 +219,7 @@ func (j *jobRun) endFollowing() {
 	ctx, cancel := context.WithTimeout(context.Background(), results.SaveTimeout)
 	defer cancel()
 	j.checkpoints.Close(ctx)
-	if !j.session.Closing() { // hubs and pilots that keep running must delete their copies
+	if !j.session.Closing() { // the session continues, so ask its hubs and pilots to delete their copies of the checkpoints
 		j.checkpoints.Release(ctx)
 	}
 	if dirs := j.live.Close(); len(dirs) > 0 {

@@ -19,7 +19,8 @@ import (
 // results of those steps exist only in the files of the earlier start. A result comes from one
 // attempt, so these files are kept beside it, in replaced/NAME.start-N.
 
-// earlierDir is the subdirectory of the output directory that holds the files of earlier starts.
+// earlierDir is the subdirectory of the output directory that holds the files of earlier attempts of
+// programs that were restarted from a checkpoint.
 const earlierDir = "replaced"
 
 // keepEarlierStart moves aside the files already received from a worker or task, before attempt a
@@ -30,7 +31,7 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 	}
 	dir := j.earlierStartDir(a.Rank, a.Attempt-1)
 	moved, err := j.live.MoveAside(a.Rank, dir, func(name string) bool {
-		stream, _, _ := strings.Cut(name, ".start-") // a worker's logs are renamed when it is granted
+		stream, _, _ := strings.Cut(name, ".start-") // ignore the suffix that a worker's earlier logs get when its next attempt is assigned to a pilot
 		return j.sweep == nil && (stream == "stdout" || stream == "stderr")
 	})
 	if moved || err != nil {
@@ -38,8 +39,8 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 	}
 }
 
-// keepSavedFiles is like keepEarlierStart, but for the saved files of a worker that continues at another
-// site.
+// keepSavedFiles copies the files that a worker saved when it was stopped to the directory for its earlier
+// attempts. It is called when the worker continues from a checkpoint at another site.
 func (j *jobRun) keepSavedFiles(rank uint32) {
 	dir := j.earlierStartDir(rank, j.saves.Attempt(rank))
 	j.saves.Export(rank, dir, func(err error) { j.reportEarlierStart(rank, dir, err) })
@@ -56,8 +57,8 @@ func (j *jobRun) earlierStartDir(rank, attempt uint32) string {
 	}
 }
 
-// reportEarlierStart emits a warning with the location of an earlier start's files, or with the reason why
-// they could not be kept.
+// reportEarlierStart emits a warning with the location of the files of an earlier attempt, or with the
+// reason why they could not be saved.
 func (j *jobRun) reportEarlierStart(rank uint32, dir string, err error) {
 	if err != nil {
 		j.warnAboutFiles(rank, "cannot save the files of the previous attempt: "+results.DiskReason(err))
@@ -67,9 +68,9 @@ func (j *jobRun) reportEarlierStart(rank uint32, dir string, err error) {
 }
 
 // dropState removes the checkpoint files, and the files that --output does not match, from the directory
-// of an earlier start. It reports whether any files remain.
+// of an earlier attempt. It reports whether any files remain.
 func (j *jobRun) dropState(dir string) (left bool) {
-	state, _ := glob.ParseList(j.job.Checkpoint) // both were checked
+	state, _ := glob.ParseList(j.job.Checkpoint) // ignore the errors: the checkpoint and output globs were validated earlier
 	outputs, _ := glob.ParseList(j.job.Outputs)
 	dirs := []string{earlierDir}
 	fs.WalkDir(j.out.Root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // files that cannot be listed are kept

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	maxClients       = 1024 // connections of forward and shell
-	maxReverseConns  = 2048 // connections to shared ports; half of a node's streams, to leave some for results
+	maxClients       = 1024 // limit on connections from "zorilla forward" and "zorilla shell"
+	maxReverseConns  = 2048 // limit on workers' connections to ports shared with --share; half of a node's streams, to leave some for results
 	portPollInterval = 200 * time.Millisecond
 )
 
@@ -41,10 +41,10 @@ type gateway struct {
 
 	mu      sync.Mutex
 	workers map[uint32]worker
-	pilots  map[wire.NodeID]bool // pilots ever granted a worker; one may still serve its host after its own workers end
+	pilots  map[wire.NodeID]bool // pilots that were ever assigned a worker; such a pilot may still forward shared ports for its host after its own workers end
 
 	pollMu sync.Mutex
-	closed map[uint16]time.Time // when a port was last found closed
+	closed map[uint16]time.Time // when each shared port was last found to have no listener
 }
 
 // worker describes the newest attempt of a rank.
@@ -64,7 +64,8 @@ func newGateway(size int, shared []uint16) *gateway {
 	return g
 }
 
-// reversePorts returns the list of shared ports for pilots, or nil if there are none.
+// reversePorts returns the ports of this machine that pilots make available to workers (--share), or nil
+// if there are none.
 func (g *gateway) reversePorts(launcher wire.NodeID) *wire.ReversePorts {
 	if len(g.reverse) == 0 {
 		return nil
@@ -127,19 +128,19 @@ func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID
 	return c, access.Ask(g.life, c, r)
 }
 
-// Close closes all connections of forward and shell. It does nothing if g is nil.
+// Close closes all connections of "zorilla forward" and "zorilla shell". It does nothing if g is nil.
 func (g *gateway) Close() {
 	if g == nil {
 		return
 	}
 	g.end()
 	if g.listener != nil {
-		_ = g.listener.Close() // gc removes a socket that remains
+		_ = g.listener.Close() // ignore the error: "zorilla gc" removes a socket that remains
 	}
 }
 
-// servePilot handles a pilot's request about a shared port. The of function returns the gateway of a job,
-// or nil.
+// servePilot handles a pilot's request to check or connect to a port of this machine that is shared with
+// --share. The function named "of" returns the gateway of a job, or nil.
 func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.JobID) *gateway) {
 	r, err := access.Read(c)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// holders implements [results.Holders] with the pilots and hubs of a session.
+// holders gives access to the pilots and hubs that store a job's results until they are downloaded. It
+// implements [results.Holders].
 type holders struct {
 	*agent.Agent
 	session *session.Session

@@ -78,7 +78,7 @@ func (j *jobRun) copyInputs(ctx context.Context) (*staging.Built, error) {
 // snapshot.
 func (j *jobRun) readInputs(ctx context.Context) (*staging.Built, error) {
 	inputs := j.inputs()
-	if j.job.Same { // the other inputs come from the earlier run
+	if j.job.Same { // with rerun --same, read only stdin; the other inputs come from the earlier run
 		inputs = slices.DeleteFunc(inputs, func(in staging.Input) bool { return in.Dst != stdinName })
 	}
 	if j.largeArgs.Size() > 0 {
@@ -158,7 +158,7 @@ func (j *jobRun) scriptCopy() string { return filepath.Join(j.dir, "script") }
 // excludeFunc returns a function that reports whether a directory inside an input must not be sent. That
 // applies to the results of runs, and to the state directory of all runs, which contains their keys.
 func (j *jobRun) excludeFunc() func(dir string) bool {
-	var ours []os.FileInfo // compared by identity, not by path
+	var ours []os.FileInfo // the output and state directories, compared by file identity and not by path
 	for _, path := range []string{j.out.Path, j.runsDir} {
 		if fi, err := os.Stat(path); err == nil {
 			ours = append(ours, fi)

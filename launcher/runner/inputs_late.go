@@ -22,7 +22,8 @@ type lateInputs struct {
 	failed  chan error // receives err, to be reported when the job ends
 }
 
-// serveInputs sends the name of a job's late inputs (see [lateInputs]) to the pilot that runs the job.
+// serveInputs reads the input files of a job from Zorilla's sbatch when the job starts, and sends the name
+// of the resulting file set to the pilot that runs the job. See [lateInputs].
 func (r *Runner) serveInputs(ctx context.Context, st *transport.Stream, key *wire.Key) {
 	j := r.jobRunBy(ctx, st.Peer().ID, key)
 	if j == nil || !j.job.Submitted() {

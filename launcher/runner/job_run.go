@@ -44,11 +44,11 @@ type jobRun struct {
 	opts      Options
 	began     time.Time
 
-	// Set by check.
+	// The fields in this group are set by [jobRun.check].
 	app       runtimes.App
-	largeArgs wire.Arguments // the arguments and environment, if they are sent with the inputs
-	leftOut   string         // describes the files that are not sent, unless a warning does
-	sweep     *sweepRun      // nil if every worker runs the program once
+	largeArgs wire.Arguments // the program's arguments and environment, if they are too large for a message and are sent with the input files
+	leftOut   string         // describes the project files that are not sent to workers; empty if a warning describes them
+	sweep     *sweepRun      // state of the job's sweep; nil if every worker runs the program once
 
 	jobFiles   // set by open
 	attachment // set by [Runner.enter]
@@ -61,7 +61,7 @@ type jobRun struct {
 	managers managers
 
 	requests  stopRequests
-	ended     chan core.JobEnded // receives one value
+	ended     chan core.JobEnded // receives the event of the job's end, once
 	started   atomic.Bool        // the program of some worker has started
 	isOver    atomic.Bool        // the job has ended
 	resumable bool               // another launcher can take the job over
@@ -72,7 +72,7 @@ type jobFiles struct {
 	dir     string // the job's state directory
 	out     *record.Out
 	outGone bool         // the output directory was removed, and the user was warned
-	inPlace *inplace.Run // nil if the results stay in out
+	inPlace *inplace.Run // moves the results into the user's directory for "--out ."; nil otherwise
 	record  *record.Dir
 	events  *record.Emitter
 	control *control.Server // nil if the job has no control socket
@@ -84,7 +84,7 @@ type attachment struct {
 	agent    *agent.Agent
 	log      *slog.Logger
 	replicas *replica.Node
-	keys     *record.Keys // nil if no other launcher can take over
+	keys     *record.Keys // the saved secrets with which another launcher can take the session over; nil if none can
 	runsDir  string       // holds the state directories of all runs
 
 	demand  *session.Demand
@@ -92,9 +92,9 @@ type attachment struct {
 	saves   *results.Saves
 	gateway *gateway
 
-	lowPriority format.Once // the sites that reportLowPriority has reported
+	lowPriority format.Once // the sites for which the user was notified that workers run at the lowest priority
 
-	work context.Context // bounds the job's background work
+	work context.Context // context of the job's background work
 	halt context.CancelFunc
 }
 
@@ -109,13 +109,13 @@ type jobInputs struct {
 	sending  session.Sending
 }
 
-// newJobRun returns a job that has not been checked yet. It shares the record of its session if
-// name equals sessionID.
+// newJobRun returns a job that has not been validated yet. If name equals sessionID, the job and its
+// session are recorded as one run.
 func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
 	want.CommandLine = maskedCommand(want.CommandLine)
-	if want.Sweep == nil { // only a rerun needs the exact command
+	if want.Sweep == nil { // mask environment values in the saved command; only the rerun of a sweep needs them
 		want.Request.Spec.Command = record.MaskEnv(want.Request.Spec.Command)
 	}
 	j := &jobRun{
@@ -134,7 +134,7 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 	return j
 }
 
-// sharesRecord reports whether the job and its session are one run.
+// sharesRecord reports whether the job and its session are recorded as one run, with one state directory.
 func (j *jobRun) sharesRecord() bool { return j.name == j.sessionID }
 
 // over reports whether the job has ended.
@@ -143,8 +143,8 @@ func (j *jobRun) over() bool { return j.isOver.Load() || j.session.Closing() }
 // minThreads is the minimum number of threads that the launcher needs while a session runs.
 const minThreads = 24
 
-// checkWithLimits is check for a job whose session has yet to start. It also checks that the limits
-// of this process leave room for a session.
+// checkWithLimits validates a job whose session has yet to start. It also checks that the limits on
+// processes and address space allow this process to run a session.
 func (j *jobRun) checkWithLimits() error {
 	if err := errors.Join(process.CheckProcessLimit(minThreads), process.CheckAddressSpace()); err != nil {
 		return err
@@ -232,7 +232,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.Unlisted {
 		return nil
 	}
-	// Only a sweep depends on its saved request.
+	// Warn about a failure to save the request only for a sweep, which needs it for "zorilla rerun".
 	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.sweep != nil {
 		j.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sweep for zorilla rerun: %v", err)})
 	}
@@ -261,8 +261,8 @@ func (j *jobRun) openOut() (*record.Out, error) {
 	return record.CreateOut(dir, "", run, j.job.Umask)
 }
 
-// release closes the resources that open opened. The results and the record of a listed job remain on
-// disk.
+// release closes the resources that [jobRun.open] opened. The results remain on disk, and so does the
+// job's state directory unless the job is hidden from the list of runs.
 func (j *jobRun) release() {
 	if j.control != nil {
 		j.control.Close()
@@ -346,20 +346,21 @@ func (j *jobRun) submit(ctx context.Context) error {
 	return nil
 }
 
-// countTasks reports to the sites how many tasks of a sweep are left.
+// countTasks reports the number of a sweep's remaining tasks to the session, which uses it to decide how
+// many pilots to request.
 func (j *jobRun) countTasks() {
 	if j.sweep == nil {
 		return
 	}
 	dir := j.sweep.dir
 	left := dir.Count(tasks.Waiting)
-	if j.job.Again != "" { // the table lists the failures of the previous run until they have run again
+	if j.job.Again != "" { // in a rerun, also count the tasks that the task table still lists as failed, because they will run again
 		left += dir.Count(tasks.Failed)
 	}
 	j.demand.Tasks(left)
 }
 
-// end records that the job has ended. It runs on the node's loop.
+// end records that the job has ended. It runs on the event loop of the launcher's node.
 func (j *jobRun) end(e core.JobEnded) {
 	if j.isOver.Swap(true) {
 		return

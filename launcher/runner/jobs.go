@@ -26,7 +26,7 @@ type jobTable struct {
 type tableEntry struct {
 	job    *jobRun
 	users  sync.WaitGroup
-	listed context.Context // done when the job is removed
+	listed context.Context // canceled when the job is removed from the session
 	unlist context.CancelFunc
 }
 
@@ -48,8 +48,8 @@ func (t *jobTable) add(j *jobRun, list []*sites.Site) {
 	}
 }
 
-// remove removes a job. It cancels the calls of with that use the job, and waits for them, so that
-// nothing writes to the job's results afterwards.
+// remove removes a job. It cancels the calls of [jobTable.with] that use the job, and waits for them, so
+// that nothing writes to the job's results afterwards.
 func (t *jobTable) remove(j *jobRun) {
 	t.mu.Lock()
 	e := t.jobs[j.jobID]
@@ -114,7 +114,8 @@ func (t *jobTable) statesOf(list []*sites.Site) (states []record.SiteChanged) {
 	return states
 }
 
-// forward copies an event of the session's record to the records of all jobs, if it is about the sites.
+// forward copies a session's event about a site or pilot, or a warning or note, to the event streams of
+// the jobs that may use that site. It ignores other events.
 func (t *jobTable) forward(e record.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -24,7 +24,7 @@ func checkNetwork(job *workload.Job) error {
 	return nil
 }
 
-// network returns the kind of network that the job's primary should give the workers, in a run with the
+// network returns the kind of network (see --network) to request for the job's workers, in a run with the
 // given number of sites.
 func network(job *workload.Job, sites int) wire.Network {
 	switch {
@@ -32,7 +32,7 @@ func network(job *workload.Job, sites int) wire.Network {
 		return ""
 	case sites == 1:
 		return cmp.Or(job.Network, wire.NetworkHost)
-	case job.Min < job.Workers: // the later workers may come from any site
+	case job.Min < job.Workers: // default to a private job network, because workers that start later may run at any site
 		return cmp.Or(job.Network, wire.NetworkJob)
 	}
 	return cmp.Or(job.Network, wire.NetworkAuto)

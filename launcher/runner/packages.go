@@ -57,7 +57,7 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 	if len(errs) == len(wanted) {
 		return &usageError{errors.Join(errs...)}
 	}
-	for _, err := range errs { // sites with other platforms can still run
+	for _, err := range errs { // only warn, because sites with other platforms can still run workers
 		j.events.Emit(record.Warned{Text: format.OneLine(err)})
 	}
 	return nil

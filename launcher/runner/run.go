@@ -14,13 +14,13 @@ import (
 // Result describes how a run has ended.
 type Result struct {
 	Run     string // the name of the run
-	Session string // the run whose ledger lists the resources at the sites; it may equal Run
+	Session string // name of the session's run, which records the resources created at the sites; it may equal Run
 	Out     string // the output directory
 	Outcome record.Outcome
 	Exit    int   // the exit status for the command
 	Err     error // the failure, for the user; nil after a success
 	Report  record.Report
-	Status  record.Status // the final status
+	Status  record.Status // the final status of the run
 	State   string        // the state directory; empty if the run was refused or a take-over was abandoned
 
 	// Resumable reports that a site which could not be reached may hold results of the sweep.
@@ -84,8 +84,8 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	return r.downAfter(j, end, err)
 }
 
-// dedicatedPilots describes the pilots of a session that is opened for this job only. They have no idle
-// time, so they exit when the job ends.
+// dedicatedPilots describes the pilots of a session that is opened for this job only. They do not wait for
+// further jobs, so they exit when the job ends.
 func (j *jobRun) dedicatedPilots() session.Pilots {
 	pilots := session.Pilots{
 		Needs:      j.job.Needs(),

@@ -61,7 +61,7 @@ type Runner struct {
 // executes or startSites is called. The caller must finally call down or leave, and then close rec.
 func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sessionRecord, jobs *jobTable) (*Runner, error) {
 	versions := filepath.Join(rec.dir.Path, record.SavedPrefix+"versions")
-	if rec.resumed != "" { // only the killed launcher knew which files these chunks belong to
+	if rec.resumed != "" { // delete the stored chunks of checkpoints and live files: only the killed launcher knew which files they belong to
 		if err := disk.Remove(versions); err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (r *Runner) serveOutput(ctx context.Context, st *transport.Stream, out *wir
 	}
 }
 
-// serveReversePort answers a pilot about a port that a job shares.
+// serveReversePort handles a pilot's request for a port of this machine that a job shares with --share.
 func (r *Runner) serveReversePort(ctx context.Context, st *transport.Stream) {
 	servePilot(ctx, st, st.Peer().ID, func(id wire.JobID) *gateway {
 		if j := r.jobs.get(id); j != nil {
@@ -145,8 +145,9 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	if closed(r.stopping) {
 		return provision.ErrStopped
 	}
-	// Running jobs renew their leases at a fixed interval, which sets the lower bound. The ledger has
-	// already recorded the longest lease, which sets the upper bound.
+	// Limit the new site's lease, the time for which its workers run without the launcher. Running jobs
+	// renew their leases at a fixed interval, which sets the lower bound. The session has already recorded
+	// its longest lease on disk, which sets the upper bound.
 	leases := r.cfg.leases()
 	lease, least := leases.At(site), min(leases.Agent, leases.Worker)
 	if lease < least || lease > leases.Worker {
@@ -184,7 +185,8 @@ func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
 	return changed, r.supply.Exhausted()
 }
 
-// serveControl opens the control socket of a record.
+// serveControl opens the socket in a run's state directory through which other zorilla commands control
+// the run.
 func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool)) (*control.Server, error) {
 	return control.ServeRun(dir, control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay})
 }
@@ -192,7 +194,8 @@ func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool)) (*control.
 // down cleans up at all sites, and removes the jobs that are still in the session.
 func (r *Runner) down() { r.disconnect(r.session.Close) }
 
-// leave is like down, but does not clean up. The sites keep running until another launcher takes over.
+// leave disconnects from the sites without cleaning up. Their hubs and pilots keep running until another
+// launcher takes over.
 func (r *Runner) leave() { r.disconnect(r.session.Leave) }
 
 // disconnect ends the session with closeSession. Jobs are removed afterwards, so that they receive
@@ -206,7 +209,7 @@ func (r *Runner) disconnect(closeSession func()) {
 	for _, j := range jobs {
 		r.remove(j)
 	}
-	r.replicas.Store.Close() // leftovers are removed with the run's directory
+	r.replicas.Store.Close() // ignore the error: remaining files are removed with the run's directory
 }
 
 // forgetSweep records that no other launcher may take over a run.
@@ -216,10 +219,10 @@ func (r *Runner) forgetSweep(run string) {
 	}
 }
 
-// Info is the state of a session.
+// Info is the state of a session: its sites, pilots and jobs.
 type Info struct {
 	Name, Run   string
-	Cores, GPUs int  // per worker, from the session's size
+	Cores, GPUs int  // resources per worker that the session was started with
 	Remote      bool // some site is another machine
 	Sites       []record.SiteChanged
 	Addresses   map[string]string // the [sites.Site.Address] of each site, by name

@@ -95,8 +95,8 @@ func (r *Runner) admit(ctx context.Context) error {
 	return errInterrupted
 }
 
-// addHint appends a hint to err, which explains why the session has no room for a job. It returns err
-// unchanged if the session has no name.
+// addHint appends a hint on how to run outside the session to err, an error that says why the session has
+// no room for a job. It returns err unchanged if the session has no name.
 func (r *Runner) addHint(err error) error {
 	if r.cfg.Name == "" {
 		return err
@@ -129,8 +129,8 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 	return nil
 }
 
-// enter adds a job to the session. From then on the sites count its demand, and it receives events.
-// The job's background work ends with ctx.
+// enter adds a job to the session. From then on the sites request pilots for the job, and the job receives
+// events. The job's background work ends with ctx.
 func (r *Runner) enter(ctx context.Context, j *jobRun) {
 	j.attachment = attachment{
 		session:  r.session,
@@ -158,7 +158,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		Log:     r.log,
 	})
 	j.saves = j.sink.Saves
-	if !j.job.Unlisted || j.job.Submitted() { // scancel sends signals through the gateway
+	if !j.job.Unlisted || j.job.Submitted() { // a job from sbatch also needs the socket, because scancel sends signals through it
 		if err := j.gateway.listen(j.dir, j.agent.OpenAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}
@@ -167,7 +167,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		j.sweep.wg.Go(j.sweep.processEvents)
 	}
 	r.jobs.add(j, r.Sites())
-	if closed(r.stopping) { // a concurrent Stop may have missed this job
+	if closed(r.stopping) { // cancel the job here, because a concurrent Stop may have missed it
 		j.cancel(true)
 	}
 }
@@ -202,7 +202,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	if len(j.late.failed) > 0 {
 		err = <-j.late.failed
 	}
-	j.exports.End(ctx) // must happen while the hubs are still running
+	j.exports.End(ctx) // stop serving the inputs that are stored at sites now, while their hubs are still running
 	return end, err
 }
 

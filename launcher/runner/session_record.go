@@ -14,18 +14,19 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A sessionRecord is the open record of a session in the state directory.
+// A sessionRecord holds the open files in which a session records its state and events.
 type sessionRecord struct {
 	state  *record.State
 	polls  *record.PollStore
 	dir    *record.Dir
 	events *record.Emitter
 
-	keys    *record.Keys // nil if no other launcher can take over
+	keys    *record.Keys // the saved secrets with which another launcher can take the session over; nil if none can
 	resumed string       // the run of the sweep that this launcher takes over, if any
 }
 
-// openState returns a record that has only the parts which all runs share.
+// openState opens the user's state directory and its cache of scheduler replies, which all runs share. The
+// result has no directory for a run yet.
 func openState(cfg *Config) (*sessionRecord, error) {
 	state, err := record.OpenState(cfg.State)
 	if err != nil {
@@ -100,7 +101,7 @@ func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec
 	return rec, added, nil
 }
 
-// emitEnd emits and returns the last event of a record that no job shares.
+// emitEnd emits and returns the last event of a session that is recorded separately from its jobs.
 func (rec *sessionRecord) emitEnd(err error) record.RunEnded {
 	begun := rec.dir.Ledger.Header()
 	end := record.RunEnded{Outcome: record.OutcomeOK, Wall: time.Since(begun.Time).Seconds()}
@@ -113,7 +114,8 @@ func (rec *sessionRecord) emitEnd(err error) record.RunEnded {
 	return end
 }
 
-// closeRecord closes a record that no job shares. The server may be nil.
+// closeRecord closes the files and the control server of a session that is recorded separately from its
+// jobs. The server may be nil.
 func (rec *sessionRecord) closeRecord(server *control.Server) {
 	rec.events.Close()
 	if server != nil {

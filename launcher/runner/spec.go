@@ -103,7 +103,7 @@ const argumentsName = ".zorilla-words"
 // stdinName is the name of the standard input's file in a worker's directory.
 const stdinName = ".zorilla-stdin"
 
-// spec returns the specification of the job for its primary.
+// spec returns the specification of the job for the node that schedules its workers.
 func (j *jobRun) spec(set *staging.Set) job.Spec {
 	want := &j.job
 	p := wire.Program{
@@ -121,7 +121,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Channel: want.Channel != "",
 	}
 	p.Network = network(want, len(j.cfg.Sites))
-	if want.Resume && len(want.Checkpoint) > 0 { // hubs may hold checkpoints too
+	if want.Resume && len(want.Checkpoint) > 0 { // look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks
 		p.ResumeBelow = uint32(want.Sweep.Count())
 	} else if want.Again != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)

@@ -35,24 +35,24 @@ type sweepRun struct {
 	remaining int          // number of tasks that an earlier run left unfinished, at least 1; 0 in a first run
 	before    int          // number of tasks that an earlier run completed
 
-	files  map[string]ownFile // by --each value, for the values that name a file
-	shared map[string]string  // command argument by --each value, for the files that every task gets
+	files  map[string]ownFile // the files that are sent only to their own tasks, by the --each value that names them
+	shared map[string]string  // for --each files that every task gets, the argument that refers to the file, by --each value
 
-	// These are set before the job is submitted.
+	// The fields in this group are set before the job is submitted.
 	earlier  *snapshotIndex // inputs of the run that is taken over or reused with --same; otherwise nil
 	snapshot *snapshotIndex
 	stale    string // why no task can run with the sweep's original inputs; usually empty
 
-	// These belong to the goroutine that runs [sweepRun.processEvents].
+	// Only the goroutine that runs [sweepRun.processEvents] uses the fields in this group.
 	parked   []*parkedTasks
 	tableErr error // error from the final write of the task table
 
 	mu     sync.Mutex
-	parts  map[bundleKey]*receivedBundle // received bundles, until the primary decides which of their tasks count
+	parts  map[bundleKey]*receivedBundle // downloaded bundles of task results, until the node that manages the job decides which of their tasks to accept
 	queue  []core.Event                  // events waiting to be written to the table and emitted
 	wake   chan struct{}                 // signals that queue is not empty; capacity 1
 	over   chan struct{}
-	closed chan struct{}  // closed after over, when the table has every task that has ended
+	closed chan struct{}  // closed when the sweep is over and every task that has ended is in the task table
 	wg     sync.WaitGroup // waits for the goroutine that runs processEvents
 }
 
@@ -82,7 +82,7 @@ func (j *jobRun) checkSweep() (err error) {
 			return err
 		}
 		s.remaining = max(1, remaining)
-		if !want.Resume { // in a take-over, running workers may have any of the original ranks
+		if !want.Resume { // reduce the workers only in a rerun: in a take-over, running workers may have any of the original ranks
 			want.Workers = min(want.Workers, s.remaining)
 		}
 	}
@@ -167,7 +167,7 @@ func (s *sweepRun) writeTable() (err error) {
 	return errors.Join(w.Close(), b.Flush())
 }
 
-// spec returns the specification of the sweep for the job's primary.
+// spec returns the specification of the sweep for the node that schedules its tasks.
 func (s *sweepRun) spec() *sweep.Spec {
 	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: s.hasOwnInputs(), Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
 }
@@ -261,9 +261,9 @@ func (s *sweepRun) logTable(err error) {
 	}
 }
 
-// commit stores the results of several bundles with one sync. The order of the steps protects the results
-// against a power failure. First the files are synced to disk, then the rows that mark the tasks as done
-// are written, and only then may the holders delete their copies.
+// commit stores several bundles of task results with one disk sync. The order of the steps protects the
+// results against a power failure. First the files are synced to disk, then the rows that mark the tasks
+// as done are written, and only then may pilots and hubs delete their copies.
 func (s *sweepRun) commit(list []core.TasksDone) {
 	if len(list) == 0 {
 		return
@@ -307,8 +307,8 @@ func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, destinationError(s.dir.Set(rows)) }))
 }
 
-// ended adds the rows of a bundle's tasks to rows, and returns the event that reports them. If the bundle
-// is parked on another host, the rows of its tasks are left unchanged.
+// ended adds the task table rows for a bundle of results to rows, and returns the event that reports those
+// tasks. If the results could not be downloaded and remain on another host, it adds no rows.
 func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) record.TasksEnded {
 	event := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []record.TaskEnded{}}
 	if e.Peer.Role == wire.RoleHub { // the hub only held the results; the tasks ran elsewhere

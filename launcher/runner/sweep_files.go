@@ -65,7 +65,8 @@ func (s *sweepRun) dropShared() {
 	}
 }
 
-// own implements [tasks.Command.Own].
+// own returns the command argument and the worker's path for the file that an --each value names. The path
+// is empty unless the file is sent only to that value's tasks. It implements [tasks.Command.Own].
 func (s *sweepRun) own(value string) (arg, at string) {
 	if f, ok := s.files[value]; ok {
 		return f.arg, f.at
@@ -73,7 +74,8 @@ func (s *sweepRun) own(value string) (arg, at string) {
 	return s.shared[value], ""
 }
 
-// inputsOf returns the inputs that place a task's own file, and its companion files, below dir.
+// inputsOf returns the inputs that place a task's --each file, and the related files that the project
+// sends with it, below dir.
 func (s *sweepRun) inputsOf(f ownFile, dir string) []staging.Input {
 	list := []staging.Input{{Src: f.src, Dst: path.Join(dir, f.at)}}
 	if p := s.j.job.Project; p != nil {

@@ -22,7 +22,7 @@ import (
 type managers struct {
 	mu       sync.Mutex
 	packages map[string][]hub.Packages // by site: the package sets served to its pilots
-	ready    map[string]bool           // by site: the last reported ability to continue without the launcher
+	ready    map[string]bool           // by site: whether the site was last reported as able to continue the sweep without the launcher
 }
 
 // maxSitePackages is the maximum number of package sets that a hub gets.
@@ -33,8 +33,9 @@ func (s *sweepRun) managed() bool {
 	return slices.ContainsFunc(s.j.cfg.Sites, func(site *sites.Site) bool { return provision.TraitsOf(site).Managed })
 }
 
-// manage sets the terms for managing hubs in spec. If the sweep can be taken over, it also saves the state
-// that the next launcher could not derive from the command.
+// manage sets in spec the conditions under which sites may continue the sweep while the launcher is
+// offline. If another launcher can take the sweep over, it also saves the state that this launcher's
+// successor could not derive from the command.
 func (s *sweepRun) manage(spec *job.Spec) error {
 	j := s.j
 	if s.managed() {

@@ -30,9 +30,9 @@ const (
 
 // An ownCopy describes the files that one value of --each named when the sweep began.
 type ownCopy struct {
-	Inputs  []staging.Input // with destinations in the task's directory
+	Inputs  []staging.Input // the files to send, with their destinations in the task's directory
 	Stamp   wire.Digest     // digest of the names, sizes and times of the files
-	Entries []staging.Entry // nil if the files were not copied; they are then read when a task needs them
+	Entries []staging.Entry // the files' copies in the input snapshot; nil if they were not copied, and are read when a task needs them
 }
 
 // ownSize is the total size of the files of one --each value.
@@ -85,7 +85,8 @@ func stampOf(inputs []staging.Input, leaveOut func(string) bool) (stamp wire.Dig
 }
 
 // copyOwnFiles records the --each files of the tasks that are to run. It copies them into the input
-// snapshot, smallest first, until the snapshot is full. For the remaining files it records only a stamp.
+// snapshot, smallest first, until the snapshot is full. For the remaining files it records only a digest
+// of their metadata, to detect changes.
 func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error) {
 	if len(s.files) == 0 {
 		return nil, nil
@@ -115,7 +116,7 @@ func (s *sweepRun) copyOwnFiles(ctx context.Context) (map[string]*ownCopy, error
 			s.warnOfUncopied(values[i:])
 			break
 		}
-		if size.hasDir { // read separately, so that a link never resolves to another task's files
+		if size.hasDir { // read each directory separately, so that a symbolic link never resolves to another task's files
 			groups = append(groups, []*ownCopy{own[value]})
 		} else {
 			files = append(files, own[value])
@@ -234,7 +235,8 @@ func (s *sweepRun) ownEntries(ctx context.Context, index int) (entries []staging
 	}
 	leaveOut := s.j.excludeFunc()
 	lists, err := readOwn(ctx, []*ownCopy{c}, staging.BuildOptions{Exclude: leaveOut, Digests: s.j.digests()})
-	// Compare the stamp after reading the files. The digests of the chunks detect any later change.
+	// Check that the files' metadata is unchanged only after reading them. The digests of the chunks
+	// detect any later change.
 	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
 		return nil, value + " has changed since the run began, and was too large to copy" + advice
 	}

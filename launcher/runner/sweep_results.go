@@ -24,14 +24,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// bundleKey names a bundle of results.
+// bundleKey identifies a bundle, the results of several tasks that a node sends together.
 type bundleKey struct {
 	node wire.NodeID
 	seq  uint64
 }
 
-// A receivedBundle is the state of a bundle from its arrival until its tasks' rows are written to the
-// table.
+// A receivedBundle is the state of a bundle of task results from its download until its tasks' rows are
+// written to the task table.
 type receivedBundle struct {
 	set     results.ResultSet
 	part    string // temporary directory of the bundle; empty if there is none
@@ -39,8 +39,8 @@ type receivedBundle struct {
 	outputs map[uint32]taskOutput // by the index of the task
 	placed  []string              // the bundle's files and directories in the output directory
 
-	undelivered *record.Undelivered // where the bundle is parked; nil if it is on this machine
-	incomplete  *record.Undelivered // where the tasks that have unsendable files are parked
+	undelivered *record.Undelivered // where the results remain at the site if they could not be stored on this machine; otherwise nil
+	incomplete  *record.Undelivered // where the results of tasks with files that cannot be sent remain at the site; nil if there are none
 }
 
 // taskOutput describes the stdout and stderr of a task.
@@ -49,7 +49,7 @@ type taskOutput struct {
 	lastError    string // the last line of its standard error
 	printed      bool   // the task wrote to stdout or stderr
 	hasDir       bool   // the task has a directory in the bundle
-	sweep.Output        // its packed outputs; Attempt is 0 if the bundle has none
+	sweep.Output        // the task's short stdout and stderr, from the bundle's combined output file; Attempt is 0 if that has none
 }
 
 // destinationError wraps an error from this machine's disk so that it matches [staging.ErrDestination]. It returns
@@ -70,9 +70,9 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 	return list
 }
 
-// gather receives a bundle into a temporary directory. The tasks' results are moved to their final paths
-// later, when the primary has decided which of them count. If gather returns an error, the tasks run
-// again.
+// gather downloads a bundle of task results into a temporary directory. The results are moved to their
+// final paths later, when the node that manages the job has decided which of them to accept. If gather
+// returns an error, the tasks run again.
 func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	if !g.Bundle.Of.IsZero() {
 		s.j.log.Info("receiving task results from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
@@ -110,8 +110,8 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 	return nil
 }
 
-// fetch downloads the missing part of a bundle. The error matches [staging.ErrDestination] if the cause is
-// on this machine.
+// fetch downloads the missing files of a bundle of task results. The error matches
+// [staging.ErrDestination] if the cause is on this machine.
 func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.ResultRequest) (err error) {
 	if b.part == "" {
 		if b.part, err = s.dir.Part(); err != nil {
@@ -144,7 +144,8 @@ func (b *receivedBundle) taskDir(index uint32) string {
 	return filepath.Join(b.part, strconv.FormatUint(uint64(index), 10))
 }
 
-// readOutputs reads the packed outputs of a bundle's tasks, and the last lines of all outputs.
+// readOutputs reads the stdout and stderr of a bundle's tasks: the full text of the short outputs that
+// share one file, and the last line of every output.
 func readOutputs(b *receivedBundle) (map[uint32]taskOutput, error) {
 	all := make(map[uint32]taskOutput, len(b.set.Tasks))
 	for _, t := range b.set.Tasks {
@@ -185,7 +186,8 @@ func readOutputs(b *receivedBundle) (map[uint32]taskOutput, error) {
 	return all, nil
 }
 
-// readPack reads the packed outputs of the tasks that are keys of all, and removes their file.
+// readPack reads the file that combines the short stdout and stderr of a bundle's tasks, and then removes
+// it. It stores the outputs of the tasks that are already keys of the map.
 func readPack(path string, all map[uint32]taskOutput) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -280,7 +282,8 @@ func (s *sweepRun) wanted() []string {
 }
 
 // place moves the results of the accepted tasks to their final paths in the output directory. If they
-// cannot be written, it waits and retries. If the run ends first, the bundle is parked.
+// cannot be written, it waits and retries. If the run ends first, the results are left at the site for a
+// later download.
 func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	key := bundleKey{e.Peer.ID, e.Bundle.Seq}
 	s.mu.Lock()
@@ -313,7 +316,7 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 			return 0, nil
 		}
 		var packed []byte
-		for _, t := range e.Bundle.Ended { // empty outputs too: they replace those of an earlier run
+		for _, t := range e.Bundle.Ended { // write empty outputs too, because they replace those of an earlier run
 			one := b.outputs[t.Index].Output
 			one.Index, one.Attempt = t.Index, t.Attempt
 			packed = one.Append(packed)
@@ -336,7 +339,8 @@ func (s *sweepRun) removePart(b *receivedBundle) {
 	}
 }
 
-// park parks a bundle that has arrived but cannot be stored on this machine. Its holder still has a copy.
+// park leaves a bundle of task results at its site for a later download, because it cannot be stored on
+// this machine. The node that sent it still has a copy.
 func (s *sweepRun) park(b *receivedBundle, why error) {
 	if b.undelivered == nil && len(b.set.Tasks) > 0 {
 		location := s.j.sink.Park(s.j.work, &b.set, why)
@@ -344,7 +348,8 @@ func (s *sweepRun) park(b *receivedBundle, why error) {
 	}
 }
 
-// parkedTasks are the tasks whose results are parked in one place for one reason.
+// parkedTasks are tasks whose results were not downloaded, and remain in the same place at a site for the
+// same reason.
 type parkedTasks struct {
 	record.Undelivered
 	site    string
@@ -362,8 +367,8 @@ func (s *sweepRun) noteParked(site string, location record.Undelivered, list []w
 	}
 }
 
-// reportParked emits a warning for each location with parked task results, and returns the locations for
-// the report.
+// reportParked emits a warning for each location at a site that has task results which were not
+// downloaded, and returns the locations for the report.
 func (s *sweepRun) reportParked() (list []record.Undelivered) {
 	for _, p := range s.parked {
 		n := len(p.numbers)

@@ -35,9 +35,9 @@ const saveAfter = time.Second
 // A snapshotIndex lists the inputs of a sweep as they were when the sweep began.
 type snapshotIndex struct {
 	Common []staging.Entry     // the files that all tasks get
-	Own    map[string]*ownCopy // by the value of --each
+	Own    map[string]*ownCopy // the files that only some tasks get, by the --each value that names them
 
-	SiteInputs []wire.SiteInput // not copied; their digests reveal a change
+	SiteInputs []wire.SiteInput // the inputs that are stored at sites; they are not copied, but their digests reveal a change
 }
 
 // openSnapshot opens the snapshot of the inputs. A sweep that is taken over, or rerun with --same, uses
@@ -132,7 +132,7 @@ func (s *sweepRun) freeze(ctx context.Context, built *staging.Built) (set *stagi
 // freezeSiteInputs records the inputs that are stored at sites, or compares them with those of the earlier
 // run. Then it starts saving the state of the sweep in the background.
 func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
-	if s.snapshot == nil { // a job from our own sbatch reads its files later
+	if s.snapshot == nil { // there is no snapshot yet for a job from Zorilla's sbatch, whose files are read when it starts
 		return
 	}
 	s.snapshot.SiteInputs = inputs

@@ -21,7 +21,7 @@ import (
 // A SavedJob is a sweep as its first launcher resolved it. Resolving the command again could give a
 // different job, or fail, if the user has edited or removed files.
 type SavedJob struct {
-	Job workload.Job // without its Sweep and Request
+	Job workload.Job // the job, with its Sweep and Request fields cleared
 	App runtimes.App
 
 	inputs *snapshotIndex
@@ -30,9 +30,9 @@ type SavedJob struct {
 // encodeSaved encodes the job for [ReadSavedJob].
 func (j *jobRun) encodeSaved() ([]byte, error) {
 	saved := SavedJob{Job: j.job, App: j.app}
-	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{} // saved in a separate file
+	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{} // omit the sweep and the request, which are saved in a separate file
 	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
-	saved.Job.OnEnd = "" // may hold a token, and is saved in a separate file
+	saved.Job.OnEnd = "" // omit the --on-end command, which may contain a secret and is saved in a separate file
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
 		return nil, fmt.Errorf("save the state of the run: %w", err)
@@ -101,7 +101,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 		j.closeSweep()
 		return j.abandon(err)
 	}
-	if !j.sharesRecord() { // a site that needs a new login refers the user to the session's run
+	if !j.sharesRecord() { // also open the session's control socket, because the message about a lost login names the session's run
 		server, err = r.serveControl(rec.dir, j.cancel)
 		if err != nil {
 			r.leave()

@@ -93,7 +93,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}},
 	}
 	pilots.RequiredWalltime = cfg.Size.Walltime
-	if cache, err := packages.OpenCache(""); err == nil { // the first job with packages reports the error
+	if cache, err := packages.OpenCache(""); err == nil { // ignore an error here; the first job with packages reports it
 		pilots.PackageDir = cache.Installed()
 	}
 	return pilots

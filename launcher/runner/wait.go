@@ -13,12 +13,12 @@ import (
 
 // Timeouts for the end of a job.
 const (
-	haltTimeout = 4 * time.Second  // for a job that was canceled at once
-	stopTimeout = 30 * time.Second // for a job that was canceled gracefully
-	parkTimeout = 5 * time.Second  // after that, for parking the results that have not arrived
+	haltTimeout = 4 * time.Second  // wait for the end of a job that was canceled immediately
+	stopTimeout = 30 * time.Second // wait for the end of a job that was canceled gracefully
+	parkTimeout = 5 * time.Second  // further wait after stopTimeout, for results that were not downloaded to be stored at their sites
 )
 
-// interrupted is the end of a job that the user has canceled at once.
+// interrupted is the end event of a job that the user has canceled without waiting for its results.
 var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInterrupted}
 
 // wait waits until the job ends, or is canceled at once.
@@ -118,7 +118,7 @@ func (j *jobRun) stop(outcome job.Outcome, graceful bool) {
 // stopRequests are the requests to stop a job that come from its session or its control socket.
 type stopRequests struct {
 	Stopper
-	stopGracefully, stopNow func() // close the channels; they may be called repeatedly
+	stopGracefully, stopNow func() // close Stopper.Graceful and Stopper.Now; they may be called repeatedly
 }
 
 func newStopRequests() stopRequests {

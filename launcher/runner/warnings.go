@@ -32,7 +32,7 @@ const (
 type warningCounts struct {
 	mu      sync.Mutex
 	counts  map[warning]int
-	dropped int // warnings that came after counts was full
+	dropped int // number of warnings that were not shown because the limit maxWarnings was reached
 }
 
 // add emits a warning about the worker or task with the given number, unless an equal warning was emitted

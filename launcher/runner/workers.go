@@ -23,11 +23,12 @@ func (j *jobRun) warned(rank uint32, site, text string) {
 	j.warnings.add(j.events, warning{aboutWorker, text}, int(rank), site)
 }
 
-// workerHistory records past events of a job's workers. Only the node's loop uses it.
+// workerHistory records past events of a job's workers. Only the event loop of the launcher's node uses
+// it.
 type workerHistory struct {
 	lost      map[uint32]wire.ExitReason // why the last attempt of a rank was lost
 	pilots    map[wire.NodeID]wire.Peer  // the pilots that have had workers
-	placement job.Placement              // placement of the newest grant
+	placement job.Placement              // network placement of the worker that was most recently assigned to a pilot
 }
 
 func newWorkerHistory() workerHistory {
@@ -45,13 +46,15 @@ func (j *jobRun) pilotExcluded(e core.PilotShunned) {
 	})
 }
 
-// gangReleased warns that a gang released its slots because it did not get the remaining ones in time.
+// gangReleased warns that workers which must start together released their slots, because the rest of them
+// got no slots in time.
 func (j *jobRun) gangReleased(e core.GangDispersed) {
 	j.events.Emit(record.Warned{Text: fmt.Sprintf("%d of %d workers held slots for %v (--gang-wait) while the others got none, so the slots are released for %v",
 		e.Held, e.Held+e.Missing, e.Waited.Round(time.Second), e.Pause.Round(time.Second))})
 }
 
-// workerStates maps the changes that the core reports to the states in events.
+// workerStates maps the worker state changes that the launcher's node reports to the states in
+// user-visible events.
 var workerStates = map[job.Change]record.WorkerState{
 	job.Granted: record.WorkerGranted,
 	job.Staging: record.WorkerStaging,
@@ -126,7 +129,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		State:       workerStates[e.Change],
 	}
 	if e.Peer.Role == wire.RoleHub {
-		w.Host = "" // the worker ran elsewhere, as an earlier event reported
+		w.Host = "" // omit the host: the hub only stores the results, and an earlier event reported where the worker ran
 	} else if !e.Peer.ID.IsZero() {
 		w.Node = e.Peer.ID.String()
 	}
@@ -179,7 +182,7 @@ func (j *jobRun) workerRestarted(e core.WorkerChanged) {
 	}
 	delete(j.history.lost, e.Key.Rank)
 	if j.checkpoints.Has(e.Key.Rank) {
-		return // reported when the pilot requests a checkpoint
+		return // the restart is reported later, when the pilot requests the checkpoint
 	}
 	switch {
 	case savedAt == "" || savedAt == e.Peer.Site:
@@ -211,7 +214,7 @@ func (j *jobRun) reportLowPriority(pilot wire.Peer) {
 	per, _ := flood.PerWorker(&pilot.Offer, &needs)
 	busyAtStart := int(pilot.Offer.Slots-pilot.Offer.Busy) < per
 	if busyAtStart && needs.Gang == 0 && j.sharesRecord() {
-		return // the site reported it when the pilot joined
+		return // the low priority was already reported when the pilot joined
 	}
 	if !j.lowPriority.First(pilot.Site) {
 		return

@@ -21,8 +21,8 @@ import (
 type Config struct {
 	sites.Access
 
-	// Record is the state directory and ledger of the session, and gives it its name. The caller
-	// closes Record and Events after the session.
+	// Record is the session's state directory, which includes the ledger of resources created at sites.
+	// Its name is the name of the session. The caller closes Record and Events after the session.
 	Record *record.Dir
 	Events *record.Emitter
 	Polls  *record.PollStore // caches the answers of queueing systems
@@ -39,7 +39,7 @@ type Config struct {
 
 	Poll        time.Duration // minimum interval between queries to a scheduler; 0 means the backend's default
 	UploadLimit int64         // limit on the bytes per second that the launcher sends; 0 means no limit
-	Verbose     bool          // agents log more, and their logs are copied here after a failure
+	Verbose     bool          // pilots and hubs log more, and their logs are copied to this machine after a failure
 }
 
 // Pilots describes the pilots that a session asks its sites for.
@@ -57,8 +57,8 @@ type Pilots struct {
 	// RequiredWalltime equals Walltime if the user has chosen that time. Otherwise it is zero.
 	RequiredWalltime time.Duration
 
-	Programs   []string // a pilot exits unless all of these are on its PATH
-	Paths      []string // a host gets no pilots if it lacks one of these and another host has it
+	Programs   []string // programs that the job needs; a pilot exits unless all are on its PATH
+	Paths      []string // paths that the job needs; a host gets no pilots if it lacks one that another host has
 	JobNetwork bool     // pilots check that they can give a job a network of its own
 	PackageDir string   // where pilots on this machine cache installed packages; empty disables that
 
@@ -85,7 +85,8 @@ type Jobs interface {
 	// Receiver receives all events of the launcher's node, and collects the results of workers.
 	agent.Receiver
 
-	// Effects is called on the node's loop with all effects that the node emits. It must not block.
+	// Effects is called with the actions that the launcher's node requests, such as collecting task
+	// results. It runs on the node's event loop and must not block.
 	Effects(context.Context, *agent.Agent, core.Effects)
 
 	// Rerouted reports that there is a better path to a node.
@@ -104,8 +105,8 @@ const defaultLease = 16 * time.Hour
 
 // Leases are the times for which the processes at the sites keep running without contact to the launcher.
 type Leases struct {
-	Worker time.Duration // for workers, unless their site sets its own lease
-	Agent  time.Duration // for hubs and idle pilots
+	Worker time.Duration // how long workers run without the launcher, unless their site sets its own lease
+	Agent  time.Duration // how long hubs and idle pilots run without the launcher
 }
 
 // NewLeases returns leases with the defaults in place of zero.

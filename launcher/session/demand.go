@@ -26,7 +26,7 @@ type Demand struct {
 	job   sites.Wanted
 	needs wire.Requirements
 
-	excluded map[wire.NodeID]string // pilots whose claims the job rejects, with the reasons
+	excluded map[wire.NodeID]string // pilots that get no more workers of the job, with the reasons
 	opened   bool                   // the job was submitted
 	began    bool                   // the job was granted its first workers
 	over     bool                   // the job has ended
@@ -46,7 +46,7 @@ func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) 
 	return d
 }
 
-// Open records that the job was submitted. From now on the supply may end the job for lack of pilots.
+// Open records that the job was submitted. From now on the [Supply] may end the job for lack of pilots.
 func (d *Demand) Open() {
 	d.u.update(func() { d.opened = true })
 	d.u.nudge()
@@ -63,7 +63,7 @@ func (d *Demand) End() {
 	d.u.checkDrained()
 }
 
-// Forget removes the job from the supply.
+// Forget removes the job from its [Supply], which then requests no pilots for it.
 func (d *Demand) Forget() {
 	u := d.u
 	u.mu.Lock()
@@ -113,12 +113,12 @@ func (d *Demand) count(changes ...job.Change) (n int) {
 // further pilots on which a worker may fit.
 func (d *Demand) failIfNoRoom() {
 	if d.count(job.Exited, job.Done) >= d.job.Workers {
-		return // all programs have exited; their results may still be on a head node
+		return // do not fail the job: all its programs have exited, and their results may still be on a head node
 	}
 	room := d.room()
 	need := d.job.Min
 	if d.began && (!d.job.Whole || d.count(job.Granted, job.Staging, job.Running, job.Exited, job.Done) > 0) {
-		need = 1 // lost workers can restart in the slots of workers that end
+		need = 1 // room for one worker is enough, because lost workers can restart in the slots of workers that end
 	}
 	if room >= need {
 		return

@@ -57,12 +57,13 @@ type export struct {
 	site    string
 	hub     wire.NodeID
 	request wire.Export
-	last    *wire.Exported // guarded by Exports.mu
+	last    *wire.Exported // the hub's latest reply; guarded by Exports.mu
 }
 
-// Add asks the hub of a site to export the path src as the input dst, and waits until the hub has read the
-// files. It returns a description of the symbolic links that point outside src, which other sites do not
-// get. The error is a [*Refusal] if the request is invalid or the hub cannot read the input.
+// Add asks the hub of a site to serve the path src at that site to workers as the input dst, and waits
+// until the hub has read the files. It returns a description of the symbolic links that point outside src,
+// which other sites do not get. The error is a [*Refusal] if the request is invalid or the hub cannot read
+// the input.
 func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outside string, err error) {
 	e := &export{agent: h.agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: bandwidths(h.sites)}}
 	rand.Read(e.request.Key[:])

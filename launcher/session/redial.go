@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Redial logs in again to the sites whose login was lost. Meanwhile all questions of backends go
-// to ask. Only one call can be in progress.
+// Redial logs in again to the sites whose login was lost. Meanwhile all prompts, such as for passwords, go
+// to the ask function. Only one call can be in progress.
 func (s *Session) Redial(ctx context.Context, ask gat.Asker) error {
 	s.mu.Lock()
 	if s.redialer != nil {

@@ -38,7 +38,7 @@ type Session struct {
 	binaries    *binary.Finder
 	binaryName  string // the secret name under which hubs serve the pilot binary
 	provisioner *provision.Provisioner
-	earlier     map[string]*record.SavedSite // by site name; nil unless this launcher has taken over
+	earlier     map[string]*record.SavedSite // the previous launcher's saved state of each site, by site name; nil unless this launcher has taken over
 
 	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
@@ -133,7 +133,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	})
 }
 
-// ID returns the name of the session's record.
+// ID returns the session's identifier, which is the name of its state directory.
 func (s *Session) ID() wire.SessionID { return wire.SessionID(s.cfg.Record.Name) }
 
 // Closing reports whether Close or Leave was called.
@@ -215,7 +215,8 @@ func (s *Session) stopNode() {
 	s.provisioner.Close()
 }
 
-// Leftovers returns the resources that the ledger does not list as removed, with the reasons.
+// Leftovers returns the resources that the session created at sites and has not recorded as removed, with
+// the reasons.
 func (s *Session) Leftovers() []record.Leftover {
 	ledger := s.cfg.Record.Ledger
 	return record.LeftoversOf(ledger.All(), func(m record.Resource) string {

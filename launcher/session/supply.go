@@ -17,20 +17,20 @@ import (
 // A Supply tracks the pilots that are up and the sites that may provide more. It ends a job that can no
 // longer get its pilots, so that the user does not wait forever. It is safe for concurrent use.
 type Supply struct {
-	idle     time.Duration // see [Pilots]
-	walltime time.Duration // see [Pilots]
-	required time.Duration // see [Pilots.RequiredWalltime]
+	idle     time.Duration // how long a pilot waits for more work; see [Pilots.Idle]
+	walltime time.Duration // minimum wall time to request from queues; see [Pilots.Walltime]
+	required time.Duration // the wall time that the user has chosen, or 0; see [Pilots.RequiredWalltime]
 	giveUp   func(wire.JobID)
 	over     atomic.Bool
 
 	mu         sync.Mutex
 	sites      []source
-	undetected int                       // the number of sites whose kind is not known yet
+	undetected int                       // the number of sites whose hosts are still being probed for a scheduler
 	peers      map[wire.NodeID]wire.Peer // the pilots that are up
-	demands    []*Demand                 // includes jobs that have ended, until Forget
+	demands    []*Demand                 // the needs of each job, including jobs that have ended, until [Demand.Forget]
 	draining   bool                      // no more jobs will come
 	changed    chan struct{}             // closed and replaced after each change
-	seen       map[string]history        // by site
+	seen       map[string]history        // the pilots that each site has had, by site name
 	lifetimes  map[wire.NodeID]lifetime
 }
 
@@ -40,10 +40,10 @@ type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
 	PilotDown(p wire.Peer, reason wire.Reason)
-	Paid() bool      // its pilots cost money
+	Paid() bool      // reports whether the site's pilots cost money
 	MayGrow() bool   // more pilots may still come up
 	MaxWorkers() int // the limit on the number of workers at the site; 0 if none is known
-	Failure() error  // why it provided fewer pilots than it should
+	Failure() error  // returns why the site provided fewer pilots than requested, or nil
 	Nudge()          // makes the site check soon whether more pilots are needed
 }
 
@@ -81,7 +81,7 @@ func (u *Supply) checkDrained() {
 // close ends all demand for pilots.
 func (u *Supply) close() { u.over.Store(true) }
 
-// jobs returns the jobs that have a demand.
+// jobs returns the IDs of the jobs that are registered with [Supply.Demand].
 func (u *Supply) jobs() (ids []wire.JobID) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -91,7 +91,8 @@ func (u *Supply) jobs() (ids []wire.JobID) {
 	return ids
 }
 
-// Expect implements [provision.Observer]. No job is ended for lack of pilots until added is called.
+// Expect records that a site is about to be added. No job is ended for lack of pilots until the returned
+// function is called. It implements [provision.Observer].
 func (u *Supply) Expect() (added func()) {
 	u.update(func() { u.undetected++ })
 	return func() { u.update(func() { u.undetected-- }) }
@@ -257,7 +258,7 @@ func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 		return
 	}
 	u.mu.Lock()
-	delete(u.lifetimes, p.ID) // otherwise the site would request an extra replacement
+	delete(u.lifetimes, p.ID) // forget the pilot's end time first, or the site would request an extra replacement
 	u.mu.Unlock()
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)

@@ -12,15 +12,15 @@ import (
 
 const (
 	renewAhead = 10 * time.Minute // how long before the end of a pilot's wall time its successor is requested
-	longWait   = 5 * time.Second  // after a job has waited this long, slots that appear free do not count
+	longWait   = 5 * time.Second  // after a job has waited this long for slots, more pilots are requested even if the running ones appear to have room
 	sweepTimes = 4                // the number of tasks that a pilot should have time for, one after another
 	maxKinds   = 64               // the number of different pilots that are remembered for one site
 )
 
 // history describes the pilots that a site has had.
 type history struct {
-	kinds    []wire.Peer   // one pilot for each combination of offer and platform
-	idledOut bool          // a pilot has exited for lack of work, so all kinds have had time to join
+	kinds    []wire.Peer   // one example pilot for each combination of offered resources and platform
+	idledOut bool          // a pilot has exited for lack of work, so every kind of pilot at the site has had time to join
 	longest  time.Duration // the longest wall time that the site allows; 0 if unknown
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// Terms returns the terms under which the named site's managers may run a sweep while the launcher is
-// offline. It returns the zero value if the site cannot do that.
+// Terms returns the conditions, such as the lease and the number of pilots, under which the named site may
+// continue a sweep while the launcher is offline. It returns the zero value if the site cannot do that.
 func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	site := s.Site(name)
 	if site == nil || !site.Traits().Managed || !sweep.needs.AllowsSite(name) {
@@ -64,7 +64,7 @@ func (s *Session) EarlierSites() []string {
 	return sites.NamesOf(s.Sites(), func(site *sites.Site) bool { return provision.TraitsOf(site).Managed && s.earlier[site.Name] != nil })
 }
 
-// AgentsLeft reports whether hubs or pilots may have outlived the clean-up.
+// AgentsLeft reports whether hubs or pilots may still be running after the session's clean-up.
 func (s *Session) AgentsLeft() bool {
 	ledger := s.cfg.Record.Ledger
 	return slices.ContainsFunc(ledger.Open(), func(m record.Resource) bool { return m.Kind == record.KindHub || m.Kind == record.KindPilot })

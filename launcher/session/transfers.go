@@ -14,8 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// A swarm takes about ten round trips to start. It is worthwhile if the launcher would otherwise send more
-// than minSwarmTotal in total, and the file set is at least minSwarmSet bytes, which covers the cost of joining.
+// Pilots can fetch input files from each other (a swarm), which takes about ten round trips to start. That
+// is worthwhile if the launcher would otherwise send more than minSwarmTotal bytes in total, and the file
+// set has at least minSwarmSet bytes, which covers the cost of joining.
 const (
 	minSwarmTotal = 16 << 20
 	minSwarmSet   = 64 << 10
@@ -62,7 +63,7 @@ const reportInterval = 5 * time.Second
 type Watch struct {
 	mu      sync.Mutex
 	since   time.Time // time of the last event, or of the first sample of a transfer; zero before that
-	missing int64     // bytes that were missing at that time
+	missing int64     // bytes still to transfer at the time in the field since
 	links   []record.LinkBytes
 }
 

@@ -70,7 +70,8 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	if c.Slots == 0 {
 		c.Slots = r.Cores
 	}
-	// In these cases no worker fits, regardless of the number of slots.
+	// First check for resources that a pilot lacks, so that no worker fits regardless of the number of
+	// slots.
 	switch {
 	case r.Cores > 0 && job.Cores > r.Cores:
 		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)

@@ -22,7 +22,8 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 	if err != nil {
 		return nil, err
 	}
-	// The file may have a site of that name, or describe the queueing system of a URL.
+	// An argument needs the sites file if it may be the name of a site there, or is a URL whose scheduler
+	// only the file can define.
 	needsFile := func(arg string) bool {
 		scheme, _, _ := strings.Cut(arg, ":")
 		return !IsURL(arg) || !rules.Serves(scheme)

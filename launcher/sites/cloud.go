@@ -27,13 +27,14 @@ type Cloud struct {
 
 	PublicHub bool // pilots of other sites may connect to the hub on the first instance
 
-	// Endpoint and Profile become query options of the site's URL, so that the ledger records them.
+	// Endpoint and Profile select the provider's API address and the credentials. They become query
+	// options of the site's URL, so that they are recorded with the resources that a run creates.
 	Endpoint, Profile string
 }
 
 const maxLifetime = 30 * 24 * time.Hour
 
-// notForClouds maps the keys that are invalid for clouds to a hint.
+// notForClouds maps each key of the sites file that is invalid for a cloud site to a hint for the user.
 var notForClouds = map[string]string{
 	"urls":     "define one site for each region",
 	"hosts":    `use "pilots" to limit the number of instances`,

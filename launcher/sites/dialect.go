@@ -24,12 +24,13 @@ var dialectKeys = map[string]func(f *siteField, d *gat.CustomDialect){
 	"env":        func(f *siteField, d *gat.CustomDialect) { d.Env = f.pairs("GAT_JOB", "$LSB_JOBID") },
 }
 
-// neededDialectKeys are the keys that a dialect needs to submit and track jobs.
+// neededDialectKeys are the keys that the definition of a custom scheduler, a [dialect.NAME] table, must
+// have to submit and track jobs.
 var neededDialectKeys = []string{"submit", "status", "cancel", "id", "job", "states"}
 
 const maxTemplate = 4 << 10 // maximum size of a template or pattern in bytes
 
-// dialects reads the [dialect.NAME] tables.
+// dialects reads the [dialect.NAME] tables of a sites file, which define custom schedulers.
 func (r *sitesReader) dialects(v any) map[string]gat.CustomDialect {
 	tables, ok := v.(map[string]any)
 	switch {
@@ -96,7 +97,7 @@ func validDialectName(s string) bool {
 	return validSiteName(s) && s[0] >= 'a' && s[0] <= 'z'
 }
 
-// template reads a string that the backend interprets.
+// template reads a command template or pattern of a custom scheduler. The example is for error messages.
 func (f *siteField) template(example string) string {
 	s, ok := f.text(example)
 	if ok {

@@ -37,7 +37,7 @@ type Entry struct {
 	Name     string   // the name of the site
 	URL      string   // the value of the key url
 	Detect   bool     // the host may have a scheduler that URL does not name yet; see [Site.Look]
-	Settings []string // the other keys, in the form that [Choose] takes
+	Settings []string // the site's keys other than url, each as KEY=VALUE
 	Comments []string // facts about the site, which may contain untrusted text
 }
 
@@ -48,7 +48,7 @@ func NewEntry(path, name, address string) (*Entry, error) {
 	if IsURL(address) {
 		parse = FromURL
 	}
-	site, err := parse(address, Rules{}) // [Entry.Site] checks the URL, which may need a dialect of the file
+	site, err := parse(address, Rules{}) // parse without rules: [Entry.Site] validates the URL later, because its scheduler may be defined in the sites file
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (e *Entry) readOthers() (string, error) {
 	return string(data), nil
 }
 
-// siteAfter returns the entry's site as it is read after the text old.
+// siteAfter returns the site that results from appending the entry to a sites file with the text old.
 func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 	settings, err := parseSettings(e.Settings)
 	if err != nil {
@@ -105,7 +105,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 	}
 	f, err := Parse(e.Path, []byte(fmt.Sprintf("%s\n[site.%s]\nurl = %s\n", old, e.Name, tomlString(e.URL))), rules)
 	if problem, ok := errors.AsType[*FileError](err); ok && problem.Site == e.Name {
-		return nil, errors.New(problem.Text) // its line is not in the file
+		return nil, errors.New(problem.Text) // omit the line number, because the entry is not in the file yet
 	}
 	if err != nil {
 		return nil, err

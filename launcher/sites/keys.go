@@ -64,7 +64,7 @@ func (f *siteField) at() string {
 	return fmt.Sprintf("%s:%d", filepath.Base(f.r.file), f.r.lines[keyPath(f.path...)])
 }
 
-// table reads the keys of one table into s.
+// table reads the keys of one TOML table of the sites file into s.
 func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site, defaults bool) {
 	r.renameKeys(at, site, t)
 	lines := make(map[string]int)

@@ -100,8 +100,8 @@ func readFile(path string) ([]byte, error) {
 // Rules are additional checks for a sites file, which depend on the available backends. A nil function
 // accepts everything.
 type Rules struct {
-	// Dialect validates a dialect that the file defines. A [*gat.DialectError] is reported at the line of
-	// its key. Dialect is called before URL.
+	// Dialect validates a custom scheduler that the file defines. A [*gat.DialectError] is reported at the
+	// line of its key. Dialect is called before the URL function.
 	Dialect func(gat.CustomDialect) error
 
 	// URL validates a URL, including its scheme.
@@ -114,7 +114,7 @@ type Rules struct {
 	// Site validates a site as a whole, after each of its keys has been accepted.
 	Site func(*Site) error
 
-	// The next two are required by [Choose] and unused otherwise.
+	// Serves and IsHost are required by [Choose] and unused otherwise.
 
 	// Serves reports whether a backend for a URL scheme is known without the sites file.
 	Serves func(scheme string) bool
@@ -203,7 +203,7 @@ func noteValue(p *unstable.Parser, lines map[string]int, at []string, e *unstabl
 
 // settingAt returns the setting that gave a value to the key at path, or nil.
 func (r *sitesReader) settingAt(path []string) *setting {
-	if len(path) < 3 { // "site", the site's name, the key
+	if len(path) < 3 { // the path of a site's key has three parts: "site", the site's name, and the key
 		return nil
 	}
 	return r.settings[path[2]]

@@ -18,7 +18,7 @@ type Key struct {
 	Default string   // a phrase that describes the behavior without the key
 	For     Kinds    // the kinds of site that accept the key
 	PerSite bool     // the key belongs to a single site, so it is invalid in [defaults]
-	Doc     string   // one or two sentences
+	Doc     string   // description of the key for users, in one or two sentences
 
 	read func(f *siteField, s *Site)
 }
@@ -51,7 +51,7 @@ type Kinds uint8
 const (
 	ForLocal   Kinds = 1 << iota // this machine
 	ForHost                      // a host that runs workers without a scheduler
-	ForCluster                   // a scheduler behind a login
+	ForCluster                   // a cluster with a scheduler, reached through a login host
 	ForGrid                      // a scheduler without a login, such as Globus GRAM
 	ForCloud                     // rented instances
 

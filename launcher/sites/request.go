@@ -35,7 +35,7 @@ type Needs struct {
 type PilotRequest struct {
 	Site *Site
 
-	Pilots     int // see [PilotRequest.Count]
+	Pilots     int // number of pilots; for 0, see [PilotRequest.Count]
 	Slots      int
 	Cores      int
 	Memory     int64
@@ -50,12 +50,12 @@ type PilotRequest struct {
 
 	Scheduled  bool // a scheduler grants the resources of each pilot
 	AutoSized  bool // Pilots and Cores may be adjusted to the nodes, and a pilot offers all cores that it is granted
-	FewPilots  bool // an adjustment should make the pilots as large as the nodes allow
+	FewPilots  bool // when the pilots are fitted to the nodes, prefer few pilots that are as large as the nodes allow
 	AllCores   bool // a pilot asks for all cores of a node
 	MaxWorkers int  // the maximum number of workers that run at a time on rented hosts; 0 means no limit
 
 	FromScript bool       // a job script sets the size of pilots where the sites file does not
-	Names      []gat.Name // the script's queue, account and similar names, used if the scheduler knows them
+	Names      []gat.Name // the queue, account and similar values from the job script, used if the site's scheduler knows them
 	GPUModel   string     // if not empty, only GPUs of this model are used
 
 	// Note explains the chosen size to the user. It is empty if there was nothing to choose.
@@ -99,13 +99,14 @@ func (r *PilotRequest) Count() int {
 	return max(1, len(r.Site.Hosts))
 }
 
-// Located adds a hint to an error that says how the user can change the key that [gat.KeyOf] names. For an
-// error without a key, the hint names the site's table in the sites file. Located returns nil for nil.
+// Located adds a hint to an error about a site. The hint says how the user can change the setting that
+// caused the error (see [gat.KeyOf]). If the error names no setting, the hint points to the site's
+// definition in the sites file. Located returns nil for nil.
 func (r *PilotRequest) Located(err error) error {
 	if err == nil {
 		return nil
 	}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 { // only the outermost error
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 { // match only the outermost error, not one that it wraps
 		err = joined.Unwrap()[0] // errors.Join wraps even a single error
 	}
 	key := gat.KeyOf(err)

@@ -23,9 +23,9 @@ var ErrNotApplicable = errors.New("does not apply")
 // A setting is one argument of --set: KEY=VALUE or SITE.KEY=VALUE.
 type setting struct {
 	text  string // the whole argument
-	site  string // empty means every site that accepts the key
+	site  string // the site that the argument names; empty means every site that accepts the key
 	key   Key
-	value any // of the type that the TOML library returns for the key
+	value any // the parsed value, of the type that the TOML library returns for the key
 }
 
 func (s *setting) String() string { return "--set " + shellquote.JoinReadable([]string{s.text}) }
@@ -154,9 +154,10 @@ func Override(earlier, later []string) []string {
 	return append(slices.DeleteFunc(slices.Clone(earlier), isReplaced), later...)
 }
 
-// A definition holds the input from which a site was read, so that it can be read again with settings.
+// A definition holds the input from which a site was read, so that it can be read again with the values of
+// --set.
 type definition struct {
-	reader sitesReader    // has no errors and no settings
+	reader sitesReader    // a copy of the file's reader, without errors and without --set values
 	base   Site           // the site's name and position, and the values of [defaults]
 	table  map[string]any // the site's own keys
 }
@@ -177,7 +178,8 @@ func (d *definition) withURL(u *url.URL) *definition {
 	return &other
 }
 
-// read returns the site with the settings that it accepts, and the other settings separately.
+// read returns the site with the --set values applied. It skips, and returns separately, those that do not
+// apply to this kind of site.
 func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, err error) {
 	r := d.reader
 	table := maps.Clone(d.table)
@@ -350,7 +352,7 @@ func applyToSite(site *Site, settings []*setting, d *definition) (*Site, []*sett
 	return changed, skipped, nil
 }
 
-// deferredSettings are the settings of a host that may have a scheduler. Which of them apply is known
+// deferredSettings are the --set values for a host that may have a scheduler. Which of them apply is known
 // only after the login; see [Site.DetectScheduler].
 type deferredSettings struct {
 	definition *definition
@@ -358,8 +360,8 @@ type deferredSettings struct {
 	accepting  map[*setting]int // the number of chosen sites that may accept each setting
 }
 
-// apply returns the site that has the given URL. It returns an error if the site does not accept a setting
-// that no other site can accept either.
+// apply returns the site with the detected URL u and the --set values that it accepts. It returns an error
+// if the site does not accept a value that no other site can accept either.
 func (d *deferredSettings) apply(u *url.URL) (*Site, error) {
 	site, skipped, err := d.definition.withURL(u).read(d.settings)
 	if err != nil {

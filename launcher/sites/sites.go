@@ -120,7 +120,7 @@ type Site struct {
 	// Skipped has a message for each setting that [Site.DetectScheduler] found not to apply to this site.
 	Skipped []string
 
-	deferred *deferredSettings // nil unless Look is set and the site has settings
+	deferred *deferredSettings // the --set values to apply once the scheduler is detected; nil unless Look is set and there are such values
 }
 
 // DefaultQueueTimeout is the default for [Site.QueueTimeout].

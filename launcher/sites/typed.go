@@ -23,7 +23,7 @@ func IsURL(arg string) bool { return urlPattern.MatchString(arg) }
 // url. The site has no name yet; see [NameTyped].
 func FromURL(text string, rules Rules) (*Site, error) {
 	u, err := url.Parse(text)
-	if err != nil { // the parser's error repeats the URL, which may contain a password
+	if err != nil { // do not return the parser's error, which repeats the URL and so may contain a password
 		return nil, hint.Errorf(errors.New("the value is not a URL"), "write, for example, ssh://me@head.example.org")
 	}
 	if rules.URL != nil {
