@@ -17,7 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// gangCommand returns the command that simulates one gang searching a session with few free slots.
+// gangCommand returns the command that simulates one parallel job (a gang) searching for slots when few
+// are free.
 func gangCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gang",

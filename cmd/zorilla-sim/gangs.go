@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
-// gangsCommand returns the command that simulates many gangs competing for slots.
+// gangsCommand returns the command that simulates many parallel jobs (gangs) competing for slots.
 func gangsCommand(stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:  "gangs",

@@ -29,7 +29,7 @@ func runNights(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("night: unexpected argument %q", c.Args().First())
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // these simulations need little memory
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // collect garbage rarely; these simulations need little memory
 	var sum sim.Night
 	rivals, failed := 0, 0
 	for i := range c.Uint64("seeds") {

@@ -41,7 +41,7 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see the comment in run
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // use more memory so that the garbage collector runs less often
 	f, err := x.Simulate(c.Int("scale"), c.Uint64("seed"), logTo(c, stderr))
 	if err != nil {
 		return err

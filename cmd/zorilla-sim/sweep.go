@@ -46,7 +46,7 @@ func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("sweep: unexpected argument %q", c.Args().First())
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(300)) // see the comment in run
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // use more memory so that the garbage collector runs less often
 	trace, err := openTrace(c)
 	if err != nil {
 		return err

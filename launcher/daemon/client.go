@@ -154,7 +154,7 @@ func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options,
 	if job.Packages != nil {
 		follower.PreparePackages = j.preparePackages
 	}
-	ctx = context.WithoutCancel(ctx) // a job that is stopped still has a result
+	ctx = context.WithoutCancel(ctx) // keep waiting after cancellation, because a stopped job still has a result
 	end, err = submitRoute.Follow(ctx, c.control, submission{Version: opts.Version, Job: encoded}, follower)
 	return end, c.explain(ctx, err)
 }
@@ -189,7 +189,7 @@ func (c *Client) process() (pid int, ok bool) {
 	if !slices.Contains(up, c.Name) {
 		return 0, false
 	}
-	runs, _ := c.state.Runs() // after an error there is no ID to report
+	runs, _ := c.state.Runs() // ignore the error: without the list of runs, no process ID is returned
 	for _, run := range slices.Backward(runs) {
 		if run.Name == c.Name && run.Running {
 			return run.PID, true
@@ -198,16 +198,17 @@ func (c *Client) process() (pid int, ok bool) {
 	return 0, false
 }
 
-// A submittedJob is the command's side of a job that runs in the session.
+// A submittedJob is the state that the submitting zorilla command keeps for a job in the background
+// session.
 type submittedJob struct {
-	events   func(record.Event) // may be nil
+	events   func(record.Event) // receives the job's events; may be nil
 	packages *packages.Packages
 
 	mu  sync.Mutex // serializes the calls of events
 	run string     // the run name from the first event
 }
 
-// event forwards an event of the session or of preparePackages to the command.
+// event passes an event from the session or from preparePackages to the j.events callback.
 func (j *submittedJob) event(e record.Event) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

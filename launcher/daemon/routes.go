@@ -13,20 +13,20 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// The routes of a session. Package control lists them with those of runs and queues.
+// The routes of a background session's control API. The documentation of package control lists all routes.
 const (
 	infoRoute   control.Route[control.None, runner.Info]   = "GET /v1/session"
 	submitRoute control.StreamRoute[submission, result]    = "POST /v1/session/jobs"
 	downRoute   control.Route[control.StopRequest, result] = "POST /v1/session/down"
 )
 
-// timeout bounds the wait for a request, for the session's state, and for a command to read an event
-// after its session has begun to stop.
+// timeout bounds three waits: for a client to send its request, for the session to report its state, and
+// for a client to read an event after the session has begun to stop.
 const timeout = 10 * time.Second
 
 // A submission is the request to run a job.
 type submission struct {
-	Version string `json:"version"` // version of the command; empty means that any session may run the job
+	Version string `json:"version"` // zorilla version of the client; if empty, a session of any version may run the job
 	// Job is a [workload.Job] in the encoding of package gob. The command has resolved it from a
 	// [workload.Spec], because that needs the command's own environment. The job's project and packages
 	// have private state, which they pass on only through GobEncode.
@@ -52,7 +52,7 @@ func decodeJob(data []byte) (workload.Job, error) {
 
 // A result is a [runner.Result] with a JSON form.
 type result struct {
-	Result runner.Result `json:"result"` // without Err
+	Result runner.Result `json:"result"` // its Err field is nil; the Error field has the message
 	Error  string        `json:"error,omitempty"`
 }
 

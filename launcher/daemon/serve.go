@@ -31,7 +31,7 @@ func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) 
 		return
 	}
 	changed := make(chan struct{}, 1)
-	var hadSlot atomic.Bool // remembered, because the first pilot may exit while another login is in progress
+	var hadSlot atomic.Bool // some site has had a slot; remembered because the first pilot may exit while another login is in progress
 	cfg.Ask = starter.Ask
 	cfg.Events = func(e record.Event) {
 		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {
@@ -68,7 +68,8 @@ func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) 
 	fail(end)
 }
 
-// claim takes the name of a session and opens its socket. Closing the listener frees the name.
+// claim locks the name of a session and listens on the session's socket. Closing the listener releases the
+// name.
 func claim(stateDir, name string) (net.Listener, error) {
 	state, err := record.OpenState(stateDir)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 const (
 	maxConns   = 16 << 10
-	maxRequest = 1 << 30 // a sweep's request has the values of all its tasks
+	maxRequest = 1 << 30 // bytes; large because a sweep's request has the values of all its tasks
 )
 
 // session is the part of a [runner.Runner] that the server uses.
@@ -53,7 +53,7 @@ func (srv *server) wait() runner.Result {
 	// "zorilla down && zorilla up" works.
 	_ = srv.listener.Close() // a socket that remains is reported as a dead session
 	close(srv.ended)
-	_ = srv.control.Close() // this can only repeat the listener's error
+	_ = srv.control.Close() // ignore the error, which can only be the listener's error again
 	return end
 }
 
@@ -81,7 +81,8 @@ func (srv *server) submit(ctx context.Context, request submission, stream *contr
 	if job.Packages != nil {
 		job.Packages.Delegate(stream.PreparePackages)
 	}
-	// Only an unlisted job ends with its command, because the user could not find that job again.
+	// A job continues when the submitting command exits. An unlisted job is cancelled instead, because
+	// "zorilla ps" does not show it and the user could not find it again.
 	if !job.Unlisted {
 		ctx = context.WithoutCancel(ctx)
 	}

@@ -58,13 +58,14 @@ func (c *Client) Cancel(ctx context.Context, jobs []int) error {
 	return userError(err)
 }
 
-// Signal runs scancel with the given options at the workers of those jobs that are running.
+// Signal runs scancel with the given options at the worker of each listed job that is running.
 func (c *Client) Signal(ctx context.Context, jobs []int, options []string) error {
 	_, err := signalRoute.Call(ctx, c.control, signalRequest{Jobs: jobs, Options: options})
 	return userError(err)
 }
 
-// Hold holds the jobs with the given numbers, or releases them if hold is false.
+// Hold keeps the jobs with the given numbers from starting, as "scontrol hold" does. If hold is false, it
+// releases them.
 func (c *Client) Hold(ctx context.Context, jobs []int, hold bool) error {
 	_, err := holdRoute.Call(ctx, c.control, holdRequest{Jobs: jobs, Hold: hold})
 	return userError(err)

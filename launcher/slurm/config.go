@@ -19,7 +19,8 @@ type Config struct {
 	Run  func(context.Context, launcher.Spec, launcher.Hooks) launcher.Result
 	Info func(context.Context) (launcher.Info, error)
 
-	// Commands are the names under which this program acts as a command of Slurm.
+	// Commands are the names of the Slurm commands, such as sbatch, for which the queue creates links to
+	// this program.
 	Commands []string
 	// Printf shows one line to the user. It is called concurrently.
 	Printf func(format string, args ...any)
@@ -31,7 +32,8 @@ type Config struct {
 	Root string
 	// Inputs are directories that jobs only read.
 	Inputs []string
-	// Link allows symbolic links in place of a mount namespace. See [wire.Submitted].
+	// Link lets a worker use symbolic links instead of a mount namespace to give the project the same
+	// absolute path as on this machine. See [wire.Submitted].
 	Link bool
 }
 
@@ -50,7 +52,7 @@ func (cfg *Config) Complete() (err error) {
 	}
 	root = project.Real(root)
 	if cfg.Root == "" {
-		root, _ = project.RootFor(root) // sbatch reports the error if it is run in this directory
+		root, _ = project.RootFor(root) // ignore the error; sbatch reports it if a job is submitted from this directory
 	}
 	cfg.Root = root
 	for i, name := range cfg.Inputs {

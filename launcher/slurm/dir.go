@@ -12,7 +12,7 @@ import (
 // Variable is the environment variable with the directory of the queue that the commands use.
 const Variable = "ZORILLA_SLURM"
 
-// Names in the directory of a queue.
+// Names of the files and subdirectories in the directory of a queue.
 const (
 	binName     = "bin"
 	socketName  = "queue.sock"

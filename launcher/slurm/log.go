@@ -54,10 +54,10 @@ func CreateLog(logsDir string) (_ *Log, err error) {
 	if err := os.MkdirAll(logsDir, 0o700); err != nil {
 		return nil, err
 	}
-	old, _ := queueDirs(logsDir) // ReadLogs reports the error
+	old, _ := queueDirs(logsDir) // skip the cleanup after an error; ReadLogs reports it
 	for _, q := range old {
 		if !q.alive && time.Since(q.changed) > logRetention {
-			_ = disk.Remove(q.dir) // the next queue tries again
+			_ = disk.Remove(q.dir) // after a failure, the next call of CreateLog tries again
 		}
 	}
 	l := new(Log)

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// State is the state of a job. Only the Slurm states that all programs know are used.
+// State is the state of a job. It is limited to the Slurm states that all programs which submit jobs
+// recognize.
 type State string
 
 // The states of a job, spelled as in Slurm.
@@ -31,7 +32,7 @@ func (s State) Final() bool { return s != Pending && s != Running }
 // A LoggedJob is the entry of a job, or of one array task, in a [Log].
 type LoggedJob struct {
 	Number int
-	Array  int // the number that sbatch printed
+	Array  int // the job number that sbatch printed; for an array, that of its first task
 	Task   int // the index in the array; -1 if the job is not an array
 
 	Submit, Start, End int // Unix times; 0 means not yet
@@ -69,7 +70,8 @@ func (j *LoggedJob) Elapsed(now time.Time) int {
 	return max(0, j.End-j.Start)
 }
 
-// fields lists the columns of a line. Lines are not JSON, because that takes ten times as long to read.
+// fields returns pointers to the numeric and text columns of the job's line in the log. Lines are not
+// JSON, because JSON takes ten times as long to read.
 func (j *LoggedJob) fields() ([11]*int, [9]*string) {
 	return [...]*int{&j.Number, &j.Array, &j.Task, &j.Submit, &j.Start, &j.End, &j.Exit, &j.Nodes, &j.Cores, &j.Megabytes, &j.Limit},
 		[...]*string{(*string)(&j.State), &j.Reason, &j.Host, &j.Name, &j.Partition, &j.Comment, &j.Dir, &j.Stdout, &j.Stderr}

@@ -76,7 +76,7 @@ func newOutput(root, path string, umask disk.Umask) *output {
 	return o
 }
 
-// pattern returns runAtWorker escaped as a file name pattern for [wire.Script].
+// pattern returns o.atWorker as a file name pattern for [wire.Script], with every % escaped except in %N.
 func (o *output) pattern() string {
 	return strings.NewReplacer("%N", "%N", "%", "%%").Replace(o.atWorker)
 }

@@ -20,7 +20,7 @@ import (
 const settleTime = 2 * time.Second
 
 const (
-	maxJobs     = 200_000 // limit on the jobs that have not ended
+	maxJobs     = 200_000 // limit on the number of unfinished jobs
 	maxWarnings = 10_000  // limit on the warnings that are remembered so that each is shown once
 )
 
@@ -47,11 +47,12 @@ type Queue struct {
 	pending    []*queuedJob        // oldest first; may include cancelled jobs
 	active     map[*queuedJob]bool // jobs that were submitted to the session
 	unfinished int                 // number of jobs that have not ended
-	roots      map[string]bool     // projects that have had jobs
+	roots      map[string]bool     // root directories of the projects from which jobs were submitted
 	draining   chan struct{}       // closed when no job is left; nil until Drain
 }
 
-// A batch is the jobs of one submission. The queue's lock guards the last group of fields.
+// A batch is the jobs of one call of sbatch or srun: a single job, or the tasks of an array. The queue's
+// lock guards the fields active, count and exit.
 type batch struct {
 	*template // nil when all jobs have ended
 	jobs      []*queuedJob
@@ -73,13 +74,13 @@ type queuedJob struct {
 
 	run                string        // the job's name in the session
 	stop               chan struct{} // closed to stop the job; nil until it is submitted to the session
-	stoppedAs          State         // the final state, once stop is closed
+	stoppedAs          State         // the final state that the job gets because it was stopped; set when stop is closed
 	granted            bool          // the job has slots
 	exited             bool          // the script has ended, and its files are being copied here
 	cancelledAfterExit bool          // the job was cancelled after it exited, and must not start again
 }
 
-// SessionRun returns the name of the run of the session that the queue was opened in.
+// SessionRun returns the run name of the session in which the queue's jobs run.
 func (q *Queue) SessionRun() string { return q.session.Run }
 
 // Open starts a queue.
@@ -161,7 +162,7 @@ func (q *Queue) CancelAll() {
 func (q *Queue) Close() error {
 	q.CancelAll()
 	q.stopAll()
-	_ = q.listener.Close() // the server's Close returns the same error
+	_ = q.listener.Close() // ignore the error; q.server.Close returns it again
 	q.wg.Wait()
 	err := q.server.Close()
 	for root := range q.roots {
@@ -184,7 +185,7 @@ func (q *Queue) update(f func()) {
 	}
 }
 
-// each calls f, with the lock held, for each existing job with one of the numbers.
+// each calls f, with the lock held, for each job whose number is in numbers. It skips unknown numbers.
 func (q *Queue) each(numbers []int, f func(*queuedJob)) {
 	q.update(func() {
 		for _, n := range numbers {

@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// The routes of a queue. Package control lists them with those of runs and sessions.
+// The routes of a queue's control API. The documentation of package control lists all routes.
 const (
 	submitRoute control.Route[Submission, accepted]        = "POST /v1/queue/jobs"
 	waitRoute   control.Route[accepted, exited]            = "POST /v1/queue/wait"
@@ -28,9 +28,9 @@ type Submission struct {
 	Script jobscript.Script
 	Text   string     // the content of the script
 	Args   []string   // the arguments of the script
-	Dir    string     // the absolute working directory of the call
-	Env    []string   // the environment of the call
-	Umask  disk.Umask // the umask of the call
+	Dir    string     // the absolute working directory of sbatch or srun
+	Env    []string   // the environment of sbatch or srun
+	Umask  disk.Umask // the umask of sbatch or srun
 
 	Dependency string
 	Partition  string
@@ -61,7 +61,7 @@ type cancelRequest struct {
 
 type signalRequest struct {
 	Jobs    []int
-	Options []string // for the scancel at the worker
+	Options []string // options for the scancel command that runs at the worker
 }
 
 type holdRequest struct {

@@ -23,7 +23,7 @@ import (
 type run struct {
 	*template
 	q   *Queue
-	job *queuedJob // guarded by the queue's lock, except for its numbers and paths
+	job *queuedJob // the queue's lock guards the job, except for its job numbers and output paths, which never change
 
 	stdout, stderr *output
 	site           string // site where the job started; empty if it has not started
@@ -209,7 +209,7 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	return state, reason, exit
 }
 
-// signal runs scancel with the given options at the workers of those jobs that are running.
+// signal runs scancel with the given options at the worker of each listed job that is running.
 func (q *Queue) signal(numbers []int, options []string) error {
 	names := make(map[int]string)
 	q.each(numbers, func(j *queuedJob) {

@@ -9,7 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-// The reasons why a job waits or has ended. They are Slurm's own, because some programs accept no others.
+// The reasons why a job waits or has ended. They are Slurm's reason codes, because some programs that
+// parse squeue accept no other values.
 const (
 	noReason       = "None"
 	forResources   = "Resources"
@@ -63,7 +64,7 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 	for j := range q.active {
 		note(j)
 		if j.exited {
-			continue // its slots are free while its files are copied here
+			continue // do not count the job: its slots are free while its result files are downloaded
 		}
 		free.use(&j.batch.script)
 		if !j.granted {
@@ -117,8 +118,8 @@ func (a resources) within(b resources) bool {
 type capacity struct {
 	all, free resources
 	slotCores int64
-	requests  int  // extra jobs that may wait in the session, so that it requests more pilots
-	reserved  bool // the next slots are for an older job
+	requests  int  // number of further jobs to submit without free slots, so that the session requests more pilots
+	reserved  bool // an older job waits for slots, so newer jobs must not take the free ones
 }
 
 func capacityOf(info launcher.Info) capacity {
@@ -130,7 +131,7 @@ func capacityOf(info launcher.Info) capacity {
 		r.slotCores = max(r.slotCores, int64(p.Offer.Cores/max(p.Offer.Slots, 1)))
 	}
 	for _, s := range info.Sites {
-		hasQueue := s.Files != "" // a queue's pilots are replaced only while work is waiting
+		hasQueue := s.Files != "" // the site has a scheduler, where pilots are replaced only while a job is waiting
 		if s.State != record.SiteFailed && (hasQueue || s.Up < max(s.Wanted, 1)) {
 			r.requests += max(s.Wanted-s.Up, 1)
 		}
@@ -142,7 +143,7 @@ func capacityOf(info launcher.Info) capacity {
 func (r *capacity) need(s *jobscript.Script) resources {
 	hosts := int64(max(s.Hosts, 1))
 	a := resources{slots: hosts * ((int64(s.Cores) + r.slotCores - 1) / r.slotCores), gpus: hosts * int64(s.GPUs)}
-	if r.all.memory > 0 { // otherwise the pilots' memory is unknown
+	if r.all.memory > 0 { // count memory only if the pilots report theirs
 		a.memory = hosts * s.Memory
 	}
 	return a
@@ -162,7 +163,7 @@ func (r *capacity) admit(s *jobscript.Script) bool {
 	a := r.need(s)
 	switch fits := a.within(r.all); {
 	case a.within(r.free) && !r.reserved:
-	case r.requests > 0, !fits && r.requests == 0: // the session starts more pilots, or reports why it cannot
+	case r.requests > 0, !fits && r.requests == 0: // submit the job anyway: the session starts more pilots, or reports why it cannot
 		r.requests--
 	default:
 		r.reserved = r.reserved || fits && a.slots > r.free.slots

@@ -71,7 +71,8 @@ func (b *batch) wait(ctx context.Context) (exited, error) {
 	case <-b.done:
 	case <-ctx.Done():
 	}
-	// A queue that closes ends its jobs first and then ctx, so both may have happened.
+	// Check b.done first. A closing queue ends its jobs and then cancels ctx, so both channels may be
+	// closed.
 	select {
 	case <-b.done:
 		return exited{Exit: b.exit}, nil

@@ -39,7 +39,7 @@ type template struct {
 	command   *command.Command
 	env       []string
 	umask     disk.Umask
-	task      []string                   // see nextflowTask
+	task      []string                   // a Nextflow task's directory and the paths that its script names; nil for other jobs
 	caller    func(record.OutputWritten) // sends output to srun; nil for a job of sbatch
 }
 
@@ -51,7 +51,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 		return nil, err
 	}
 	b := &batch{template: t, begin: time.Now().Add(settleTime), done: make(chan struct{})}
-	if caller != nil { // no settle time: a program that waits for srun writes no more files
+	if caller != nil { // start an srun job without delay: a program that waits for srun writes no more input files
 		t.caller = caller
 		b.begin = time.Now()
 	}
@@ -103,7 +103,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 		q.setState(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
-	if len(q.pending) == 0 || b.caller != nil { // otherwise the scheduler polls soon anyway
+	if len(q.pending) == 0 || b.caller != nil { // wake the scheduler for srun, or if it is idle; while jobs are pending, it polls anyway
 		q.wakeScheduler()
 	}
 	q.pending, q.unfinished = append(q.pending, b.jobs...), q.unfinished+len(b.jobs)

@@ -20,11 +20,12 @@ import (
 // The other fields of the Spec are taken literally: Command begins with the name of the script's
 // interpreter, every entry of Env has a value, and Dir is absolute.
 type Batch struct {
-	// Script holds the job's resource requests. Its Submitted must be set.
+	// Script holds the job's resource requests. Script.Submitted must not be nil.
 	Script jobscript.Script `json:"script"`
 	// ReadOnly lists directories, by absolute paths, of which each host gets one copy.
 	ReadOnly []string `json:"read_only,omitempty"`
-	// ThinDir is a directory of the project of which only ThinPaths are sent. It may be empty.
+	// ThinDir is a directory of the project from which only the files in ThinPaths are sent. Empty means
+	// that no directory is restricted in this way.
 	ThinDir   string   `json:"thin_dir,omitempty"`
 	ThinPaths []string `json:"thin_paths,omitempty"`
 }
@@ -61,7 +62,8 @@ func (r *resolver) resolveBatch() (err error) {
 		}
 		j.Inputs = append(j.Inputs, in)
 	}
-	// Local workers see this machine's environment, unless their copy of the project hides it.
+	// Send no packages to local workers, which can use this machine's Python environment. The exception is
+	// an environment inside the project, which the worker's copy of the project hides.
 	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && r.spec.Packages == "" {
 		return nil
 	}

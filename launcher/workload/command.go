@@ -124,8 +124,9 @@ func (r *resolver) checkProgram() error {
 	return nil
 }
 
-// adoptRanks gives "mpirun -np N" N workers, unless the user has set their number. It warns if the number of
-// processes and the number of workers differ. A job script gets only what its directives ask for.
+// adoptRanks sets the number of workers to N for a command such as "mpirun -np N", unless the user has
+// chosen the number. It warns if the numbers of processes and workers differ. It does nothing for a job
+// script, whose directives set the number.
 func (r *resolver) adoptRanks() error {
 	j, c, spec := r.job, r.command, &r.spec
 	launch := c.MPILaunch()
@@ -162,7 +163,8 @@ func (r *resolver) adoptRanks() error {
 	return nil
 }
 
-// decideOnce decides whether only worker 0 runs the command, which then starts processes in the others.
+// decideOnce decides whether only worker 0 runs the command. Such a command, for example mpirun, starts
+// the processes in the other workers itself.
 func (r *resolver) decideOnce() error {
 	j, spec, script := r.job, &r.spec, r.script
 	manyHosts := script != nil && script.Hosts > 1

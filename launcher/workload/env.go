@@ -51,8 +51,8 @@ func expandVariable(entry string) (string, error) {
 	return name + "=" + value, nil
 }
 
-// unsentVariables returns the variables of environ, as K=V, that a job neither sends nor
-// withholds on purpose. It omits those that describe this machine.
+// unsentVariables returns the variables of environ, as K=V, that the job neither sends to its workers nor
+// withholds on purpose. It omits machine-specific variables such as HOME and PATH.
 func unsentVariables(j *Job, environ []string) []string {
 	settled := j.Env
 	if j.Script != nil {

@@ -22,7 +22,7 @@ type Input struct {
 	// ReadOnly lets all workers of a host read one copy.
 	ReadOnly bool `json:"read_only,omitempty"`
 
-	// An input that is not on this machine has a Dst and one of the following two fields.
+	// An input that is not on this machine has a Dst, and either Site or SHA256.
 
 	// Site names the site on whose host Src is a path. Such an input is always read-only.
 	Site string `json:"site,omitempty"`

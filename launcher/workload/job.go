@@ -36,7 +36,8 @@ type Job struct {
 	// Mend is the local path of a script that must be fixed for the workers: they get a copy without
 	// Windows line endings and byte order mark. It is empty if no script needs that.
 	Mend string
-	// Script is set if the program is a job script. The fields of the job include its requests.
+	// Script holds the directives if the program is a job script, and is nil otherwise. The resources that
+	// the script requests are already copied to the job's other fields.
 	Script *jobscript.Script
 	// Once is set if only worker 0 runs the program, which starts processes in the other workers.
 	Once *wire.Once
@@ -47,7 +48,8 @@ type Job struct {
 	// Again is the ID of an earlier run whose unfinished tasks this job runs, in the same output
 	// directory.
 	Again string
-	// Same gives the tasks the saved files of the earlier run instead of the current ones.
+	// Same makes the tasks use the input files that were saved with the earlier run (see Again), instead
+	// of the current files.
 	Same bool
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
 	Resume bool
@@ -61,12 +63,14 @@ type Job struct {
 	// Sites restricts the job to these sites of its session. Empty means all sites.
 	Sites []string
 
-	// GangWait is how long pilots are held for a job that has fewer than Min slots. Zero means 10 minutes.
+	// GangWait is how long the job keeps pilots reserved while it has fewer than Min slots. Zero means 10
+	// minutes.
 	GangWait  time.Duration
 	OnFailure job.FailurePolicy // what to do when a worker is lost; empty means that it is replaced
-	Retries   int               // restarts of a program that failed by itself
+	Retries   int               // how often a program that fails is restarted; lost hosts do not count
 
-	// Network is host or job. Empty means host if all workers are at one site, else job.
+	// Network is the network mode of the workers, "host" or "job". Empty means "host" if all workers are
+	// at one site, else "job".
 	Network wire.Network
 	// ReversePorts are ports of this machine that workers reach at their own localhost.
 	ReversePorts []uint16
@@ -76,19 +80,19 @@ type Job struct {
 	Inputs  []Input
 	// Packages are installed for the workers. Nil means none.
 	Packages *packages.Packages
-	// PackagesFrom is the query that found Packages. A launcher that takes over repeats it.
+	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.
 	PackagesFrom PackageQuery
-	// Unsent lists the user's variables, as K=V, that are not in Env. A warning names those
-	// that the program reads.
+	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
+	// warned if the program appears to read one of them.
 	Unsent []string
 
 	// Stdin is a file that every worker gets as standard input. Empty means none.
 	Stdin string
-	// StdinFrom replaces Stdin. A pipe is read to its end. A regular file is read from its
-	// position, which does not move. The caller closes it.
+	// StdinFrom is an open file to use as standard input instead of Stdin. A pipe is read to its end. A
+	// regular file is read from its current offset, which does not move. The caller closes the file.
 	StdinFrom File
-	// Channel is the path of a local Unix socket to which the standard input of each worker is
-	// connected instead.
+	// Channel is the path of a local Unix socket. If it is set, each worker's standard input is connected
+	// to that socket instead of a file.
 	Channel string
 
 	// Umask applies to the workers and to all results. Zero means the umask of this process.
@@ -105,11 +109,11 @@ type Job struct {
 	// Unlisted marks a job that is not a run of its own. The ps and logs commands do not show it, and it
 	// has no report.
 	Unlisted bool
-	// Unseen suppresses the events with the output of a sweep's tasks. The output is still
-	// written to the output directory.
+	// Unseen suppresses the events that carry the stdout and stderr of a sweep's tasks. That output is
+	// still written to the output directory.
 	Unseen bool
 
-	CommandLine []string // shown by ps and in the report
+	CommandLine []string // the command line that ps and the report show
 	Remarks     []string // informational messages, printed when the job starts
 	Warnings    []string // warnings, printed when the job starts
 }
@@ -159,7 +163,7 @@ func (j *Job) Submitted() bool { return j.Script != nil && j.Script.Submitted !=
 // Path resolves a file name given by the user against Dir.
 func (j *Job) Path(name string) string { return format.PathIn(j.Dir, name) }
 
-// Locate applies [Job.Path] to the files of the job.
+// Locate resolves the job's relative local paths (program, standard input, script and inputs) against Dir.
 func (j *Job) Locate() {
 	if j.Runtime != "command" {
 		j.Name = cmp.Or(j.Name, j.App)

@@ -33,7 +33,7 @@ type Machines struct {
 
 	// Size is the amount of resources that a session for many jobs requests from queues and clouds.
 	Size Size `json:"size,omitzero"`
-	// Idle is how long a pilot of such a session waits for work. Zero means 10 minutes.
+	// Idle is how long a pilot waits for work in a session for many jobs. Zero means 10 minutes.
 	Idle time.Duration `json:"idle,omitempty"`
 
 	// MaxCost limits the total cost of all cloud sites. If it is zero, the user is asked.
@@ -52,9 +52,9 @@ type Machines struct {
 // Size is the number of workers that a session is sized for, and what each of them needs.
 type Size struct {
 	Workers  int           `json:"workers,omitempty"`  // 0 means 1
-	Cores    int           `json:"cores,omitempty"`    // 0 means one slot
+	Cores    int           `json:"cores,omitempty"`    // per worker; 0 means one slot
 	GPUs     int           `json:"gpus,omitempty"`     // per worker
-	Memory   int64         `json:"memory,omitempty"`   // bytes; 0 means the share of a slot
+	Memory   int64         `json:"memory,omitempty"`   // bytes per worker; 0 means the memory that comes with a slot
 	Disk     int64         `json:"disk,omitempty"`     // bytes of scratch space
 	Walltime time.Duration `json:"walltime,omitempty"` // wall time to request from queues; 0 means an hour
 }

@@ -55,7 +55,8 @@ func (r *resolver) findProject() error {
 	return nil
 }
 
-// nameFilesOfFirstTask lets the arguments of the first task decide whether the directory is sent.
+// nameFilesOfFirstTask registers the relative paths among the first task's arguments with p. If one names
+// a local file, the project directory is sent.
 func (r *resolver) nameFilesOfFirstTask(p *project.Project) {
 	words := r.job.Sweep.Command(r.spec.Command).Args(0)
 	first, err := command.Read(r.job.Dir, words)

@@ -36,11 +36,12 @@ func (r Request) Save(stateDir string) error {
 	return os.WriteFile(filepath.Join(stateDir, requestFile), data, 0o600)
 }
 
-// SaveRequest saves the request of the job in the state directory of its run. Out is the absolute
-// path of the output directory.
+// SaveRequest saves the request of the job in the state directory of its run. Out is the absolute path of
+// the output directory.
 //
-// The saved Spec of a sweep describes its rerun: Earlier is set. Other jobs cannot be run again, so
-// the values of their variables are left out. The OnEnd command is never saved here.
+// For a sweep, Spec.Earlier is set, so that the saved Spec reruns the unfinished tasks. Other jobs cannot
+// be run again, so the values of their environment variables are left out. The OnEnd command is never
+// saved here.
 func (j *Job) SaveRequest(stateDir, run, out string) error {
 	r := j.Request
 	if j.Sweep == nil {

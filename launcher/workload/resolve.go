@@ -19,7 +19,7 @@ import (
 
 // A Target describes where a job is to run, as far as that changes the meaning of a [Spec].
 type Target struct {
-	// Machines are saved with the run.
+	// Machines is the user's choice of sites and limits. It is saved with the run.
 	Machines Machines
 	// Schedulers returns the scheduler of each site. If a job script has directives for several
 	// schedulers, the result decides which are used. It may be nil.
@@ -32,7 +32,7 @@ type Target struct {
 
 	// Session is the name of the session in the background, if the job runs in one.
 	Session string
-	// Sites restricts the job to these sites of that session. Empty means all sites.
+	// Sites restricts the job to the named sites of the background session. Empty means all sites.
 	Sites []string
 	// Cores and GPUs are the session's resources per worker, and the defaults for the job.
 	Cores, GPUs int
@@ -152,7 +152,7 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 		j.CommandLine = spec.Command
 	}
 	if spec.Batch != nil {
-		return nil // a batch job's request is not saved, and there may be very many
+		return nil // do not keep the request of an sbatch job: it is never saved, and there may be very many such jobs
 	}
 	// OnEnd and CommandLine may contain secrets. OnEnd is stored separately, and CommandLine is stored
 	// only in masked form.
@@ -180,7 +180,8 @@ func (j *Job) Restore(spec Spec, target Target) error {
 	return j.adopt(spec, target.Machines)
 }
 
-// checkNumbers checks the ranges of the job's numbers, and its policy.
+// checkNumbers checks that the job's counts, such as workers and cores, are in range, and parses its
+// --on-failure policy.
 func (r *resolver) checkNumbers() error {
 	j := r.job
 	var errs []error
@@ -231,7 +232,7 @@ func (r *resolver) findPackages() (err error) {
 		return fmt.Errorf("packages: %w", err)
 	}
 	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {
-		j.Project.AddPerTask(j.Packages.Archive()) // the archive is sent with the packages
+		j.Project.AddPerTask(j.Packages.Archive()) // exclude the archive from the project's files, because it is sent with the packages
 	}
 	return nil
 }

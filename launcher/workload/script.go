@@ -120,7 +120,7 @@ func (r *resolver) applyScript() error {
 	s.Name = strings.ToValidUTF8(format.Shortened(cmp.Or(s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
 	s.SubmitHost, _ = os.Hostname()
 	s.Array = arrayOf(j.Sweep)
-	s.Path = j.Args[len(j.Args)-len(spec.Command)] // after the interpreter's own arguments
+	s.Path = j.Args[len(j.Args)-len(spec.Command)] // the script's path follows the interpreter's own arguments
 
 	source := s.Prefix
 	if spec.Cores != 0 || spec.GPUs != 0 || spec.Memory != 0 || spec.Walltime != 0 {

@@ -31,7 +31,8 @@ type Spec struct {
 	Workers int `json:"workers,omitempty"`
 	// Min is the number of workers that must have a slot before the job starts. Zero means all.
 	Min int `json:"min,omitempty"`
-	// Once runs the command only in worker 0, from where it starts processes in the others.
+	// Once runs the command only in worker 0. The command, for example mpirun, starts the processes in the
+	// other workers itself.
 	Once bool `json:"once,omitempty"`
 
 	// Cores is the number of cores of each worker. Zero means what the job script or the session
@@ -60,8 +61,8 @@ type Spec struct {
 	// OnFailure is "replace", "ignore" or "cancel": what to do when a worker is lost with its
 	// machine. Empty means what the job script asks for, else "replace".
 	OnFailure job.FailurePolicy `json:"on_failure,omitempty"`
-	// GangWait is how long pilots are held for a job that still lacks the rest of its slots. Zero means 10
-	// minutes.
+	// GangWait is how long a parallel job keeps pilots reserved while it waits for the rest of its slots.
+	// Zero means 10 minutes.
 	GangWait time.Duration `json:"gang_wait,omitempty"`
 
 	// Network is "host" or "job". Empty means "host" if all workers are at one site, else "job".
@@ -94,14 +95,15 @@ type Spec struct {
 	CommandLine []string `json:"command_line,omitempty"`
 	// Unlisted hides the job from "zorilla ps". It gets no report and cannot be run again.
 	Unlisted bool `json:"unlisted,omitempty"`
-	// View is saved for the zorilla command. It has no effect on the job.
+	// View holds the display flags, which are saved with the run for the zorilla command. It has no effect
+	// on the job.
 	View View `json:"view,omitzero"`
 
 	// Earlier is set if the job finishes the sweep of an earlier run. See [ReadRequest].
 	Earlier *Earlier `json:"earlier,omitempty"`
 	// Batch is set by Zorilla's sbatch.
 	Batch *Batch `json:"batch,omitempty"`
-	// Pool is set by the Python pool.
+	// Pool is set if the job provides the workers of a process pool from Zorilla's Python package.
 	Pool *Pool `json:"pool,omitempty"`
 }
 

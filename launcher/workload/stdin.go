@@ -26,7 +26,7 @@ type File interface {
 // maxStdin is the largest standard input that is copied to a file, in bytes.
 const maxStdin = 1_000_000_000
 
-// ReadStdin replaces StdinFrom by a file in Stdin, which every attempt of every worker can read.
+// ReadStdin turns j.StdinFrom into a named file, j.Stdin, which every attempt of every worker can read.
 // That is the user's own file if possible, else a copy at copyPath, which the caller removes.
 func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 	f := j.StdinFrom
@@ -98,8 +98,8 @@ func pathOf(f File, info os.FileInfo) string {
 	return path
 }
 
-// checkStdin leaves Job.Stdin set only if it names a regular file. [Job.OpenStdin] handles the other
-// sources, because a plan must not read a pipe.
+// checkStdin clears Job.Stdin unless it names a regular file. [Job.OpenStdin] handles pipes later, because
+// "zorilla plan" must not read a pipe.
 func (r *resolver) checkStdin() error {
 	j := r.job
 	if j.Stdin == "" || j.Stdin == "-" {
@@ -128,7 +128,7 @@ func (j *Job) OpenStdin(name string, own *os.File) (opened *os.File, err error) 
 	if j.Stdin != "" {
 		return nil, nil
 	}
-	info, err := own.Stat() // fails for nil
+	info, err := own.Stat() // returns an error if own is nil
 	switch name {
 	case "":
 		if err == nil && info.Mode().IsRegular() && info.Size() > 0 {

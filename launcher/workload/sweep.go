@@ -71,7 +71,7 @@ func (j *Job) continueSweep(spec *Spec) {
 	j.Again = earlier.Run
 	j.Same = earlier.Same
 	j.Resume = earlier.Resume
-	if j.Resume { // respect the umask of the killed command too
+	if j.Resume { // also apply the umask of the killed launcher whose run is taken over
 		j.Umask = cmp.Or(j.Umask, disk.ProcessUmask()) | earlier.Umask
 	}
 }

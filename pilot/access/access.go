@@ -37,30 +37,30 @@ import (
 type Op uint8
 
 const (
-	// A launcher may request these operations from a pilot.
+	// A launcher may request Dial and Shell from a pilot.
 	Dial  Op = iota + 1 // connect to a port of a worker
-	Shell               // run a command beside a worker
+	Shell               // run a command in a worker's directory and environment
 
-	// In a job whose command runs once, the pilot of worker 0 may request these operations from the other
-	// pilots.
-	Meet    // get the worker's place in the job before the command starts; see package mpi
+	// In a job whose command runs only in worker 0, such as mpirun, the pilot of worker 0 may request
+	// Meet, Command and Release from the other pilots.
+	Meet    // tell the worker its role on its host before the command starts; see package mpi
 	Command // run a command in the worker
 	Release // end the worker
 
-	// A pilot that was granted workers may request these operations from the launcher, for a reverse port
-	// of their job.
-	DialLauncher // connect to the port
-	Listens      // check whether a program listens on the port
+	// A pilot that runs a job's workers may request DialLauncher, Listens and Await from the launcher, for
+	// a port of the user's machine that the job shares (--share).
+	DialLauncher // connect to the shared port on the user's machine
+	Listens      // check whether a program on the user's machine listens on the shared port
 	Await        // like Listens, but wait a while before answering no
 
-	// The user may request this operation from the launcher.
+	// A command on the user's machine may request Watch from the launcher.
 	Watch // hold the connection open until the job ends
 )
 
 // A Request is the first frame of a connection.
 type Request struct {
 	Op     Op
-	Worker wire.Key // a request to the launcher sets only the job
+	Worker wire.Key // the target worker; a request to the launcher sets only Worker.Job
 	Port   uint16
 }
 
@@ -70,7 +70,8 @@ type answer struct {
 	Code  refusalCode
 }
 
-// A refusalCode identifies a refusal on which the caller acts. It is zero for all others.
+// A refusalCode identifies a refusal that the caller must recognize, such as [ErrBusy]. It is zero for all
+// other refusals.
 type refusalCode uint8
 
 const (
@@ -138,7 +139,8 @@ func Answer(c net.Conn, refusal error) bool {
 	return transport.Reply(c, &a) && refusal == nil
 }
 
-// Relay answers a request with the result of a dial, and joins the two connections.
+// Relay answers the request on c with dialErr, the result of dialing the target. If the dial succeeded, it
+// copies between c and to.
 func Relay(ctx context.Context, c, to net.Conn, dialErr error) {
 	Answer(c, dialErr)
 	if dialErr == nil {

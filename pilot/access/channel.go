@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// ChannelDirVariable is the environment variable with the path of a directory that the workers with a
-// channel on one host may create and share. The directory is removed when the pilot's last such worker has
-// ended.
+// ChannelDirVariable is the environment variable with the path of a directory that a host's workers may
+// create and share. It is set for workers that have a channel, which connects their standard input to a
+// program on the user's machine. The directory is removed when the pilot's last such worker has ended.
 const ChannelDirVariable = "ZORILLA_CHANNEL_DIR"
 
-// ChannelTimeout bounds the opening of a channel, and the wait for one direction to end after the other.
+// ChannelTimeout bounds the opening of a channel between a worker's standard input and the user's program.
+// It also bounds the wait for one direction to end after the other.
 const ChannelTimeout = time.Minute
 
 // MaxChannelFrame is the maximum size of a channel's first frame, in bytes.

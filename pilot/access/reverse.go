@@ -54,8 +54,9 @@ func (ps *ReversePorts) Ask(ctx context.Context, launcher wire.NodeID, op Op, jo
 	return c, err
 }
 
-// Add opens the reverse ports of a job that are not open yet. It does nothing on the launcher's machine.
-// The ports remain open until [ReversePorts.Drop], and their connections last until ctx ends.
+// Add makes the ports that a job shares (--share) available at localhost, unless they already are. It does
+// nothing on the launcher's machine. The ports remain open until [ReversePorts.Drop], and their
+// connections last until ctx ends.
 func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.ReversePorts) error {
 	if s.Localhost == Localhost() {
 		return nil
@@ -129,7 +130,7 @@ func (p *port) failed() bool {
 	}
 }
 
-// ask sends a request to the launcher on behalf of the newest job.
+// ask sends a request about the port to the launcher, on behalf of the newest job that shares the port.
 func (p *port) ask(ctx context.Context, op Op) (net.Conn, error) {
 	var job wire.JobID
 	p.ports.mu.Lock()
@@ -149,8 +150,8 @@ func (p *port) launcherListens(ctx context.Context, op Op) bool {
 	return err == nil
 }
 
-// run owns the port, or waits to take it over, until the context open ends. Connections last until life
-// ends.
+// run holds the port on this host, or waits to take it over from another pilot, until the context open
+// ends. Forwarded connections last until connCtx ends.
 func (p *port) run(open, connCtx context.Context) {
 	var once sync.Once
 	ready := func(err error) { once.Do(func() { p.err = err; close(p.ready) }) }

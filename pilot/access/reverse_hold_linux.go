@@ -50,8 +50,8 @@ func hold(ctx context.Context, launcher wire.NodeID, port uint16, served func())
 	return nil, ctx.Err()
 }
 
-// waitForOwner waits until the pilot at the other end of c releases the port. It calls served once that pilot
-// has announced the port.
+// waitForOwner waits until the pilot at the other end of c releases the port. It calls served once that
+// pilot reports that the port is ready.
 func waitForOwner(ctx context.Context, c *net.UnixConn, served func()) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -77,7 +77,7 @@ func bindPort(lock net.Listener, port int) (*heldPort, error) {
 	h := &heldPort{lock, make(map[string]int), make(chan struct{}), make(chan struct{})}
 	number := strconv.Itoa(port)
 	err := h.bind("127.0.0.1:"+number, unix.AF_INET, &unix.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})
-	// Many hosts have no IPv6.
+	// Ignore an IPv6 error unless the port is in use, because many hosts have no IPv6.
 	err6 := h.bind("[::1]:"+number, unix.AF_INET6, &unix.SockaddrInet6{Port: port, Addr: [16]byte{15: 1}})
 	if errors.Is(errors.Join(err, err6), unix.EADDRINUSE) {
 		err = errPortInUse
@@ -117,7 +117,7 @@ func (h *heldPort) bind(address string, family int, to unix.Sockaddr) error {
 	return nil
 }
 
-// announce lets the workers of the other pilots start.
+// announce reports to the host's other pilots that the port is ready, so that their workers can start.
 func (h *heldPort) announce() { close(h.announced) }
 
 func (h *heldPort) listen(ctx context.Context) (listeners []net.Listener) {

@@ -34,7 +34,8 @@ func FromOwnUser(c net.Conn) bool {
 	if !ok {
 		s, ok = findInTable(from, to)
 	}
-	// The kernel shows closed sockets of any user as root's.
+	// Accept root only for an open socket, because the kernel shows the closed sockets of any user as
+	// root's.
 	return ok && (s.uid == 0 && s.open || s.uid != 0 && s.uid == os.Getuid())
 }
 
@@ -72,7 +73,8 @@ func lookupSockDiag(from, to netip.AddrPort) (s socket, ok bool) {
 	packet = make([]byte, 1024)
 	n, _ := unix.Read(fd, packet)
 	answer := packet[unix.NLMSG_HDRLEN:] // struct inet_diag_msg
-	// For a connection that has gone the kernel may answer with a listener, which has no peer.
+	// Check the peer's port too: for a closed connection the kernel may return a listening socket, which
+	// has no peer.
 	ok = n >= unix.NLMSG_HDRLEN+72 && host.Uint16(packet[4:]) == unix.SOCK_DIAG_BY_FAMILY && binary.BigEndian.Uint16(answer[6:]) == to.Port()
 	return socket{int(host.Uint32(answer[64:])), host.Uint32(answer[68:]) != 0}, ok
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// On other systems only the user's own machine runs workers, and it needs no reverse ports.
+// This file has stubs for systems other than Linux. There, workers run only on the user's own machine, so
+// no ports need to be forwarded for --share.
 
 // Localhost names this machine's loopback interface.
 func Localhost() string {

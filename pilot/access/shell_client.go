@@ -32,13 +32,13 @@ type start struct {
 
 // A frame is a message in either direction after the start frame.
 type frame struct {
-	// From the client.
+	// Fields that the client sends.
 	Stdin  []byte        `cbor:"1,keyasint,omitempty"`
 	EOF    bool          `cbor:"2,keyasint,omitempty"`
 	Signal int           `cbor:"3,keyasint,omitempty"`
 	Resize *TerminalSize `cbor:"4,keyasint,omitempty"`
 
-	// From the server.
+	// Fields that the server sends.
 	Stdout []byte `cbor:"5,keyasint,omitempty"`
 	Stderr []byte `cbor:"6,keyasint,omitempty"`
 	Taken  bool   `cbor:"7,keyasint,omitempty"` // acknowledges one frame of input

@@ -22,7 +22,7 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 	}
 	var pairs []string
 	for _, name := range dirs {
-		if strings.Count(old[name], "/") > 1 { // not /tmp itself
+		if strings.Count(old[name], "/") > 1 { // skip a top-level directory such as /tmp
 			pairs = append(pairs, old[name], variableDelimiter+name+variableDelimiter)
 		}
 	}
@@ -57,7 +57,7 @@ func applyEnvChanges(changes []string) []string {
 		}
 		value = strings.Join(parts, "")
 		if len(parts) > 1 {
-			value = strings.Trim(value, ":") // an empty entry of a list would mean the current directory
+			value = strings.Trim(value, ":") // drop empty entries at the ends: in a list such as PATH they mean the current directory
 		}
 		if set {
 			env = append(env, name+"="+value)

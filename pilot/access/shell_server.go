@@ -66,7 +66,8 @@ func (s *server) serve(conn net.Conn) {
 		status = p.wait(s.stopping, disconnected)
 	}
 	l.send(frame{Exit: &status}) //nolint:errcheck // fails only if the client has disconnected
-	// Closing with unread input would reset the connection, and could lose the last frames.
+	// Wait for the client to disconnect. Closing with unread input would reset the connection, and could
+	// lose the last frames.
 	select {
 	case <-disconnected:
 	case <-time.After(RequestTimeout):
@@ -91,7 +92,8 @@ func (s *server) start(l *link, first *start) (*child, error) {
 	if before, _, ok := strings.Cut(arguments.Args[0], "="); ok && strings.Contains(before, "/") { // env would mistake this path for a variable assignment
 		arguments.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, arguments.Args...)
 	}
-	// env looks for the program with the command's own PATH, directory and namespace.
+	// Start the program through env, which searches for it with the command's own PATH, directory and
+	// namespace.
 	cmd := exec.Command("/usr/bin/env", arguments.Args...)
 	cmd.Dir = s.directory(string(first.Dir))
 	cmd.Env = append(applyEnvChanges(arguments.Env), "PWD="+cmd.Dir)
@@ -149,7 +151,7 @@ func handleClientFrames(l *link, p *child) {
 			p.cmd.Process.Signal(syscall.Signal(f.Signal)) //nolint:errcheck // the command may have exited
 		case f.Resize != nil:
 			p.terminal.resize(*f.Resize)
-		case len(input) == window: // the client exceeded the window
+		case len(input) == window: // the client sent more unacknowledged input frames than allowed
 			return
 		default:
 			input <- f

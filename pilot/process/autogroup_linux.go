@@ -12,12 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
-// lowAutogroupNice is the nice value of the autogroup of a low-priority worker. The guard is in the same
-// autogroup, and with the maximum value it might not answer in time.
+// lowAutogroupNice is the nice value of a low-priority worker's autogroup (see sched(7)). The guard
+// process that supervises the worker is in the same autogroup, and with the maximum value it might not
+// answer the pilot in time.
 const lowAutogroupNice = 10
 
-// Linux lets a user without privileges change an autogroup only if no process on the host has done so in
-// the last 100 ms.
+// Retries for setting the priority of an autogroup. Linux lets a user without privileges change an
+// autogroup only if no process on the host has done so in the last 100 ms.
 const (
 	autogroupPause = 110 * time.Millisecond
 	autogroupTries = 30

@@ -26,17 +26,17 @@ import (
 type frameKind byte
 
 const (
-	frameLaunch  frameKind = iota + 1 // seq, flags, umask, program, dir, group, argv, common unless kept, env
-	frameKill                         // seq, grace in ns
-	frameLeave                        // no fields; the pilot will do the cleanup itself
-	frameStarted                      // seq, pid
-	frameRefused                      // seq, errno
-	frameExited                       // seq, wait status, killed, strays killed, strays left, user ns, system ns, maxrss
+	frameLaunch  frameKind = iota + 1 // start a worker; fields: seq, flags, umask, program, dir, group, argv, common (unless keepCommon is set), env
+	frameKill                         // stop the worker; fields: seq, grace period in ns
+	frameLeave                        // make the guard exit and leave the cleanup to the pilot; no fields
+	frameStarted                      // the worker has started; fields: seq, pid
+	frameRefused                      // the worker could not be started; fields: seq, errno
+	frameExited                       // the worker has ended; fields: seq, wait status, killed, strays killed, strays left, user ns, system ns, maxrss
 )
 
 const (
 	frameHeader = 5
-	withStdin   = 1 // flags of a launch
+	withStdin   = 1 // flag bits of a frameLaunch
 	keepCommon  = 2
 )
 
@@ -49,7 +49,7 @@ type launch struct {
 	program, dir string
 	group        string // directory of the worker's control group; "" for none
 	argv, env    []string
-	common       []string // variables that precede env
+	common       []string // environment variables that precede env, and that consecutive workers often share
 	keep         bool     // reuse the common variables of the previous launch
 }
 
@@ -58,7 +58,7 @@ type exited struct {
 	status       uint64 // as returned by wait(2)
 	killed       bool
 	strays, left uint64
-	user, system uint64 // ns
+	user, system uint64 // CPU time in nanoseconds
 	maxRSS       uint64 // bytes
 }
 

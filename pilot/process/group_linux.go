@@ -29,8 +29,8 @@ type group struct {
 const (
 	groupMount  = "/sys/fs/cgroup"
 	groupPrefix = "zorilla-"           // followed by the pilot's process ID and a number
-	pilotsGroup = groupPrefix + "main" // version 2: the group that the pilot moves to; see moveToSubgroup
-	nearLimit   = 1 << 20              // bytes; more than the kernel charges at a time
+	pilotsGroup = groupPrefix + "main" // cgroup v2: the subgroup that the pilot moves itself to; see moveToSubgroup
+	nearLimit   = 1 << 20              // bytes below the limit from which a peak counts as reaching it; more than the kernel charges at a time
 	removePause = 50 * time.Millisecond
 	moveRounds  = 10 // retries, for processes that fork while they are moved
 )
@@ -89,7 +89,8 @@ func (s *groups) find() string {
 	// group has no limits.
 	case own != s.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !hasLimits(own):
 		return top
-	// The group was delegated to a service or job (Delegate=yes, HTCondor).
+	// The pilot's control group was delegated to a service or job (Delegate=yes, HTCondor), so the pilot
+	// may create subgroups in it.
 	case os.Geteuid() != 0 && hasMemory(own, "cgroup.controllers") && writable(own, "cgroup.subtree_control") && moveToSubgroup(own):
 		return own
 	}
@@ -151,15 +152,16 @@ func (s *groups) make(limit int64) *group {
 	}
 	text := strconv.FormatInt(limit, 10)
 	var err error
-	// Not every kernel supports swap limits or killing a group as a whole.
+	// Ignore errors from the optional settings: not every kernel supports swap limits or killing a group
+	// as a whole.
 	if g.v2 {
 		err = writeValue(g.dir, "memory.max", text)
-		writeValue(g.dir, "memory.swap.max", "0")  //nolint:errcheck // as above
-		writeValue(g.dir, "memory.oom.group", "1") //nolint:errcheck // as above
+		writeValue(g.dir, "memory.swap.max", "0")  //nolint:errcheck // not every kernel has this setting
+		writeValue(g.dir, "memory.oom.group", "1") //nolint:errcheck // not every kernel has this setting
 	} else {
 		err = writeValue(g.dir, "memory.limit_in_bytes", text)
-		writeValue(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // as above
-		writeValue(g.dir, "memory.swappiness", "0")            //nolint:errcheck // as above
+		writeValue(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // not every kernel has this setting
+		writeValue(g.dir, "memory.swappiness", "0")            //nolint:errcheck // not every kernel has this setting
 	}
 	if err != nil {
 		removeGroups(g.dir)
@@ -200,7 +202,8 @@ func (g *group) exceeded() bool {
 		t := table(g.dir, "memory.events")
 		return t.number("oom") > 0 && t.number("oom_kill") > 0
 	}
-	// oom_kill also counts kills that happen when the whole machine runs out of memory.
+	// Also check the peak use, because oom_kill counts kills that happen when the whole machine runs out
+	// of memory too.
 	return table(g.dir, "memory.oom_control").number("oom_kill") > 0 && number(g.dir, "memory.max_usage_in_bytes") >= g.limit-nearLimit
 }
 
@@ -238,7 +241,7 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 	if dir == "" {
 		return syscall.ForkExec(program, argv, attr)
 	}
-	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // version 1
+	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // only cgroup v1 has the file "tasks"
 		// A child starts in the group of the thread that forks it. The caller is locked to this thread.
 		if writeValue(dir, "tasks", "0") == nil {
 			defer writeValue(filepath.Dir(dir), "tasks", "0") //nolint:errcheck // the thread was in that group before, so this is permitted
@@ -255,7 +258,7 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 			return pid, nil
 		}
 	}
-	return syscall.ForkExec(program, argv, attr) // before Linux 5.7, or not permitted
+	return syscall.ForkExec(program, argv, attr) // start without the control group: Linux is older than 5.7, or the group is not permitted
 }
 
 // groupTable holds the lines of a file such as memory.stat, each of which has a name and a number.

@@ -50,8 +50,8 @@ func (g *guardState) launch(l launch) error {
 	var pid int
 	var err error
 	for range textBusyTries {
-		// Another Zorilla process may have been forked while the program was being written, and then holds
-		// the file open until its own exec.
+		// Retry on ETXTBSY. Another Zorilla process may have been forked while the program was being
+		// written, and then holds the file open until its own exec.
 		l.umask.During(func() { pid, err = forkIn(l.group, l.program, l.argv, attr) })
 		if !errors.Is(err, syscall.ETXTBSY) {
 			break
@@ -165,7 +165,8 @@ func (g *guardState) killAll() (killed, left uint64) {
 	k := killer{list: g.descendants}
 	a, b := k.killAll(killTimeout, func() { g.reap() })
 	a += quick
-	// A process shows as dead while its last threads still close their files.
+	// Wait briefly until all children are reaped. A process shows as dead while its last threads still
+	// close their files.
 	for n := 0; b == 0 && n < threadExitMillis && g.reap(); n++ {
 		time.Sleep(time.Millisecond) //nolint:forbidigo // it polls a limited number of times
 	}

@@ -14,17 +14,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Descriptors that a guard inherits from the pilot.
+// Descriptors that a guard, the process that starts and supervises a slot's workers, inherits from the
+// pilot.
 const (
-	guardOrders  = 3 + iota // socket
-	guardReplies            // pipe
+	guardOrders  = 3 + iota // socket on which the guard receives the pilot's requests
+	guardReplies            // pipe on which the guard replies to the pilot
 	guardLife               // pipe whose only writer is the guard; EOF means that the guard has exited
 	guardPilotLock
 	guardUseLock
 )
 
 const (
-	useLockFD  = 100                  // descriptor at which workers inherit the use lock; high, to avoid those of scripts
+	useLockFD  = 100                  // descriptor at which workers inherit the useLock file; high, to avoid those of scripts
 	briefWait  = 5 * time.Millisecond // length of the wait that bypasses the Go scheduler; see wait
 	orphanTick = 5 * time.Second      // interval for reaping orphans while a worker runs
 )
@@ -34,9 +35,9 @@ func guardArgs(root string, slot int, shielded bool) []string {
 	return []string{root, strconv.Itoa(slot), strconv.FormatBool(shielded)}
 }
 
-// GuardMain is the main function of a guard. args are the arguments that follow the command in
-// Config.Guard. It returns the exit status of the process. It must run on the main goroutine of a process
-// that does nothing else.
+// GuardMain is the main function of a guard, the process that starts a slot's workers and cleans up after
+// them. args are the arguments that follow the command in Config.Guard. It returns the exit status of the
+// process. It must run on the main goroutine of a process that does nothing else.
 func GuardMain(args []string) int {
 	err := guardMain(args, true)
 	if err != nil {
@@ -54,14 +55,15 @@ func guardMain(args []string, pidfd bool) error {
 	if err != nil {
 		return fmt.Errorf("invalid slot number: %w", err)
 	}
-	// The kernel kills a worker when the thread that forked it ends.
+	// Fork all workers from one permanent thread, because the kernel kills a worker when the thread that
+	// forked it ends.
 	runtime.LockOSThread()
 	// A batch scheduler may signal every process of a job, and the pilot decides how to react. The signals
 	// are caught, not ignored, because workers would inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT,
 		unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU, unix.SIGPIPE)
 	if args[2] == "true" {
-		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit this; see Config.Shielded
+		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit the ignored signals; see Config.Shielded
 	}
 	dropHandlers()
 	if err := inheritOrphans(); err != nil {
@@ -69,9 +71,10 @@ func guardMain(args []string, pidfd bool) error {
 	}
 	SetName(filepath.Base(os.Args[0]))
 	closeOnExec()
-	// The copy stays open in the guard and in every worker.
+	// Duplicate the lock's descriptor without close-on-exec, so that it stays open in the guard and in
+	// every worker.
 	if _, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, useLockFD); err != nil {
-		_, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, 10) // the limit on descriptors is low
+		_, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, 10) // fall back to a lower number if the limit on descriptors is low
 	}
 	if err != nil {
 		return fmt.Errorf("duplicate the descriptor of the use lock: %w", err)
@@ -158,14 +161,14 @@ type guardState struct {
 	fds  []int // received descriptors that are not used yet
 	out  []byte
 
-	common []string // common variables of the last launch, which the next may reuse
+	common []string // environment variables that the last worker got as Spec.Common, which the next may reuse
 
 	leave bool // the pilot is exiting cleanly
 
 	pid      int // the worker's process ID; 0 if none runs
 	seq      uint64
 	group    string // control group of the last worker; "" if it had none
-	ended    int    // readable when the worker has ended; -1 if none
+	ended    int    // descriptor that becomes readable when the worker has ended; -1 if none
 	killed   bool
 	killAt   time.Time // when to send SIGKILL; zero means never
 	exit     exited
@@ -215,7 +218,7 @@ func (g *guardState) loop() error {
 		if !g.killAt.IsZero() && !time.Now().Before(g.killAt) {
 			g.killAt = time.Time{}
 			(&killer{list: g.descendants}).pass() //nolint:errcheck // remaining processes are killed again when the worker exits
-			if !g.reaped {                        // otherwise its process ID may have been reused
+			if !g.reaped {                        // do not signal a reaped worker, whose process ID may have been reused
 				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // the process may have exited already
 			}
 		}
@@ -229,7 +232,8 @@ func (g *guardState) loop() error {
 				return nil // the pilot has gone
 			}
 		} else if ready && g.pid != 0 {
-			// This kernel creates pidfds but cannot poll them.
+			// The worker is still running, so this kernel creates pidfds but cannot poll them. Wait in a
+			// thread instead.
 			unix.Close(g.ended)
 			g.pidfd = false
 			g.watch()
@@ -340,7 +344,7 @@ func (g *guardState) receive() error {
 func (g *guardState) clean() error {
 	root, err := os.OpenRoot(g.root)
 	if err != nil {
-		return nil // another guard was faster
+		return nil // another guard process has already removed the root
 	}
 	defer root.Close()
 	if err := removeTree(root, g.slot); err != nil {

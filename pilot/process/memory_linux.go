@@ -27,7 +27,7 @@ const HasMemoryWatch = true
 
 var pageSize = int64(os.Getpagesize())
 
-// processCache caches the list of the host's processes for all watches.
+// processCache caches the list of the host's processes for the memory polls of all workers.
 type processCache struct {
 	mu   sync.Mutex
 	all  []procstat.Process

@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	// ErrLost is wrapped by the error of an [Exit] that could not be observed, because the guard died or
-	// the supervisor was closed while the worker ran.
+	// ErrLost is wrapped by the error of an [Exit] that could not be observed, because the guard process
+	// that supervised the worker died, or the supervisor was closed while the worker ran.
 	ErrLost = errors.New("lost track of the worker")
 	// ErrBusy is returned by Start for a slot whose worker has not ended.
 	ErrBusy = errors.New("slot is busy")
@@ -36,7 +36,7 @@ const (
 	maxID               = 128              // bytes of a worker's ID
 	maxFrame            = 8 << 20          // bytes of argv and environment together, with framing
 	killTimeout         = 5 * time.Second  // timeout for killing the processes that one worker left running
-	closeTimeout        = 10 * time.Second // timeout for the guards to exit after Close, in addition to the grace
+	closeTimeout        = 10 * time.Second // timeout for the guard processes to exit after Close, in addition to the workers' KillGrace
 	defaultStartTimeout = 30 * time.Second // default for Config.StartTimeout
 )
 
@@ -46,8 +46,9 @@ type Config struct {
 	// exist, and its parent must exist. An existing Root must be a real directory that belongs to the
 	// current user and has no group or other permissions.
 	Root string
-	// Guard is the command line that runs this program as a guard. The supervisor appends arguments, which
-	// the program must pass to [GuardMain]. It is unused on systems without guards.
+	// Guard is the command line that runs this program as a guard, the process that starts a slot's
+	// workers and cleans up after them. The supervisor appends arguments, which the program must pass to
+	// [GuardMain]. It is unused on systems without guards.
 	Guard []string
 	// Program is the path of the guard's executable. If it is set, Guard[0] is only the guard's name in
 	// process listings.
@@ -93,8 +94,8 @@ type Spec struct {
 	Program string
 	// Env is the complete environment, KEY=VALUE. Nothing is added.
 	Env []string
-	// Common lists variables that precede Env. If consecutive workers of a slot pass the same slice, it is
-	// sent to the guard only once. The slice must not be modified.
+	// Common lists environment variables that precede Env. If consecutive workers of a slot pass the same
+	// slice, it is sent to the slot's guard process only once. The slice must not be modified.
 	Common []string
 	// Dir is the directory in which the process starts. It is relative to the worker's [WorkDir] and must
 	// be inside it. Empty means ".".
@@ -133,8 +134,8 @@ type Exit struct {
 	Killed bool
 	// Strays is the number of processes that the worker left running and that were then killed.
 	Strays int
-	// Left is the number of stray processes that did not die in time, because they are stuck in the kernel
-	// or run as another user.
+	// Left is the number of the worker's leftover processes that could not be killed in time, because they
+	// are stuck in the kernel or run as another user.
 	Left int
 	// User and System are the processor time of the main process and of all
 	// descendants that were waited for. MaxRSS is the largest resident set of
@@ -185,7 +186,7 @@ type Process struct {
 
 	memory struct {
 		mu          sync.Mutex
-		peak, files int64 // peak use of all processes; most file-backed memory of any one
+		peak, files int64 // bytes: peak use of all processes together, and the largest file-backed memory of any one process
 		over        bool
 		end         func() (peak int64, over bool) // returns the control group's measurements; nil without a group; called once
 	}
@@ -256,7 +257,7 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 	if !m.over {
 		last = min(last, p.spec.Memory)
 	}
-	m.peak = max(m.peak, last) // the last poll may have been a while ago
+	m.peak = max(m.peak, last) // include MaxRSS, because the last poll may have been a while ago
 	e.Memory, e.OverMemory = m.peak, m.over
 	return e
 }

@@ -20,10 +20,11 @@ const spareName = ".spare"
 // Supervisor.mu.
 type spare struct {
 	slot *os.File // the slot's directory; nil before the first worker has ended
-	dir  *os.File // the spare; nil if there is none
+	dir  *os.File // the emptied working directory; nil if there is none
 }
 
-// take renames the spare to id and returns its descriptor. It returns nil if there is no usable spare.
+// take renames the emptied working directory to id and returns its descriptor. It returns nil if there is
+// no usable one.
 func (s *spare) take(id string) *os.File {
 	d := s.dir
 	if d == nil {
@@ -37,7 +38,8 @@ func (s *spare) take(id string) *os.File {
 	return d
 }
 
-// keep turns the emptied working directory id into the spare, and reports whether it succeeded.
+// keep stores the emptied working directory id for reuse by the slot's next worker, and reports whether it
+// succeeded.
 func (s *spare) keep(parent *os.Root, id string, d *os.File) bool {
 	if s.dir != nil {
 		return false

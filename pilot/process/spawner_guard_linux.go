@@ -23,14 +23,14 @@ type guard struct {
 	gone chan struct{} // closed when the guard and all its descendants are gone
 
 	reading sync.Mutex // grants the right to read replies; held from a launch until its worker ends
-	replies *os.File   // a pipe
+	replies *os.File   // pipe on which the guard's replies arrive
 	in      []byte     // bytes of an incomplete frame
 
 	mu     sync.Mutex
-	orders int // a socket; -1 when it is closed
+	orders int // socket for requests to the guard; -1 when it is closed
 	out    []byte
 	seq    uint64
-	common []string // common variables that the guard has stored from the last launch
+	common []string // the Spec.Common variables that the guard has stored from the last launch
 	cur    *Process // the launched process, until it ends
 	fault  error    // why the pilot killed the guard, or nil
 }
@@ -69,8 +69,8 @@ func newGuard(limit time.Duration) (_ *guard, theirs []*os.File, err error) {
 	return g, theirs, nil
 }
 
-// launch sends a launch order. On success the caller holds g.reading, and must ensure that the replies are
-// read until the worker has ended.
+// launch sends the guard a request to start p. On success the caller holds g.reading, and must ensure that
+// the replies are read until the worker has ended.
 func (g *guard) launch(p *Process, l launch, rights []byte) error {
 	g.reading.Lock()
 	g.mu.Lock()
@@ -153,7 +153,7 @@ func (g *guard) awaitBriefly() {
 	rc, err := g.replies.SyscallConn()
 	if err == nil {
 		rc.Control(func(fd uintptr) { //nolint:errcheck // the next read reports any error
-			wait([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, replyWait) //nolint:errcheck // as above
+			wait([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, replyWait) //nolint:errcheck // the next read reports any error
 		})
 	}
 }

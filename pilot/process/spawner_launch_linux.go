@@ -28,7 +28,7 @@ type link struct {
 	g   *guard
 	seq uint64
 
-	// These belong to the goroutine that reads the guard's replies.
+	// The fields reported, ended, refusal and grow belong to the goroutine that reads the guard's replies.
 	reported bool // the guard has reported that the process started or was refused
 	ended    bool // no further replies will arrive for the process
 	refusal  error
@@ -199,7 +199,7 @@ func (k *spawner) grow(p *Process, pipes []*os.File) {
 		}
 		if rc, err := f.SyscallConn(); err == nil {
 			// Errors do not matter: a small pipe is only slower, and f may be closed by now.
-			rc.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, k.pipeSize) }) //nolint:errcheck // as above
+			rc.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, k.pipeSize) }) //nolint:errcheck // a small pipe is only slower
 		}
 	}
 }

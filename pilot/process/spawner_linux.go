@@ -27,12 +27,12 @@ type spawner struct {
 	groups   *groups
 	wg       sync.WaitGroup // goroutines of all guards and running workers
 
-	// mu is held while a guard is forked and during a search for strays. Otherwise a guard that is not in
-	// the map yet would count as a stray.
+	// mu is held while a guard is forked, and during a search for leftover processes to kill. Otherwise a
+	// guard that is not in the map yet would be killed as a leftover.
 	mu     sync.Mutex
 	guards map[int]*guard // by pid
 	closed bool
-	batch  bool // see [Supervisor.SetBatch]
+	batch  bool // SCHED_BATCH is on; see [Supervisor.SetBatch]
 }
 
 type guardSlot struct {
@@ -136,14 +136,14 @@ func (k *spawner) serve(slot int, g *guard) {
 		timer.Stop()
 	} else {
 		g.cmd.Process.Kill() //nolint:errcheck // the process may have exited already
-		g.cmd.Wait()         //nolint:errcheck // as above
+		g.cmd.Wait()         //nolint:errcheck // the exit status of the killed process does not matter
 	}
 	// Only after the wait have all the guard's children been reparented to the pilot.
 	k.mu.Lock()
 	delete(k.guards, g.cmd.Process.Pid)
 	k.mu.Unlock()
 	killed, left := 0, 0
-	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // otherwise the guard has killed its descendants, and close checks again
+	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // after a clean exit, the guard has already killed its descendants, and close checks again
 		killed, left = k.killStrays()
 	}
 

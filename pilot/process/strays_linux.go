@@ -38,7 +38,8 @@ func killOrphansOf(root *os.Root) (*os.File, error) {
 	}
 	(&killer{list: list}).killAll(killTimeout, func() {})
 	defer newGroups().removeStale()
-	// The kernel closes the files of killed processes a moment later.
+	// Retry the lock for a second, because the kernel closes the files of killed processes only a moment
+	// later.
 	retry := backoff.Policy{First: time.Millisecond, Max: time.Second}
 	pause := retry.First
 	for end := time.Now().Add(time.Second); ; {
@@ -51,8 +52,8 @@ func killOrphansOf(root *os.Root) (*os.File, error) {
 	}
 }
 
-// marked reports whether a process of this user belongs to root. It does if it has the use lock open, or
-// was started with ZORILLA_SCRATCH set to a working directory in root.
+// marked reports whether a process of this user was started from the supervisor directory root. That is so
+// if it has the useLock file open, or was started with ZORILLA_SCRATCH set to a working directory in root.
 func marked(pid int, mark fs.FileInfo, root string) bool {
 	dir := "/proc/" + strconv.Itoa(pid)
 	var st unix.Stat_t

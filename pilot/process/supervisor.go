@@ -20,9 +20,9 @@ import (
 // Supervisor runs the workers of one pilot. It is safe for concurrent use.
 type Supervisor struct {
 	cfg     Config
-	path    string // absolute
+	path    string // absolute path of cfg.Root
 	root    *os.Root
-	pilot   *os.File // pilot and use are the two lock files
+	pilot   *os.File // the open pilotLock file; use is the open useLock file
 	use     *os.File
 	spawner *spawner
 
@@ -57,7 +57,7 @@ func Open(cfg Config) (*Supervisor, error) {
 		workDirs: make(map[string]*WorkDir),
 		slots:    make([]slot, cfg.Slots),
 	}
-	// Another pilot's RemoveStale may remove a root that is not locked yet.
+	// Retry if the root disappears: another pilot's RemoveStale may remove a root that is not locked yet.
 	const tries = 5
 	for range tries {
 		if err = sup.claim(); !errors.Is(err, fs.ErrNotExist) {
@@ -74,7 +74,8 @@ func Open(cfg Config) (*Supervisor, error) {
 	return sup, nil
 }
 
-// claim opens the root and takes both locks.
+// claim opens the root directory, locks its pilotLock and useLock files, and removes the leftovers of a
+// dead pilot.
 func (sup *Supervisor) claim() (err error) {
 	if sup.root, err = openRoot(sup.path); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A root contains the two lock files and one directory per slot, which holds the slot's working
-// directories. Cleaning a root removes exactly these.
+// A supervisor's root directory contains two lock files, and one directory per slot that holds the slot's
+// working directories. Cleaning the root removes nothing else.
 const (
 	pilotLock  = ".zorilla-pilot" // held by the pilot and its guards
 	useLock    = ".zorilla-use"   // held by the pilot, its guards, and every worker and its descendants
@@ -35,7 +35,7 @@ type WorkDir struct {
 
 	once    sync.Once
 	err     error
-	tainted bool // a process that could not be killed may still use it; guarded by Supervisor.mu
+	tainted bool // a process that could not be killed may still use the directory; guarded by Supervisor.mu
 }
 
 // Root returns a handle that gives access only to the files inside the directory. Remove closes it.
@@ -112,8 +112,8 @@ func (s *WorkDir) MoveTo(path string) error {
 	return err
 }
 
-// recycle empties the working directory and keeps it as the slot's spare, if it is equivalent to a new
-// directory and the slot has no spare yet. It reports whether it did.
+// recycle empties the working directory and keeps it for the slot's next worker, if it is equivalent to a
+// new directory and the slot has not kept one yet. It reports whether it kept the directory.
 func (s *WorkDir) recycle() bool {
 	sup := s.supervisor
 	sup.mu.Lock()
@@ -341,7 +341,8 @@ func lockFile(root *os.Root, name string, create bool) (*os.File, error) {
 		}
 		return nil, err
 	}
-	// RemoveStale may have removed the file between the two calls.
+	// Check that the locked file still has this name: RemoveStale may have removed it between opening and
+	// locking.
 	held, err1 := f.Stat()
 	named, err2 := root.Lstat(name)
 	if err1 != nil || err2 != nil || !os.SameFile(held, named) {

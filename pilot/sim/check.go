@@ -14,7 +14,7 @@ const (
 	maxSends      = 512  // messages that a node may send at once, plus 8 per link
 	maxQueued     = 1024 // messages in flight between two nodes
 	maxViolations = 20   // violations that are recorded
-	viewsEach     = 1000 // approximate number of views checked per second, in rotation
+	viewsEach     = 1000 // approximate number of nodes per second whose view (sample of peers) is checked, in rotation
 
 	// margin is the time allowed for the messages, kills and reports that follow the expiry of a lease.
 	margin = 15 * time.Second
@@ -53,7 +53,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 	if n.workDirs[key] {
 		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
 	}
-	if j.spec.Managers != nil { // each primary assigns its own ranks
+	if j.spec.Managers != nil { // skip the remaining checks: each node that manages part of the job assigns its own ranks
 		return
 	}
 	a := wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}
@@ -140,8 +140,8 @@ func (w *world) checkEverySecond() {
 	}
 }
 
-// checkView checks that a node's view contains neither the node itself, nor a duplicate, nor a node that
-// never existed, nor a card whose role or site is wrong.
+// checkView checks a node's view, its sample of peers. The view must not contain the node itself, a
+// duplicate, a node that never existed, or a peer with the wrong role or site.
 func (w *world) checkView(n *node) {
 	view := n.core.View(w.local(n))
 	for i, e := range view {
@@ -157,8 +157,8 @@ func (w *world) checkView(n *node) {
 	}
 }
 
-// checkOutlives checks that no worker outlives its job or its primary by more than the job's lease.
-// Without faults, a worker must be gone promptly after its job ends.
+// checkOutlives checks that no worker outlives its job, or the node that manages the job, by more than the
+// job's lease. Without faults, a worker must be gone promptly after its job ends.
 func (w *world) checkOutlives(n *node, key wire.Key) {
 	j := w.jobOf[key.Job]
 	since, limit := j.orphaned, j.spec.Lease+margin
@@ -173,7 +173,7 @@ func (w *world) checkOutlives(n *node, key wire.Key) {
 	}
 }
 
-// openJobs returns the number of jobs that have not ended and whose primary is alive.
+// openJobs returns the number of jobs that have not ended and whose managing node (the primary) is alive.
 func (w *world) openJobs() int {
 	open := 0
 	for _, j := range w.jobs {

@@ -135,7 +135,7 @@ func (w *world) slow(s *spot, d time.Duration) {
 }
 
 // starve pauses a machine repeatedly until the given time. Each pause lasts up to most, and the machine
-// runs briefly between pauses. This does not count as trouble, so no peer may declare the machine's node
+// runs briefly between pauses. The pauses are no valid reason for a peer to declare the machine's node
 // dead.
 func (w *world) starve(s *spot, most, until time.Duration) {
 	if s.paused > w.k.Now() || w.k.Now() >= until {
@@ -158,7 +158,7 @@ func (w *world) troubleAt(s *siteState) {
 	}
 }
 
-// anyPilot returns a random spot with a live pilot, or nil if 20 tries find none.
+// anyPilot returns a random machine with a live pilot, or nil if 20 tries find none.
 func (w *world) anyPilot() *spot {
 	for range 20 {
 		if s := w.spots[1+w.hubs+w.k.Rand().IntN(len(w.spots)-1-w.hubs)]; s.node != nil && s.node.alive {
@@ -168,7 +168,7 @@ func (w *world) anyPilot() *spot {
 	return nil
 }
 
-// leads returns the open job of which a node is the primary, or nil.
+// leads returns the unfinished job that node n manages, or nil.
 func (w *world) leads(n *node) *jobState {
 	for _, j := range w.jobs {
 		if j.primary == n && !j.ended && j.submitted > 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// GangConfig configures an experiment in which one gang searches for slots in a session with few free
-// slots.
+// GangConfig configures an experiment in which one parallel job (a gang) searches for slots in a session
+// with few free slots.
 type GangConfig struct {
 	Nodes int    // number of one-slot pilots, not counting hubs and the launcher
 	Sites int    // number of sites; 0 means about one per 100 pilots, at most 100
@@ -20,7 +20,8 @@ type GangConfig struct {
 	Want  int    // workers of the gang
 	Seed  uint64 // seed of all randomness
 
-	// Blind makes the primary search in expanding rings, without the tables of free slots.
+	// Blind makes the job's managing node announce the job to ever more distant nodes, instead of asking
+	// the hubs for their tables of free slots.
 	Blind bool
 	// RTT holds the true round-trip times between locations. Each site gets a random location. If RTT is
 	// nil, synthetic times are used.
@@ -49,9 +50,9 @@ type Gang struct {
 	Tables     bool           `json:"tables"`
 	Granted    int            `json:"granted"`
 	Messages   int            `json:"messages"` // messages sent, not counting forwarded copies
-	Kinds      map[string]int `json:"kinds"`    // the same messages, by kind
-	Fanout     int            `json:"fanout"`   // adverts that hubs forwarded
-	Seconds    float64        `json:"seconds"`  // from submission to the last grant
+	Kinds      map[string]int `json:"kinds"`    // the count in Messages, split by message kind
+	Fanout     int            `json:"fanout"`   // copies of the job's requests for slots (adverts) that hubs forwarded
+	Seconds    float64        `json:"seconds"`  // virtual seconds from submission until the last worker gets its slot
 	MeanRTT    float64        `json:"mean_rtt_ms"`
 	BestRTT    float64        `json:"best_rtt_ms"`
 	Ratio      float64        `json:"mean_rtt_ratio"`
@@ -123,7 +124,7 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	return g, nil
 }
 
-// gangSpec returns the specification of a gang of want workers.
+// gangSpec returns the specification of a parallel job with want workers.
 func gangSpec(w *world, want int) job.Spec {
 	return job.Spec{ID: w.jobID(), Want: want, Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second}}
 }
@@ -170,7 +171,7 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 	return &gangs{newWorld(cfg)}
 }
 
-// gangs is a world for experiments with gangs.
+// gangs is a simulated session for experiments with parallel jobs (gangs).
 type gangs struct{ *world }
 
 func (w *gangs) bootHubs() {

@@ -7,11 +7,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// GangsConfig configures an experiment in which many gangs, each with its own primary, search for slots at
-// once.
+// GangsConfig configures an experiment in which many parallel jobs (gangs), each managed by a different
+// node, search for slots at once.
 type GangsConfig struct {
 	Nodes int           // number of one-slot pilots, not counting hubs and the launcher
-	Sites int           // as in [GangConfig]
+	Sites int           // number of sites; 0 means about one per 100 pilots, at most 100
 	Jobs  int           // number of gangs
 	Want  int           // workers per gang
 	Runs  time.Duration // how long each worker runs; 0 means a minute
@@ -37,10 +37,10 @@ type Gangs struct {
 	Digest     string   `json:"digest"`
 }
 
-// RunGangs runs the experiment on complete nodes. The primaries are the launcher and randomly chosen
-// pilots, and they all submit within one second. The ideal makespan is that of a scheduler with full
-// knowledge and no overhead. Such a scheduler runs as many gangs at once as the slots allow, in rounds
-// that each last as long as a worker runs.
+// RunGangs simulates many parallel jobs on complete nodes. The launcher and randomly chosen pilots each
+// submit one job, all within one second. The ideal makespan is that of a scheduler with full knowledge and
+// no overhead. Such a scheduler runs as many jobs at once as the slots allow, in rounds that each last as
+// long as a worker runs.
 func RunGangs(cfg GangsConfig) (Gangs, error) {
 	one := GangConfig{Nodes: cfg.Nodes, Sites: cfg.Sites, Want: cfg.Want}
 	if err := one.validate(); err != nil {

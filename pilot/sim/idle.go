@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// idleTime is the time after which the state of a node has stopped growing. Its view is full within a
-// minute, and its cache of measured peers after three or four minutes.
+// idleTime is the time after which the state of a node has stopped growing. Its sample of peers is full
+// within a minute, and its cache of measured peers after three or four minutes.
 const idleTime = 6 * time.Minute
 
 // IdleBytes returns the memory, in bytes, that the state of one idle node uses in a session of n nodes
-// without jobs or faults. It measures only the memory that is freed when the nodes' cores are released. A
-// card shared by many nodes counts once.
+// without jobs or faults. It measures only the memory that is freed when the nodes' core.Node values are
+// released. A peer description (wire.Card) that many nodes share counts once.
 func IdleBytes(n int) int64 {
 	w := newWorld(worldConfig{Seed: 1, Layout: gridLayout(newRand(1), n, nil), Calm: true})
-	w.codec = 1 << 60 // never re-encode messages: a decoded card would be a separate copy
+	w.codec = 1 << 60 // never re-encode messages: decoding would copy the peer descriptions that nodes share
 	w.build(5 * time.Second)
 	w.k.Run(idleTime)
 	var nodes []*node

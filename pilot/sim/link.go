@@ -25,13 +25,13 @@ type link struct {
 	end    [2]*node
 	up     [2]bool // whether each end believes that the link is up
 	dead   bool    // one end has detected that the link ended
-	severs bool    // detection of the link's end is scheduled
+	severs bool    // events are scheduled in which the two ends detect that the link has ended
 	hops   []hop   // connections that the link crosses; nil for a direct connection
 	delay  time.Duration
 	lane   [2]sim.Lane
 	queued [2]int // messages in flight in each direction
 
-	// These fields are set only for a direct connection.
+	// The fields relayed, rate and queue are set only for a direct connection.
 	relayed []*link // links relayed over this connection, including ended ones
 	rate    int64   // bytes per second
 	queue   [2]sim.Queue
@@ -312,7 +312,7 @@ func (w *world) hangUp(n *node, id wire.NodeID) {
 	w.k.After(time.Millisecond, func() { w.unlink(l, l.side(n)) })
 }
 
-// recheck severs all links that are now blocked.
+// recheck schedules failure detection for all links that are now blocked.
 func (w *world) recheck() {
 	for _, s := range w.spots {
 		if s.node == nil {

@@ -7,15 +7,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MembershipTimes holds the time that each kind of event took to reach the last member of a pool.
+// MembershipTimes holds the time that each kind of membership event took to reach the last of a job's
+// workers.
 type MembershipTimes struct {
-	Joined     time.Duration // all members joined at once
+	Joined     time.Duration // time for the join events, when all workers join at once
 	WorkerDied time.Duration
-	NodeDied   time.Duration // a node died with all its workers
+	NodeDied   time.Duration // time for the death events, when a node dies with all its workers
 }
 
-// RunMembership measures a pool at ten sites that are 10 to 100 ms from the launcher. Each site has the
-// given number of pilots, with 50 members each.
+// RunMembership measures how fast membership events reach a job's workers at ten sites that are 10 to 100
+// ms from the launcher. Each site has the given number of pilots, with 50 workers each.
 func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	const slots = 50
 	var sites []Site

@@ -17,22 +17,22 @@ type Night struct {
 	Runs       int // task runs; more than Tasks if some ran again
 	Faults     int
 	Launchers  int  // launchers that took over from a killed one
-	Managers   int  // nodes that acted as a manager
+	Managers   int  // nodes that managed the sweep at their site while the launcher was absent
 	Successors int  // managers that were pilots
 	Rivals     bool // a site had two managers at the same time
 	Violations []string
 }
 
-// The durations in a night simulation are short, so that many can be run. The heartbeat interval is a
-// fifth of the real one.
+// Durations in [RunNight]. They are short, so that many simulations can be run. The heartbeat interval is
+// a fifth of the real one.
 const (
 	nightBeat  = 2 * time.Second
 	nightTask  = 3 * time.Second
 	nightLease = time.Hour
 )
 
-// night simulates one sweep with managers while its launcher is absent, as if a laptop were closed
-// overnight. The pilots come from batch queues.
+// night simulates one sweep whose launcher is absent, as if a laptop were closed overnight. Nodes at the
+// sites manage the sweep meanwhile. The pilots come from batch queues.
 type night struct {
 	*world
 	job      *jobState
@@ -199,8 +199,8 @@ func (x *night) finish() Night {
 	return r
 }
 
-// queueJob returns the ID of the batch job that a pilot runs in. It is empty except in a night, the only
-// simulation with batch schedulers.
+// queueJob returns the ID of the batch job that a pilot runs in. It is empty except in [RunNight], the
+// only simulation with batch schedulers.
 func (w *world) queueJob(s *spot) string {
 	if w.cfg.Alone == 0 || s.role != wire.RolePilot {
 		return ""
@@ -208,7 +208,7 @@ func (w *world) queueJob(s *spot) string {
 	return fmt.Sprint(w.ids)
 }
 
-// handOver passes a pilot's current and future bundles to a hub.
+// handOver passes a pilot's current and future bundles of task results to a hub, which stores them.
 func (w *world) handOver(n *node, h core.Handover) {
 	id, hub := h.Key.Job, w.byID[h.Hub]
 	t := n.tasks[id]

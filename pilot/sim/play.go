@@ -31,7 +31,7 @@ type Recovery struct {
 	Seen      float64 `json:"seen"`       // time until the last worker was reported lost
 	Half      float64 `json:"half"`       // time until half of the workers run elsewhere
 	Replaced  float64 `json:"replaced"`   // time until all of the workers run elsewhere
-	Adverts   int     `json:"adverts"`    // adverts that primaries sent until all were replaced
+	Adverts   int     `json:"adverts"`    // requests for slots (adverts) that the jobs' managing nodes sent until all workers were replaced
 
 	at    time.Duration
 	nodes []wire.NodeID
@@ -194,13 +194,13 @@ func (w *world) siteNamed(name string) *siteState {
 	return nil
 }
 
-// place returns the spot for a place name that matches exactly one.
+// place returns the machine for a scenario's place name, such as "north.3", which must match exactly one.
 func (w *world) place(name string) *spot {
 	list, _ := w.places(name) // validated when the scenario was parsed
 	return list[0]
 }
 
-// places returns the spots that match a place name, in order.
+// places returns the machines that match a scenario's place name, such as "north.*", in order.
 func (w *world) places(name string) ([]*spot, error) {
 	if name == "launcher" {
 		return w.spots[:1], nil

@@ -16,15 +16,15 @@ type Site struct {
 	RTT           time.Duration // round-trip time from the launcher
 }
 
-// A Session runs one job whose workers execute a program supplied by the caller. The program can use the
-// job's pool and send messages to the other workers.
+// A Session runs one simulated job whose workers execute a program supplied by the caller. The program can
+// use the job's membership service and send messages to the other workers.
 type Session struct {
 	w     *world
 	start func(*Process)
 
-	events  []wire.MembershipEvent // as first received by any pilot; all pilots must get the same
+	events  []wire.MembershipEvent // membership events in the order in which any pilot first received them; all pilots must get the same
 	pilots  map[*node]*membershipPilot
-	answers []func(wire.MembershipAnswer) // callbacks, indexed by ticket
+	answers []func(wire.MembershipAnswer) // callbacks for the answers to membership requests, indexed by the request's Ticket
 }
 
 type membershipPilot struct {
@@ -36,8 +36,8 @@ type membershipPilot struct {
 type Process struct {
 	Member wire.Attempt
 	Site   string
-	// OnEvents, once it is set, receives all events of the pool in order. The argument first is the sequence
-	// number of events[0].
+	// OnEvents, once it is set, receives all membership events of the job in order. The argument first is
+	// the sequence number of events[0].
 	OnEvents func(first int, events []wire.MembershipEvent)
 
 	s         *Session
@@ -162,7 +162,8 @@ func (p *Process) After(d time.Duration, do func()) {
 	})
 }
 
-// Ask requests a membership event from the pool. If answered is not nil, it is called with the answer.
+// Ask submits a membership event, such as a join, to the job's membership service. If answered is not nil,
+// it is called with the answer.
 func (p *Process) Ask(e wire.MembershipEvent, answered func(wire.MembershipAnswer)) {
 	s := p.s
 	e.Member = p.Member

@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// recoveries uses the events of primaries to measure how soon the workers on killed nodes are reported
-// lost and replaced.
+// recoveries measures how soon the workers on killed nodes are reported lost and replaced. It uses the
+// events of the nodes that manage the jobs.
 type recoveries struct {
 	w    *world
 	list []*Recovery
@@ -56,7 +56,8 @@ func (r *recoveries) event(_ *node, e core.Event) {
 	}
 }
 
-// sent counts the adverts that primaries send while a lost worker is not yet replaced.
+// sent counts the requests for slots (adverts) that the jobs' managing nodes send while a lost worker is
+// not yet replaced.
 func (r *recoveries) sent(n, _ *node, m wire.Message) {
 	ad, ok := m.(*wire.Advert)
 	if !ok || ad.Primary != n.id {

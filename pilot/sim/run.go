@@ -249,7 +249,7 @@ func (w *world) planJobs(calm time.Duration) {
 			w.lead(by.node, j)
 		})
 		switch {
-		case second && k.Chance(0.3): // the job's primary dies while the workers run
+		case second && k.Chance(0.3): // the node that manages the job dies while the workers run
 			j.runTime = time.Hour
 			k.At(at+k.Between(20*time.Second, 60*time.Second), func() {
 				if j.primary == w.launcher() {

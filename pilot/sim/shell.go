@@ -35,7 +35,8 @@ func (s *shell) init(slots int) {
 	s.collects = make(map[wire.Key]bool)
 }
 
-// apply carries out a node's effects.
+// apply carries out the actions that a node's core has requested, such as sending messages and starting
+// workers.
 func (w *world) apply(n *node, fx core.Effects) {
 	if len(fx.Sends) > maxSends+len(n.links)*8 {
 		w.violate("node %s sends %d messages at once, such as %T", n.spot.name(), len(fx.Sends), fx.Sends[len(fx.Sends)/2].Msg)
@@ -189,8 +190,8 @@ func (w *world) kill(n *node, x core.Kill) {
 	})
 }
 
-// collect fetches a worker's outputs for the primary. It retries until it reaches the worker's node or the
-// outputs are no longer wanted.
+// collect fetches a worker's output files for n, the node that manages the job. It retries until it
+// reaches the worker's node or the files are no longer wanted.
 func (w *world) collect(n *node, c core.Collect) {
 	w.k.After(w.opDelay(n, 10*time.Millisecond, 500*time.Millisecond), func() {
 		if !n.alive || !n.collects[c.Key] {

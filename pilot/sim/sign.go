@@ -13,7 +13,8 @@ func (n *node) sign(signed []byte) []byte {
 	return b
 }
 
-// verifier verifies cards using the world's knowledge of all nodes and their keys.
+// verifier checks the signatures of node descriptions ([wire.Card]), using the simulator's knowledge of
+// all nodes and their keys.
 type verifier struct{ w *world }
 
 func (v verifier) Verify(c *wire.Card, signed []byte) bool {

@@ -13,16 +13,16 @@ import (
 type pilotTasks struct {
 	waiting []wire.TaskEnd
 	idle    []*process     // workers without a task
-	ended   []wire.TaskEnd // ended tasks for the next bundle
+	ended   []wire.TaskEnd // ended tasks for the next bundle, a group of task results that is reported together
 	seq     uint64         // sequence number of the latest bundle
 	removed uint64         // bundles up to this number have been deleted
-	bundles []wire.Bundle  // all bundles; stored only in a world with batch schedulers
+	bundles []wire.Bundle  // all bundles of task results; stored only in a simulation with batch schedulers
 	handed  uint64         // bundles up to this number have been passed to the hub
 	first   time.Duration  // when the first task ended here
-	closing bool           // a bundle will be closed soon
+	closing bool           // a timer is pending that will report the ended tasks as a bundle
 }
 
-// sweepState is a sweep as the checkers see it.
+// sweepState is the state of a sweep as the invariant checks record it.
 type sweepState struct {
 	tasks   []taskState
 	took    time.Duration // task duration; varies by ±50% unless the job is steady
@@ -35,7 +35,7 @@ type sweepState struct {
 
 type taskState struct {
 	ran  []taskRun
-	done uint32 // the attempt that counts
+	done uint32 // number of the attempt whose result was accepted; 0 if there is none
 }
 
 type taskRun struct {
@@ -43,7 +43,7 @@ type taskRun struct {
 	at      wire.NodeID
 }
 
-// applyTasks carries out a node's effects that concern sweeps.
+// applyTasks carries out the sweep-related actions that a node's core has requested.
 func (w *world) applyTasks(n *node, fx core.Effects) {
 	for _, h := range fx.TaskBatches {
 		w.queueTasks(n, h)
@@ -165,7 +165,8 @@ func (w *world) nextTask(n *node, p *process) {
 	})
 }
 
-// taskEnded adds a task to the open bundle. The bundle is closed when it is full, or after a delay.
+// taskEnded adds a task's result to the next bundle of results. The bundle is reported when it is full, or
+// after a delay.
 func (w *world) taskEnded(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := n.tasksOf(id)
 	t.ended = append(t.ended, e)
@@ -195,7 +196,8 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 	}
 }
 
-// gather fetches a bundle for the primary. While there is no route, it retries up to the time until.
+// gather fetches a bundle of task results for n, the node that manages the job. While there is no route,
+// it retries up to the time until.
 func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 	o := w.byID[g.Node]
 	_, far := w.findRoute(n, o)
@@ -228,15 +230,15 @@ func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := &w.jobOf[id].sweep.tasks[e.Index]
 	for _, r := range t.ran {
-		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil { // each primary restarts the attempt numbers
+		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil { // with site managers, each managing node numbers the attempts anew, so numbers may repeat
 			w.violate("attempt %d of task %d runs on %s and on %s", e.Attempt, e.Index, r.at.Short(), n.id.Short())
 		}
 	}
 	t.ran = append(t.ran, taskRun{e.Attempt, n.id})
 }
 
-// record writes results to the launcher's task table. If the sweep awaits the record, the write takes some
-// time, during which the launcher may be killed.
+// record simulates the launcher writing task results to tasks.csv. If the sweep has AwaitRecord set, the
+// write takes some time, during which the launcher may be killed.
 func (w *world) record(n *node, e core.TasksDone) {
 	if !w.jobOf[e.Job].spec.Sweep.AwaitRecord {
 		w.tasksDone(e)

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// worldConfig describes a world.
+// worldConfig describes a simulated session.
 type worldConfig struct {
 	TakeTurns bool // see [core.Config]
 
@@ -24,7 +24,7 @@ type worldConfig struct {
 	Blind  bool          // search for slots in expanding rings, without tables of free slots
 	Calm   bool          // no faults are injected, so the checks are stricter
 	Lease  time.Duration // lease of every node; 0 means nodeLease
-	Alone  time.Duration // how long workers run without their launcher; set only for a night
+	Alone  time.Duration // how long workers run without their launcher; set only by [RunNight]
 	Log    func(now time.Duration, text string)
 	Trace  func(Message)
 }
@@ -34,8 +34,8 @@ type world struct {
 	cfg   worldConfig
 	k     *sim.Kernel
 	sites []*siteState // the layout's sites, followed by the launcher's
-	spots []*spot      // the launcher, the hubs, the pilots
-	hubs  int          // number of hub spots
+	spots []*spot      // all machines, in this order: the launcher's, the hubs', the pilots'
+	hubs  int          // number of hub machines
 	byID  map[wire.NodeID]*node
 	ids   uint64
 	noise float64
@@ -62,7 +62,7 @@ type siteState struct {
 	lan    time.Duration // round-trip time within the site
 	rtt    []time.Duration
 	hubs   []*spot
-	pilots int  // number of pilot spots
+	pilots int  // number of pilot machines
 	cut    bool // all traffic into and out of the site is blocked
 	group  int  // sites of different groups do not reach each other
 }
@@ -86,7 +86,7 @@ type spot struct {
 	node    *node
 }
 
-// node is one process on a spot, with its simulated environment.
+// node is one launcher, hub or pilot process on a simulated machine, with its simulated environment.
 type node struct {
 	w      *world
 	id     wire.NodeID
@@ -109,12 +109,12 @@ type machine struct {
 	role wire.Role
 }
 
-// jobState is a job as the checkers see it.
+// jobState is the state of a job as the invariant checks record it.
 type jobState struct {
 	spec      job.Spec
 	primary   *node
 	runTime   time.Duration // how long a worker runs
-	steady    bool          // all workers run for exactly that time
+	steady    bool          // all workers run for exactly runTime
 	fails     float64       // probability that the program fails
 	submitted time.Duration
 	started   map[wire.Attempt]wire.NodeID
@@ -128,7 +128,7 @@ type jobState struct {
 	ended     bool
 	endedAt   time.Duration
 	end       core.JobEnded
-	orphaned  time.Duration // when the primary died; 0 if it is alive
+	orphaned  time.Duration // when the node that manages the job died; 0 if it is alive
 	sweep     *sweepState   // nil unless the job is a sweep
 }
 
@@ -203,7 +203,7 @@ func (w *world) build(within time.Duration) {
 	}
 }
 
-// boot starts a node on a spot, unless one is running there or the session has ended.
+// boot starts a node on machine s, unless one is running there or the session has ended.
 func (w *world) boot(s *spot) {
 	if w.over || s.node != nil && s.node.alive {
 		return
@@ -234,7 +234,7 @@ func (n *node) peer() wire.Peer {
 // launcher returns the launcher's node.
 func (w *world) launcher() *node { return w.spots[0].node }
 
-// pilots returns the live pilots, in the order of their spots.
+// pilots returns the live pilots, in the order of their machines.
 func (w *world) pilots() []*node { return live(w.spots[1+w.hubs:]) }
 
 func live(spots []*spot) []*node {
@@ -247,7 +247,7 @@ func live(spots []*spot) []*node {
 	return list
 }
 
-// submit makes n the primary of a new job whose workers each run for the duration runs.
+// submit submits a new job at node n, which manages it. Each worker runs for the duration runs.
 func (w *world) submit(n *node, spec job.Spec, runs time.Duration) *jobState {
 	j := newJobState(spec, runs)
 	j.steady = true
@@ -257,10 +257,11 @@ func (w *world) submit(n *node, spec job.Spec, runs time.Duration) *jobState {
 	return j
 }
 
-// mandateLife is how long a pilot may manage a job.
+// mandateLife is how long a launcher's signed permission for a pilot to manage a job is valid.
 const mandateLife = 24 * time.Hour
 
-// lead submits a registered job at node n. If n is a pilot, it gets a mandate from the launcher.
+// lead submits a registered job at node n. If n is a pilot, it gets the launcher's signed permission to
+// manage the job.
 func (w *world) lead(n *node, j *jobState) {
 	j.primary, j.submitted = n, w.k.Now()
 	w.logf("job %s: %d workers (at least %d), lease %v, primary %s", j.spec.ID.Short(), j.spec.Want, j.spec.Min, j.spec.Lease, n.id.Short())
@@ -293,8 +294,8 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-// input calls f to pass an input to a node, and then carries out the node's effects. If the machine is
-// paused, the call is deferred until it resumes.
+// input calls f to pass an input to a node, and then carries out the actions that the node requests. If
+// the machine is paused, the call is deferred until it resumes.
 func (w *world) input(n *node, f func(*node)) {
 	if !n.alive {
 		return
@@ -307,7 +308,7 @@ func (w *world) input(n *node, f func(*node)) {
 	w.settle(n)
 }
 
-// settle carries out a node's effects and schedules its next Tick.
+// settle carries out the actions that a node has requested, and schedules its next Tick.
 func (w *world) settle(n *node) {
 	w.apply(n, n.core.Ready())
 	if !n.alive {

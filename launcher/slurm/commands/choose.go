@@ -17,7 +17,7 @@ import (
 )
 
 // errNoJob uses Slurm's exact wording, because programs search for it.
-var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // see above
+var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // Slurm capitalizes this message
 
 // selectJobs returns the jobs with the given IDs. If ids is empty, it returns the jobs that had not ended
 // before since. The result is filtered by the options name, partition, nodelist and states. There is no

@@ -50,7 +50,7 @@ var commands = map[string]func(*invocation, []string) error{
 
 func noAccounts(*invocation, []string) error { return nil }
 
-// Names lists the commands.
+// Names returns the names of the Slurm commands that this package implements, sorted.
 func Names() []string { return slices.Sorted(maps.Keys(commands)) }
 
 // IsCommand reports whether a binary that was started under the name argv0 should call [Main]. Inside a job

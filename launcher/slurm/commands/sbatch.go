@@ -108,7 +108,8 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 	return name, text, err
 }
 
-// submission parses the job's directives and options. It also returns the options that concern the queue.
+// submission builds the request to the queue from the script's directives and the command-line options. It
+// also returns the options that the queue handles itself, such as --hold and --wait.
 func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
 	script, values := jobscript.Sbatch(text, list)
 	queue := make(options)
@@ -134,7 +135,8 @@ func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm
 // them.
 const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-exit|K overlap exact preserve-env|E pty"
 
-// srun submits a job of one step, shows its output, and waits for its files.
+// srun submits a job that runs one program, prints its output, and waits until its result files are on
+// this machine.
 func (c *invocation) srun(args []string) error {
 	stepTable, jobTable := getopt.New(stepOptions), jobscript.SbatchOptions()
 	var list []getopt.Option

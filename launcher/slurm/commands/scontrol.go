@@ -18,7 +18,7 @@ func (c *invocation) scancel(args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case o.has(""): // an unknown option may be meant to exclude some jobs
+	case o.has(""): // refuse an unknown option: it may be a filter, and ignoring it would cancel too many jobs
 		return fmt.Errorf("zorilla does not support the option %s", o.last(""))
 	case len(ids) == 0 && !slices.ContainsFunc(strings.Fields("name states partition nodelist user me"), o.has):
 		return errors.New("missing a job ID or a filter such as --name")
@@ -116,7 +116,8 @@ func (c *invocation) showJobs(jobs []job, oneLine bool) {
 	}
 }
 
-// sinfo prints one line for the partition, with the sizes of its largest host, or one for each host.
+// sinfo prints one line for the partition, with the largest core, memory and GPU counts among its hosts.
+// With --Node, it prints one line for each host.
 func (c *invocation) sinfo(args []string) error {
 	o, _, err := readOptions("noheader|h format|o= Format|O= Node|N all|a summarize|s exact|e long|l partition|p= states|t= clusters|M=", args)
 	if err != nil {

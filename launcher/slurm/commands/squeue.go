@@ -116,9 +116,9 @@ func (c *invocation) squeue(args []string) error {
 	return nil
 }
 
-// laterStep matches the ID of a job step other than the first. Only the first step stands for the job
-// here, and sacct lists nothing for the others. Snakemake queries ten steps of a failed job and shows each
-// answer.
+// laterStep matches the ID of a job step other than step 0, such as 17.1. Step 0 stands for the whole job,
+// and sacct lists nothing for later steps. Otherwise Snakemake, which queries ten steps of a failed job,
+// would show the same answer ten times.
 var laterStep = lazyregexp.New(`^[\d_]+\.[1-9]\d*$`)
 
 func (c *invocation) sacct(args []string) error {

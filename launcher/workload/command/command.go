@@ -46,8 +46,8 @@ type Command struct {
 	lineOnly bool   // the shell command line was the user's only argument
 }
 
-// Literal returns a command whose first argument is not interpreted. It is the name of a program at the
-// sites if useSiteProgram is set, and otherwise the path of a local file.
+// Literal returns a command whose first argument is not interpreted. That argument is the name of a
+// program at the sites if atSites is set, and otherwise the path of a local file.
 func Literal(dir string, words []string, atSites bool) *Command {
 	return &Command{App: words[0], Args: slices.Clone(words[1:]), Site: atSites, dir: dir}
 }
@@ -100,7 +100,7 @@ func (c *Command) path(name string) string { return format.PathIn(c.dir, name) }
 // assignment matches a shell variable assignment, such as A=1 before a command.
 var assignment = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
-// useSiteProgram makes the program the one with the given name on each site's PATH.
+// useSiteProgram makes the command run the program that each site finds under name on its own PATH.
 func (c *Command) useSiteProgram(name string) {
 	c.App, c.Site = name, true
 	c.Reads = isInterpreter(name) || readsDirectory(name)

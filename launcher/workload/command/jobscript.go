@@ -19,7 +19,7 @@ func ScriptText(path string) string {
 	if head, err := readHead(path); err != nil || isProgram(head) || bytes.Contains(head, []byte{0}) {
 		return ""
 	}
-	data, _ := os.ReadFile(path) // Read reports the error later
+	data, _ := os.ReadFile(path) // an unreadable file is treated as no job script; [Read] reports the error later
 	return string(FixEncoding(data))
 }
 

@@ -160,7 +160,8 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 // the caller can skip it.
 var placeholderPattern = lazyregexp.New(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
 
-// variablePrefix is the name prefix of the shell variables that pass the values to a command line.
+// variablePrefix is the name prefix of the shell variables that pass a task's values to a shell command
+// line.
 const variablePrefix = "zorilla_"
 
 // firstMark replaces the first placeholder while a line is parsed, and the following code points replace
@@ -226,7 +227,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 		}
 		value := "${" + variablePrefix + fmt.Sprint(i+1) + "}"
 		j := slices.IndexFunc(texts, func(l leaf) bool { return at >= l.from && at < l.to })
-		if j < 0 { // in a comment
+		if j < 0 { // the placeholder is in a shell comment, so leave it unchanged
 			b.WriteString(names[i])
 			continue
 		}

@@ -47,7 +47,7 @@ func (c *Command) Calls() [][]string {
 	}
 	syntax.Walk(f, func(node syntax.Node) bool {
 		switch n := node.(type) {
-		case *syntax.IfClause, *syntax.CaseClause: // a conditional command may run in only one rank
+		case *syntax.IfClause, *syntax.CaseClause: // skip conditional commands, which may run in only one of the workers
 			return false
 		case *syntax.CallExpr:
 			words := make([]string, len(n.Args))

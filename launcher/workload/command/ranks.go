@@ -11,7 +11,7 @@ import (
 type MPILaunch struct {
 	Starter string // the name of the program, such as "mpiexec"
 	Ranks   int    // the total number of processes; 0 if the call does not state it
-	Hosts   bool   // the call names its own hosts
+	Hosts   bool   // an option such as --host or --hostfile selects the hosts
 }
 
 // MPILaunch returns the call of mpirun with the most processes in the command, its shell command line or
@@ -33,12 +33,13 @@ func (c *Command) MPILaunch() MPILaunch {
 	return largest
 }
 
-// Options of the launchers of Open MPI, MPICH and Intel MPI, without their leading dashes.
+// Options of mpirun and mpiexec in Open MPI, MPICH and Intel MPI, without their leading dashes.
 var (
 	mpiCountOptions = strings.Fields("np n c")
 	mpiHostOptions  = strings.Fields("H host hosts hostlist hostfile default-hostfile machinefile machine f rankfile rf")
 
-	// These take one value. An option that is not listed is assumed to take none.
+	// mpiValueOptions are the other options that take one value. An option in none of the lists is assumed
+	// to take no value.
 	mpiValueOptions = strings.Fields(`x N npernode npersocket ppn perhost grr map-by rank-by bind-to binding membind
 		cpu-set cpu-list cpus-per-proc cpus-per-rank slot-list ppr wd wdir gwdir path gpath prefix tmpdir umask gumask
 		output output-filename outfile errfile outfile-pattern errfile-pattern prepend-pattern xml-file xterm
@@ -46,7 +47,7 @@ var (
 		display runtime-options personality with-ft stream-buffering forward-signals
 		envlist genvlist envexcl genvexcl launcher launcher-exec bootstrap bootstrap-exec bootstrap-exec-args
 		rmk iface localhost demux topolib nameserver usize arch soft file gtool gpus-per-proc`)
-	// These take a name and a value.
+	// mpiPairOptions are the options that take two arguments, a name and a value.
 	mpiPairOptions = strings.Fields("mca gmca pmixmca gpmixmca prtemca omca gomca env genv")
 )
 
@@ -91,7 +92,7 @@ func parseMPIOptions(args []string) (ranks int, hosts bool) {
 		if isCount {
 			n, err := strconv.ParseUint(value, 10, 24)
 			if err != nil {
-				return 0, hosts // mpirun reports the mistake
+				return 0, hosts // treat an invalid count as unknown; mpirun reports it
 			}
 			ranks = int(n)
 		}

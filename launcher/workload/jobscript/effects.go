@@ -122,7 +122,7 @@ func always(what string) handler {
 	return func(r *reader, _ string) { r.record(Obeyed, what) }
 }
 
-// Handlers that all dialects share.
+// Option handlers that several schedulers share.
 var (
 	forQueue   = noMeaning("affects only the position in a queue, and zorilla queues pilots rather than the script")
 	forSubmit  = noMeaning("affects only the submit command")

@@ -59,8 +59,8 @@ func parallelEnvironment(r *reader, _ string) {
 	cores(r, lowerBound(slots, "-"))
 }
 
-// gridEngineSize is the form of a size in Grid Engine. Lower-case units are powers of 1000, and upper-case
-// units are powers of 1024.
+// gridEngineSize parses and formats a Grid Engine memory size. Lower-case units are powers of 1000, and
+// upper-case units are powers of 1024.
 var gridEngineSize = form[int64]{
 	func(s string) (int64, bool) {
 		if s == strings.ToLower(s) {

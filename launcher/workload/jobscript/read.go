@@ -61,8 +61,8 @@ func Read(text string, flags Flags) []*Script {
 	return scripts
 }
 
-// readLines passes each directive in text to the reader for its scheduler. It returns readers, with new
-// ones appended for the schedulers that had none.
+// readLines passes each directive in text to the reader for its scheduler. It returns the given readers,
+// plus a new one for each further scheduler that has directives in text.
 func readLines(text string, flags Flags, readers ...*reader) []*reader {
 	number, commands := 0, false
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
@@ -129,7 +129,7 @@ func directiveOf(line string) (string, string) {
 	return "", ""
 }
 
-// A reader reads the lines for one scheduler.
+// A reader parses the directives of one scheduler in a job script.
 type reader struct {
 	*dialect
 	Script

@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A request holds the values that can be interpreted only together with others, after all lines are read.
+// A request holds the option values that depend on other options, and so are interpreted only after all
+// directives are read.
 type request struct {
 	hosts           int
 	perHost         int // processes per host
@@ -23,12 +24,12 @@ type request struct {
 	maxConcurrent   int              // limit on the array tasks that run at once
 	resources       []string         // PBS: names of the resources seen so far
 	chunks          int              // PBS: number of chunks
-	packed          bool             // all chunks are on one host
+	packed          bool             // PBS: all chunks are on one host (place=pack)
 	allGPUs         bool             // the number of GPUs is the total for all hosts
 	joinToStderr    bool
 }
 
-// The keys of the directives that are used in several places. They also appear in messages.
+// Names of settings, used as [Directive] keys in several places. They also appear in messages.
 const (
 	keyHosts     = "hosts"
 	keyPerHost   = "processes per host"

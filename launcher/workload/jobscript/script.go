@@ -64,10 +64,10 @@ type Directive struct {
 // An Effect says how Zorilla treats a directive.
 type Effect string
 
-// The effects.
+// The ways in which Zorilla can treat a directive.
 const (
 	Obeyed      Effect = "obeyed"
-	ClustersOwn Effect = "cluster's own" // used at the sites whose scheduler knows the name
+	ClustersOwn Effect = "cluster's own" // the value is a name, such as a queue, that is used only at sites whose scheduler knows it
 	NoMeaning   Effect = "no meaning here"
 	Ignored     Effect = "ignored" // the real scheduler would ignore it too, or it is overridden
 	Refused     Effect = "refused"
@@ -88,7 +88,7 @@ const (
 // Flags describes the settings on the command line, which override those of the script.
 type Flags struct {
 	Set   []string // names of the flags that are given
-	Cores int      // Cores and GPUs are needed because other values depend on them
+	Cores int      // value of --cores; like GPUs, it is needed to compute other requests, such as the memory
 	GPUs  int
 }
 

@@ -83,8 +83,8 @@ func finishSlurm(r *reader) {
 	}
 }
 
-// slurmTime is the form of a time limit in Slurm: M, M:S, H:M:S, D-H, D-H:M or D-H:M:S. Slurm rounds it up
-// to whole minutes.
+// slurmTime parses and formats a Slurm time limit: M, M:S, H:M:S, D-H, D-H:M or D-H:M:S. Like Slurm, it
+// rounds up to whole minutes.
 var slurmTime = form[time.Duration]{
 	func(s string) (time.Duration, bool) {
 		if days, clock, ok := strings.Cut(s, "-"); ok && days != "" {

@@ -19,7 +19,7 @@ type Used struct {
 	Reads []string
 	// Writes are the words, in the same form, that name files and directories which the script creates.
 	Writes []string
-	// Variables are those that the script reads before it sets them.
+	// Variables are the names of the variables that the script reads before it sets them.
 	Variables []string
 }
 
@@ -52,10 +52,10 @@ type usage struct {
 	getenv func(string) string
 }
 
-// submitDir stands for the submit directory in a value.
+// submitDir is a marker that stands for the submit directory in expanded words and variable values.
 const submitDir = "\x00"
 
-// maxValue is the length above which a value is treated as unknown.
+// maxValue is the length in bytes above which an expanded shell word is treated as unknown.
 const maxValue = 4096
 
 // readNoFiles are the commands whose arguments are not input files.
@@ -242,7 +242,7 @@ func (u *usage) value(p *syntax.ParamExp) string {
 	case slices.Contains([]string{"SLURM_SUBMIT_DIR", "PBS_O_WORKDIR", "SGE_O_WORKDIR", "LS_SUBCWD"}, name):
 		return submitDir
 	case strings.HasSuffix(name, "JOB_ID"), strings.HasSuffix(name, "JOBID"):
-		return name // the job's number is new, so it must not match the files of earlier jobs
+		return name // use the name as a dummy value: a * would match the files of earlier jobs
 	case name == "PWD":
 		return submitDir + "/" + u.dir
 	case u.getenv(name) != "":
@@ -253,7 +253,7 @@ func (u *usage) value(p *syntax.ParamExp) string {
 	return "*"
 }
 
-// Patterns for scripts in other languages.
+// Patterns that find paths and environment variables in scripts that are not shell scripts.
 var (
 	likePath     = lazyregexp.New(`["']([\w./*-]+)["']|(?:^|[\s=<])([\w.*-]*[./][\w./*-]+)`)
 	likeVariable = lazyregexp.New(`(?:environ(?:\.get)?|getenv|ENV)\s*[\[({,]\s*["']?(\w+)|\$\{?([A-Z]\w*)`)

@@ -18,7 +18,7 @@ const (
 	mb = 1 << 20
 )
 
-// Forms of numbers.
+// Parsers and formatters for option values that are counts.
 var (
 	count    = form[int]{parseCount, strconv.Itoa, "a number up to " + strconv.Itoa(wire.MaxCores)}
 	positive = form[int]{func(s string) (int, bool) { n, ok := parseCount(s); return n, ok && n > 0 }, strconv.Itoa, "a number from 1 to " + strconv.Itoa(wire.MaxCores)}
@@ -38,7 +38,8 @@ func lowerBound(value, dash string) string {
 	return low
 }
 
-// size returns the form of a memory size. A number without a suffix is multiplied by unit.
+// size returns the parser and formatter for a memory size. A number without a suffix is multiplied by
+// unit.
 func size(unit int64) form[int64] {
 	return form[int64]{func(s string) (int64, bool) { return parseSize(s, unit, 1024) }, bytesize.FormatBinary, "a size such as 500M or 4G"}
 }
@@ -86,7 +87,7 @@ func parseClock(s string, units ...time.Duration) (time.Duration, bool) {
 	return time.Duration(total).Round(time.Second), true
 }
 
-// seconds is the form of a time for PBS and Grid Engine.
+// seconds parses and formats a time limit of PBS or Grid Engine, in which a plain number means seconds.
 var seconds = form[time.Duration]{
 	func(s string) (time.Duration, bool) { return parseClock(s, time.Second, time.Minute, time.Hour, day) },
 	timeText, "a time such as 02:30:00"}
@@ -108,7 +109,8 @@ func timeText(d time.Duration) string {
 
 var arrayPattern = lazyregexp.New(`^\d+(-\d+(:\d+)?)?(,\d+(-\d+(:\d+)?)?)*(%\d+)?$`)
 
-// array is the form of the task numbers of an array. The suffix %0 means no limit.
+// array parses and formats the task numbers of a job array. The suffix %0 means no limit on concurrent
+// tasks.
 var array = form[string]{
 	func(s string) (string, bool) {
 		s = strings.TrimSuffix(strings.NewReplacer("[", "", "]", "", " ", "").Replace(s), "%0")
@@ -120,7 +122,7 @@ var array = form[string]{
 var signals = map[string]string{"1": "HUP", "2": "INT", "3": "QUIT", "6": "ABRT", "9": "KILL", "10": "USR1", "12": "USR2", "14": "ALRM",
 	"15": "TERM", "18": "CONT", "20": "TSTP", "23": "URG", "24": "XCPU"}
 
-// signal is the form of a signal.
+// signal parses and formats a signal, given by name or number.
 var signal = form[string]{
 	func(s string) (string, bool) {
 		for number, name := range signals {

@@ -17,15 +17,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxCache is the limit in bytes on the artefacts cached on this machine. The least recently used ones are
-// removed first.
+// MaxCache is the limit in bytes on the downloaded package files, such as wheels, that are cached on this
+// machine. The least recently used files are removed first.
 const MaxCache = 20e9
 
 // Subdirectories of the cache.
 const (
-	filesName = "files" // artefacts, named by their hash
+	filesName = "files" // downloaded package files, named by their hash
 	usedName  = "used"  // an empty file for each artefact, whose modification time is the last use
-	setsName  = "sets"  // the prepared sets, one directory each
+	setsName  = "sets"  // one directory for each [Set] of files that was prepared for a platform
 	toolsName = "tools" // uv and other downloaded tools
 	treesName = "installed"
 )
@@ -99,7 +99,8 @@ func (c *Cache) lastUse(artefact fs.FileInfo) time.Time {
 	return artefact.ModTime()
 }
 
-// useSet is like readSet, but also records the use of the set's artefacts.
+// useSet returns the cached [Set] in dir, or nil if it is missing or incomplete. It marks the set's files
+// as recently used.
 func (c *Cache) useSet(dir string) *Set {
 	s := readSet(dir)
 	if s != nil {
@@ -137,7 +138,7 @@ func (c *Cache) prune(limit int64) error {
 	for _, e := range sets {
 		info, err := e.Info()
 		if err != nil || strings.HasPrefix(e.Name(), "new-") && time.Since(info.ModTime()) < 24*time.Hour {
-			continue // the set is still being prepared
+			continue // keep a temporary directory that another run may still be filling
 		}
 		if dir := c.join(setsName, e.Name()); readSet(dir) == nil {
 			errs = append(errs, disk.Remove(dir))

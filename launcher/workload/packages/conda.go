@@ -98,8 +98,8 @@ func (s *condaSource) prepare(w *preparation) error {
 	return nil
 }
 
-// activateConda extends the recipe to compile the bytecode of the environment at tree, and to activate
-// that environment for workers.
+// activateConda extends the installation recipe to compile the Python bytecode of the conda environment in
+// directory tree, and to activate that environment for workers.
 func (w *preparation) activateConda(tree string) {
 	w.recipe.Steps = append(w.recipe.Steps,
 		install.Step{Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
@@ -116,7 +116,7 @@ func (s *condaSource) pack(w *preparation) (string, error) {
 	args := []string{"--quiet", "--prefix", s.prefix, "--output", out, "--ignore-missing-files", "--ignore-editable-packages", "--compress-level", "1"}
 	if own, err := exec.LookPath("conda-pack"); err == nil {
 		cmd := exec.CommandContext(w.ctx, own, args...)
-		cmd.Env = append(os.Environ(), "TMPDIR="+w.dir) // it writes the archive to a temporary file first
+		cmd.Env = append(os.Environ(), "TMPDIR="+w.dir) // conda-pack writes the archive to a temporary file first
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("conda-pack: %s", errorMessage(string(text), err))
 		}

@@ -9,8 +9,9 @@ import (
 )
 
 // The registry that a package comes from, and the login for it, depend on the environment of the user's
-// command. A background session therefore prepares no sets itself. It receives a description of the
-// packages, asks the user's command to prepare each set, and then reads the set from the cache.
+// zorilla command. A background session therefore downloads no packages itself. It receives a description
+// of the packages, asks the user's command to prepare the [Set] for each platform, and then reads that set
+// from the cache.
 
 // A description is the form in which [Packages] are passed to another process.
 type description struct {
@@ -19,7 +20,7 @@ type description struct {
 }
 
 func (d description) label() string            { return d.From }
-func (d description) identify(io.Writer) error { return nil } // the name is already known
+func (d description) identify(io.Writer) error { return nil } // writes nothing, because d.Name already has the digest
 func (d description) prepare(*preparation) error {
 	return errors.New("these packages can be downloaded only by the zorilla command that submitted the job")
 }
@@ -39,8 +40,8 @@ func (p *Packages) GobDecode(data []byte) error {
 	return err
 }
 
-// Delegate sets the function that [Packages.Prepare] calls for a set that is not in the cache. The
-// function must put the set into the cache, or return an error.
+// Delegate sets the function that [Packages.Prepare] calls when the cache has no [Set] for a platform. The
+// function must put that set into the cache, or return an error.
 func (p *Packages) Delegate(prepare func(ctx context.Context, on string, lacks []string) error) {
 	p.delegate = prepare
 }

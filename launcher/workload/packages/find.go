@@ -45,7 +45,7 @@ type Packages struct {
 	name   [32]byte
 	cache  *Cache
 
-	delegate func(ctx context.Context, on string, lacks []string) error // nil if this process prepares the sets itself
+	delegate func(ctx context.Context, on string, lacks []string) error // asks another process to download the packages; nil if this process does it
 }
 
 // A source is a file or environment that specifies packages.
@@ -54,7 +54,7 @@ type source interface {
 	label() string
 	// identify writes to w everything that determines which packages are installed, except the platform.
 	identify(w io.Writer) error
-	// prepare builds the set for one platform.
+	// prepare collects the files and installation steps that a host of one platform needs.
 	prepare(p *preparation) error
 }
 
@@ -116,7 +116,7 @@ func (p *Packages) Archive() string {
 	return ""
 }
 
-// find chooses the source.
+// find returns the file or environment that specifies the command's packages, or nil if there is none.
 func (o *Options) find() (source, error) {
 	switch o.Choice {
 	case "":
@@ -227,7 +227,7 @@ func (o *Options) named(path string) (source, error) {
 // otherwise.
 func (o *Options) script() string {
 	words := o.Command
-	if o.uv.Is { // "uv run python x.py" ignores the script's list
+	if o.uv.Is { // only a script that uv runs directly counts: "uv run python x.py" ignores the inline dependencies
 		words = []string{o.uv.Program}
 	}
 	for _, word := range words {

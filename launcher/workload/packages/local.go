@@ -21,7 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// An localPackage is a package whose source is in the project's directory: the project itself, or another
+// A localPackage is a package whose source is in the project's directory: the project itself, or another
 // member of its workspace. Each worker has its own copy of that source, so the installed package refers to
 // the copy of the worker that imports it.
 type localPackage struct {
@@ -208,7 +208,8 @@ func pythonLiteral(s string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`).Replace(s) + "'"
 }
 
-// addLocal adds the wheel of an [localPackage] to the set, and returns its entry for the lock file.
+// addLocal adds the wheel of a [localPackage] to the files that are sent to hosts, and returns its entry
+// for the lock file.
 func (w *preparation) addLocal(p *localPackage) (lockedPackage, error) {
 	name, data, err := p.wheel()
 	if err != nil {

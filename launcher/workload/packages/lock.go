@@ -161,7 +161,7 @@ func (w *preparation) compile(version, dir string, args ...string) ([]lockedPack
 	if err != nil {
 		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
 			if w.opts.Build && w.planOnly {
-				return nil, nil // a plan cannot know more without building
+				return nil, nil // planning builds nothing, so the packages remain unknown
 			}
 			err = hint.Errorf(err, buildHint)
 		}

@@ -164,7 +164,7 @@ func (s *nodeSource) prepare(w *preparation) error {
 		}
 	}
 	if w.planOnly {
-		return nil // the lock file has no sizes
+		return nil // the total size remains unknown, because package-lock.json has no sizes
 	}
 	w.logins.readNPM(filepath.Dir(s.path))
 	if err := w.fetch(list); err != nil {

@@ -21,7 +21,7 @@ type pixiSource struct{ condaSource }
 
 const (
 	rattler       = "py-rattler==0.28.0"
-	rattlerPython = ">=3.10" // one wheel works for all these versions
+	rattlerPython = ">=3.10" // Python versions that rattler's single wheel per platform supports
 )
 
 //go:embed pixi.py

@@ -46,9 +46,10 @@ func LocalPlatform() string { return install.Platform() }
 // setFileName is the name of the file that describes a set in its directory.
 const setFileName = "set.json"
 
-// Prepare returns the set for the platform on (see [install.Platform]), and builds it unless it is already
-// in the cache. The lacks argument lists the programs that such a host was found to lack. The report
-// function is called with a description of each slow step.
+// Prepare returns the files that a host of platform on (see [install.Platform]) needs to install the
+// packages. It downloads and generates them unless they are already in the cache. The lacks argument lists
+// the programs that such a host was found to lack. The report function is called with a description of
+// each slow step.
 func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, report func(string)) (*Set, error) {
 	target, err := parsePlatform(on)
 	if err != nil {
@@ -94,7 +95,8 @@ func (p *Packages) setDir(on platform, lacks []string) string {
 	return p.cache.join(setsName, hex.EncodeToString(h.Sum(nil))[:32])
 }
 
-// Ready returns the set for a platform if it is already in the cache, and nil otherwise.
+// Ready returns the [Set] of installation files for a platform if it is already in the cache, and nil
+// otherwise.
 func (p *Packages) Ready(on string) *Set {
 	target, err := parsePlatform(on)
 	if err != nil {
@@ -132,7 +134,7 @@ func (w *preparation) write(dst string, data []byte) error {
 	return os.WriteFile(path, data, 0o600)
 }
 
-// finish writes the recipe and moves the set to its final directory dir.
+// finish writes the installation recipe and the list of files, and moves the temporary directory to dir.
 func (w *preparation) finish(dir string) error {
 	recipe, err := json.Marshal(w.recipe)
 	if err != nil {
@@ -158,7 +160,7 @@ func (w *preparation) finish(dir string) error {
 	if err := os.WriteFile(filepath.Join(w.dir, setFileName), note, 0o600); err != nil {
 		return err
 	}
-	removeDir(dir) // an earlier set there is incomplete
+	removeDir(dir) // remove an incomplete result of an earlier preparation
 	return os.Rename(w.dir, dir)
 }
 

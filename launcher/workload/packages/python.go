@@ -48,8 +48,8 @@ func (s *pythonSource) label() string {
 	return filepath.Base(s.path)
 }
 
-// text returns the content of the source. For an environment, that is the list of its dist-info
-// directories.
+// text returns the content of the file that lists the packages. For a virtual environment, it returns the
+// list of dist-info directories.
 func (s *pythonSource) text() ([]byte, error) {
 	if s.kind == commandLine {
 		return nil, nil
@@ -75,7 +75,7 @@ func (s *pythonSource) identify(w io.Writer) error {
 		return err
 	}
 	uv := s.o.uv
-	uv.Program = "" // all scripts of a project have the same packages
+	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
 	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, uv, s.selection(), s.inProject())
 	for _, file := range s.lists() {
 		text, _ := readSmall(file) // uv reports the error later
@@ -201,7 +201,7 @@ func (s *pythonSource) prepare(w *preparation) (err error) {
 	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", `chmod +x uvx && cp uv uvx "$0"`, install.Tree}})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+venv+"/bin:"+install.Tree+":{PATH}", "VIRTUAL_ENV="+venv, "UV_PROJECT_ENVIRONMENT="+venv,
 		"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR="+install.Cache, "UV_TOOL_DIR="+install.Cache+"/tools", "CONDA_PREFIX=", "PYTHONHOME=")
-	if s.inProject() { // outside a project, uv warns about this variable
+	if s.inProject() { // outside a project, uv warns about UV_NO_SYNC
 		w.recipe.Env = append(w.recipe.Env, "UV_NO_SYNC=1")
 	}
 	if (s.kind == scriptList || s.o.uv.Tool) && len(list) > 0 { // uv creates a separate environment for scripts and tools
@@ -322,7 +322,8 @@ func (w *preparation) installSteps(venv, interpreter, version string) error {
 	return nil
 }
 
-// localPackages returns the project itself if it is a package, because the source may not list it.
+// localPackages returns the project itself if it is a Python package, because a requirements file or an
+// environment may not list it.
 func (s *pythonSource) localPackages() ([]localPackage, error) {
 	dir := filepath.Dir(s.path)
 	switch s.kind {

@@ -15,8 +15,8 @@ type uvRun struct {
 	Python    string   // Python version, such as "3.12"
 	Select    []string // flags that choose among the project's packages
 	Index     []string // flags that select registries and versions
-	With      []string // further requirements
-	WithFiles []string // files of further requirements
+	With      []string // additional requirements, such as those of --with
+	WithFiles []string // requirements files of --with-requirements
 }
 
 // Flags of uv, grouped by purpose. The flags in uvSwitches take no value.

@@ -20,13 +20,14 @@ var indexExtensions = []string{
 // databaseSuffixes are added to the name of an SQLite database for its uncommitted and newest data.
 var databaseSuffixes = []string{"-wal", "-shm", "-journal"}
 
-// maxCompanion is the size in bytes up to which a file counts as a companion merely because its name
-// extends that of another. A larger one may well be an unrelated copy, such as x.tar.gz for x.tar.
+// maxCompanion is the size in bytes up to which a file is sent along with a file in the command merely
+// because its name extends that file's name. A larger file may well be an unrelated copy, such as x.tar.gz
+// for x.tar.
 const maxCompanion = 64 << 20
 
-// companions returns the files that a program is likely to derive from a path in its command. For
-// an existing file these are its index files. Any other path may be a common prefix, such as ref/g
-// for ref/g.fa and ref/g.1.bt2. Private files are never companions.
+// companions returns the files whose names a program is likely to derive from a path in its command. For
+// an existing file these are its index files. Any other path may be a common prefix, such as ref/g for
+// ref/g.fa and ref/g.1.bt2. The result never includes private files, such as keys.
 func (p *Project) companions(file string) (list []string) {
 	info, err := os.Stat(file)
 	isPrefix := err != nil

@@ -26,7 +26,8 @@ func (p *Project) Layout() Layout {
 	}
 	for _, o := range p.places {
 		l.Outside = p.outside()
-		// A link alone does not allow a site to write outside the project.
+		// Record only paths that the command names. A site must not write outside the project merely
+		// because a link leads there.
 		if o.kind == named || o.kind == created {
 			l.Places[o.at] = Real(o.src)
 		}
@@ -40,8 +41,8 @@ func (p *Project) Layout() Layout {
 	return l
 }
 
-// LocalPath returns the local path for a name in a worker's directory, and a base directory that this path must
-// not escape. Both are empty if the name has no local equivalent. Own is the place of the task's own file,
+// LocalPath returns the local path for a name in a worker's directory, and a base directory that this path
+// must not escape. Both are empty if the name has no local equivalent. Own locates the task's --each file,
 // if that file is outside the project.
 func (l Layout) LocalPath(name string, own Place) (base, file string) {
 	for at := name; at != ""; at = parent(at) {

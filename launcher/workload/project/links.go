@@ -20,9 +20,9 @@ type link struct {
 	partial bool
 }
 
-// route returns the file that has to be sent for an absolute path in the command. It also sends the
-// links of the project that the path passes through. Direct reports whether the path as it was typed
-// then leads to the file at a worker too.
+// route returns the file that has to be sent for an absolute path in the command. It also marks for
+// sending the project's symbolic links that the path passes through. Direct reports whether the path, as
+// typed, also leads to the file at a worker.
 //
 // Links outside the project are not resolved, so that the path keeps the names that the user typed.
 func (p *Project) route(typed string) (file string, direct bool) {
@@ -41,7 +41,7 @@ func (p *Project) route(typed string) (file string, direct bool) {
 			break
 		}
 		file = filepath.Join(target, slashed(from, file))
-		if filepath.Base(from) == lastResults { // this link will point to the results of the new run
+		if filepath.Base(from) == lastResults { // do not send the link zorilla-last, which will point to the results of the new run
 			direct = false
 			continue
 		}
@@ -78,8 +78,8 @@ func (p *Project) firstLink(file string) string {
 // itself.
 func (p *Project) onlyPassed(at string) bool { return p.via[at] && !p.common[at] }
 
-// followLinks sends the targets of the links that the last walk found. It reports whether another
-// walk is needed. Tried holds the targets that earlier calls have measured.
+// followLinks marks for sending the targets of the symbolic links that the last scan found. It reports
+// whether another scan is needed. Tried holds the targets whose size earlier calls have measured.
 func (p *Project) followLinks(tried map[string]bool) (again bool) {
 	for _, l := range p.links {
 		target, err := filepath.EvalSymlinks(l.path)
@@ -101,8 +101,8 @@ func (p *Project) followLinks(tried map[string]bool) (again bool) {
 			again = true
 			continue
 		}
-		// Package staging reports links that are dangling on a worker. This link is not dangling, but its
-		// target directory lacks most of its files.
+		// Record the link as omitted, because its target directory lacks most of its files on a worker.
+		// Package staging would not report it, because the link is not dangling.
 		if l.at != "" && (p.requiredDirs[at] || p.placeOf[target] != 0 || p.containsCreated(target)) {
 			p.omitted = append(p.omitted, omittedEntry{at: l.at, likely: !l.partial})
 		}
@@ -115,8 +115,8 @@ func (p *Project) containsCreated(dir string) bool {
 	return slices.ContainsFunc(p.places, func(o place) bool { return o.kind == created && filepath.Dir(o.src) == dir })
 }
 
-// follow sends the target of a link, unless it is private, too large or a part of the system. It
-// reports whether it does.
+// follow marks the target of a symbolic link for sending, unless the target is private, too large or a
+// system file. It reports whether it marked the target.
 func (p *Project) follow(l link, target string, tried map[string]bool) bool {
 	info, err := os.Stat(target)
 	inside := in(p.Root, target)

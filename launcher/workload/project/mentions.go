@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Limits for searching the program's source files for names.
+// Limits for searching the program's source files for the names of unsent files and variables.
 const (
 	maxSources     = 500
 	maxSourceBytes = 4 << 20
@@ -106,13 +106,13 @@ func (p *Project) mentionedNames() func(name string, loosely bool) bool {
 	}
 }
 
-// Variables returns those of the given names of environment variables that the program probably
-// reads, in the same order. It searches the command, the program and the source files that are sent.
-// Call it after [Project.Scan].
+// Variables filters names to the environment variables that the program probably reads, keeping their
+// order. It searches the command, the program and the source files that are sent. Call it after
+// [Project.Scan].
 func (p *Project) Variables(names []string) []string {
 	found := make(map[string]bool)
 	for _, name := range names {
-		found[name] = strings.Contains(name, "SEED") // interpreters and libraries read these
+		found[name] = strings.Contains(name, "SEED") // assume that a random seed is read, possibly by an interpreter or a library
 	}
 	search := func(text []byte) {
 		for token := range tokens(text, "") {

@@ -28,8 +28,8 @@ type omittedEntry struct {
 const (
 	largeOmitted = 1_000_000 // size in bytes from which an entry's size is shown
 	maxExamined  = 20_000    // maximum number of files examined to compute sizes
-	maxListed    = 8         // maximum number of entries listed
-	maxSibling   = 3         // with more entries in one directory, the directory is listed instead
+	maxListed    = 8         // maximum number of unsent files and directories that the warning lists
+	maxSibling   = 3         // if a directory has more unsent entries than this, the warning lists the directory instead
 )
 
 var (
@@ -153,8 +153,8 @@ func (p *Project) listOmitted() []omittedEntry {
 		index[e.at] = len(merged)
 		merged = append(merged, e)
 	}
-	// Small files come first among the likely ones: a missing configuration file changes a result without
-	// an error.
+	// Sort the files that the program probably reads first, smallest first, because a missing
+	// configuration file changes a result without an error. The other files follow, largest first.
 	slices.SortStableFunc(merged, func(a, b omittedEntry) int {
 		switch {
 		case a.likely && b.likely:

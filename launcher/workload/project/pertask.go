@@ -38,10 +38,10 @@ func (p *Project) AddPerTask(value string) (word, at string) {
 	return mark(at), at
 }
 
-// Companions returns the files that a task needs besides its own, whose path is a result of
-// [Project.AddPerTask]. These are index files that not every task gets anyway, and the links that lead out
-// of a task's own directory, which are sent as copies. Their paths have slashes and are relative to
-// the parent of the task's own file. It may be called concurrently after [Project.Scan].
+// Companions returns the extra files that a task needs with its --each file, whose path at is a result of
+// [Project.AddPerTask]. They are index files that are not sent to all tasks anyway and, if at is a
+// directory, the links that lead out of it, which are sent as copies. The paths have slashes and are
+// relative to the parent of at. Companions may be called concurrently after [Project.Scan].
 func (p *Project) Companions(at string) []string { return p.companionFiles[at] }
 
 // Shared reports whether a file that was given to [Project.AddPerTask] is sent to every task nevertheless,
@@ -70,7 +70,8 @@ func (p *Project) share() {
 			byDir[dir] = append(byDir[dir], at)
 		}
 	}
-	// A command may name the directory of its inputs only to write there, and they may be huge.
+	// Send a directory's per-task files to every task only if they are within the size limits. They may be
+	// huge, and the command may name the directory only to write there.
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
 		var total amount
 		if slices.ContainsFunc(byDir[dir], func(at string) bool { return !measure(p.perTask[at], &total) }) {
@@ -121,8 +122,8 @@ func (p *Project) findCompanions() {
 	}
 }
 
-// linksOutOf returns the links below a directory that lead out of it, relative to it. The targets of
-// the first list are files that may be sent.
+// linksOutOf returns the symbolic links below dir whose targets are outside dir, as paths relative to dir.
+// The result files has the links to regular files that may be sent, and others has the rest.
 func (p *Project) linksOutOf(dir string) (files, others []string) {
 	info, err := os.Stat(dir)
 	if err != nil || !info.IsDir() {

@@ -25,9 +25,9 @@ type place struct {
 type placeKind int
 
 const (
-	named   placeKind = iota // the command names it
-	linked                   // a link leads to it; it is sent without its private files
-	created                  // the command names it, but only its directory exists yet
+	named   placeKind = iota // an existing file or directory that the command names
+	linked                   // the target of a symbolic link; it is sent without its private files
+	created                  // a path in the command that does not exist yet, although its directory does
 	passed                   // a directory that a path passes through; it is sent without content
 )
 
@@ -59,7 +59,8 @@ func (p *Project) place(file string, kind placeKind) {
 	}
 }
 
-// placed returns the nearest place that is sent with its content and is or contains file, or "".
+// placed returns file, or its nearest parent, if that is a path outside Root that is sent with its
+// content. Otherwise it returns "".
 func (p *Project) placed(file string) string {
 	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
 		if p.placeOf[file]&(1<<named|1<<linked) != 0 {
@@ -69,7 +70,8 @@ func (p *Project) placed(file string) string {
 	return ""
 }
 
-// distinctPlaces returns the places that are not sent as a part of another one.
+// distinctPlaces returns the files and directories outside Root that are sent, except those that are sent
+// as part of another one.
 func (p *Project) distinctPlaces() (list []place) {
 	for _, o := range p.places {
 		if o.kind != named && p.placeOf[o.src]&(1<<named) != 0 {
@@ -91,7 +93,7 @@ func (p *Project) distinctPlaces() (list []place) {
 	return list
 }
 
-// placeInputs returns the inputs that make up the places.
+// placeInputs returns the staging inputs for the files and directories outside Root.
 func (p *Project) placeInputs() (list []staging.Input) {
 	empty := make(map[string]bool)
 	for _, o := range p.distinctPlaces() {
@@ -119,7 +121,7 @@ func (p *Project) placeInputs() (list []staging.Input) {
 	return list
 }
 
-// scanPlace counts the files of a place and collects its links.
+// scanPlace counts the files that are sent from a path outside Root, and collects its symbolic links.
 func (p *Project) scanPlace(o place) error {
 	if o.kind != named && o.kind != linked {
 		return nil

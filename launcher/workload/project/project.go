@@ -48,18 +48,19 @@ type Project struct {
 	requiredDirs map[string]bool // directories that must exist on a worker, such as the parents of forced paths
 	inputs       map[string]bool // paths below Root that --input sends
 	places       []place         // files and directories outside Root
-	placeOf      map[string]int  // a bit for each kind of place that a local path has
+	placeOf      map[string]int  // for each local path outside Root, a bit set of its placeKind values
 	sitePaths    []string        // paths that may exist only at a site
 
-	// The keys of these maps are paths in a worker's directory, so they cover places too.
-	perTask map[string]string // local paths of the per-task files
+	// The keys of perTask, common and via are paths in a worker's directory, so they also cover files from
+	// outside Root.
+	perTask map[string]string // local paths of the files that only some tasks of a sweep get
 	common  map[string]bool   // files and directories that every task needs
 	via     map[string]bool   // links that a path in the command passes through
 
 	followed amount // total size of the link targets that are sent only because of a link
 
-	all  bool   // see [Whole]
-	thin string // see [Project.Thin]
+	all  bool   // send files that git ignores too, with no size limit; see [Whole]
+	thin string // directory of which only selected paths are sent; see [Project.Thin]
 
 	listings  map[string][]string  // cache of [Project.listing]
 	gitOutput map[[2]string]string // cache of [Project.git]

@@ -112,9 +112,9 @@ func (r *rules) excluded(at string, isDir bool) bool {
 	return r.own.MatchPath(path.Join(r.below, at), isDir)
 }
 
-// isUnversioned reports whether the user works in a directory that the repository above it has
-// nothing to do with, such as a build directory or a project below a repository of dot files.
-// The rules of that repository would leave out everything.
+// isUnversioned reports whether dir is the user's working or project directory, but is ignored by the git
+// repository above it. Examples are a build directory, and a project below a repository of dot files. The
+// rules of that repository would leave out every file.
 func (p *Project) isUnversioned(dir, at string, r *rules) bool {
 	if dir != p.start && (!in(dir, p.start) || dir != above(p.start, rootMarkers...)) {
 		return false
@@ -152,8 +152,8 @@ func relativeTo(dir, file string) string {
 	return filepath.Join(dir, file)
 }
 
-// forceTracked sends the committed files below a directory that match git's rules: git does not
-// ignore them. At is the directory's path below Root.
+// forceTracked marks for sending the files below dir that git tracks although they match an ignore rule.
+// At is the directory's path below Root.
 func (p *Project) forceTracked(dir, at string) {
 	if above(dir, ".git") == "" {
 		return

@@ -27,14 +27,15 @@ type contents struct {
 	unreadable     []string                // entries that cannot be read
 	links          []link                  // symbolic links that are sent
 	sources        []string                // local paths of the source files that are sent
-	shared         map[string]bool         // see [Project.Shared]
-	companionFiles map[string][]string     // see [Project.Companions]
-	notes          []string                // other differences from a local run
+	shared         map[string]bool         // per-task files that are sent to every task; see [Project.Shared]
+	companionFiles map[string][]string     // extra files for each per-task file; see [Project.Companions]
+	notes          []string                // warnings about other ways in which workers see different files than a local run
 }
 
 // Scan determines which files are sent. Call it after all arguments have been registered.
 func (p *Project) Scan() error {
-	// The target of a link may be anywhere, and may contain more links.
+	// Scan again until no link adds a file: the target of a link may be anywhere, and may contain more
+	// links.
 	tried := make(map[string]bool)
 	err := p.scanOnce()
 	for err == nil && !p.all && p.followLinks(tried) {
@@ -266,7 +267,7 @@ func (p *Project) requireDir(dir string) {
 	}
 }
 
-// join adds a name to a path.
+// join appends name to the slash-separated path at, which may be empty.
 func join(at, name string) string {
 	if at == "" {
 		return name

@@ -24,8 +24,8 @@ func (p *Project) Script(reads, writes []string) {
 			writes = append(writes, pattern)
 		}
 		file := filepath.Join(p.start, pattern)
-		// A * may stand for a task's value, and a plain argument that names no file is not treated as a
-		// prefix.
+		// Look for related files, such as indexes, only if the path is exact. A * may stand for a task's
+		// value, and a plain word that names no file is not treated as a file name prefix.
 		if strings.Contains(pattern, "*") || len(found) == 0 && (!strings.Contains(pattern, "/") || isSystem(file)) {
 			continue
 		}

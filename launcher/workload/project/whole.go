@@ -24,9 +24,10 @@ func RootFor(dir string) (string, error) {
 	return dir, nil
 }
 
-// Whole returns a project in which the results of one job are the input of the next. Files that git
-// ignores are sent too, and there is no size limit. Private files and files that .zorillaignore excludes
-// are not sent. Workers start in dir, which is inside root. Own is as in [Options.Own].
+// Whole returns a project that sends the whole directory root, so that the results of one job can be the
+// input of the next. Files that git ignores are sent too, and there is no size limit. Private files and
+// files that .zorillaignore excludes are not sent. Workers start in dir, which is inside root. Own is as
+// in [Options.Own].
 func Whole(root, dir string, own []string) *Project {
 	workDir, _ := os.Getwd() // only for the paths in messages
 	p := newProject(workDir, dir, true)

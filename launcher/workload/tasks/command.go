@@ -35,7 +35,8 @@ type part struct {
 	placeholder placeholder
 }
 
-// A placeholder identifies a placeholder. It is the index of a parameter, or one of the constants below.
+// A placeholder identifies the value that replaces {}, {#} or {NAME}. It is an index in Sweep.Params, or a
+// negative constant such as numberPlaceholder.
 type placeholder int
 
 const (
@@ -214,7 +215,8 @@ func (c *Command) Task(index int) *sweep.Task {
 		switch {
 		case c.Path == nil:
 		case hasFile && slices.ContainsFunc(w, func(p part) bool { return p.placeholder == placeholder(each) }):
-			// An argument such as {}.idx or labels/{} names a different file from the task's own.
+			// An argument such as {}.idx or labels/{} names a file other than the task's --each file, so
+			// its path is translated separately.
 			if namesTaskFile(w, placeholder(each)) {
 				break
 			}

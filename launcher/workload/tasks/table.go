@@ -14,7 +14,8 @@ import (
 // TableName is the name of the file in an output directory that lists the outcome of each task.
 const TableName = "tasks.csv"
 
-// columns lists the columns that every table has. The parameters are inserted after the first.
+// columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
+// the first.
 var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result"}
 
 // eachColumn is the name of the column for the value of --each.
@@ -47,7 +48,7 @@ type Row struct {
 // CSV. Each line has all values of its task, so a single line can replace an older one.
 type Table struct {
 	sweep *Sweep
-	rows  []Row // by index
+	rows  []Row // one row for each task, by task index
 	count map[State]int
 }
 

@@ -221,7 +221,8 @@ func closingQuote(text string, start int) int {
 	return -1
 }
 
-// checkOverlap refuses ranges that share a value. They are probably texts, such as 2019-2020,2020-2021.
+// checkOverlap returns an error if two ranges share a value. The user probably meant them as literal text,
+// as in 2019-2020,2020-2021.
 func (l list) checkOverlap() error {
 	if len(l) < 2 {
 		return nil

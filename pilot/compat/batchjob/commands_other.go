@@ -2,5 +2,5 @@
 
 package batchjob
 
-// Job scripts need Unix.
+// commands is empty on this system, because job scripts need Unix.
 var commands map[string]command

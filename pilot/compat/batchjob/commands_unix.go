@@ -185,7 +185,8 @@ func (j *Allocation) end(order string) error {
 	return nil
 }
 
-// order sends an order through the control pipe to the process that runs the script.
+// order sends a request, such as cancel, and a signal number through the control pipe to the process that
+// runs the script.
 func (j *Allocation) order(order string, signal syscall.Signal) error {
 	pipe, err := os.OpenFile(j.file(controlName), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {

@@ -62,8 +62,8 @@ func countsText(counts []int) string {
 	return strings.Join(parts, ",")
 }
 
-// hostLists returns two lists: each has the node name of every process, and counted has "NAME COUNT" for
-// every node.
+// hostLists lists the job's nodes in two formats. The result each has one node name per process, and
+// counted has "NAME COUNT" for every node.
 func (j *Allocation) hostLists() (each, counted []string) {
 	nodes := j.nodes()
 	for i, n := range j.Slots(len(nodes)) {

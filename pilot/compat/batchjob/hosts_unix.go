@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 )
 
-// A stepNode is one of the nodes of a step in a job on several hosts.
+// A stepNode is one of the nodes that a call of srun (a job step) uses, in a job on several hosts.
 type stepNode struct {
 	Index     int // index among the job's nodes
 	Name      string

@@ -37,10 +37,10 @@ type Allocation struct {
 
 	Walltime time.Duration // wall time left when the script starts; 0 means no limit
 	Resumed  bool          // the output files contain the output of an earlier attempt
-	Shielded bool          // a real scheduler sends SIGUSR1 and SIGUSR2 to all processes
+	Shielded bool          // the pilot's real scheduler sends SIGUSR1 and SIGUSR2 to all processes, so the script may need to ignore them
 
-	// WorkDir is the directory in which a submitted job starts, by the path that the job sees.
-	// It is empty for other jobs.
+	// WorkDir is the starting directory of a job that was submitted with zorilla's sbatch, as a path that
+	// the job sees. It is empty for other jobs.
 	WorkDir string
 
 	dir  string    // directory created by Install
@@ -105,7 +105,7 @@ func (j *Allocation) Install(dir, program string) (starter, variable string, err
 // requeue". It returns true only once per request. It returns false if j is nil.
 func (j *Allocation) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
 
-// Limits of the list of refused commands.
+// Limits on the warnings about scheduler commands that zorilla refused to run for the script.
 const (
 	maxRefusals    = 3
 	maxRefusedSize = 4 << 10 // bytes
@@ -123,12 +123,13 @@ func (j *Allocation) recordRefusal(message string) {
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err == nil && info.Size() < maxRefusedSize {
-		fmt.Fprintf(f, "%q\n", message) // a hint adds a line
+		fmt.Fprintf(f, "%q\n", message) // quote the message, because one with a hint has several lines
 	}
 }
 
-// Refusals returns warnings for the commands that were refused to the script that has just ended, and
-// clears the list. It returns nil if j is nil.
+// Refusals returns a warning for each scheduler command, such as sbatch, that zorilla refused to run for
+// the script that has just ended. It returns at most maxRefusals warnings, and clears the list. It returns
+// nil if j is nil.
 func (j *Allocation) Refusals() (warnings []string) {
 	if j == nil {
 		return nil
@@ -256,7 +257,8 @@ func (j *Allocation) hostSlots() int {
 	return max(j.Processes, 1)
 }
 
-// pathWithCommands returns this process's PATH with our commands first.
+// pathWithCommands returns this process's PATH with the directory of zorilla's scheduler commands, such as
+// srun, first.
 func (j *Allocation) pathWithCommands() string {
 	bin := j.file(binName)
 	rest := slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), func(dir string) bool { return dir == bin })

@@ -21,7 +21,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Orders on the control pipe. Each is sent as one line, followed by a signal number.
+// Requests that commands such as scancel send through the control pipe. Each is one line with the request
+// and a signal number.
 const (
 	orderCancel  = "cancel"
 	orderRequeue = "requeue"
@@ -71,7 +72,7 @@ func (j *Allocation) run(argv []string) (int, error) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	if j.Shielded && j.Warning.Signal == "" {
-		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // the script inherits this
+		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // the script inherits the ignored signals
 	}
 	if err := cmd.Start(); err != nil {
 		return 126, err
@@ -94,7 +95,7 @@ func (j *Allocation) changeDir(argv []string) error {
 		}
 	}
 	if err := os.Chdir(dir); filepath.IsAbs(j.Dir) && errors.Is(err, fs.ErrNotExist) {
-		return nil // the path belongs to another cluster; the user was warned
+		return nil // stay in the current directory: the path exists only on another cluster, and the user was warned
 	} else if err != nil {
 		return err
 	}
@@ -168,7 +169,8 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 	go func() { ended <- waitFor(r.cmd) }()
 	var warn, terminate, kill, poll <-chan time.Time
 	if r.Warning.Signal != "" && r.Walltime > 0 {
-		// A warning that is already due would arrive before the script can trap it.
+		// If the warning signal is already due, send it after half of the wall time. Sent at once, it
+		// would arrive before the script can trap it.
 		left := r.Walltime - r.Warning.Before
 		if left <= 0 {
 			left = r.Walltime / 2
@@ -201,12 +203,13 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 				r.terminateAll()
 			}
 		case status = <-ended:
-			// A shell exits immediately on SIGTERM, while its children may still be saving their state.
+			// When stopping, also wait for the process group. A shell exits immediately on SIGTERM, while
+			// its children may still be saving their state.
 			done, poll = !r.stopping || !ownGroup, time.Tick(20*time.Millisecond)
 		case <-poll:
 			done = r.groupExited()
 		case <-kill:
-			done = true // the guard kills the remaining processes
+			done = true // stop waiting; the worker's guard process kills the remaining processes
 		}
 	}
 	if endedBy == orderCancel {
@@ -251,9 +254,10 @@ func (r *running) terminate() {
 
 // terminateAll sends SIGTERM to all processes of the script.
 func (r *running) terminateAll() {
-	// The shell usually exits before its children. The guard would reap them only seconds later,
-	// and until then they would count as members of the group.
-	_ = process.AdoptOrphans() // without it the job only ends later
+	// Adopt and reap the shell's children, because the shell usually exits before them. The worker's guard
+	// process would reap them only seconds later, and until then they would count as members of the
+	// process group.
+	_ = process.AdoptOrphans() // a failure only delays the end of the job
 	r.signal(order{orderAll, syscall.SIGTERM})
 	r.stopping = true
 }

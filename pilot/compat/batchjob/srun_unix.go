@@ -93,7 +93,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 		fmt.Fprintln(os.Stderr, "srun: the nodes have different MPI versions, so this step runs as with --mpi=none")
 		s.MPI = false
 	}
-	if s.Nodes != nil { // this process forwards signals to all nodes
+	if s.Nodes != nil { // register srun itself for signals, which it forwards to all nodes
 		if err := cmp.Or(j.registerTask(), j.setStepHosts(s)); err != nil {
 			return 1, err
 		}
@@ -196,7 +196,8 @@ func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 
 // execMPI replaces this process by mpirun.
 func (j *Allocation) execMPI(s *step, mpirun string, argv []string) error {
-	// srun has already checked that the processes fit. Like srun, allow running as root.
+	// Let mpirun oversubscribe, because srun has already checked that the processes fit. Like srun, allow
+	// running as root.
 	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
 	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
 	setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
@@ -204,7 +205,8 @@ func (j *Allocation) execMPI(s *step, mpirun string, argv []string) error {
 	if s.Nodes != nil {
 		args = slices.Insert(args, 1, mpi.Options(mpirun)...)
 	}
-	// If called by its absolute path, Open MPI's mpirun would put its own directory first on the PATH.
+	// Pass the bare name as argv[0]. Given its absolute path, Open MPI's mpirun would put its own
+	// directory first on the PATH.
 	return syscall.Exec(mpirun, append(args, j.taskArgs(argv)...), os.Environ())
 }
 

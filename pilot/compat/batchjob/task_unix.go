@@ -27,7 +27,7 @@ const argumentMark = "+"
 // taskArgs is the command that starts one process of a step.
 func (j *Allocation) taskArgs(argv []string) []string {
 	args := []string{j.command(taskCommand)}
-	if j.plan != nil { // the command's path differs between hosts
+	if j.plan != nil { // let a shell on each host expand the path of zorilla-task, which differs between hosts
 		args = []string{"/bin/sh", "-c", `exec "$` + dirVariable + "/" + binName + `/$0" "$@"`, taskCommand}
 	}
 	for _, a := range argv {

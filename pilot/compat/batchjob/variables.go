@@ -142,7 +142,7 @@ func (j *Allocation) setPBS() error {
 	setenv("PBS_NUM_PPN", j.Cores)
 	threads := cmp.Or(j.ProcessCores, max(1, j.Cores/max(j.Processes, 1)))
 	setenv("NCPUS", threads)
-	if j.ProcessCores > 0 || j.Processes <= 1 { // Torque's ppn is for threads as well as for processes
+	if j.ProcessCores > 0 || j.Processes <= 1 { // set no default for several processes: Torque's ppn may count processes or threads
 		setDefault("OMP_NUM_THREADS", threads)
 	}
 	if j.Array.Count > 0 {
@@ -213,11 +213,11 @@ func (j *Allocation) setOrigin(prefix string) {
 // HYDRA_ for MPICH and I_MPI_ for Intel MPI.
 func (j *Allocation) setMPI() {
 	setenv("HYDRA_LAUNCHER HYDRA_BOOTSTRAP I_MPI_HYDRA_BOOTSTRAP", "fork")
-	if !j.Exclusive { // otherwise all workers of a host would bind to the first cores
+	if !j.Exclusive { // disable core binding, or all workers of a host would bind to the first cores
 		setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
 		setDefault("I_MPI_PIN", "off")
 	}
-	if j.Scheduler != wire.Slurm { // for Slurm mpirun reads variables, but it would contact the other schedulers
+	if j.Scheduler != wire.Slurm { // disable mpirun's support for the other schedulers, which it would contact; for Slurm it only reads variables
 		setenv("OMPI_MCA_ras OMPI_MCA_plm PRTE_MCA_ras PRTE_MCA_plm", "^tm,pbs,lsf,gridengine")
 		if j.hostSlots() > 1 {
 			setenv("OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile", j.file(hostsName))

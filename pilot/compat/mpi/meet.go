@@ -21,20 +21,20 @@ import (
 type Offer struct {
 	Dir  string
 	GPUs []string
-	CPUs string       // see [AllowedCPUs]
-	MPI  Installation // set only by the leader of a host
+	CPUs string       // the cores that the worker may use; see [AllowedCPUs]
+	MPI  Installation // set only by the worker with the lowest rank on its host
 }
 
 // A Place is worker 0's answer to an [Offer]. It describes the worker's role on its host.
 type Place struct {
 	Path string // path of worker 0's directory
-	Dir  string // directory of the host's leader, which must appear at Path
+	Dir  string // directory of the lowest-ranked worker on the host; it must appear at Path
 	MPI  string // worker 0's MPI version
 
-	Beside bool // the worker belongs to an additional daemon that shares its host's name
+	Beside bool // the worker uses an additional MPI daemon, which has the same host name as the host's first daemon
 
-	// For a worker that runs a daemon, Workers and GPUs cover all workers of that daemon. For other
-	// workers they cover only the worker itself.
+	// For a worker that runs an MPI daemon, Workers and GPUs are the number of workers that the daemon
+	// serves, and their GPUs. For other workers they cover only the worker itself.
 	Workers int
 	GPUs    []string
 }
@@ -60,8 +60,9 @@ const (
 // ErrOther matches the errors of [Meet] and [Attend] that were caused by another worker.
 var ErrOther = errors.New("not all workers are ready")
 
-// Meet collects the offers of all other workers and sends each its place. It returns the plan and the
-// place of worker 0. The function open connects to the worker with a given rank, which must call [Attend].
+// Meet runs in worker 0. It collects an [Offer] from every other worker and replies with the worker's
+// [Place]. It returns the plan of all workers and worker 0's own Place. The function open connects to the
+// worker with a given rank, which must call [Attend].
 func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Context, int) (net.Conn, error)) (*Plan, Place, error) {
 	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, len(t.Members))}
 	m.offers[0] = own
@@ -109,7 +110,7 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 		}
 		conns = append(conns, c)
 	}
-	for i, c := range conns { // the leader first, because the others use the link that it creates
+	for i, c := range conns { // the lowest rank comes first, because the host's other workers use the directory link that it creates
 		var ready bool
 		if err := cmp.Or(wire.WriteValue(c, new(m.place(ranks, others[i]))), wire.ReadValue(c, maxMessage, &ready)); err != nil {
 			return fmt.Errorf("%w: worker %d: %w", ErrOther, others[i], err)
@@ -118,9 +119,9 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 	return nil
 }
 
-// daemon returns the worker whose daemon starts the MPI ranks of worker rank. That is the first worker on
-// the host with the same allowed CPUs. It is the host's leader, unless a scheduler confines their pilots
-// to different cores because they are separate batch jobs.
+// daemon returns the worker whose MPI daemon starts the MPI processes of worker rank. That is the first
+// worker on the host with the same allowed CPUs. It is the host's lowest rank, unless a scheduler confines
+// the pilots to different cores because they are separate batch jobs.
 func (m meeting) daemon(host []int, rank int) int {
 	return host[slices.IndexFunc(host, func(other int) bool { return m.offers[other].CPUs == m.offers[rank].CPUs })]
 }
@@ -143,8 +144,8 @@ func (m meeting) place(host []int, rank int) Place {
 	return p
 }
 
-// Attend is the other end of [Meet]. It sends own, and calls prepare to set up the worker for the place that
-// it receives.
+// Attend is the other end of [Meet]. It sends own to worker 0, and calls prepare to set up this worker for
+// the [Place] in the reply.
 func Attend(c net.Conn, own Offer, prepare func(Place) error) error {
 	var p Place
 	if err := cmp.Or(wire.WriteValue(c, &own), wire.ReadValue(c, maxMessage, &p)); err != nil {

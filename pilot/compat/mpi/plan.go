@@ -23,14 +23,14 @@ type Plan struct {
 // A Worker is one worker in a [Plan].
 type Worker struct {
 	Rank   int
-	Daemon int    // the worker whose daemon starts this worker's MPI ranks
+	Daemon int    // rank of the worker whose MPI daemon starts this worker's MPI processes
 	Name   string // name or address at which other workers reach it
 	Host   string // the host's own name
 	GPUs   []string
 	MPI    Installation
 }
 
-// Files in the directory of a worker's commands.
+// Names of the files in the directory that [Plan.Install] fills for mpirun and zorilla-rsh.
 const (
 	AgentName  = "zorilla-rsh" // this binary, which must call [AgentMain] under that name
 	SocketName = "socket"
@@ -38,7 +38,8 @@ const (
 	envName    = "environment"
 )
 
-// dirVariable is the environment variable that holds the directory of a worker's commands.
+// dirVariable is the environment variable that holds the directory with zorilla-rsh and its files; see
+// [Plan.Install].
 const dirVariable = "ZORILLA_ONCE"
 
 // AgentVariable is the environment variable with the path of zorilla-rsh, which scripts can use in place
@@ -57,7 +58,8 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 	fixed = slices.Concat(hosts,
 		set(dir, dirVariable),
 		set(agent, AgentVariable+" HYDRA_LAUNCHER_EXEC I_MPI_HYDRA_BOOTSTRAP_EXEC"),
-		// Open MPI's daemons must also find an agent, although they never call it.
+		// Give Open MPI "false" as a fallback remote shell. Its daemons must find one, although they never
+		// call it.
 		set(agent+":false", "OMPI_MCA_plm_rsh_agent PRTE_MCA_plm_ssh_agent"),
 		// Inside a batch job, MPI would otherwise ask the scheduler for hosts and use it to start the
 		// daemons.
@@ -66,18 +68,19 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 		set("^slurm,tm,pbs,lsf,gridengine", "OMPI_MCA_ras PRTE_MCA_ras"),
 		set("user", "HYDRA_RMK"),
 		set("0", "I_MPI_JOB_RESPECT_PROCESS_PLACEMENT"),
-		// Only worker 0 has the agent. The agent remains attached to each daemon, so that mpirun notices a
-		// lost host.
+		// Start all MPI daemons directly from worker 0, the only worker that has zorilla-rsh. It remains
+		// attached to each daemon, so that mpirun notices a lost host.
 		set("1", "OMPI_MCA_plm_rsh_no_tree_spawn PRTE_MCA_plm_ssh_no_tree_spawn OMPI_MCA_orte_leave_session_attached PRTE_MCA_prte_leave_session_attached"),
 		set(strconv.Itoa(max(len(p.Workers), 128)), "OMPI_MCA_plm_rsh_num_concurrent PRTE_MCA_plm_ssh_num_concurrent I_MPI_HYDRA_BRANCH_COUNT"))
 	defaults = slices.Concat(
-		// Other jobs on a host would bind their ranks to the same cores.
+		// Disable core binding, because other jobs on a host would bind their ranks to the same cores.
 		set("none", "OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy"),
 		set("off", "I_MPI_PIN"),
 		set("slot", "OMPI_MCA_rmaps_base_mapping_policy PRTE_MCA_rmaps_default_mapping_policy"),
-		// Worker 0's PATH, HOME and TMPDIR are wrong on other hosts. See also [Options].
+		// Do not forward worker 0's environment: its PATH, HOME and TMPDIR are wrong on other hosts. See
+		// also [Options].
 		set("none", "HYDRA_ENV"))
-	if p.Private { // InfiniBand does not reach other sites
+	if p.Private { // disable InfiniBand, which does not reach other sites
 		defaults = append(defaults, "OMPI_MCA_pml=ob1", "OMPI_MCA_btl=^openib,ofi,uct,usnic")
 	}
 	return fixed, defaults, err
@@ -101,11 +104,11 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 	var orte, prte, hydra []byte
 	for _, w := range p.Workers {
 		n, first := byName[w.Name]
-		if n > 0 { // Open MPI 5 cannot have two daemons at one address
+		if n > 0 { // list each address once: Open MPI 5 cannot have two daemons at one address
 			prte = fmt.Appendf(prte, "%s slots=%d\n", w.Name, n)
 		}
 		delete(byName, w.Name)
-		if !first { // only zorilla-rsh has to resolve the name of an additional daemon
+		if !first { // give an additional daemon on a host its worker's name, which only zorilla-rsh has to resolve
 			w.Name = roster.Name(w.Rank)
 		}
 		if n := byDaemon[w.Rank]; n > 0 {
@@ -128,7 +131,7 @@ func (p *Plan) Warnings() []string {
 	return nil
 }
 
-// SameMPI reports whether all hosts have the version that worker 0 has.
+// SameMPI reports whether all hosts have the same MPI version as worker 0.
 func (p *Plan) SameMPI() bool {
 	return !slices.ContainsFunc(p.Workers, func(w Worker) bool { return w.MPI.Version != p.Workers[0].MPI.Version })
 }

@@ -19,9 +19,10 @@ type Sample struct {
 	All  time.Duration // CPU time of all processes
 	Ours time.Duration // the part of All used by the user's pilots and their descendants
 
-	// Two measures of the part of All that was used at a low priority. Each misses some of that time.
-	Low   time.Duration // by the visible processes, except those in Ours
-	Niced time.Duration // in user mode with a positive nice value, including hidden processes and ours
+	// Low and Niced both measure the part of All that was used at a low priority. Each misses some of that
+	// time.
+	Low   time.Duration // low-priority CPU time of the visible processes, except those in Ours
+	Niced time.Duration // user-mode CPU time at a positive nice value, including hidden processes and those in Ours
 }
 
 // A Meter estimates how many cores other programs use.

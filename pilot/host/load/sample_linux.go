@@ -99,7 +99,7 @@ func ours(proc string, uid int) map[int]*procEntry {
 // processes returns all visible processes by ID, and marks the pilots of user uid and their descendants.
 func processes(proc string, uid int) map[int]*procEntry {
 	all := make(map[int]*procEntry)
-	list, _ := procstat.List(proc) // without /proc no process counts as ours
+	list, _ := procstat.List(proc) // without /proc the list is empty
 	for _, stat := range list {
 		p := &procEntry{Process: stat}
 		all[stat.PID] = p
@@ -128,7 +128,8 @@ func descendsFromPilot(all map[int]*procEntry, pid, depth int) bool {
 	return p.ours
 }
 
-// isPilot reports whether the cmdline file at path belongs to an agent or to the guard of its workers.
+// isPilot reports whether the cmdline file at path belongs to a pilot or hub, or to a guard process that
+// supervises a pilot's workers.
 func isPilot(path string) bool {
 	b, err := os.ReadFile(path)
 	args := strings.Split(string(b), "\x00")

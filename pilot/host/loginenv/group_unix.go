@@ -32,7 +32,7 @@ await "$2" || { kill -s HUP -- "$group"; await "$3"; } || kill -s KILL -- "$grou
 	}
 	return func() {
 		io.WriteString(pipe, "over\n") //nolint:errcheck // the watchdog may have been killed
-		cmd.Wait()                     //nolint:errcheck // as above
+		cmd.Wait()                     //nolint:errcheck // the watchdog may have been killed
 	}
 }
 
@@ -40,8 +40,8 @@ await "$2" || { kill -s HUP -- "$group"; await "$3"; } || kill -s KILL -- "$grou
 // interactive shells exit on it and ignore SIGTERM. SIGTERM then ends the programs that ignore SIGHUP.
 var terminationSteps = []func(*exec.Cmd){
 	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGHUP) },  //nolint:errcheck // the group may have exited
-	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }, //nolint:errcheck // as above
-	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }, //nolint:errcheck // as above
+	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }, //nolint:errcheck // the group may have exited
+	func(cmd *exec.Cmd) { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }, //nolint:errcheck // the group may have exited
 }
 
 // groupExited reports whether the process group of an exited shell is empty. It first reaps the group's exited

@@ -51,8 +51,8 @@ type Shells struct {
 	shell   string // replaces the user's login shell in tests
 }
 
-// Wait waits until all shells have exited, including those that have already answered or were abandoned.
-// Once their contexts have ended, this takes some seconds at most.
+// Wait waits until all shells have exited, including those that have already printed their environment or
+// were abandoned. Once their contexts have ended, this takes some seconds at most.
 func (s *Shells) Wait() { s.running.Wait() }
 
 // Environment returns the environment that the user's interactive login shell passes to programs when it
@@ -73,7 +73,7 @@ func (s *Shells) Environment(ctx context.Context, base []string) ([]string, erro
 	if lookup(base, "TERM") == "" {
 		start = append(start, "TERM=dumb")
 	}
-	// Many startup files start tmux or screen, unless the shell already runs inside one.
+	// Pretend to run inside tmux and screen. Otherwise many startup files would start one of them.
 	start = append(start, "TMUX=none", "STY=none")
 	var errs []error
 	for _, interactive := range []bool{true, false} {
@@ -102,10 +102,10 @@ func (s *Shells) query(ctx context.Context, shell string, interactive bool, env 
 	cmd := exec.Command(shell)
 	csh := strings.HasSuffix(shell, "csh")
 	switch {
-	case csh && interactive: // with -c, csh has no prompt, which startup files use to detect an interactive shell
+	case csh && interactive: // send the command on stdin: with -c, csh sets no prompt, which startup files use to detect an interactive shell
 		cmd.Args = []string{"-" + filepath.Base(shell), "-i"}
 		cmd.Stdin = strings.NewReader(command + "\n")
-	case csh: // csh does not accept -l with -c
+	case csh: // request a login shell with a dash in argv[0], because csh does not accept -l with -c
 		cmd.Args = []string{"-" + filepath.Base(shell), "-c", command}
 	case interactive:
 		cmd.Args = []string{shell, "-l", "-i", "-c", command}

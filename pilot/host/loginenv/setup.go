@@ -20,8 +20,9 @@ const SetupTimeout = 10 * time.Minute
 // SetupRuns is a sh command that succeeds while setup lines are running on the host. It needs /proc.
 const SetupRuns = `grep -qs 'gat_mar[k]=' /proc/[0-9]*/cmdline`
 
-// These snippets define shell functions that startup files create for interactive use and do not export.
-// They run before setup lines that use the functions.
+// The shell snippets modules and conda define the shell functions module and conda, which startup files
+// create for interactive use and do not export. The snippets run before setup lines that use those
+// functions.
 const (
 	modules = `command -v module >/dev/null 2>&1 || for gat_f in ${MODULESHOME:+"$MODULESHOME/init/sh"} /etc/profile.d/lmod.sh /etc/profile.d/z00_lmod.sh ` +
 		`/etc/profile.d/modules.sh /usr/share/lmod/lmod/init/sh /usr/share/Modules/init/sh /usr/share/modules/init/sh; do ` +

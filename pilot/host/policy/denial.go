@@ -2,12 +2,13 @@ package policy
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// ExitDenied is the exit status of an agent that the host's policy forbids. It is EX_NOPERM
-// of sysexits(3).
+// ExitDenied is the exit status of a pilot or hub that the host's policy forbids. It is EX_NOPERM of
+// sysexits(3).
 const ExitDenied = 77
 
-// A Denial is the error of a host whose policy forbids an agent. The launcher gets one when it
-// reads the policy before it starts an agent, and the agent gets one when it reads the policy itself.
+// A Denial is the error for a host whose policy forbids a pilot or hub. The launcher gets one when it
+// reads the policy before it starts such a process, and the process gets one when it reads the policy
+// itself.
 type Denial struct {
 	Host    string
 	Message string // the administrator's message, or the rule that applies
@@ -22,8 +23,8 @@ func (d *Denial) Reason() wire.Reason {
 	return wire.Reason{Code: wire.ReasonDenied, Name: d.Host, Detail: d.Message}
 }
 
-// DenialOf returns the Denial of a host that allows no agent at all, and otherwise nil. The arguments p
-// and err are the results of [Read].
+// DenialOf returns the Denial of a host that allows neither pilots nor hubs, and otherwise nil. The
+// arguments p and err are the results of [Read].
 func DenialOf(host string, p Policy, err error) *Denial {
 	switch {
 	case err != nil:

@@ -152,7 +152,7 @@ func unquote(s string) (string, error) {
 			break
 		}
 		b.WriteString(s[:i])
-		s = s[i+1:] // never empty, because closing skips escaped characters
+		s = s[i+1:] // never empty, because stringEnd does not accept an escaped quote as the end of the string
 		if s[0] != '"' && s[0] != '\\' {
 			return "", fmt.Errorf(`invalid escape sequence: only \" and \\ are supported`)
 		}

@@ -21,17 +21,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Names below a base directory.
+// Names in the user's base directory, which is in the host's scratch space.
 const (
 	sessionPrefix = "s-"   // session directories
 	LockName      = "lock" // file in a session directory on which its agents hold shared locks
 )
 
-// staleAfter is how old a session directory must be before a free or missing lock proves that
-// no agent uses it: the launcher makes the directory some time before the first agent starts.
+// staleAfter is how old a session directory must be before a free or missing lock proves that no pilot or
+// hub uses it. The launcher creates the directory some time before the first of them starts.
 const staleAfter = 10 * time.Minute
 
-// Timeout and retry interval for an agent that starts while the directory is being removed.
+// Timeout and retry interval for a pilot or hub that starts while another process is removing the
+// session's directory.
 const (
 	enterTimeout       = 10 * time.Second
 	enterRetryInterval = 5 * time.Millisecond
@@ -40,8 +41,8 @@ const (
 // Name returns the name of a session's directory in a base directory.
 func Name(s wire.SessionID) string { return sessionPrefix + string(s) }
 
-// A Dir is a session's directory. It is shared by the session's agents on one host, or on several hosts if
-// they share the scratch directory.
+// A Dir is a session's directory. It is shared by the session's agents (pilots and hubs) on one host, or
+// on several hosts if they share the scratch directory.
 type Dir struct {
 	base   string
 	Path   string
@@ -107,8 +108,8 @@ func (d *Dir) WritePIDFile() (path string, err error) {
 	return path, os.WriteFile(path, []byte(clock.StartTime()+"\n"+host+"\n"), 0o600)
 }
 
-// Leave releases the directory. The last agent to leave removes it with all that is in it, and
-// the base directory too if that is then empty.
+// Leave releases the session's directory. The last pilot or hub to leave removes the directory with its
+// contents, and the base directory too if that is then empty.
 func (d *Dir) Leave() error {
 	defer d.lock.Close()
 	if d.shield != nil {
@@ -146,9 +147,10 @@ func removeLocked(path string) error {
 	return disk.Remove(gone)
 }
 
-// RemoveStale removes the leftovers of killed agents from a base directory: session directories without an
-// agent, and the processes that still run in them. It also removes old pilot programs, old cached files
-// and expired results. It returns the removed paths. It continues after errors, and stops when ctx ends.
+// RemoveStale removes the leftovers of killed pilots and hubs from a base directory: unused session
+// directories, and the processes that still run in them. It also removes old pilot programs, old cached
+// files and expired results. It returns the removed paths. It continues after errors, and stops when ctx
+// ends.
 func RemoveStale(ctx context.Context, base string) (removed []string, err error) {
 	if err := disk.CheckDir(base); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -208,8 +210,8 @@ func prunePilots(base string, entries []fs.DirEntry) (removed []string) {
 	return removed
 }
 
-// removeAbandoned removes a session directory if no agent uses it or is about to. It reports
-// whether it did.
+// removeAbandoned removes a session directory if no pilot or hub uses it or is about to. It reports
+// whether it removed the directory.
 func removeAbandoned(path string) (bool, error) {
 	info, err := os.Lstat(path)
 	if err != nil || time.Since(info.ModTime()) < staleAfter || disk.CheckDir(path) != nil {

@@ -8,14 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
-// FilesName is the name of the file cache, a directory beside the session directories. A site with "keep"
-// stores the files of jobs there for later runs.
+// FilesName is the name of the file cache, a directory beside the session directories. A site with the
+// setting "keep" stores the files of jobs there for later runs.
 const FilesName = "files"
 
-// Limits of the file cache. Every agent that starts on the host enforces the lease. An agent that adds
-// files enforces the size limit.
+// Limits of the file cache. Every pilot or hub that starts on the host removes the expired files. One that
+// adds files enforces the size limit.
 const (
-	filesLease = 7 * 24 * time.Hour // measured from a file's last use
+	filesLease = 7 * 24 * time.Hour // how long a cached file is stored after its last use
 	MaxFiles   = 10e9               // default size limit in bytes; a site can override it
 )
 

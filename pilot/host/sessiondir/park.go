@@ -14,8 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// IsPlace reports whether place has the form of a path that [Results.Park] returns for session. The parent
-// directory of such a path carries the lease, and contains nothing else.
+// IsPlace reports whether place has the form of a directory of undelivered results, as [Results.Park]
+// returns for session. The parent of such a directory contains nothing else, and its modification time
+// records when the results expire.
 func IsPlace(place string, session wire.SessionID) bool {
 	place = filepath.ToSlash(place)
 	return place == path.Clean(place) && path.Base(place) == placePrefix+string(session) &&
@@ -24,12 +25,13 @@ func IsPlace(place string, session wire.SessionID) bool {
 
 const placePrefix = "parked-"
 
-// WorkerName returns the name of a worker's directory in the place that [Results.Park] returns.
+// WorkerName returns the name of a worker's subdirectory in the directory that [Results.Park] returns.
 func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Rank, a.Attempt) }
 
-// Park moves a result set from the directory of a worker or a bundle to the job's directory for parked
-// results, and returns the path of that directory. In it, a worker has the subdirectory [WorkerName], and
-// a task has "task-NUMBER". All sets of a job share the directory and the lease of the first set.
+// Park stores results that cannot be delivered to the launcher. It moves them from the directory of a
+// worker, or of a bundle of finished tasks, to the job's directory for such results, and returns the path
+// of that directory. In it, a worker has the subdirectory [WorkerName], and a task has "task-NUMBER". All
+// results of a job share the directory, and expire with the first ones.
 func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,8 +60,8 @@ func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 
 func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 10) }
 
-// place returns the job's directory for parked results, and creates it on the first call. It is a
-// subdirectory of the one that carries the lease, because that directory's modification time must not
+// place returns the job's directory for undelivered results, and creates it on the first call. It is a
+// subdirectory of the directory whose modification time records the expiry, because that time must not
 // change when results are added.
 func (s *Results) place(m *wire.Retain) (string, error) {
 	if place, ok := s.places[m.Job]; ok {
@@ -77,7 +79,8 @@ func (s *Results) place(m *wire.Retain) (string, error) {
 	return s.places[m.Job], nil
 }
 
-// unpackOutputs writes a bundle's packed outputs to the directories of their tasks.
+// unpackOutputs extracts the stdout and stderr of a bundle of finished tasks from its pack file into the
+// directories of those tasks.
 func unpackOutputs(bundle string) error {
 	root, err := os.OpenRoot(bundle)
 	if err != nil {

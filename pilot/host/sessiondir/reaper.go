@@ -13,18 +13,19 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Timing of a reaper whose agent was killed.
+// Timing of the reaper, the process that cleans up after a killed pilot or hub.
 const (
-	reaperTimeout      = 30 * time.Second      // timeout for the agent's guards to exit and the directory's lock to become free
+	reaperTimeout      = 30 * time.Second      // timeout for the workers' guard processes to exit and the directory's lock to become free
 	reaperPollInterval = 20 * time.Millisecond // polling interval
 )
 
-// reaperDone is the byte that an agent writes to its reaper on a clean exit.
+// reaperDone is the byte that a pilot or hub writes to its cleanup process, the reaper, on a clean exit.
 const reaperDone = 'd'
 
-// ReaperMain is the main function of a reaper. It waits until the agent at the other end of pipe has
-// exited. If the agent was killed, the reaper removes the files that the agent and its guards could not.
-// This matters on hosts that nobody can log in to, where no other agent may ever start.
+// ReaperMain is the main function of a reaper, the cleanup process of an agent (a pilot or hub). It waits
+// until the agent at the other end of pipe has exited. If the agent was killed, the reaper removes the
+// files that the agent and its guard processes could not. This matters on hosts that nobody can log in to,
+// where no other agent may ever start.
 //
 // dir is the session's directory. suffix ends the names of the agent's files in it.
 func ReaperMain(pipe io.Reader, dir, suffix string) error {

@@ -13,11 +13,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// StartReaper starts the reaper of an agent. program is a path of this binary, and name is the reaper's
-// argv[0]. The agent calls dismiss when it has finished its own cleanup.
+// StartReaper starts the reaper, a process that cleans up if this pilot or hub is killed. program is a
+// path of this binary, and name is the reaper's argv[0]. The caller calls dismiss when it has finished its
+// own cleanup.
 //
-// The reaper has its own process group, because schedulers kill whole groups. It stays in the agent's
-// process session, because guards treat children in other sessions as strays.
+// The reaper has its own process group, because schedulers kill whole groups. It stays in the caller's
+// process session, because package process kills children in other sessions as leftovers of workers.
 func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -45,8 +46,8 @@ func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 	}, nil
 }
 
-// IgnoreSignals sets the process name and ignores the signals that end a job, because a reaper must
-// outlive its agent.
+// IgnoreSignals sets the process name and ignores the signals that end a job, because a cleanup process
+// must outlive the pilot or hub that started it.
 func IgnoreSignals() {
 	process.SetName(filepath.Base(os.Args[0]))
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU, unix.SIGPIPE)

@@ -30,10 +30,11 @@ func (d *Dir) Finished(key wire.Key) string {
 	return d.Own(FinishedPrefix + WorkerName(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) + "-" + key.Job.Short())
 }
 
-// maxRetention is the longest time for which parked results are stored.
+// maxRetention is the longest time for which undelivered results are stored on a host.
 const maxRetention = 30 * 24 * time.Hour
 
-// reserveLease is how long the results directory remains if its agent dies before moving results into it.
+// reserveLease is how long the results directory remains if the pilot or hub that created it dies before
+// moving results into it.
 const reserveLease = time.Minute
 
 // Results stores the results of one session that could not be delivered to the launcher. Each result stays
@@ -47,10 +48,10 @@ type Results struct {
 	program string // a path by which this process can execute its own binary
 	name    string // argv[0] for the process that removes results
 	session string
-	own     func(prefix string) string // see [Dir.Own]
+	own     func(prefix string) string // returns a path in the session's directory that is unique to this process; see [Dir.Own]
 
 	mu     sync.Mutex
-	places map[wire.JobID]string // see [Results.Park]
+	places map[wire.JobID]string // each job's directory for undelivered results; see [Results.Park]
 }
 
 // NewResults returns the Results of the session that owns dir. program is a path of this binary, and name
@@ -92,7 +93,8 @@ func (s *Results) store(from Movable, name string, lease time.Duration) (string,
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
-	// That process may be killed, so the directory's modification time also records the end of the lease.
+	// Also record the end of the lease as the directory's modification time, because the process that
+	// removes the results may be killed.
 	end := time.Now().Add(min(lease, maxRetention))
 	err = os.Chtimes(from.Path(), end, end)
 	if err == nil {
@@ -100,7 +102,7 @@ func (s *Results) store(from Movable, name string, lease time.Duration) (string,
 	}
 	if err != nil {
 		cmd.Process.Kill() //nolint:errcheck // the process has nothing to remove
-		cmd.Wait()         //nolint:errcheck // as above
+		cmd.Wait()         //nolint:errcheck // the exit status of the killed process does not matter
 		return "", err
 	}
 	go cmd.Wait() //nolint:errcheck // the process usually outlives this one
@@ -165,7 +167,7 @@ func ResultsMain(path, lease string) error {
 	if err != nil || d < 0 || d > maxRetention || !filepath.IsAbs(path) || !strings.HasPrefix(filepath.Base(dir), resultsPrefix) || disk.CheckDir(dir) != nil {
 		return errors.New("this internal command can be started only by a pilot or a hub")
 	}
-	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // they are meant for the agent that started this process
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // these signals are meant for the pilot or hub that started this process
 	// Use the clock that keeps running while the machine is suspended.
 	for end := clock.Now() + d; clock.Now() < end; {
 		if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
@@ -175,6 +177,6 @@ func ResultsMain(path, lease string) error {
 	}
 	err = disk.Remove(path)
 	os.Remove(dir)               // succeeds only if the directory is empty
-	os.Remove(filepath.Dir(dir)) // as above
+	os.Remove(filepath.Dir(dir)) // succeeds only if the base directory is empty
 	return err
 }

@@ -17,7 +17,7 @@ import (
 // Mount performs the bind mounts in the given order. The calling process must have its own mount
 // namespace, and CAP_SYS_ADMIN in it.
 func Mount(binds []Bind) error {
-	// One bind may hide the directory of the next, so all are opened first.
+	// Open all source directories first, because one bind mount may hide the source of the next.
 	held := slices.Clone(binds)
 	for i, b := range binds {
 		path, err := openPath(b.Real)
@@ -90,7 +90,8 @@ func (b Bind) mount() error {
 	return bind(b.Real, b.Path)
 }
 
-// maxEntries is the largest number of entries for which a covered directory remains fully visible.
+// maxEntries is the largest number of entries for which a directory remains fully visible after a tmpfs is
+// mounted over it.
 const maxEntries = 256
 
 // entriesOf returns the entries of dir that should remain visible after dir is covered. The directory is
@@ -114,7 +115,7 @@ func entriesOf(dir string) []fs.DirEntry {
 	return slices.Collect(maps.Values(named))
 }
 
-// preserveEntry makes the entry from, of a covered directory, visible at to, in the covering directory.
+// preserveEntry recreates the entry from, which a tmpfs has hidden, at the path to in that tmpfs.
 func preserveEntry(from, to string, kind fs.FileMode) (err error) {
 	switch kind {
 	case fs.ModeSymlink:
