@@ -86,8 +86,8 @@ func (route StreamRoute[Request, Result]) Handle(a *API, f func(context.Context,
 			a.replyError(w, err)
 			return
 		}
-		// Errors of rc can be ignored. They mean that the connection is closed, which ends the context, or
-		// that w does not need the call.
+		// Errors of the response controller can be ignored. They mean that the connection is closed, which
+		// ends the request's context, or that the response writer does not need the call.
 		rc := http.NewResponseController(w)
 		_ = rc.EnableFullDuplex()
 		_ = rc.SetReadDeadline(time.Time{})

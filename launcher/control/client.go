@@ -17,7 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// maxReply bounds a reply, and each line of a stream. The largest is the report of a finished job.
+// maxReply is the maximum size in bytes of a reply, and of each line of a stream. The largest reply is the
+// report of a finished job.
 const maxReply = 256 << 20
 
 // A Client sends requests to one server. It is safe for concurrent use.

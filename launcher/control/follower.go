@@ -24,7 +24,8 @@ type Follower struct {
 	Ask             gat.Asker
 	PreparePackages func(ctx context.Context, platform string, lacks []string) error
 
-	// Closing Stop or StopNow closes the channel of the [Stream] with the same name.
+	// Closing Stop asks the server for a graceful stop, and closing StopNow for an immediate one. The
+	// server's handler receives the request through [Stream.Stop] or [Stream.StopNow].
 	Stop    <-chan struct{}
 	StopNow <-chan struct{}
 }
@@ -55,7 +56,7 @@ func follow[Result any](ctx context.Context, lines *bufio.Reader, toServer io.Wr
 type conversation struct {
 	Follower
 	wg       sync.WaitGroup
-	withdraw map[int]context.CancelFunc // by question ID; used only by receive
+	withdraw map[int]context.CancelFunc // cancels the handling of a question, by question ID; used only by the method receive
 
 	writing  sync.Mutex
 	toServer io.Writer
@@ -79,7 +80,7 @@ func (c *conversation) receive(ctx context.Context, lines *bufio.Reader) ([]byte
 		m, err := format.UnmarshalJSON[message](line, false)
 		switch {
 		case err != nil:
-			// A run's history may contain a line that was damaged on the disk.
+			// Skip the line: a run's stored events may include one that was damaged on the disk.
 		case m.Type == typeResult:
 			return m.Result, nil
 		case m.Type == typeError && m.Error != nil:

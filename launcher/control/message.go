@@ -21,7 +21,7 @@ type messageType string
 
 // Messages from the server.
 const (
-	typeQuestion  messageType = "question" // has a Prompt or Packages
+	typeQuestion  messageType = "question" // the message has the field Prompt or Packages set
 	typeWithdrawn messageType = "withdrawn"
 	typeSkipped   messageType = "skipped"
 	typeResult    messageType = "result"

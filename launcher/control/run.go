@@ -26,32 +26,34 @@ type StopRequest struct {
 	Now bool `json:"now,omitempty"` // only clean up, and do not wait for workers and their files
 }
 
-// RunTimeout bounds the wait for a request to a run, for its overlay, and for each write to a client.
+// RunTimeout is how long a run's server waits to receive a request, to collect the nodes and links of its
+// overlay network, and for each write to a client.
 const RunTimeout = 5 * time.Second
 
 const (
 	maxRunRequest = 64 << 10
-	maxRunConns   = record.MaxFollowers + 64 // leaves connections for other requests when all followers are connected
+	maxRunConns   = record.MaxFollowers + 64 // leaves 64 connections for other requests when the maximum number of clients follow the run's events
 
-	redialTimeout = 30 * time.Minute // for a whole redial; each question has its own timeout too
-	maxQuestions  = 256              // questions in one redial
+	redialTimeout = 30 * time.Minute // timeout for logging in again to all disconnected sites; each login prompt also has its own timeout
+	maxQuestions  = 256              // maximum number of login prompts in one request to log in again
 	maxRefusal    = 200              // characters quoted from a client's reason for not answering
 )
 
-// RunActions are the operations of a run that need the launcher itself, and not only the run's record.
-// They may be called concurrently.
+// RunActions are the operations on a run that the running launcher must perform, because the run's stored
+// state is not enough for them. They may be called concurrently.
 type RunActions struct {
 	// Cancel ends the run gracefully, or at once if now is set. It does not wait.
 	Cancel func(now bool)
-	// Redial logs in again to the detached sites, and prompts the user through ask. It returns when it has
-	// tried all of them.
+	// Redial logs in again to the sites whose connection was lost, and prompts the user through ask. It
+	// returns when it has tried all of them.
 	Redial func(ctx context.Context, ask gat.Asker) error
 	// Overlay returns the current nodes and links of the session.
 	Overlay func(ctx context.Context) (record.Overlay, error)
 }
 
-// ServeRun serves the routes of a run on the socket in its directory. The caller closes the server after
-// the run's last event and before it closes dir. Followers receive all events up to that moment.
+// ServeRun serves the control API of a run on the socket in its directory. The caller closes the server
+// after the run's last event and before it closes dir. Clients that follow the events receive all events
+// up to that moment.
 func ServeRun(dir *record.Dir, actions RunActions) (*Server, error) {
 	l, err := Listen(filepath.Join(dir.Path, record.ControlSocket))
 	if err != nil {

@@ -13,10 +13,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
-// maxForwarded limits the connections to one forwarded port. It is half of what the gateway accepts.
+// maxForwarded limits the connections to one forwarded port. It is half of what the launcher accepts on
+// the run's access socket.
 const maxForwarded = 512
 
-// DialWorker asks the gateway of the run for a shell in a worker, or a connection to one of its ports.
+// DialWorker asks the run's launcher for a shell in the worker with the given rank, or for a connection to
+// one of that worker's ports.
 func (c *RunClient) DialWorker(ctx context.Context, op access.Op, rank uint32, port uint16) (net.Conn, error) {
 	conn, err := Socket(filepath.Join(c.dir, record.AccessSocket))(ctx)
 	if err != nil {

@@ -38,7 +38,8 @@ func newRunClient(name, dir string) *RunClient {
 	}
 }
 
-// Inner returns a client for an unlisted job of this session. Such a job serves only [RunClient.DialWorker].
+// Inner returns a client for a job that runs inside this session and is not listed as a run of its own.
+// Such a job serves only [RunClient.DialWorker].
 func (c *RunClient) Inner(name string) *RunClient {
 	return newRunClient(name, record.InnerPath(c.dir, name))
 }
@@ -61,7 +62,8 @@ func (c *RunClient) Cancel(ctx context.Context, now bool) error {
 	return c.explain(ctx, err)
 }
 
-// Redial makes the launcher log in again to its detached sites. Questions go to ask, which may be nil.
+// Redial makes the launcher log in again to the sites whose connection was lost. Login prompts are passed
+// to ask, which may be nil.
 func (c *RunClient) Redial(ctx context.Context, ask gat.Asker) error {
 	_, err := redialRoute.Follow(ctx, c.client, None{}, Follower{Ask: ask})
 	return c.explain(ctx, err)

@@ -18,7 +18,7 @@ const (
 
 const (
 	maxHeaderBytes = 16 << 10
-	acceptRetry    = 100 * time.Millisecond // the pause after the process ran out of descriptors
+	acceptRetry    = 100 * time.Millisecond // pause before Accept is retried after an error, such as running out of file descriptors
 )
 
 // A Server serves an [API] on a listener.
@@ -44,7 +44,7 @@ func (a *API) Serve(l net.Listener) *Server {
 	}
 	server.SetKeepAlivesEnabled(false)
 	s.serving.Go(func() {
-		_ = server.Serve(s.listener) // it returns only when the listener is closed
+		_ = server.Serve(s.listener) // Serve returns only when the listener is closed
 	})
 	return s
 }
@@ -102,7 +102,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 func (l *boundedListener) track(conn net.Conn) net.Conn {
 	l.open.Add(1)
 	stop := context.AfterFunc(l.closing, func() {
-		// These fail only if the connection is closed already.
+		// Setting a deadline fails only if the connection is already closed.
 		_ = conn.SetReadDeadline(time.Now().Add(closeReadTimeout))
 		_ = conn.SetWriteDeadline(time.Now().Add(closeWriteTimeout))
 	})

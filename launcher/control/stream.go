@@ -23,12 +23,12 @@ type Stream struct {
 
 	writing sync.Mutex // held during a write; taken before mu
 	out     io.Writer
-	line    []byte // the buffer for events
+	line    []byte // reusable buffer for encoding events
 
 	mu           sync.Mutex
 	setDeadline  func(time.Time) error
 	writeTimeout time.Duration // 0 means no timeout
-	writeErr     error         // once set, nothing more is sent
+	writeErr     error         // error that ended the stream; once set, nothing more is sent
 	lastID       int
 	questions    map[int]chan message // unanswered questions; nil once no answer can arrive
 }
@@ -104,7 +104,7 @@ func (s *Stream) Finish(result any, err error) {
 	if err != nil {
 		last = message{Type: typeError, Error: asError(err)}
 	}
-	line, _ := format.MarshalJSON(last) // the result was encoded successfully above
+	line, _ := format.MarshalJSON(last) // cannot fail, because the result is already valid JSON
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	_ = s.writeLocked(line) // fails only if the client is gone
@@ -219,7 +219,7 @@ func (s *Stream) renewDeadline() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writeErr == nil && s.writeTimeout > 0 {
-		_ = s.setDeadline(time.Now().Add(s.writeTimeout)) // a closed connection fails the write
+		_ = s.setDeadline(time.Now().Add(s.writeTimeout)) // if the connection is closed, the next write reports the error
 	}
 	return s.writeErr
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// hubNice is the scheduling priority of hubs, which is the lowest.
+// hubNice is the nice value of hub processes, which gives them the lowest CPU priority.
 const hubNice = 19
 
 // leaseAt returns how long workers at a site continue to run without the launcher.

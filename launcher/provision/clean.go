@@ -18,11 +18,11 @@ import (
 
 // Timeouts for the cleanup of a site.
 const (
-	cleanTimeout  = 10 * time.Minute // total time for a site that makes progress
-	cleanSilence  = 10 * time.Second // timeout without an answer
-	scriptSilence = 20 * time.Second // timeout without an answer, once a script has begun
-	minSilence    = 3 * time.Second  // timeout without an answer, if the site was already unresponsive
-	leaveTimeout  = 3 * time.Second  // time for agents to exit by themselves
+	cleanTimeout  = 10 * time.Minute // limit for the whole cleanup of a site, even if it makes progress
+	cleanSilence  = 10 * time.Second // how long a site may be unresponsive during the cleanup
+	scriptSilence = 20 * time.Second // how long a host may be unresponsive while it runs a cleanup script
+	minSilence    = 3 * time.Second  // lower limit of the response timeout, for a site that was already unresponsive
+	leaveTimeout  = 3 * time.Second  // time for hubs and pilots to exit by themselves before they are killed
 )
 
 // maxRemains limits how many reports of directories that pilots could not remove are stored per site.
@@ -33,7 +33,7 @@ type cleaner struct {
 	site *Site
 
 	mu      sync.Mutex
-	remains []core.Remains // directories on hosts that the launcher cannot clean
+	remains []core.Remains // directories that pilots could not remove, on hosts that the launcher cannot clean
 	err     error          // why resources may remain
 }
 
@@ -63,7 +63,7 @@ func (s *Site) UncleanReason() string {
 	return shortText(c.err)
 }
 
-// finish ends the site's agents and removes everything that the session has created there.
+// finish ends the site's hubs and pilots, and removes everything that the session has created there.
 func (s *Site) finish(ctx context.Context, failed bool) {
 	s.mu.Lock()
 	s.finishing = true
@@ -71,18 +71,18 @@ func (s *Site) finish(ctx context.Context, failed bool) {
 	s.driver.finish(ctx, failed)
 }
 
-// retire asks the site's agents to leave.
+// retire asks the site's hubs and pilots to exit.
 func (s *Site) retire(ctx context.Context) {
 	err := s.deps.Node.Call(ctx, func(now time.Duration, n *core.Node) {
 		n.Retire(now, s.Name(), wire.Reason{Code: wire.ReasonRunOver})
 	})
-	if err != nil { // the cleanup kills the agents in any case
+	if err != nil { // only log the error: the cleanup script kills the hubs and pilots in any case
 		s.log.Debug("cannot ask the agents to leave", "error", err)
 	}
 }
 
-// run cleans all hosts and reports the result. If drain is not nil, run first calls it to end the
-// pilots that do not run on these hosts.
+// run cleans all hosts of the site and reports the result. If drain is not nil, run first calls it to end
+// the pilots that run elsewhere, such as those in batch jobs.
 func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Context) error) {
 	s := c.site
 	if len(s.allHosts()) == 0 && len(s.ledger.openJobs()) == 0 {
@@ -101,7 +101,7 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 		drainErr = drain(ctx)
 	}
 	if drainErr != nil {
-		silence = min(silence, cleanSilence/2) // the head node itself may be unresponsive
+		silence = min(silence, cleanSilence/2) // shorten the timeout, because the head node itself may be unresponsive
 	}
 	left, hostsErr := c.cleanHosts(ctx, silence)
 	s.status.emitTransferred()
@@ -143,7 +143,8 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 	return left, err
 }
 
-// recordRemains adds the directories that pilots could not remove to the ledger, and describes them.
+// recordRemains adds the directories that pilots could not remove to the ledger (the run's list of created
+// resources), and returns a description of each.
 func (c *cleaner) recordRemains() (left []string, err error) {
 	c.mu.Lock()
 	remains := slices.Clone(c.remains)

@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// cloudKind is a provider from which hosts are rented.
+// cloudKind is the kind of site that rents its hosts from a cloud provider.
 type cloudKind struct{}
 
 func (cloudKind) traits(*sites.Site) Traits {
@@ -29,13 +29,13 @@ func (cloudKind) traits(*sites.Site) Traits {
 
 // Defaults for a cloud site.
 const (
-	defaultBurstAfter   = 2 * time.Minute // how long unpaid sites are tried first
+	defaultBurstAfter   = 2 * time.Minute // how long the sites that cost nothing are tried before cloud instances are rented
 	defaultMaxInstances = 64
 )
 
 func (cloudKind) size(r *sites.PilotRequest, job sizing) {
 	if !job.hasUnpaid {
-		r.PublicPort = 0 // no pilot of another site would connect
+		r.PublicPort = 0 // no public hub is needed, because no pilot of another site would connect to it
 	} else if _, set := r.Site.Keys["after"]; !set {
 		r.After = defaultBurstAfter
 	}
@@ -75,11 +75,12 @@ func (cloudKind) newDriver(s *Site) driver {
 	return d
 }
 
-// A cloudDriver starts agents on the hosts that package cloud rents. It implements [cloud.Hosts].
+// A cloudDriver starts hubs and pilots on the instances that package cloud rents. It implements
+// [cloud.Hosts].
 type cloudDriver struct {
 	*hostsDriver
 	renter *cloud.Renter
-	token  wire.Token // admits all pilots of the site
+	token  wire.Token // join token that all pilots of the site share
 }
 
 func (d *cloudDriver) deploy(ctx context.Context) error {

@@ -40,11 +40,11 @@ type Config struct {
 	// Poll is the minimum time between two queries to a scheduler. Zero selects the backend's default.
 	Poll time.Duration
 
-	// Verbose makes agents log more, and copies their logs to the launcher after a failure.
+	// Verbose makes hubs and pilots log more, and copies their logs to the launcher after a failure.
 	Verbose bool
 
-	// Boot is the template for the boot records of all hubs and pilots. The provisioner adds
-	// the settings above and those of the site and the host, and passes on the rest unchanged.
+	// Boot is the template for the startup settings of all hubs and pilots. The provisioner adds the other
+	// settings of Config and those of the site and the host, and passes on the rest unchanged.
 	Boot boot.Record
 
 	// Paths lists the paths in the command that do not exist on this machine. A host gets no pilots if it
@@ -86,8 +86,8 @@ type Deps struct {
 
 // Demand reports the total needs of a session's jobs. Its methods must not block.
 type Demand interface {
-	// Over reports whether no job is left and none will follow. It is called with a site's lock
-	// held, so it must not take a lock.
+	// Over reports whether no job is left and none will follow. It is called with a site's mutex held, so
+	// it must not take a lock.
 	Over() bool
 
 	// Workload summarizes the current jobs.
@@ -111,7 +111,8 @@ type Workload struct {
 	Cores    int           // the cores of the smallest worker; 0 means one slot
 	Walltime time.Duration // how long the longest worker needs a pilot; 0 means unknown
 
-	// SoftWalltime allows pilots to ask for less than Walltime if the queue's limit is lower.
+	// SoftWalltime allows a pilot's batch job to request less than Walltime if the queue's time limit is
+	// lower.
 	SoftWalltime bool
 	// Required is the longest wall time that the user has asked for. With SoftWalltime, only this time is a
 	// reason to leave the default queue.
@@ -120,8 +121,8 @@ type Workload struct {
 
 // An Observer is notified of changes in the supply of pilots. No site's lock is held during a call.
 type Observer interface {
-	// Expect announces a site whose kind is still being detected. The returned function is
-	// called after SiteAdded for that site.
+	// Expect announces a site for which it is not yet known whether it has a scheduler. The returned
+	// function is called after SiteAdded for that site.
 	Expect() (added func())
 
 	// SiteAdded reports a new site before it starts pilots.
@@ -135,7 +136,7 @@ type Observer interface {
 	Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration)
 }
 
-// Node runs functions on the loop that owns the launcher's node of the overlay.
+// Node runs functions on the goroutine that owns the launcher's node in the overlay network.
 type Node interface {
 	// Do schedules f and returns.
 	Do(f func(now time.Duration, n *core.Node))
@@ -144,14 +145,14 @@ type Node interface {
 	Call(ctx context.Context, f func(now time.Duration, n *core.Node)) error
 }
 
-// Signer holds the tokens with which agents join at the launcher. See [ca.Signer].
+// Signer stores the tokens that hubs and pilots present to the launcher in order to join. See [ca.Signer].
 type Signer interface {
 	AddToken(ca.Token) error
 	Withdraw(name string)
 	Revoke(name string)
 }
 
-// Links turns connections to agents into links of the overlay. See [transport.Endpoint].
+// Links turns connections to hubs and pilots into links of the overlay network. See [transport.Endpoint].
 type Links interface {
 	Connect(ctx context.Context, conn io.ReadWriteCloser, kind transport.CarrierKind, o transport.Options) (transport.Peer, error)
 	OfferAdmission(ctx context.Context, hub wire.NodeID) error

@@ -26,13 +26,13 @@ type lifecycle interface {
 	// mayGrow reports whether more pilots may still join. The caller holds the site's lock.
 	mayGrow() bool
 
-	// finish ends all agents and removes the site's resources. If failed is set, it may first
-	// fetch the agents' logs.
+	// finish ends all hubs and pilots and removes the site's resources. If failed is set, it may first
+	// fetch their logs.
 	finish(ctx context.Context, failed bool)
 }
 
-// A pilotTracker tracks the pilots of a site. The result of mayGrow is up to date when one of its methods
-// returns.
+// A pilotTracker tracks the pilots of a site. When one of its methods returns, the driver's mayGrow
+// already reflects the change.
 type pilotTracker interface {
 	pilotUp(p wire.Peer)
 

@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A siteHost is a host that the launcher is logged in to. The launcher starts agents there, maintains
-// connections to them, and cleans up after them.
+// A siteHost is a host that the launcher is logged in to. The launcher starts agents (hubs and pilots)
+// there, maintains connections to them, and cleans up after them.
 type siteHost struct {
 	*host.Host
 	site       *Site
@@ -23,32 +23,32 @@ type siteHost struct {
 	upWithHub   bool            // the site counts as up once this host's hub has joined
 	instanceCtx context.Context // is cancelled when a cloud instance is released; nil for other hosts
 	publish     []string        // files in which the hub writes its addresses
-	store       *host.Host      // a head node's shared directory, if it is not in the scratch directory
+	store       *host.Host      // on a head node, the session's directory on a shared file system, if that is not the scratch directory
 
-	// These fields are set before the first pilot starts.
+	// The following settings for pilots are set before the host's first pilot starts.
 	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher dials the pilots
 	pilotToken    wire.Token    // the token with which pilots join at pilotHubs
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 
-	// These fields are guarded by the site's lock.
-	hub          wire.NodeID     // zero until the hub has joined
+	// The site's mutex guards the following fields.
+	hub          wire.NodeID     // node ID of the hub on this host; zero until the hub has joined
 	hubAddresses []string        // where pilots on other hosts dial the hub, as HOST:PORT
-	agents       int             // the number of agents that were started here
-	pilots       int             // the number of pilots among them
-	hasPilot     bool            // a pilot is or was about to start here, so the host's cores count
-	direct       map[string]bool // the sockets of pilots that have a bulk connection
+	agents       int             // the number of hubs and pilots that were started on this host
+	pilots       int             // the number of pilots that were started on this host
+	hasPilot     bool            // a pilot has started or is about to start on this host, so its cores count towards the site's capacity
+	direct       map[string]bool // the sockets of pilots to which the launcher has a direct connection for bulk data
 	losses       losses
 
 	restoring       sync.Mutex // held while the host is prepared again
-	joinedAtRestore int        // the site's count of joined pilots at the last restore
+	joinedAtRestore int        // how many pilots of the site had joined when this host was last prepared again
 
 	triedOldHub          atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
-	hubStarted, hubEnded atomic.Int32 // the agent numbers of the newest hub, and of the last that has exited
-	bridges              atomic.Int32 // the bridges that carry single bulk streams
+	hubStarted, hubEnded atomic.Int32 // the agentProcess.number of the hub that started last, and of the hub that exited last
+	bridges              atomic.Int32 // the number of bridge processes on the host that each carry one bulk data stream
 }
 
-// maintainer maintains a host after it was prepared.
+// A maintainer checks, repairs and shuts down a host on which the pilot binary has been installed.
 type maintainer interface {
 	// equipped reports whether the session's directory and the pilot binary exist.
 	equipped(ctx context.Context, h *siteHost) (bool, error)
@@ -61,7 +61,7 @@ type maintainer interface {
 	halt(ctx context.Context, h *siteHost) (clean bool, err error)
 }
 
-// life returns a context that ends when the host's agents no longer need to be monitored.
+// life returns a context that ends when the host's hubs and pilots no longer need to be monitored.
 func (h *siteHost) life() context.Context { return cmp.Or(h.instanceCtx, h.site.owner.life) }
 
 // dir returns the session's directory on the host.
@@ -81,7 +81,8 @@ func (h *siteHost) prepare(ctx context.Context) error {
 	return s.installer.HasPaths(ctx, h.Host)
 }
 
-// clean removes the session from the host and updates the ledger. It returns the leftovers on the host.
+// clean removes the session's processes and files from the host and updates the run's resource ledger. It
+// returns a description of each item that remains.
 func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	s := h.site
 	clean, err := h.maintainer.halt(ctx, h)
@@ -106,7 +107,8 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
 }
 
-// processes returns the agents that the ledger lists for the host.
+// processes returns the IDs of the hub and pilot processes that the run's resource ledger lists for the
+// host.
 func (h *siteHost) processes() (ids []gat.JobID) {
 	ledger := h.site.ledger
 	for _, m := range ledger.open(func(m record.Resource) bool { return m.Host == h.Behind && m.Details.Job != "" }) {

@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Limits on reading the standard error of an agent.
+// Limits on reading the standard error of a hub or pilot.
 const (
 	outputTimeout = 5 * time.Second
 	maxOutput     = 4096 // bytes
@@ -26,9 +26,9 @@ const (
 
 // An agentProcess is the process of a hub or pilot on a host.
 type agentProcess struct {
-	id     gat.JobID // empty if the reply to the submission was lost
-	number int       // its position among the host's agents, from 1
-	stderr string    // the path of its standard error
+	id     gat.JobID // ID of the process; empty if the reply to the request that started it was lost
+	number int       // sequence number among the hubs and pilots started on the host, from 1
+	stderr string    // path of the file that receives the process's standard error
 }
 
 // startAgent records a hub or pilot in the ledger, and then starts it.
@@ -60,7 +60,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		if err == nil {
 			p.id = ids[0]
 		} else if errors.Is(err, gat.ErrUnsure) && ctx.Err() == nil && h.Has(ctx, p.stderr) {
-			err = nil // the agent has started, so it will join or time out
+			err = nil // its stderr file exists, so the process has started and will either join or time out
 		}
 		return err
 	})
@@ -88,7 +88,8 @@ func (h *siteHost) recordCaches(rec boot.Record) error {
 	return nil
 }
 
-// awaitExit waits until an agent's process exits. It returns false if it cannot observe the exit.
+// awaitExit waits until the process of a hub or pilot exits. It returns false if it cannot observe the
+// exit.
 func (h *siteHost) awaitExit(ctx context.Context, p agentProcess) (gat.JobStatus, bool) {
 	if p.id != "" {
 		for status, err := range h.Gat.Watch(ctx, p.id) {
@@ -100,7 +101,7 @@ func (h *siteHost) awaitExit(ctx context.Context, p agentProcess) (gat.JobStatus
 	return gat.JobStatus{}, false
 }
 
-// lastOutput returns an agent's error output, or a note that the disk is full.
+// lastOutput returns the error output of a hub or pilot, or a note that the host's disk is full.
 func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOutput {
 	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
@@ -111,7 +112,7 @@ func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOut
 		}
 		return host.ParseAgentOutput(b.String())
 	}
-	// On a full disk the agent could not write its error message either.
+	// Check for a full disk, on which the hub or pilot could not have written its error message.
 	if free, err := h.FreeNow(ctx); err == nil && free < host.MinFree {
 		text := fmt.Sprintf("no space left on device: %s has %d KiB free", h.Base, free>>10)
 		return host.AgentOutput{Text: hint.Add(text, host.ScratchHint)}

@@ -15,31 +15,31 @@ import (
 )
 
 const (
-	attachTimeout     = 30 * time.Second // timeout from the start of a bridge until the link is up
-	agentStartTimeout = 15 * time.Second // timeout for a new agent to answer on its socket
+	attachTimeout     = 30 * time.Second // maximum time from starting the relay command on a host until the link is up
+	agentStartTimeout = 15 * time.Second // maximum time for a new hub or pilot to answer on its socket
 
 	// renewAdmissionEvery is how often the launcher offers to renew a hub's permission to admit pilots. The
 	// permission is valid for 24 hours, and the hub accepts the offer in the second half of that time.
 	renewAdmissionEvery = time.Hour
 )
 
-// errNoAgent reports that no agent listens on a socket.
+// errNoAgent reports that no hub or pilot listens on a socket.
 var errNoAgent = errors.New("no hub or pilot is listening")
 
-// maintainConnection maintains a connection to an agent's socket over the login to its host, and reconnects when
-// it breaks. If up is not nil, it must have a buffer. It receives nil when the connection is made, or the
-// error that prevents it.
+// maintainConnection maintains a connection to the socket of a hub or pilot over the login to its host,
+// and reconnects when it breaks. If up is not nil, it must have a buffer. It receives nil when the
+// connection is made, or the error that prevents it.
 func (h *siteHost) maintainConnection(ctx context.Context, socket string, up chan<- error) {
 	s := h.site
 	isHub := socket == h.hubSocket()
 	report := func(err error) {
 		select {
 		case up <- err:
-		default: // only the first result is read
+		default: // drop the result, because the caller reads only the first
 		}
 	}
 	began, wait := time.Now(), redialBackoff.First
-	var agent wire.NodeID // zero until the first connection
+	var agent wire.NodeID // ID of the hub or pilot; zero until the first connection
 	var lost time.Time    // when the last connection ended
 	for ctx.Err() == nil {
 		redialed := s.login.nextRedial()
@@ -64,7 +64,7 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 		}
 		exited := isHub && h.hubEnded.Load() == h.hubStarted.Load()
 		if errors.Is(err, errNoAgent) && agent.IsZero() && time.Since(began) < agentStartTimeout && !exited {
-			// The new agent has not yet replaced the socket of the previous one.
+			// Try again: the new hub or pilot has not yet replaced the socket of its predecessor.
 			backoff.Sleep(ctx, wait)
 			continue
 		}
@@ -73,7 +73,7 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 		}
 		if errors.Is(err, errNoAgent) {
 			if !agent.IsZero() {
-				s.reportKilled(agent) // for a pilot this leads to PilotDown
+				s.reportKilled(agent) // if the dead process is a pilot, this leads to a call of Site.PilotDown
 			}
 			if isHub {
 				err = h.replaceHub(ctx)
@@ -102,7 +102,7 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 	}
 }
 
-// attached updates the site after a connection to an agent was made.
+// attached updates the site's status after a connection to a hub or pilot was made.
 func (h *siteHost) attached(ctx context.Context, peer transport.Peer, isHub bool) {
 	s := h.site
 	if isHub {
@@ -141,7 +141,8 @@ func (s *Site) awaitClose(ctx context.Context, peer transport.Peer, closed <-cha
 	}
 }
 
-// attach connects the launcher to an agent's socket. Bulk streams get connections of their own.
+// attach connects the launcher to the socket of a hub or pilot. Streams of bulk data get separate
+// connections.
 func (h *siteHost) attach(ctx context.Context, socket string, closed chan<- error) (transport.Peer, error) {
 	setup, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
@@ -153,18 +154,20 @@ func (h *siteHost) attach(ctx context.Context, socket string, closed chan<- erro
 	})
 }
 
-// A bridge starts a remote command that connects its standard input and output to an agent's socket.
+// A bridge starts a remote command that connects its standard input and output to the socket of a hub or
+// pilot.
 type bridge func(context.Context) (gat.Process, error)
 
-// bridgeTo returns the bridge to a socket in the session's directory.
+// bridgeTo returns a function that starts a remote command which relays to a socket in the session's
+// directory.
 func (h *siteHost) bridgeTo(socket string) bridge {
 	return func(ctx context.Context) (gat.Process, error) {
 		return h.Gat.Run(ctx, gat.Command{Argv: []string{h.Binary, "attach", path.Join(h.dir(), socket)}})
 	}
 }
 
-// connect makes a link to an agent through a bridge. The link lasts until ctx ends, and setup limits the
-// time to establish it. Errors use target as the agent's name.
+// connect makes a link to a hub or pilot through the remote command that start runs. The link lasts until
+// ctx ends, and setup limits the time to establish it. Errors use target as the name of the hub or pilot.
 func (s *Site) connect(ctx, setup context.Context, target string, start bridge, o transport.Options) (transport.Peer, error) {
 	command, cancel := context.WithCancel(ctx) // the command ends with the link, not with this call
 	stop := context.AfterFunc(setup, cancel)

@@ -12,10 +12,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// An SSH server allows ten sessions per login by default. These limits apply to each host.
+// Limits on the extra connections for bulk data to one host. They are low because an SSH server allows ten
+// sessions per login by default.
 const (
-	maxDirect  = 4 // pilots with a connection of their own for bulk data
-	maxBridges = 2 // bulk streams with a bridge of their own, if the server does not forward to sockets
+	maxDirect  = 4 // maximum number of pilots with a connection of their own for bulk data
+	maxBridges = 2 // maximum number of bulk streams with their own relay command, if the SSH server does not forward to sockets
 )
 
 // bypassHub gives the host's pilots a second connection, for bulk data, which avoids a copy through the
@@ -59,7 +60,8 @@ func (h *siteHost) claimDirect() (sockets []string) {
 	return sockets
 }
 
-// forward asks the host's server to connect to an agent's socket, which is faster than a bridge.
+// forward asks the host's SSH server to connect to the socket of a hub or pilot, which is faster than
+// running a relay command.
 func (h *siteHost) forward(ctx context.Context, socket string) (net.Conn, error) {
 	conn, err := h.Gat.Forward(ctx, "unix", path.Join(h.dir(), socket))
 	if err != nil {
@@ -68,8 +70,8 @@ func (h *siteHost) forward(ctx context.Context, socket string) (net.Conn, error)
 	return host.Counted(conn, h.site.status.countBytes), nil
 }
 
-// connectBulk makes a further link to an agent, for bulk data. The link lasts until ctx ends, and
-// setup limits the time to make it.
+// connectBulk makes an additional link to a hub or pilot, for bulk data. The link lasts until ctx ends,
+// and setup limits the time to make it.
 func (h *siteHost) connectBulk(ctx, setup context.Context, socket string, closed func(error)) (transport.Peer, error) {
 	s := h.site
 	o := transport.Options{Bulk: true, Path: wire.PathSSH, OnClose: closed, More: h.dialBulk(socket)}
@@ -85,7 +87,7 @@ func (h *siteHost) connectBulk(ctx, setup context.Context, socket string, closed
 	return peer, err
 }
 
-// dialBulk returns a function that opens a connection to an agent for one bulk stream.
+// dialBulk returns a function that opens a connection to a hub or pilot for one stream of bulk data.
 func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCloser, error) {
 	s := h.site
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
@@ -116,7 +118,8 @@ func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCl
 	}
 }
 
-// A bulkBridge is a bridge that counts against maxBridges until it is closed.
+// A bulkBridge is a connection through a remote relay command. It counts against the limit maxBridges
+// until it is closed.
 type bulkBridge struct {
 	*host.BridgeConn
 	release func()

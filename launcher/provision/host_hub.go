@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// rejoinTimeout is how long the pilots of a dead hub get to find its replacement. They try at
-// least every 10 s.
+// rejoinTimeout is how long the pilots of a dead hub have to connect to its replacement. They try at least
+// every 10 s.
 const rejoinTimeout = 15 * time.Second
 
 // startHub starts the host's hub and maintains a connection to it. If wait is set, it returns when the hub
@@ -63,8 +63,8 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	return nil
 }
 
-// adoptHub prepares the connection to the hub of a previous launcher. If that hub turns out to be
-// dead, it is replaced like any other.
+// adoptHub prepares the connection to the hub that a previous launcher of the session started. If that hub
+// is dead, it is later replaced like any other dead hub.
 func (h *siteHost) adoptHub() (err error) {
 	s := h.site
 	h.addHubAddresses(s.earlier.Addresses...)
@@ -94,7 +94,7 @@ func (h *siteHost) watchHub(ctx context.Context, p agentProcess) {
 func (h *siteHost) replaceHub(ctx context.Context) error {
 	s := h.site
 	if err := s.Failure(); gat.ClassOf(err) == gat.Denied {
-		return err // another hub would be denied too
+		return err // the host denied the hub, and would deny a replacement too
 	}
 	s.mu.Lock()
 	losses := h.recentLosses()
@@ -116,7 +116,7 @@ func (h *siteHost) replaceHub(ctx context.Context) error {
 			c.State, c.Error = record.SiteUp, ""
 		}
 	})
-	// The pilots know only the addresses of the dead hub.
+	// Make the new hub listen on the addresses of the dead one, because the pilots know no others.
 	s.mu.Lock()
 	addresses := slices.Clone(h.hubAddresses)
 	s.mu.Unlock()
@@ -182,7 +182,7 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 	if err != nil {
 		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w", h.Hostname, port, err)
 		err = hint.Errorf(err, "choose another port with --set %s.public=HOST:PORT", s.Name())
-	} else if address != "" { // at a cloud the session has opened the port itself
+	} else if address != "" { // test the public port; a cloud site has no configured address, and the session opens its firewall itself
 		err = host.DialPublic(ctx, s.deps.Login.Dial, address)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			err = fmt.Errorf("%s refuses connections, although the hub on %s listens on port %d: a firewall rejects them, or the name belongs to another host", address, h.Hostname, port)

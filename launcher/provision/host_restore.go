@@ -12,16 +12,16 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// losses counts the agents and files that had to be replaced on a host.
+// losses counts how often pilots, hubs and the session's files had to be replaced on a host.
 type losses struct {
 	pilots, hubs int
-	files        int       // how often the host was prepared again
+	files        int       // how often the session's directory and the pilot binary had to be installed again
 	since        time.Time // when counting began, by the wall clock
 }
 
-// recentLosses returns the host's counters. If the session's pilots wait for work, it first resets old
-// counts, because such a session loses its agents whenever this machine is suspended. The caller holds the
-// site's lock.
+// recentLosses returns the host's counts of replaced pilots, hubs and files. If the session's pilots wait
+// for more work, it first resets old counts, because such a session loses its hubs and pilots whenever
+// this machine is suspended. The caller holds the site's mutex.
 func (h *siteHost) recentLosses() *losses {
 	s := h.site
 	if s.waitsForWork() && time.Since(h.losses.since) > s.cfg.agentLeaseAt(s.config) {
@@ -30,8 +30,8 @@ func (h *siteHost) recentLosses() *losses {
 	return &h.losses
 }
 
-// restartAgent calls start to replace an agent. An agent that is leaving may remove the session's
-// directory meanwhile. In that case restartAgent prepares the host and tries again.
+// restartAgent calls start to replace a hub or pilot. Another hub or pilot that is exiting may remove the
+// session's directory meanwhile. In that case restartAgent prepares the host and tries again.
 func (h *siteHost) restartAgent(ctx context.Context, start func() error) error {
 	for tries := 0; ; tries++ {
 		err := h.maintainer.restore(ctx, h)
@@ -63,9 +63,10 @@ func (remoteMaintainer) halt(ctx context.Context, h *siteHost) (clean bool, err 
 	return false, nil
 }
 
-// restore prepares a host again if its files are gone, as after a reboot. It does so only once,
-// because scratch space that is emptied repeatedly is useless. Losses before the next pilot has
-// joined do not count, since agents that fail to start remove the files themselves.
+// restore installs the session's files on a host again if they are gone, as after a reboot. It fails if
+// they disappear again after a pilot has joined, because scratch space that is emptied repeatedly is
+// useless. Before a pilot has joined it allows a few retries, since hubs and pilots that fail to start
+// remove the files themselves.
 func (u remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
 	h.restoring.Lock()
@@ -79,20 +80,20 @@ func (u remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	joined, before := s.joined, losses.files
 	losses.files++
 	s.mu.Unlock()
-	expected := s.waitsForWork() && s.config.NoHub // the last idle pilot removes the directory
+	expected := s.waitsForWork() && s.config.NoHub // missing files are normal here, because the last idle pilot removes the directory
 	if !expected && (before > maxRestarts || before > 0 && joined > h.joinedAtRestore) {
 		err := gat.SiteErrorf(h.Name, "the run's files in %s on %s have disappeared again", h.Base, h.Hostname)
 		return hint.Errorf(err, "add --set %s.scratch=DIR with a directory that is not emptied automatically", s.Name())
 	}
 	h.joinedAtRestore = joined
-	if !s.waitsForWork() { // otherwise this is normal: the last agent to leave removes the directory
+	if !s.waitsForWork() { // do not warn if idle pilots exit and restart: the last one to exit normally removes the directory
 		s.status.warnWithCode(record.WarnHostReinstalled, fmt.Sprintf("the run's files on %s have disappeared, possibly after a reboot; uploading them again", h.Hostname))
 	}
 	return h.reinstall(ctx)
 }
 
-// reinstall creates the session's directory and uploads the pilot again, to the same path. It
-// works on copies, because other goroutines read the host's facts.
+// reinstall creates the session's directory and uploads the pilot binary again, to the same path. It
+// probes with a copy of the [host.Host], because other goroutines read the original's probe results.
 func (h *siteHost) reinstall(ctx context.Context) error {
 	s := h.site
 	fresh := &host.Host{Name: h.Name, Behind: h.Behind, Gat: h.Gat}

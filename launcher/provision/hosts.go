@@ -18,7 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// hostsKind is a host that the launcher logs in to, or several hosts behind it.
+// hostsKind is the kind of site that has no scheduler: one host that the launcher logs in to, or several
+// hosts reached through that host.
 type hostsKind struct{}
 
 func (hostsKind) traits(site *sites.Site) Traits {
@@ -36,8 +37,8 @@ func (hostsKind) traits(site *sites.Site) Traits {
 	}
 }
 
-// hostsPollEvery returns how often a shell is asked for the states of agents. If the login may
-// find a scheduler, the backend's slower default applies.
+// hostsPollEvery returns how often a host is asked for the states of its hub and pilot processes. It
+// returns 0, for the backend's slower default, if the login may still find a scheduler.
 func hostsPollEvery(site *sites.Site) time.Duration {
 	if site.Look {
 		return 0
@@ -45,7 +46,7 @@ func hostsPollEvery(site *sites.Site) time.Duration {
 	return 5 * time.Second
 }
 
-// size changes nothing: pilots offer what their hosts have.
+// size leaves the request unchanged, because pilots offer all resources that their hosts have.
 func (hostsKind) size(*sites.PilotRequest, sizing) {}
 
 func (hostsKind) configure(rec *boot.Record, _ *Config, site *sites.Site) {
@@ -96,12 +97,12 @@ type hostsDriver struct {
 	*Site
 	noteSlowSetup func()
 
-	// These fields are guarded by the site's lock.
-	starts    map[uint32]*pilotStart // by number
-	missed    int                    // pilots that never joined
+	// The site's mutex guards the following fields.
+	starts    map[uint32]*pilotStart // the pilots that were started, by pilotStart.number
+	missed    int                    // number of started pilots that never joined
 	lastJoin  time.Time              // when the newest pilot joined
-	idleHosts []*siteHost            // one entry for each pilot to start again when there is work
-	userLogin <-chan struct{}        // if not nil, pilots in idleHosts are not restarted until this channel is closed
+	idleHosts []*siteHost            // the host of each pilot that exited for lack of work and is started again when there is work
+	userLogin <-chan struct{}        // if not nil, idle pilots are not restarted until the user logs in again, which closes this channel
 }
 
 func newHostsDriver(s *Site) *hostsDriver {
@@ -143,10 +144,11 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 	return d.deployBehind(ctx, head)
 }
 
-// idleJoins is how often each pilot may return after it has left for lack of work.
+// idleJoins is how many times each pilot may be started and join again after it has exited for lack of
+// work.
 const idleJoins = 1000
 
-// newPilotToken returns a token for all pilots of the site and their replacements.
+// newPilotToken returns a join token that admits all pilots of the site and their replacements.
 func (d *hostsDriver) newPilotToken() wire.Token {
 	if d.waitsForWork() {
 		return newToken(wire.RolePilot, idleJoins*d.request.Count())
@@ -154,11 +156,12 @@ func (d *hostsDriver) newPilotToken() wire.Token {
 	return newToken(wire.RolePilot, 3*d.request.Count()+maxRestarts)
 }
 
-// admitPilots chooses the token of the site's pilots, and makes it valid at the hub on a host.
+// admitPilots chooses the join token of the site's pilots, and makes it valid at the hub on the login
+// host, head.
 func (d *hostsDriver) admitPilots(ctx context.Context, head *siteHost) error {
 	t := d.newPilotToken()
 	if d.earlier != nil && len(d.earlier.PilotTokens) > 0 {
-		t = d.earlier.PilotTokens[0] // running pilots renew their certificates with it
+		t = d.earlier.PilotTokens[0] // reuse the previous launcher's token, because running pilots renew their certificates with it
 	}
 	head.pilotToken = t
 	if err := d.admitViaPublicHubs(t); err != nil {
@@ -173,8 +176,9 @@ func (d *hostsDriver) deployBesideHub(ctx context.Context, head *siteHost) error
 	head.pilotHubs = []string{"unix:" + path.Join(head.dir(), head.hubSocket())}
 	head.bulk = true
 	if d.login.Attended() && d.earlier == nil {
-		// There is only one connection, and the server may allow only one SSH session on it. The session
-		// to the hub remains open, so it must be opened last.
+		// Start the pilots before the hub. A login that prompts the user has only one connection, and the
+		// server may allow only one SSH session on it. The session to the hub remains open, so it must be
+		// opened last.
 		if err := d.startPilots(ctx, head, d.request.Count()); err != nil {
 			return err
 		}
@@ -205,7 +209,7 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 			h, err := d.prepareBehind(ctx, head, name)
 			if err == nil {
 				if d.earlier != nil {
-					release() // other hosts need not wait until this host's pilots have reconnected
+					release() // free the semaphore early, so that other hosts need not wait until this host's pilots have reconnected
 				}
 				err = d.startPilots(ctx, h, d.pilotsPerHost())
 			}
@@ -228,7 +232,8 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name string) (*siteHost, error) {
 	inner, err := d.loginBehind(ctx, head, name)
 	if err != nil && broken(head.Host) && ctx.Err() == nil {
-		// The connection to the login host has failed, not the host behind it.
+		// The connection to the login host has failed, not the host behind it. Wait until it works again,
+		// and retry.
 		ping := func() error {
 			_, err := head.Script(ctx, ":", nil)
 			return err
@@ -251,7 +256,7 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 	address, err := head.listen(ctx, wire.Listen{Host: h.From})
 	if err != nil {
 		d.log.Info("the hub cannot listen", "address", h.From, "error", err)
-		return h, nil // the launcher connects to the host's pilots instead
+		return h, nil // not fatal: the launcher connects to this host's pilots itself
 	}
 	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
 	head.addHubAddresses(address)
@@ -271,7 +276,8 @@ func (d *hostsDriver) loginBehind(ctx context.Context, head *siteHost, name stri
 	return d.login.Inner(ctx, name, head.dialThroughHub)
 }
 
-// capacity uses the cores that the hosts reported when they were probed.
+// capacity computes how many workers fit on the site's pilots from the cores that the hosts reported when
+// they were probed.
 func (d *hostsDriver) capacity(fit func(cores int) int) (workers int, known bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

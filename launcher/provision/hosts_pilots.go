@@ -18,10 +18,11 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-// joinTimeout is how long a pilot may take from its start until it joins, without its setup commands.
+// joinTimeout is how long a pilot may take from its start until it joins, not counting the site's setup
+// commands.
 const joinTimeout = 60 * time.Second
 
-// setupTimeout returns how much longer a site's pilots may take for their setup commands.
+// setupTimeout returns the extra time that a site's pilots get to join if the site has setup commands.
 func setupTimeout(site *sites.Site) time.Duration {
 	if len(site.Setup) == 0 {
 		return 0
@@ -36,15 +37,15 @@ func slowSetupNote(s *Site) func() {
 	})
 }
 
-// A pilotStart is one pilot that the launcher has started on a host. The pilot reports its number
-// when it joins. The site's lock guards the flags.
+// A pilotStart is one pilot that the launcher has started on a host. The pilot reports the field number
+// when it joins. The site's mutex guards the boolean fields.
 type pilotStart struct {
 	host   *siteHost
 	number uint32
 
 	joined   bool
-	missed   bool // the pilot is counted in hostsDriver.missed
-	replaced bool // another pilot was started in its place
+	missed   bool // the pilot did not join, and is counted in hostsDriver.missed
+	replaced bool // another pilot was started to replace this one
 }
 
 // startPilots starts count pilots on a host, minus those that a previous launcher has started.
@@ -104,7 +105,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	case h.Behind != "":
 		d.awaitRentedHub(ctx)
 		rec.Hubs = d.withPublicHubs(h.pilotHubs)
-		err = d.admitViaPublicHubs(token) // a site with such a hub may have been added meanwhile
+		err = d.admitViaPublicHubs(token) // repeat the admission, because a site with a public hub may have been added meanwhile
 	}
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		return err
 	}
 	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
-	if h.instanceCtx == nil { // package cloud replaces the whole host if its pilot does not join
+	if h.instanceCtx == nil { // cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not join
 		d.wg.Go(func() { d.watchStart(h.life(), start, p) })
 	}
 	if dialed {
@@ -133,8 +134,9 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	return nil
 }
 
-// newStart registers a pilot, and also returns its position among the pilots of its host. The
-// start's number is random, since pilots of a previous launcher may still exist.
+// newStart registers a pilot that is about to be started, and also returns its position among the pilots
+// of its host. The number that identifies the pilot is random, since pilots of a previous launcher may
+// still exist.
 func (d *hostsDriver) newStart(h *siteHost) (start *pilotStart, position int) {
 	start = &pilotStart{host: h}
 	d.mu.Lock()
@@ -152,8 +154,9 @@ func (d *hostsDriver) awaited(start *pilotStart) bool {
 	return !start.joined && !start.missed && !d.finishing
 }
 
-// deadline returns when a pilot is late, and whether it is still expected to join. A busy hub admits
-// pilots one after another, so none is late while other pilots of the site are joining.
+// deadline returns the time by which a pilot must have joined, and whether it is still expected to join. A
+// busy hub admits pilots one after another, so the deadline is extended while other pilots of the site are
+// joining.
 func (d *hostsDriver) deadline(start *pilotStart, began time.Time) (time.Time, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -203,8 +206,8 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 	}
 }
 
-// cancelLate kills a pilot that is late. If it joined in addition to its replacement, the two would offer
-// the host's slots twice.
+// cancelLate kills a pilot that has not joined in time. If it joined later in addition to its replacement,
+// the two would offer the host's slots twice.
 func (d *hostsDriver) cancelLate(ctx context.Context, h *siteHost, p agentProcess) {
 	if p.id == "" || broken(h.Host) {
 		return
@@ -301,7 +304,7 @@ func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {
 	d.update(func() {
 		d.err = err
 		if start := d.starts[p.Start]; start != nil && d.awaited(start) {
-			start.missed = true // so that its exit is not reported again
+			start.missed = true // mark the pilot as handled, so that its exit is not reported again
 			d.missed++
 		}
 	})
@@ -326,7 +329,7 @@ func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 func (d *hostsDriver) restartPilot(h *siteHost) {
 	d.deploying++
 	if d.waitsForWork() && !d.status.is(record.SiteFailed) {
-		d.err = nil // the error is from an earlier attempt
+		d.err = nil // forget the error of an earlier attempt to start a pilot
 	}
 	d.owner.spawn(func(ctx context.Context) {
 		err := h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
@@ -366,8 +369,8 @@ func (d *hostsDriver) nudge() {
 	}
 }
 
-// mayWake reports whether the site has pilots in d.idleHosts and is not known to be unreachable. The caller
-// holds the site's lock.
+// mayWake reports whether the site has pilots that exited for lack of work and could be restarted, and is
+// not known to be unreachable. The caller holds the site's mutex.
 func (d *hostsDriver) mayWake() bool {
 	return len(d.idleHosts) > 0 && (!d.status.is(record.SiteDetached) || d.err == nil)
 }

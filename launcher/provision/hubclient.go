@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// HubClient implements [Hubs] with streams of the overlay.
+// HubClient implements [Hubs] by sending requests over streams of the overlay network.
 type HubClient struct{ Endpoint transport.Opener }
 
 // Dial opens a TCP connection from the host of a hub.
@@ -41,7 +41,8 @@ func (c HubClient) Listen(ctx context.Context, hub wire.NodeID, want wire.Listen
 	return reply.Address, nil
 }
 
-// Grow sends a grow order to a hub, and returns the hub's report on its latest order.
+// Grow sends a hub the instructions for submitting and cancelling pilots while the launcher is
+// disconnected. It returns the hub's report on its latest instructions.
 func (c HubClient) Grow(ctx context.Context, hub wire.NodeID, order *wire.GrowOrder) (*wire.Grown, error) {
 	return transport.Call[wire.Grown](ctx, c.Endpoint, hub, wire.StreamGrow, order)
 }

@@ -17,10 +17,10 @@ type kind interface {
 	// traits returns the properties that the rest of the launcher depends on.
 	traits(site *sites.Site) Traits
 
-	// size fills in the parts of a request that the site's configuration does not set.
+	// size fills in the number and size of pilots where the site's configuration does not set them.
 	size(r *sites.PilotRequest, job sizing)
 
-	// configure adds the kind's own settings to the boot record of a hub or pilot.
+	// configure adds the settings for this kind of site to the startup settings of a hub or pilot.
 	configure(rec *boot.Record, cfg *Config, site *sites.Site)
 
 	// describe adds to a plan what the kind's driver would do.
@@ -30,7 +30,7 @@ type kind interface {
 	newDriver(s *Site) driver
 }
 
-// kindOf chooses the kind by what the site's backend declares.
+// kindOf returns the kind of a site, based on the capabilities that its backend declares.
 func kindOf(site *sites.Site) kind {
 	switch declared := site.Kind; {
 	case declared.Here && declared.Queue == "":
@@ -60,20 +60,21 @@ type Traits struct {
 	// Scheduler names the scheduler that starts the pilots, if one is known.
 	Scheduler string
 
-	// MayQueue is set if pilots wait in a queue, or if the first login may still find one.
-	// The job then determines their number and wall time.
+	// MayQueue is set if pilots wait in a scheduler's queue, or if the first login may still find a
+	// scheduler. The job's needs then determine the number of pilots and their wall time.
 	MayQueue bool
 
 	// Hub is set if the site has a hub of its own, through which its pilots reach each other.
 	Hub bool
 
-	// HubFromStart is set if that hub starts with the session, so that it can serve input files.
+	// HubFromStart is set if the site's hub starts with the session, so that it can serve input files.
 	HubFromStart bool
 
 	// LoginRunsPilots is set if pilots run on the host that the launcher logs in to.
 	LoginRunsPilots bool
 
-	// Managed is set if a sweep gets managers at the site, which continue without the launcher.
+	// Managed is set if nodes at the site can manage a sweep's tasks, so that the sweep continues there
+	// without the launcher.
 	Managed bool
 
 	// Deferred is set if the launcher does not contact the site until a job has too few workers.
@@ -82,8 +83,9 @@ type Traits struct {
 	// NeedsPublicHub is set if the site's pilots can join only at the public hub of another site.
 	NeedsPublicHub bool
 
-	// pollEvery is the interval between queries for the states of jobs. pollGrace is the number
-	// of answers from which a job may be missing. Zero selects the backend's default.
+	// pollEvery is the interval between queries for the states of jobs. pollGrace is the number of
+	// consecutive answers that must omit a job before it counts as lost. Zero selects the backend's
+	// default.
 	pollEvery time.Duration
 	pollGrace int
 }
@@ -91,10 +93,13 @@ type Traits struct {
 // TraitsOf returns the properties of a site.
 func TraitsOf(site *sites.Site) Traits { return kindOf(site).traits(site) }
 
-// IsRemote reports whether a site has the trait Remote. It suits the functions of package slices.
+// IsRemote reports whether a site's pilots may run on another machine. It can be passed to functions such
+// as [slices.ContainsFunc].
 func IsRemote(site *sites.Site) bool { return TraitsOf(site).Remote }
 
-// polling returns the poll settings for the site's login. The override applies only to schedulers.
+// polling returns the interval between queries for job states, and the number of consecutive answers
+// that must omit a job before it counts as lost. A non-zero override replaces the interval, but only
+// at a site that may have a scheduler.
 func (t Traits) polling(override time.Duration) (every time.Duration, grace int) {
 	if t.MayQueue {
 		return cmp.Or(override, t.pollEvery), 0
@@ -123,7 +128,7 @@ func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
 		r := site.Request()
 		if script := needs.Script; script != nil {
 			r.FromScript, r.GPUModel = true, script.GPUModel
-			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before)) // the worker gets half of this time
+			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before)) // double the script's warning time, because a worker gets only half of StopBefore
 		}
 		kindOf(site).size(&r, job)
 		requests[i] = r

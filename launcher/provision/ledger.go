@@ -7,7 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// A siteLedger is the part of the session's ledger that lists the resources of one site.
+// A siteLedger is the part of the session's ledger (its list of created resources) that belongs to one
+// site.
 type siteLedger struct {
 	*record.Ledger
 	site  string
@@ -39,7 +40,7 @@ func (l siteLedger) addLogin(site *sites.Site) error {
 	return err
 }
 
-// open returns the site's entries that are not removed yet and that match.
+// open returns the site's ledger entries that are not marked as removed and for which match returns true.
 func (l siteLedger) open(match func(record.Resource) bool) []record.Resource {
 	return slices.DeleteFunc(l.Open(), func(m record.Resource) bool { return m.Site != l.site || !match(m) })
 }

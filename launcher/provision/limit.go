@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// MaxWorkers returns how many workers the site's pilots may run at a time, or 0 if no limit is
-// known. A pilot that offers more than it was asked for gets no more workers.
+// MaxWorkers returns how many workers the site's pilots may run at a time, or 0 if no limit is known. The
+// limit also applies if pilots offer more cores than were requested.
 func (s *Site) MaxWorkers() int { return int(s.maxWorkers.Load()) }
 
 // UpdateLimit recomputes [Site.MaxWorkers] for the current workload, and passes it to the launcher's

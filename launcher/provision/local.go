@@ -22,7 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// localKind is this machine.
+// localKind is the kind of site whose pilots run on this machine.
 type localKind struct{}
 
 func (localKind) traits(site *sites.Site) Traits {
@@ -143,11 +143,12 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 	return &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
 }
 
-// capacity is unknown until the pilots have joined.
+// capacity reports that the number of workers that fit on this machine is unknown until the pilots have
+// joined.
 func (localDriver) capacity(func(int) int) (int, bool) { return 0, false }
 
-// restore creates the session's directory again. The last agent to leave removes it, together with
-// the pilot binary.
+// restore creates the session's directory and the pilot binary in it again. The last pilot to exit removes
+// both.
 func (d localDriver) restore(ctx context.Context, h *siteHost) error {
 	if err := errors.Join(disk.SafeDir(h.Base), disk.SafeDir(h.dir())); err != nil {
 		return err
@@ -168,9 +169,9 @@ func (localDriver) halt(ctx context.Context, h *siteHost) (clean bool, err error
 	return agentsLeave(ctx, h), nil
 }
 
-// agentsLeave waits until the agents on this machine have exited and removed their directory, which is
-// faster than the cleanup script. It reports whether they have. Each agent creates a file there when it
-// starts. Without any such file the wait is short.
+// agentsLeave waits until the pilots on this machine have exited and removed the session's directory,
+// which is faster than the cleanup script. It reports whether they have. Each pilot creates a file there
+// when it starts. Without any such file the wait is short.
 func agentsLeave(ctx context.Context, h *siteHost) bool {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -194,8 +195,8 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 	}
 }
 
-// agentsRun reports whether an agent may still run on the host. An agent continues to run briefly after it
-// has removed its directory.
+// agentsRun reports whether a hub or pilot may still run on the host. Such a process continues to run
+// briefly after it has removed its directory.
 func agentsRun(ctx context.Context, h *siteHost) bool {
 	ids := h.processes()
 	if len(ids) == 0 {

@@ -18,10 +18,12 @@ import (
 // redialBackoff paces the attempts to connect to a host again.
 var redialBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 10 * time.Second}
 
-// recentLoss is how long a lost connection to the hub can explain why a pilot was not seen.
+// recentLoss is the time after a lost connection to the hub during which a pilot that disappeared is not
+// counted as failed.
 const recentLoss = 3 * time.Minute
 
-// A login is the connection to a site, together with its history. It is safe for concurrent use.
+// A login is the connection to a site, together with the times of its first use and its last failure. It
+// is safe for concurrent use.
 type login struct {
 	*gat.Site
 	session wire.SessionID
@@ -29,13 +31,13 @@ type login struct {
 	status  *reporter
 
 	mu        sync.Mutex
-	firstUse  time.Time     // when the first host was asked to do something
-	answered  bool          // some host has answered
+	firstUse  time.Time     // when the first request was sent to a host of the site
+	answered  bool          // at least one host of the site has responded
 	hubLostAt time.Time     // when the connection to the hub was last found broken, by the wall clock
 	redialed  chan struct{} // closed and replaced when the user has logged in again
 }
 
-// noteUse records that a host is about to be asked to do something.
+// noteUse records that a request is about to be sent to a host of the site.
 func (l *login) noteUse() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,8 +74,8 @@ func (l *login) lastHubLoss() time.Time {
 	return l.hubLostAt
 }
 
-// recentlyDisconnected reports whether the connection to the hub broke recently. In that case a pilot that has left or
-// was never seen may have done its work under a site manager.
+// recentlyDisconnected reports whether the connection to the hub broke recently. In that case a pilot that
+// has exited or was never seen may have done its work unobserved, directed by a node at the site.
 func (l *login) recentlyDisconnected() bool { return time.Since(l.lastHubLoss()) < recentLoss }
 
 // nextRedial returns a channel that is closed when the user has logged in again.
@@ -83,8 +85,8 @@ func (l *login) nextRedial() <-chan struct{} {
 	return l.redialed
 }
 
-// redial logs in again if the connection is lost. It then logs in again to each inner host whose login is
-// broken and needs user input.
+// redial logs in to the site again if the connection is lost. It then logs in again to each host behind
+// the login host whose login is broken and needs user input.
 func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 	lost := l.Detached() || isClosed(l.Broken())
 	if lost {
@@ -113,7 +115,8 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 func (l *login) reportDetached(err error, since time.Time) {
 	text := format.OneLine(err)
 	if errors.Is(err, gat.ErrDetached) || l.Detached() {
-		// The command is not a hint, so that one-line views such as "zorilla ps" show it too.
+		// Put the zorilla attach command in the message and not in a hint, so that one-line views such as
+		// "zorilla ps" show it too.
 		text = fmt.Sprintf("the site needs a new login, and \"zorilla attach %s\" brings it back; its workers continue until %s",
 			l.session, since.Add(l.lease).Format("15:04"))
 	}

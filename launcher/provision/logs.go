@@ -13,10 +13,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// logTimeout limits the fetch of an agent's log.
+// logTimeout limits the download of the log of a hub or pilot.
 const logTimeout = 3 * time.Second
 
-// A logFetcher copies the logs of a site's agents to the launcher.
+// A logFetcher copies the logs of a site's hub or pilots to the launcher.
 type logFetcher struct {
 	site *Site
 	busy sync.Mutex // held during a fetch
@@ -27,7 +27,7 @@ type logFetcher struct {
 func (f *logFetcher) fetch(ctx context.Context) {
 	s := f.site
 	if !s.cfg.Verbose || !f.busy.TryLock() {
-		return // a fetch in progress gets the same log
+		return // either logs are not wanted, or a download of the same log is in progress
 	}
 	defer f.busy.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)

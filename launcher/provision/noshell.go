@@ -39,9 +39,9 @@ func (noShellKind) describe(p *sitePlanner) error {
 // parallelSubmits limits the concurrent submissions to a site without a shell.
 const parallelSubmits = 4
 
-// submitSeparately submits n pilots to a site without a shell. There the token is part of the job's
+// submitSeparately submits n pilots to a site without a shell. There the join token is part of the job's
 // description, which the middleware may store anywhere. Each job therefore gets its own token, which
-// admits only its pilots, once. The loop withdraws the token when it stops waiting for them.
+// admits only its pilots, once. The [queueLoop] invalidates the token when it stops waiting for them.
 func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
 	jobs := make([][]gat.JobID, d.job(n).Count)
 	each = n / len(jobs)
@@ -65,7 +65,7 @@ func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []
 	return slices.Concat(jobs...), each, err
 }
 
-// withdraw invalidates the tokens of the given jobs for new pilots.
+// withdraw invalidates the join tokens of the given jobs, so that no new pilot can use them.
 func (l *queueLoop) withdraw(ids []gat.JobID) {
 	for _, id := range ids {
 		if name, ok := l.ownTokens[id]; ok {
@@ -75,8 +75,8 @@ func (l *queueLoop) withdraw(ids []gat.JobID) {
 	}
 }
 
-// checkHubs replaces waiting jobs when all hubs that they know are gone. The next hub of a cloud has
-// a different address.
+// checkHubs replaces the queued jobs when all public hubs whose addresses they were given are gone. This
+// happens with a cloud, whose next hub has a different address.
 func (l *queueLoop) checkHubs() {
 	d := l.d
 	hubs := d.withPublicHubs(nil)

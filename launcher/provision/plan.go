@@ -26,13 +26,13 @@ type Plan struct {
 	Min      int        `json:"min"`
 	Tasks    int        `json:"tasks,omitempty"`      // the number of tasks of a sweep
 	First    string     `json:"first_task,omitempty"` // the command of the first task
-	Inputs   int64      `json:"inputs"`               // the bytes sent to each host that runs workers
-	Copies   int64      `json:"copies"`               // the bytes of each worker's own copy, unless the file system shares blocks
+	Inputs   int64      `json:"inputs"`               // size in bytes of the inputs that are sent to each host that runs workers
+	Copies   int64      `json:"copies"`               // size in bytes of each worker's own copy of the inputs, unless the file system shares blocks
 	Takes    string     `json:"takes,omitempty"`      // a phrase that describes the input files
 	InPlace  bool       `json:"in_place,omitempty"`   // output files go where a local run would put them
-	OnEnd    bool       `json:"on_end,omitempty"`     // a command runs on this machine at the end
+	OnEnd    bool       `json:"on_end,omitempty"`     // the user has given an --on-end command, which runs on this machine when the run ends
 	Pilot    int64      `json:"pilot,omitempty"`      // the size of the pilot binary; 0 if it must be built first
-	Room     int        `json:"room"`                 // the workers that fit on the sites whose capacity is known
+	Room     int        `json:"room"`                 // number of workers that fit on the sites whose capacity is known
 	AllKnown bool       `json:"all_known"`            // the capacity of all sites is known
 	Sites    []SitePlan `json:"sites"`
 
@@ -48,10 +48,10 @@ type Plan struct {
 // A SitePlan describes what a run would do at one site.
 type SitePlan struct {
 	Site   string   `json:"site"`
-	URLs   []string `json:"urls"` // in the order in which they are tried, without secrets
+	URLs   []string `json:"urls"` // the site's login URLs in the order in which they are tried, without secrets
 	Hosts  []string `json:"hosts,omitempty"`
 	Pilots int      `json:"pilots"`
-	After  float64  `json:"after_s,omitempty"` // the delay before the site is used
+	After  float64  `json:"after_s,omitempty"` // delay in seconds before the site is used
 
 	// Steps describes the logins, files and processes at the site, in order, as sentences.
 	Steps []string `json:"steps"`
@@ -71,10 +71,10 @@ type SitePlan struct {
 // A HubPlan describes the hub on a site's login host. The host's policy may restrict it further,
 // which is known only after a login.
 type HubPlan struct {
-	Nice      int     `json:"nice"`                      // its scheduling priority; 19 is the lowest
-	CPU       float64 `json:"cpu_percent,omitempty"`     // the limit in percent of one core; 0 means none
-	Bandwidth int64   `json:"bandwidth_bytes,omitempty"` // the limit per second for both directions together; 0 means none
-	Ports     int     `json:"ports"`                     // the most TCP ports that it opens on internal addresses
+	Nice      int     `json:"nice"`                      // the hub's nice value; 19 is the lowest priority
+	CPU       float64 `json:"cpu_percent,omitempty"`     // limit on the hub's CPU use in percent of one core; 0 means none
+	Bandwidth int64   `json:"bandwidth_bytes,omitempty"` // limit on the hub's traffic in bytes per second, for both directions together; 0 means none
+	Ports     int     `json:"ports"`                     // maximum number of TCP ports that the hub opens on internal addresses
 	Public    string  `json:"public,omitempty"`          // the address for pilots of other sites, if any
 }
 
@@ -158,7 +158,8 @@ type sitePlanner struct {
 	scripts map[scriptName][]string // the sites at which each script runs
 }
 
-// describe adds the steps that all kinds have in common to those of the site's kind.
+// describe fills in the site's plan with the steps for its kind of site and the steps that all sites
+// share.
 func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 	site, r := p.site, p.request
 	p.SitePlan = SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: r.Count(), After: r.After.Seconds()}
@@ -231,8 +232,8 @@ func (p *sitePlanner) runs(scripts ...scriptName) {
 	}
 }
 
-// hub describes the site's hub from its boot record. The hub opens up to the given number of internal
-// ports.
+// hub adds the site's hub to the plan, using the hub's startup settings. The hub opens up to the given
+// number of internal ports.
 func (p *sitePlanner) hub(ports int) {
 	rec := p.cfg.bootRecord(p.request, wire.RoleHub)
 	p.Hub = &HubPlan{
@@ -283,9 +284,9 @@ func (p *sitePlanner) keptText() string {
 
 // A PackagesPlan describes the job's packages at a site.
 type PackagesPlan struct {
-	From  string `json:"from"`            // the file that lists them, such as "uv.lock"
-	Bytes int64  `json:"bytes,omitempty"` // the size on each host; 0 means unknown
-	Error string `json:"error,omitempty"` // why they are not available at the site
+	From  string `json:"from"`            // the file that lists the packages, such as "uv.lock"
+	Bytes int64  `json:"bytes,omitempty"` // size of the packages on each host in bytes; 0 means unknown
+	Error string `json:"error,omitempty"` // why the packages are not available at the site
 }
 
 // String returns a sentence for the user.

@@ -12,11 +12,11 @@ import (
 // ScriptPlan describes one of the launcher's own shell scripts. Only its arguments differ between runs.
 type ScriptPlan struct {
 	Name  string   `json:"name"`
-	What  string   `json:"what"`  // its purpose, as a phrase
-	Sites []string `json:"sites"` // the sites where it runs
+	What  string   `json:"what"`  // the script's purpose, as a phrase
+	Sites []string `json:"sites"` // names of the sites where the script runs
 	Bytes int      `json:"bytes"`
 
-	// Digest is the start of the script's SHA-256, as it appears in a receipt.
+	// Digest is the first 12 hexadecimal digits of the script's SHA-256, as the run's receipt shows them.
 	Digest string `json:"sha256"`
 	Text   string `json:"text"`
 }

@@ -17,8 +17,8 @@ import (
 
 // Timeouts of [Provisioner.Stop].
 const (
-	rediscoverTimeout = 30 * time.Second // time to find the hosts of a previous launcher
-	stopTimeout       = 4 * time.Second  // time for deployments to notice that they are cancelled
+	rediscoverTimeout = 30 * time.Second // maximum time to find the hosts that a previous launcher of the session used
+	stopTimeout       = 4 * time.Second  // maximum wait for the goroutines that start pilots to return after they are cancelled
 )
 
 // Errors of [Provisioner.Add].
@@ -35,21 +35,21 @@ type Provisioner struct {
 	deps   Deps
 	survey *host.Survey
 
-	life context.Context // bounds the connections to agents
-	work context.Context // bounds everything that creates remote resources
+	life context.Context // when this context ends, the connections to hubs and pilots are closed
+	work context.Context // when this context ends, all operations that create remote resources are cancelled
 	halt context.CancelFunc
 
 	deploys       sync.WaitGroup // goroutines that create remote resources
-	rediscoveries sync.WaitGroup // deployments at sites that a previous launcher has used
+	rediscoveries sync.WaitGroup // goroutines that set up the sites that a previous launcher of the session has used
 
 	mu       sync.Mutex
 	stopping bool
-	requests []sites.PilotRequest // for all added sites in order, including those that are being detected
-	sites    []*Site              // the sites whose kind is known
+	requests []sites.PilotRequest // pilots requested at each added site, in order, including sites that are still being checked for a scheduler
+	sites    []*Site              // the sites that are not, or no longer, being checked for a scheduler
 }
 
-// New returns a provisioner without sites. Its connections to agents last until ctx ends, so ctx must
-// outlive the cleanup.
+// New returns a provisioner without sites. Its connections to hubs and pilots last until ctx ends, so ctx
+// must outlive the cleanup.
 func New(ctx context.Context, cfg Config, deps Deps) *Provisioner {
 	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx}
 	p.work, p.halt = context.WithCancel(ctx)
@@ -64,7 +64,8 @@ func (p *Provisioner) Add(list ...*sites.Site) error {
 	if err != nil {
 		return err
 	}
-	// The observer must know of all sites before the first one can fail.
+	// Announce all sites before starting any, so that the observer knows of all sites before the first one
+	// can fail.
 	starts := make([]func(), len(added))
 	for i, site := range added {
 		starts[i] = p.announce(site)
@@ -91,7 +92,7 @@ type pendingSite struct {
 	rediscover bool         // a previous launcher has created resources at the site
 }
 
-// register checks the new sites, numbers them and counts their deployments.
+// register validates the new sites, numbers them, and adds their goroutines to the wait groups.
 func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,7 +200,8 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	return nil
 }
 
-// publish creates a site once its kind is known, and makes it visible.
+// publish creates a [Site] once it is known whether it has a scheduler, adds it to the provisioner, and
+// notifies the observer.
 func (p *Provisioner) publish(pending *pendingSite) *Site {
 	s := newSite(p, pending)
 	p.mu.Lock()
@@ -215,15 +217,15 @@ func (p *Provisioner) spawn(work func(context.Context)) {
 	p.deploys.Go(func() { work(p.work) })
 }
 
-// Sites returns the sites whose kind is known.
+// Sites returns the added sites, except those that are still being checked for a scheduler.
 func (p *Provisioner) Sites() []*Site {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.sites)
 }
 
-// Site returns the site with the given name. It returns nil if there is none, or if its kind
-// is not known yet.
+// Site returns the site with the given name. It returns nil if there is none, or if the site is still
+// being checked for a scheduler.
 func (p *Provisioner) Site(name string) *Site {
 	for _, s := range p.Sites() {
 		if s.Name() == name {
@@ -233,8 +235,8 @@ func (p *Provisioner) Site(name string) *Site {
 	return nil
 }
 
-// Requests returns the pilots that were requested for each added site, in order, before the kind of
-// any site was detected. The caller must not change the result.
+// Requests returns the pilots that were requested for each added site, in order. The requests do not
+// reflect schedulers that a login found later. The caller must not change the result.
 func (p *Provisioner) Requests() []sites.PilotRequest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -253,14 +255,16 @@ func (p *Provisioner) Redial(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Halt cancels all deployments without waiting for them. Running pilots are not affected.
+// Halt cancels all operations that start hubs or pilots, without waiting for them. Running pilots are not
+// affected.
 func (p *Provisioner) Halt() {
 	p.refuseSites()
 	p.halt()
 }
 
-// Stop cancels all deployments and waits briefly for them, so that the ledger lists all resources. After
-// taking over a session, it first waits until the hosts of the previous launcher are found.
+// Stop cancels all operations that start hubs or pilots, and waits briefly for them, so that the run's
+// ledger lists all created resources. After taking over a session, it first waits until the hosts of the
+// previous launcher are found.
 func (p *Provisioner) Stop() {
 	p.refuseSites()
 	waitAtMost(&p.rediscoveries, rediscoverTimeout)
@@ -287,9 +291,9 @@ func waitAtMost(wg *sync.WaitGroup, timeout time.Duration) {
 	}
 }
 
-// Clean ends the agents and removes the session's resources at all sites in parallel.
-// [Site.UncleanReason] reports what may be left. If failed is set, a verbose session first
-// fetches the logs of all sites, and not only of those that have failed.
+// Clean ends the hubs and pilots and removes the session's resources at all sites in parallel.
+// [Site.UncleanReason] reports what may be left. If failed is set, a verbose session first fetches the
+// logs of all sites, and not only of those that have failed.
 func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 	var wg sync.WaitGroup
 	for _, s := range p.Sites() {
@@ -298,8 +302,8 @@ func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 	wg.Wait()
 }
 
-// Close closes all logins and waits for the sites' goroutines. The context passed to [New]
-// must have ended. Without a call to Clean the agents keep running until their lease expires.
+// Close closes all logins and waits for the sites' goroutines. The context passed to [New] must have
+// ended. Without a call to Clean, hubs and pilots keep running until their lease expires.
 func (p *Provisioner) Close() {
 	p.Halt()
 	for _, s := range p.Sites() {

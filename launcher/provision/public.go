@@ -49,8 +49,8 @@ func fixedPublicHubs(all []sites.PilotRequest, site *sites.Site) []string {
 // hosts always reach their own hub.
 func (s *Site) mayUseRentedHub() bool { return !s.traits.Paid && !s.config.NoHub }
 
-// publicHubs returns the addresses of the other sites' public hubs. If platform is not empty, it
-// returns only hubs that can serve the pilot binary for it: each hub has only its own.
+// publicHubs returns the addresses of the other sites' public hubs. If platform is not empty, it returns
+// only hubs that can serve the pilot binary for it. Each hub has only the binary for its own platform.
 func (s *Site) publicHubs(platform string) []string {
 	list := fixedPublicHubs(s.owner.Requests(), s.config)
 	for _, other := range s.owner.Sites() {
@@ -65,8 +65,8 @@ func (s *Site) publicHubs(platform string) []string {
 	return list
 }
 
-// awaitRentedHub waits while a cloud is about to start a public hub. A pilot learns the address
-// only when it is started.
+// awaitRentedHub waits while a cloud site is about to start a public hub. The wait is needed because a
+// pilot receives the addresses of hubs only when it is started.
 func (s *Site) awaitRentedHub(ctx context.Context) {
 	if s.mayUseRentedHub() {
 		onlyHub := s.traits.NeedsPublicHub && len(fixedPublicHubs(s.owner.Requests(), s.config)) == 0
@@ -74,7 +74,8 @@ func (s *Site) awaitRentedHub(ctx context.Context) {
 	}
 }
 
-// withPublicHubs returns the hubs for a pilot's boot record: its site's own, then the public ones.
+// withPublicHubs returns the hub addresses for a pilot's startup settings: those of its own site, then
+// those of the other sites' public hubs.
 func (s *Site) withPublicHubs(own []string) []string {
 	list := slices.Clone(own)
 	for _, address := range s.publicHubs("") {

@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// queueKind is a batch scheduler with a head node that the launcher logs in to.
+// queueKind is the kind of site that has a batch scheduler and a head node that the launcher logs in to.
 type queueKind struct{}
 
 func (queueKind) traits(site *sites.Site) Traits {
@@ -43,7 +43,8 @@ func (queueKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 
 func (queueKind) newDriver(s *Site) driver { return newQueueDriver(s) }
 
-// sharedNone is the value of the key shared for compute nodes that share no directory with the head node.
+// sharedNone is the value of the site setting "shared" that means the compute nodes share no directory
+// with the head node.
 const sharedNone = "none"
 
 // sharedDir returns the shared directory that the sites file names, or "".
@@ -70,23 +71,23 @@ type queueDriver struct {
 	noteSlowSetup func()
 
 	calls chan loopCall
-	wake  chan struct{} // has a buffer of one
+	wake  chan struct{} // makes the loop check for work; has a buffer of one
 
-	// deploy sets these fields before the first submission. They do not change afterwards.
-	head      *siteHost  // nil if the site has no shell
+	// deploy sets the following fields before the first submission. They do not change afterwards.
+	head      *siteHost  // the head node; nil if the site has no shell
 	platform  string     // the platform of the compute nodes
 	shared    *host.Host // the directory that nodes share with the head node, or nil
 	addresses []string   // where the hub listens for pilots, as HOST:PORT
 
-	resources   gat.Resources    // the request for each pilot
+	resources   gat.Resources    // the resources that are requested from the scheduler for each pilot
 	gpusChosen  bool             // the scheduler grants GPUs of the requested model, so pilots need not check
-	maxWalltime time.Duration    // the queue's limit; 0 means none or unknown
+	maxWalltime time.Duration    // wall time limit of the chosen queue; 0 means none or unknown
 	info        gat.QueueInfo    // the scheduler's description of its queues
-	longer      []gat.QueueState // see [longerQueues]
+	longer      []gat.QueueState // queues that allow more wall time than the default queue; see [longerQueues]
 
-	notedQueues sync.Map // the names that noteQueue has reported
+	notedQueues sync.Map // names of the queues whose automatic choice has been reported to the user
 
-	// These fields are for callers that must not wait for the loop.
+	// The following fields copy state for callers that must not wait for the [queueLoop].
 	growing      atomic.Bool  // more pilots may still join
 	lastWalltime atomic.Int64 // the wall time of the latest submission
 	nodeCores    atomic.Int64 // the cores of the largest node; 0 means unknown
@@ -119,7 +120,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
-	info := d.describeInBackground(ctx) // runs while the head node is prepared
+	info := d.describeInBackground(ctx) // query the scheduler while the head node is being prepared
 	if !d.traits.Shell {
 		d.status.warn(noHubWarning)
 		d.status.set(record.SiteStarting)
@@ -138,7 +139,8 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		return ctx.Err()
 	}
 	d.call(func(l *queueLoop) { l.phase = active })
-	// Stop waits for this goroutine, so no submission begins during the cleanup.
+	// Stop the queue's loop when ctx ends. Provisioner.Stop waits for this goroutine, so no submission
+	// begins during the cleanup.
 	d.owner.spawn(func(ctx context.Context) {
 		<-ctx.Done()
 		d.call(func(l *queueLoop) { l.phase = stopped })
@@ -232,8 +234,8 @@ func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 
 func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.handleDenied(err) }
 
-// handleDenied makes the site fail, because the next job would be denied too. It does nothing while other nodes
-// run pilots.
+// handleDenied makes the site fail after a compute node could not run a pilot, because the next batch job
+// would fail the same way. It does nothing while other nodes run pilots.
 func (d *queueDriver) handleDenied(err error) {
 	alone := false
 	d.call(func(l *queueLoop) { alone = l.queue.Counts().Up == 0 })
@@ -253,7 +255,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		return false
 	}
 	ids, err := d.findLost(ctx, unconfirmedSubmission{since: time.Now().Add(-submitSettleTime)})
-	if err != nil { // their pilots are counted when they join
+	if err != nil { // continue: the pilots of those jobs are still counted when they join
 		d.log.Info("cannot find the jobs of the previous launcher", "error", err)
 	}
 	each := 1
@@ -262,7 +264,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	}
 	d.call(func(l *queueLoop) {
 		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids
-		l.submissions = int(d.deps.Keys.Epoch) << 16 // so that boot files get new names
+		l.submissions = int(d.deps.Keys.Epoch) << 16 // number submissions above the previous launcher's, so that their startup files get new names
 		l.submitted(ids, each, nil)
 		if d.config.MaxCoreHours > 0 {
 			l.queue.GiveUp(errors.New("no more pilots are submitted, because it is unknown how much of max_core_hours the previous launcher used"))

@@ -14,7 +14,7 @@ import (
 // files, so that an unresponsive scheduler cannot use up that time.
 const (
 	drainTimeout        = 10 * time.Second
-	drainTimeoutNoShell = time.Minute // longer, because the middleware itself polls the scheduler
+	drainTimeoutNoShell = time.Minute // longer timeout for a site without a shell, whose middleware itself polls the scheduler
 )
 
 func (d *queueDriver) finish(ctx context.Context, failed bool) { d.cleaner.run(ctx, failed, d.drain) }
@@ -41,7 +41,8 @@ func (d *queueDriver) drain(ctx context.Context) error {
 		}
 		cancelled <- err
 	}()
-	// Running pilots leave by themselves and remove their own files.
+	// Ask the running pilots to exit, and do not cancel their jobs yet, so that they can remove their own
+	// files.
 	d.retire(ctx)
 	select {
 	case <-left:

@@ -16,48 +16,50 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The timing of grow orders.
+// The timing of grow orders, which instruct a hub how to submit and cancel pilots while the launcher is
+// disconnected.
 const (
-	growTimeout      = 45 * time.Second // the hub finishes a running command before it answers
-	growPause        = 2 * time.Second  // the minimum time between two orders
-	growFirst        = 20 * time.Second // the delay of the first order; many runs are over by then
+	growTimeout      = 45 * time.Second // timeout for the hub's reply; the hub first finishes a running scheduler command
+	growPause        = 2 * time.Second  // minimum time between two [wire.GrowOrder] messages to a hub
+	growFirst        = 20 * time.Second // delay before the first [wire.GrowOrder] is sent; many runs are over by then
 	growEvery        = time.Minute      // how often the hub may run each scheduler command
-	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub acts
-	growTTL          = 24 * time.Hour   // the lifetime of an order; equals that of a hub's permission to admit pilots
-	growRenew        = 4 * time.Hour    // an order is renewed after this time, so that it lasts through a night
+	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub submits or cancels pilots
+	growTTL          = 24 * time.Hour   // how long a hub follows a [wire.GrowOrder]; as long as its permission to admit pilots lasts
+	growRenew        = 4 * time.Hour    // the hub's job script is renewed after this time, so that it remains valid through a night
 )
 
-// growName is the name of the script that a hub submits.
+// growName is the file name of the job script with which a hub submits pilots.
 const growName = "grow"
 
-// growth is the loop's view of the hub's grow order. The order instructs the hub to replace lost pilots
-// and to cancel surplus ones while the launcher is disconnected.
+// growth is the launcher's record of the [wire.GrowOrder] at the site's hub. The order instructs the hub
+// to replace lost pilots and to cancel surplus ones while the launcher is disconnected.
 type growth struct {
-	script      *growScript // nil until it was rendered
-	unsupported bool        // the backend cannot render a script
+	script      *growScript // the commands with which the hub submits a pilot; nil until they were generated
+	unsupported bool        // the backend cannot generate a job script for the hub to submit
 	jobs        []gat.JobID // the jobs that the hub has submitted
 
-	order   wire.GrowOrder // the last order that was accepted
-	hub     wire.NodeID    // the hub that accepted it
-	hubLoss time.Time      // the login's lastHubLoss at the last check
+	order   wire.GrowOrder // the last instructions that a hub accepted
+	hub     wire.NodeID    // the hub that accepted the last order
+	hubLoss time.Time      // when the connection to the hub last broke, as of the previous check
 
 	first     time.Time   // no order is sent before this time
-	sending   bool        // an order is in progress
+	sending   bool        // an order is being sent to the hub
 	to        wire.NodeID // the hub that the last order was sent to
-	notBefore time.Time   // that hub gets no other order before this time
+	notBefore time.Time   // earliest time of the next order to the same hub
 }
 
 // A growScript holds the commands with which a hub submits a pilot. It does not change.
 type growScript struct {
 	spec  gat.JobSpec
 	texts gat.SubmitScripts
-	token string // the name of the token with which its pilots join
+	token string // the name of the join token of the pilots that the script starts
 	hub   wire.NodeID
 	made  time.Time
 }
 
-// usableScript returns the script, or nil if its pilots may no longer be able to join. That happens
-// when its hub has left and removed the files, or when newer tokens have displaced its token.
+// usableScript returns the job script with which the hub submits pilots, or nil if those pilots may no
+// longer be able to join. That happens when the script's hub has exited and removed the files, or when
+// newer join tokens have displaced the script's token.
 func (l *queueLoop) usableScript(hub wire.NodeID) *growScript {
 	s := l.growth.script
 	if s == nil || s.hub != hub || time.Since(s.made) > growRenew || !slices.ContainsFunc(l.issued, func(t wire.Token) bool { return t.Name == s.token }) {
@@ -89,7 +91,7 @@ type hubSubmitter interface{ hubPilots() int }
 // does not fix may change, so it counts as at most one hour.
 func (d *queueDriver) hubPilots() int {
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
-		return 0 // a hub counts neither core hours nor the pilots of a job
+		return 0 // a hub cannot enforce a limit on core hours or track jobs with several pilots, so it may submit none
 	}
 	walltime := cmp.Or(d.config.Walltime, min(time.Duration(d.lastWalltime.Load()), time.Hour), time.Hour)
 	return min(wire.MaxGrowJobs, d.request.Count()*(3+int(d.login.lease/walltime)))
@@ -103,8 +105,8 @@ func (d *queueDriver) linkedHub() wire.NodeID {
 	return d.head.hubID()
 }
 
-// updateOrder sends the hub a new order if it needs one. If it is too early for that, it
-// returns when to try again.
+// updateOrder sends the hub new instructions for submitting and cancelling pilots (a [wire.GrowOrder]) if
+// it needs them. If it is too early for that, it returns when to try again.
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	d, g := l.d, &l.growth
 	hub := d.linkedHub()
@@ -112,7 +114,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 		return time.Time{}
 	}
 	if l.submitting {
-		return time.Time{} // the order would lack the new jobs, and the hub would submit them again
+		return time.Time{} // wait for the submission: otherwise the hub would not know the new jobs, and would submit them again
 	}
 	if g.first.IsZero() {
 		g.first = now
@@ -125,7 +127,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	}
 	o := l.orderNow()
 	loss := d.login.lastHubLoss()
-	if !loss.Equal(g.hubLoss) { // the hub may have acted while the launcher was disconnected
+	if !loss.Equal(g.hubLoss) { // contact the hub again, because it may have submitted or cancelled jobs while the launcher was disconnected
 		g.hubLoss, g.hub = loss, wire.NodeID{}
 	}
 	if o == nil || g.hub == hub && sameOrder(o, &g.order) && d.current(l.usableScript(hub)) {
@@ -143,8 +145,8 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	return time.Time{}
 }
 
-// orderNow returns the order that the hub should follow if the launcher disconnected now. It returns nil
-// if no order can express the current state.
+// orderNow returns the instructions that the hub should follow if the launcher disconnected now. It
+// returns nil if a [wire.GrowOrder] cannot express the current state.
 func (l *queueLoop) orderNow() *wire.GrowOrder {
 	d := l.d
 	o := &wire.GrowOrder{Interval: growEvery, Away: growOfflineAfter, TTL: growTTL}
@@ -159,18 +161,18 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	}
 	pilots, most := l.queue.Wanted()
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
-		most = 0 // a hub counts neither core hours nor the pilots of a job
+		most = 0 // a hub cannot enforce a limit on core hours or track jobs with several pilots, so it may submit none
 	}
 	o.Pilots, o.MaxSubmits = uint32(pilots), uint32(most)
 	return o
 }
 
-// sameOrder reports whether two orders are equivalent.
+// sameOrder reports whether two sets of instructions for a hub have the same jobs and pilot counts.
 func sameOrder(a, b *wire.GrowOrder) bool {
 	return a.Pilots == b.Pilots && a.MaxSubmits == b.MaxSubmits && slices.Equal(a.Jobs, b.Jobs)
 }
 
-// orderSent handles the result of sendOrder.
+// orderSent records the result of sending instructions to the hub with [queueDriver.sendOrder].
 func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 	d := l.d
 	g := &l.growth
@@ -185,8 +187,9 @@ func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 	}
 }
 
-// sendOrder first takes over the jobs that the hub has submitted or cancelled. If there are any, the
-// order is out of date and is not sent. It reports whether the hub has accepted the order.
+// sendOrder sends the hub its instructions for submitting and cancelling pilots, and reports whether the
+// hub has accepted them. It first asks which jobs the hub has submitted or cancelled. If there are any, it
+// records them and sends nothing, because the instructions are out of date.
 func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (bool, error) {
 	report, err := d.askHub(ctx, hub, &wire.GrowOrder{})
 	if err != nil {
@@ -211,7 +214,8 @@ func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Gr
 	return true, nil
 }
 
-// askHub sends an order to the hub. An empty order only requests the hub's report on the previous order.
+// askHub sends the hub its instructions for submitting and cancelling pilots, and returns its report. An
+// empty [wire.GrowOrder] only requests the report on the previous instructions.
 func (d *queueDriver) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
@@ -273,7 +277,7 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID) (*gat.S
 		s = *old
 		s.spec.Resources.Walltime = walltime
 	} else {
-		// Find out whether the backend can render a script before a token is made for it.
+		// Find out whether the backend can generate a job script before a join token is created for it.
 		probe := s.spec
 		probe.Argv = []string{"/bin/true"}
 		if _, err := d.login.Grow(ctx, probe, file); err != nil {

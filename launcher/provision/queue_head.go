@@ -18,7 +18,7 @@ import (
 
 // The names of files in the directory that the head node shares with the compute nodes.
 const (
-	bootName   = "boot-%d"       // the boot record of one submission
+	bootName   = "boot-%d"       // the startup settings of the pilots of one submission
 	stderrName = "stderr-pilots" // the standard error of all pilots
 	hubsName   = "hubs"          // the hub's addresses, which the hub updates
 )
@@ -57,7 +57,8 @@ func (d *queueDriver) prepare(ctx context.Context) error {
 	d.addHost(head)
 	d.status.set(record.SiteProbing)
 	if err := d.installer.Probe(ctx, head.Host, d.config.Scratch); err != nil {
-		// The scratch directory of the compute nodes need not exist on the head node.
+		// Retry with the default scratch directories: the configured one is for the compute nodes, and
+		// need not exist on the head node.
 		if d.config.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
 			return err
 		}
@@ -154,7 +155,7 @@ func private(address string) bool {
 // headNode is the maintainer of a host that runs no pilots.
 type headNode struct{ remoteMaintainer }
 
-// halt does nothing: drain ends the jobs, and the hub leaves by itself.
+// halt does nothing on a head node: [queueDriver.drain] ends the batch jobs, and the hub exits by itself.
 func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
 
 // lastOutput returns the last line of the pilots' standard error. It is available only with a

@@ -19,8 +19,8 @@ import (
 //go:embed inside.sh
 var insideScript string
 
-// insideSocket names the socket of a pilot that the launcher connects to through the scheduler. The pilot
-// adds its process ID.
+// insideSocket names the socket of a pilot that the launcher reaches by running a command inside its batch
+// job. The pilot appends its process ID.
 const insideSocket = "pilot.sock"
 
 // insideConnectDelay is the delay from the start of a job until the launcher connects to its pilot through the
@@ -46,8 +46,9 @@ func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID, reached b
 	}
 }
 
-// tryInside handles the case that no pilot has ever reached the hub, which suggests a firewall. If the
-// script succeeds inside a job, the launcher connects to pilots through the scheduler from then on.
+// tryInside handles the case that no pilot has ever reached the hub, which suggests a firewall. It runs
+// script inside the first of the batch jobs. If that succeeds, the launcher from then on connects to
+// pilots by running commands inside their jobs.
 func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script string) (switched bool) {
 	if d.head == nil {
 		return false
@@ -103,8 +104,8 @@ const noHubWarning = "without a hub, results that are not downloaded before a pi
 // enableHubHint returns the hint for a site whose hub is disabled.
 func enableHubHint(site string) string { return "add --set " + site + ".hub=auto to start a hub" }
 
-// switchToInside switches to connecting to pilots through the scheduler. Jobs that are already running cannot
-// be reached that way, so they are cancelled and do not count as failures.
+// switchToInside makes the launcher connect to pilots by running commands inside their batch jobs. Jobs
+// that are already running cannot be reached that way, so they are cancelled and do not count as failures.
 func (l *queueLoop) switchToInside(running []gat.JobID) {
 	if !l.inside {
 		l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
@@ -119,7 +120,7 @@ func (l *queueLoop) switchToInside(running []gat.JobID) {
 // connects, it reports the job as failed.
 func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID, node int) {
 	wait := redialBackoff.First
-	began, linked := time.Now(), wire.NodeID{} // linked is zero until the first connection
+	began, linked := time.Now(), wire.NodeID{} // linked is the pilot's node ID; it is zero until the first connection
 	for ctx.Err() == nil {
 		closed := make(chan error, 4)
 		var peer transport.Peer
@@ -155,7 +156,8 @@ func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID
 	}
 }
 
-// attachInside connects to the pilot on a node of a job, through a bridge that the scheduler runs there.
+// attachInside connects to the pilot on a node of a batch job, through a relay command that the scheduler
+// runs there.
 func (d *queueDriver) attachInside(ctx context.Context, id gat.JobID, node int, closed chan<- error) (transport.Peer, error) {
 	setup, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()

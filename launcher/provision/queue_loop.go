@@ -30,18 +30,18 @@ type queueLoop struct {
 
 	submitting  bool // a submission is in progress
 	submissions int
-	issued      []wire.Token          // the tokens of the latest submissions
+	issued      []wire.Token          // the join tokens of the latest submissions
 	unconfirmed unconfirmedSubmission // set if the answer to the last submission was lost
-	growth      growth                // the order that the hub follows while the launcher is disconnected
+	growth      growth                // the instructions that the hub follows while the launcher is disconnected
 
-	ownTokens map[gat.JobID]string // the name of each job's token; see [queueDriver.submitSeparately]
-	hubs      []string             // the public hubs at the last step
+	ownTokens map[gat.JobID]string // the name of each job's own join token; see [queueDriver.submitSeparately]
+	hubs      []string             // addresses of the public hubs when the loop last checked
 
 	unwanted   []gat.JobID // the jobs to cancel next
 	cancelling bool        // a cancellation is in progress
 
-	inside  bool // the launcher connects to pilots through the scheduler
-	reached bool // a pilot has reached a hub by itself
+	inside  bool // the launcher connects to pilots by running commands inside their batch jobs
+	reached bool // at least one pilot has connected to a hub over the network
 
 	reportedFailure bool // the site's failure was reported to the user
 	reportedSilence bool // the user was warned that the scheduler does not respond
@@ -54,7 +54,7 @@ type phase int
 
 const (
 	preparing phase = iota // the site is not ready for submissions
-	active                 // the loop submits and cancels
+	active                 // the loop submits and cancels batch jobs
 	stopped                // the session ends; the loop only counts pilots
 )
 
@@ -81,8 +81,8 @@ type loopCall struct {
 	done chan struct{}
 }
 
-// call runs f on the loop and returns when the loop has acted on the change, so that
-// mayGrow is up to date. It does nothing once the loop has ended. The caller holds no lock.
+// call runs f on the goroutine of the [queueLoop], and returns when the loop has acted on the change, so
+// that mayGrow is up to date. It does nothing once the loop has ended. The caller holds no lock.
 func (d *queueDriver) call(f func(*queueLoop)) {
 	c := loopCall{f, make(chan struct{})}
 	select {
@@ -151,10 +151,10 @@ func (l *queueLoop) updateDemand(now time.Time) {
 	d := l.d
 	wanted, ending := d.deps.Demand.Wants(now, d.Name())
 	if d.waitsForWork() && l.submissions == 0 {
-		wanted = true // the first pilots are submitted ahead of their work
+		wanted = true // submit the first pilots even before there is work for them
 	}
 	if (d.waitsForWork() || d.runsTasks()) && d.deps.Cloud.Renting() {
-		wanted = true // later jobs and tasks can run here instead of on paid instances
+		wanted = true // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
 	}
 	l.queue.Full(now, !wanted)
 	l.queue.Ending(ending)
@@ -233,7 +233,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	switch reason.Code {
 	case wire.ReasonWalltime, wire.ReasonLifetime:
 		why = queue.Expired
-		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)]) // makes room for the token of its successor
+		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)]) // only a limited number of join tokens can be valid, so make room for the successor's
 	case wire.ReasonRequeued:
 		why = queue.Restarted
 		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
@@ -241,7 +241,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	l.queue.Down(time.Now(), p.ID, why)
 }
 
-// publish reports changes to the user and to the observer.
+// publish reports changes of the queue's state to the user and to the provisioner's [Observer].
 func (l *queueLoop) publish(now time.Time) {
 	d := l.d
 	c, hours, growing := l.queue.Counts(), l.queue.Spent(now).Hours(), l.queue.MayGrow()

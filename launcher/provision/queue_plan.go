@@ -24,9 +24,9 @@ type QueuePlan struct {
 	Shared string `json:"shared,omitempty"` // the directory that pilots start from, if the sites file names one
 
 	Cores     int     `json:"cores"`                // the cores of all pilots together, as far as known
-	CoreHours float64 `json:"core_hours,omitempty"` // the most that the run can use; 0 means no known limit
+	CoreHours float64 `json:"core_hours,omitempty"` // maximum core hours that the run can use; 0 means no known limit
 
-	Submit []string `json:"submit,omitempty"` // the command lines
+	Submit []string `json:"submit,omitempty"` // the command lines that submit the jobs
 	Status []string `json:"status,omitempty"`
 	Cancel []string `json:"cancel,omitempty"`
 	Script string   `json:"script,omitempty"` // the job script, without secrets and large data

@@ -15,8 +15,8 @@ import (
 // Without an answer nothing is submitted, because the wrong queue or account might be charged.
 const namesTimeout = 2 * time.Minute
 
-// addNames sets the resources of a pilot. It adds the names from a job script, such as its queue and
-// account, that the scheduler knows, and reports them to the user.
+// addNames sets the resources that each pilot requests. It includes those names from the user's job
+// script, such as its queue and account, that the scheduler knows, and reports them to the user.
 func (d *queueDriver) addNames(ctx context.Context) error {
 	request := &d.request
 	d.resources = pilotResources(request)
@@ -62,7 +62,7 @@ func (d *queueDriver) job(n int) gat.JobSpec {
 		spec.Resources.Queue, limit = q.Name, q.MaxWalltime
 	}
 	if load.SoftWalltime && limit > 0 {
-		wanted = min(wanted, limit) // a refusal would make the site fail for all jobs
+		wanted = min(wanted, limit) // stay within the queue's limit, because a rejected submission would make the site fail for all jobs
 	}
 	spec.Resources.Walltime = pilotWalltime(&d.request, wanted, limit, d.runsTasks())
 	return spec

@@ -17,9 +17,9 @@ import (
 
 // Defaults for the size of pilots at a cluster.
 const (
-	defaultPilotCores = 8         // unless one worker needs more
-	maxWholeNodes     = 4         // for a sweep whose tasks take one node each
-	minPilotMemory    = 256 << 20 // bytes; the pilot process itself needs memory
+	defaultPilotCores = 8         // cores of a pilot, unless one worker needs more
+	maxWholeNodes     = 4         // maximum number of nodes requested for a sweep whose tasks each take a whole node
+	minPilotMemory    = 256 << 20 // minimum memory request in bytes, because the pilot process itself needs memory
 )
 
 // wholeMemoryFlag asks Slurm for all memory of a node.
@@ -35,8 +35,8 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	} else {
 		limitToRemaining(r, job.Needs)
 	}
-	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a sites file, the job supplies the defaults
-		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // per pilot
+	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a sites file, request the GPUs and memory that the job's workers need
+		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // number of workers on each pilot
 		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
 		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
 	}
@@ -48,9 +48,9 @@ func limitToRemaining(r *sites.PilotRequest, n sites.Needs) {
 		return
 	}
 	if r.Site.Shape == gat.Multi && n.Remaining < n.Workers {
-		return // a take-over adopts jobs with the original number of nodes
+		return // keep the number of pilots, because a resumed sweep reuses multi-node batch jobs of the original size
 	}
-	perPilot := 1 // how many workers fit is unknown if they need more than cores
+	perPilot := 1 // assume one worker per pilot if workers also need GPUs, memory or whole nodes
 	if n.GPUs == 0 && n.Memory == 0 && (n.Script == nil || !n.Script.Exclusive) {
 		perPilot = max(1, cmp.Or(r.Cores, r.Slots)/max(1, n.Cores))
 		if r.Slots > 0 {
@@ -72,7 +72,7 @@ func choosePilots(r *sites.PilotRequest, n sites.Needs) {
 	if each == 0 {
 		each = min(cores, max(worker, defaultPilotCores/worker*worker))
 		if n.GPUs > 0 {
-			each = worker // a node has few GPUs
+			each = worker // request one pilot per worker, because a node has few GPUs
 		}
 		r.AutoSized = cores > 1
 		r.FewPilots = n.MPI
@@ -105,7 +105,7 @@ func sizeForScript(r *sites.PilotRequest, n sites.Needs) {
 	if site.Cores+site.Slots == 0 {
 		r.Cores, r.AutoSized = n.Cores, script.Exclusive || site.Exclusive
 	}
-	workers := max(1, max(r.Cores, site.Slots)/max(1, n.Cores)) // per pilot
+	workers := max(1, max(r.Cores, site.Slots)/max(1, n.Cores)) // number of workers on each pilot
 	r.GPUs = cmp.Or(site.GPUs, n.GPUs)
 	if script.Exclusive || n.GPUs > 0 && r.GPUs < 2*n.GPUs {
 		workers = 1
@@ -116,11 +116,12 @@ func sizeForScript(r *sites.PilotRequest, n sites.Needs) {
 	if !script.Exclusive {
 		return
 	}
-	if r.Memory == 0 && scheduler == wire.Slurm { // Slurm grants a whole node without all of its memory
+	if r.Memory == 0 && scheduler == wire.Slurm { // request all memory explicitly, because Slurm grants a whole node without all of its memory
 		r.Native = slices.Concat([]string{wholeMemoryFlag}, site.Native)
 	}
-	// Grid Engine grants whole hosts only if its administrator has set that up. Like PBS, it
-	// reports no more slots than were requested.
+	// Do not request whole hosts from Grid Engine unless the site says so, because it grants them only if
+	// its administrator has set that up. Request all cores explicitly there and from PBS, which both
+	// report no more slots than were requested.
 	r.Exclusive = site.Exclusive || scheduler != wire.GridEngine
 	r.AllCores = r.AutoSized && scheduler != wire.Slurm
 	r.Pilots = cmp.Or(site.Pilots, n.Workers)
@@ -129,8 +130,8 @@ func sizeForScript(r *sites.PilotRequest, n sites.Needs) {
 	}
 }
 
-// scriptNames returns the script's names that the sites file does not override. It prefers the
-// directives for the site's own scheduler if the script has any.
+// scriptNames returns the job script's queue, account and other [gat.Name] values that the sites file does
+// not override. It prefers the directives for the site's own scheduler if the script has any.
 func scriptNames(site *sites.Site, script *jobscript.Script) []gat.Name {
 	scheduler := script.Scheduler
 	if slices.ContainsFunc(script.Names, func(n gat.Name) bool { return n.Scheduler == site.Kind.Queue }) {
@@ -145,14 +146,14 @@ func scriptNames(site *sites.Site, script *jobscript.Script) []gat.Name {
 	return slices.DeleteFunc(slices.Clone(script.Names), func(n gat.Name) bool { return n.Scheduler != scheduler || written[n.Kind] != "" })
 }
 
-// namesText lists which of a script's names are used and which are ignored. It returns "" if
-// there are none.
+// namesText lists which of a job script's queue, account and other [gat.Name] values are used and which
+// are ignored. It returns "" if there are none.
 func namesText(names, used []gat.Name) string {
 	var known, unknown, parts []string
 	for _, n := range names {
 		if slices.Contains(used, n) {
 			known = append(known, n.String())
-		} else if n.Kind != gat.GPUName { // pilots check the GPU model themselves
+		} else if n.Kind != gat.GPUName { // a GPU model is not ignored, because pilots check it themselves
 			unknown = append(unknown, n.String())
 		}
 	}
@@ -165,10 +166,10 @@ func namesText(names, used []gat.Name) string {
 	return strings.Join(parts, "; ")
 }
 
-// fitToNodes adjusts an automatically sized request to nodes with the given number of cores, for
-// workers with the given number. It returns false if the request needs no change.
+// fitToNodes adjusts an automatically sized request to nodes that have node cores, for workers that each
+// need worker cores. It returns false if the request needs no change.
 func fitToNodes(r *sites.PilotRequest, node, worker int) (pilots, cores int, ok bool) {
-	grow := r.FewPilots && r.Pilots > 1 && r.Memory == 0 && r.GPUs == 0 // a node's memory and GPUs are unknown
+	grow := r.FewPilots && r.Pilots > 1 && r.Memory == 0 && r.GPUs == 0 // enlarge pilots only if they need no memory or GPUs, because a node's amounts of those are unknown
 	if !r.AutoSized || node == 0 || node >= r.Cores && !grow {
 		return 0, 0, false
 	}
@@ -234,10 +235,10 @@ func SampleJob(site *sites.Site) gat.JobSpec {
 	return spec
 }
 
-// A pilot's wall time exceeds that of its workers.
+// Amounts by which a pilot's wall time exceeds that of its workers.
 const (
-	startAllowance = time.Minute // for joining and fetching files
-	tasksPerPilot  = 4           // tasks that fit one after another, since the last one may be cut off
+	startAllowance = time.Minute // extra time for a pilot to join and to fetch files
+	tasksPerPilot  = 4           // number of consecutive tasks that a pilot's wall time allows for, since the last one may be cut off
 )
 
 // pilotWalltime returns the wall time to request for workers or tasks that take up to the given
@@ -252,7 +253,7 @@ func pilotWalltime(r *sites.PilotRequest, worker, limit time.Duration, tasks boo
 	case limit == 0:
 		return pilot
 	case worker > limit:
-		return worker // so that the scheduler's refusal names the user's own value
+		return worker // request the time unchanged, so that the scheduler's rejection names the user's own value
 	case tasks:
 		pilot += (tasksPerPilot - 1) * worker
 	}

@@ -19,8 +19,8 @@ import (
 const (
 	submitTimeout   = 2 * time.Minute
 	submitStopGrace = 3 * time.Second // how long a submission may continue after the session has stopped
-	maxBatchToken   = 64              // number of recent submissions whose tokens remain valid
-	joinsPerPilot   = 3               // more than one, because a scheduler may rerun a job
+	maxBatchToken   = 64              // number of recent submissions whose join tokens remain valid
+	joinsPerPilot   = 3               // joins that a token allows for each pilot; more than one, because a scheduler may rerun a job
 )
 
 // submit submits n pilots. If the answer to an earlier submission was lost, it first searches for that
@@ -98,8 +98,8 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) 
 	return ids, each, err
 }
 
-// admit makes a token valid at the site's hub. For pilots that connect through the scheduler or a public
-// hub, it makes the token valid at the launcher.
+// admit makes a join token valid at the site's hub. For pilots that connect through the scheduler or a
+// public hub, it makes the token valid at the launcher.
 func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) error {
 	if inside {
 		return d.tokens.atLauncher(t)
@@ -113,7 +113,7 @@ func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) erro
 	})
 }
 
-// addToken stores the token of a new submission and returns the submission's number.
+// addToken stores the join token of a new submission and returns the submission's number.
 func (l *queueLoop) addToken(t wire.Token) int {
 	l.issued = append(l.issued, t)
 	l.issued = l.issued[max(0, len(l.issued)-maxBatchToken):]
@@ -121,11 +121,12 @@ func (l *queueLoop) addToken(t wire.Token) int {
 	return l.submissions
 }
 
-// addPilotCommand gives a submission its command and a boot record with a token. The record is written to the shared
-// directory if there is one, and is otherwise submitted with the job.
+// addPilotCommand gives a submission its command and the pilot's startup settings, which include the join
+// token t. The settings are written to the shared directory if there is one, and are otherwise submitted
+// with the job.
 func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
 	var number int
-	var inside bool // this can change during a run
+	var inside bool // pilots are reached through the scheduler; this can change during a run
 	d.call(func(l *queueLoop) { number, inside = l.addToken(t), l.inside })
 	if err := d.admit(ctx, t, inside); err != nil {
 		return err
@@ -169,7 +170,7 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 		rec.HubsFile = d.hubsFile()
 	}
 	if d.shared == d.head.Host {
-		rec.Scratch = "" // that directory is shared, but each pilot needs one on its own node
+		rec.Scratch = "" // the scratch directory is shared between nodes, so let each pilot choose a local one
 	}
 	data, err := d.tokens.encodeBoot(rec, t)
 	if err != nil {
@@ -183,7 +184,8 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 	return nil
 }
 
-// startFromFiles makes a job carry its boot record and a small script that fetches the pilot binary.
+// startFromFiles adds to a batch job the pilot's startup settings and a small script that fetches the
+// pilot binary.
 func startFromFiles(spec *gat.JobSpec, session wire.SessionID, program host.Program, bootRecord []byte) {
 	spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: bootRecord}}
 	spec.Argv = []string{"./" + host.StartName, "agent", string(session), "boot"}
@@ -201,11 +203,12 @@ const submitSettleTime = 10 * time.Second
 // An unconfirmedSubmission describes a submission whose answer was lost. Its jobs may be in the queue.
 type unconfirmedSubmission struct {
 	since time.Time // zero if there is no such submission
-	each  int       // the pilots in each of its jobs
+	each  int       // number of pilots in each job of the submission
 }
 
 // findLost searches for the jobs of a submission whose answer was lost: they have the session's name, and
-// the loop does not know them. This may take a minute, because all runs share one listing.
+// the launcher does not know them yet. This may take a minute, because all runs of the user share one
+// cached listing of the queue.
 func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmission) (ids []gat.JobID, err error) {
 	if unconfirmed.since.IsZero() {
 		return nil, nil

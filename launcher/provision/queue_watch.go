@@ -12,12 +12,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// The timing of queries and cancellations.
+// The timing of queries to the scheduler, and of cancelling batch jobs.
 const (
 	cancelTimeout    = time.Minute
 	cancelRetryDelay = 10 * time.Second // the delay after a failed cancellation
-	slowAnswer       = 10 * time.Second // the user is warned after this time without an answer
-	firstQueryDelay  = 5 * time.Second  // the delay of the first query; an idle queue has started the job by then
+	slowAnswer       = 10 * time.Second // the user is warned if the scheduler has not answered for this long
+	firstQueryDelay  = 5 * time.Second  // delay before the first query for a job's state; an idle scheduler has started the job by then
 )
 
 // follow counts the pilots of new jobs, and starts to watch the jobs.
@@ -33,7 +33,8 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 // watch passes the states that the scheduler reports for jobs to the loop.
 func (d *queueDriver) watch(ctx context.Context, ids []gat.JobID) {
 	if d.cfg.Poll == 0 {
-		// The second query may come only a minute after the first.
+		// Delay the first query until the job has probably started, because the second may come only a
+		// minute later.
 		if !backoff.Sleep(ctx, firstQueryDelay) {
 			return
 		}

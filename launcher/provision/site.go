@@ -32,10 +32,10 @@ type Site struct {
 	deps  *Deps
 
 	request sites.PilotRequest
-	config  *sites.Site // request.Site
+	config  *sites.Site // the site's configuration; the same as request.Site
 	traits  Traits
 	number  int               // the site's position in the session, from 0
-	earlier *record.SavedSite // nil unless a previous launcher has created resources at this site
+	earlier *record.SavedSite // the resources that a previous launcher of the session created at this site; nil if there are none
 
 	log       *slog.Logger
 	status    *reporter
@@ -47,10 +47,11 @@ type Site struct {
 	logs      *logFetcher
 	driver    driver
 
-	wg         sync.WaitGroup // goroutines that watch the site's agents
+	wg         sync.WaitGroup // goroutines that monitor the site's hub and pilots
 	maxWorkers atomic.Int64
 
-	// mu guards the fields below, and the counters of the site's hosts and of a hostsDriver.
+	// mu guards the following fields, and the mutable fields of the site's [siteHost] values and of a
+	// [hostsDriver].
 	mu        sync.Mutex
 	hosts     []*siteHost // the hosts on which resources may have been created
 	deploying int         // operations in progress that may start pilots
@@ -59,7 +60,8 @@ type Site struct {
 	finishing bool
 }
 
-// newSite returns a site whose kind is known and that has not started.
+// newSite returns a site that has not started any pilots yet. Any check for a scheduler must have
+// finished.
 func newSite(p *Provisioner, pending *pendingSite) *Site {
 	config := pending.request.Site
 	s := &Site{
@@ -153,7 +155,8 @@ func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	s.driver.pilotDown(p, reason)
 }
 
-// Behind returns the name of a node's host. It is empty for the host that the launcher logs in to.
+// Behind returns the name of the host on which a node runs. It is empty for the host that the launcher
+// logs in to.
 func (s *Site) Behind(p wire.Peer) string {
 	if p.Role == wire.RoleHub {
 		return ""
@@ -162,7 +165,8 @@ func (s *Site) Behind(p wire.Peer) string {
 	return name
 }
 
-// run deploys the site and reports the result. If detection has failed, it only reports that error.
+// run starts the site's hub and pilots and reports the result. If detection, the error from checking for a
+// scheduler, is not nil, run only reports that error.
 func (s *Site) run(ctx context.Context, detection error) {
 	err := detection
 	if err == nil {
@@ -198,7 +202,8 @@ func (s *Site) deploy(ctx context.Context) error {
 	return s.driver.deploy(ctx)
 }
 
-// awaitShortage waits for the given time, and then until the jobs want more workers than fit.
+// awaitShortage waits for the given time, and then until the jobs want more workers than fit on the
+// running pilots.
 func awaitShortage(ctx context.Context, demand Demand, after time.Duration) error {
 	if !backoff.Sleep(ctx, after) {
 		return ctx.Err()
@@ -238,7 +243,7 @@ func (s *Site) expectPilots(within time.Duration) {
 	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), within) })
 }
 
-// reportKilled notifies the launcher's node that an agent is certainly dead.
+// reportKilled notifies the launcher's node that a hub or pilot is certainly dead.
 func (s *Site) reportKilled(id wire.NodeID) {
 	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, wire.Reason{Code: wire.ReasonKilled}) })
 }
@@ -265,7 +270,8 @@ func (s *Site) leftIdle(reason wire.Reason) bool {
 	return reason.Code == wire.ReasonNoWork || reason.Code == wire.ReasonLeaseOver || s.deps.Demand.Workload().Jobs == 0
 }
 
-// runsTasks reports whether the workers run the tasks of a sweep. Only sweeps can be taken over.
+// runsTasks reports whether the workers run the tasks of a sweep. That is always so for a session taken
+// over from a previous launcher, because only sweeps can be taken over.
 func (s *Site) runsTasks() bool { return s.cfg.Needs.Elastic || s.deps.Earlier != nil }
 
 // addHost registers a host for the cleanup.
@@ -307,7 +313,8 @@ func goneText(p wire.Peer, reason wire.Reason) string {
 	return fmt.Sprintf("a pilot on %s is gone (%s)", p.Name, cmp.Or(format.Reason(reason), "reason unknown"))
 }
 
-// maxErrorText limits the bytes of an error in an event, since each host can add to it.
+// maxErrorText is the maximum length in bytes of an error message in an event. The limit is needed because
+// each failed host can add to the message.
 const maxErrorText = 600
 
 // shortText returns an error as one line of limited length.

@@ -14,7 +14,7 @@ type reporter struct {
 	site   string
 	events *record.Emitter
 
-	sent, received atomic.Int64 // bytes over the site's logins
+	sent, received atomic.Int64 // bytes sent to and received from the site over its logins
 
 	mu     sync.Mutex
 	status record.SiteChanged
@@ -38,7 +38,7 @@ func (r *reporter) change(f func(*record.SiteChanged)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.status)
-	r.events.Emit(r.status) // under the lock, so that the last event has the latest status
+	r.events.Emit(r.status) // emit while holding the lock, so that the last event has the latest status
 }
 
 // changeIfNew is like change, but emits nothing if the status is unchanged.
@@ -78,14 +78,14 @@ func (r *reporter) pilotFailed(err error) {
 	})
 }
 
-// countUp adds a pilot to a status.
+// countUp adds a pilot that has joined, and its slots, to a site's status.
 func countUp(c *record.SiteChanged, p wire.Peer) {
 	c.State = record.SiteUp
 	c.Up++
 	c.Slots += int(p.Offer.Slots)
 }
 
-// countDown removes a pilot from a status.
+// countDown subtracts a pilot that has left, and its slots, from a site's status.
 func countDown(c *record.SiteChanged, p wire.Peer) {
 	c.Up = max(0, c.Up-1)
 	c.Slots = max(0, c.Slots-int(p.Offer.Slots))

@@ -18,7 +18,7 @@ import (
 // tokenTTL is the longest time for which a join token is valid. Tokens also expire with the session.
 const tokenTTL = 30 * 24 * time.Hour
 
-// newToken returns a token that admits the given number of agents.
+// newToken returns a join token that admits the given number of hubs or pilots to the session.
 func newToken(role wire.Role, joins int) wire.Token {
 	secret := make([]byte, 32)
 	rand.Read(secret)
@@ -37,7 +37,7 @@ type admission struct {
 	admitted string // the name of the last token that atLauncherOnce has added
 }
 
-// atLauncher lets agents join at the launcher with a token.
+// atLauncher lets hubs or pilots join the session by presenting the token t to the launcher.
 func (a *admission) atLauncher(t wire.Token) error {
 	return a.AddToken(ca.Token{Name: t.Name, Secret: t.Secret, Role: t.Role, Site: a.site, Joins: int(t.Joins)})
 }
@@ -63,8 +63,8 @@ func (a *admission) atHub(ctx context.Context, list func() []wire.Token) error {
 	return a.node.Call(ctx, func(now time.Duration, n *core.Node) { n.Admit(now, a.site, list()) })
 }
 
-// encodeBoot encodes a boot record with its agent's token, and saves the token for a launcher that takes
-// over the session.
+// encodeBoot encodes the startup settings of a hub or pilot together with its join token. It also saves
+// the token for a launcher that takes over the session.
 func (a *admission) encodeBoot(rec boot.Record, t wire.Token) ([]byte, error) {
 	if err := a.keys.AddToken(a.site, t); err != nil {
 		a.log.Warn("cannot save the token", "error", err)

@@ -41,7 +41,7 @@ func (c Checkpoint) String() string {
 	return fmt.Sprintf("%s: %s, saved at %s, is stored %s", c.Of, what, c.Time.Local().Format(time.TimeOnly), strings.Join(places, " and "))
 }
 
-// maxInStatus is how many checkpoints a [Status] lists.
+// maxInStatus is the maximum number of checkpoints that a [Status] lists.
 const maxInStatus = 8
 
 // checkpoints holds the latest Checkpoint event of each worker or task.

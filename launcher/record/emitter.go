@@ -7,8 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 )
 
-// An Emitter delivers a run's events to its journal and to the user, in order. It has its own
-// goroutine, so a slow user blocks only the callers of [Emitter.Output].
+// An Emitter delivers a run's events, in order, to its [Journal] and to the caller's callback. It has its
+// own goroutine, so a slow callback blocks only the callers of [Emitter.Output].
 type Emitter struct {
 	run     string
 	journal *Journal
@@ -17,7 +17,7 @@ type Emitter struct {
 	mu      sync.Mutex
 	queue   []queuedEvent
 	quotas  quotas
-	wake    chan struct{} // has a buffer of one
+	wake    chan struct{} // signals that events are queued; has a buffer of one
 	closing chan struct{} // closed by Close
 	done    chan struct{} // closed when all events are delivered
 }
@@ -87,7 +87,7 @@ func (e *Emitter) deliver() {
 		e.queue = nil
 		e.mu.Unlock()
 		for _, t := range list {
-			_ = e.journal.Write(t.event) // the first error was already reported
+			_ = e.journal.Write(t.event) // the journal retains a write error, and its Close returns it
 			e.user(t.event)
 			if t.delivered != nil {
 				close(t.delivered)

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxEvent is the largest event that is read, in bytes of its JSON form.
+// maxEvent is the maximum size in bytes of an event's JSON form that is read.
 const maxEvent = 4 << 20
 
 // eventHead holds the fields with which the JSON form of every event begins.
@@ -92,7 +92,8 @@ func AppendEvent(buf []byte, e Event) ([]byte, error) {
 	return append(buf, after...), err
 }
 
-// errUnknownEvent is returned by DecodeEvent for a type of a later version.
+// errUnknownEvent is returned by DecodeEvent for an unknown event type, such as one that a later version
+// of Zorilla wrote.
 var errUnknownEvent = errors.New("event of an unknown type")
 
 // DecodeEvent is the inverse of [EncodeEvent].

@@ -65,7 +65,7 @@ type TasksStatus struct {
 	Tasks       int `json:"tasks"`
 	Done        int `json:"done"`
 	Failed      int `json:"failed"`
-	Undelivered int `json:"away,omitempty"` // see [TasksEnded]
+	Undelivered int `json:"away,omitempty"` // number of tasks whose results were not delivered and remain on a host
 
 	// Left is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
 	Left float64 `json:"left_s,omitempty"`

@@ -12,8 +12,8 @@ import (
 // MaxFollowers is the number of calls of [Dir.Follow] that a run serves at a time.
 const MaxFollowers = 64
 
-// followQueue is how many bytes of events a follower may be behind before output is dropped for it. A
-// follower that is twice as far behind is disconnected.
+// followQueue is how many bytes of events a caller of [Dir.Follow] may be behind before output events are
+// dropped for it. A caller that is twice as far behind is disconnected.
 const followQueue = 4 << 20
 
 // ErrTooManyFollowers is returned by [Dir.Follow] if the run has [MaxFollowers] already.
@@ -71,7 +71,7 @@ func (r *Dir) writeHistory(size int64, write func([]byte) error) error {
 	return nil
 }
 
-// follow returns a follower that receives every event from now on, and the current size of the file.
+// follow returns a queue that receives every event from now on, and the current size of the events file.
 func (j *Journal) follow() (*follower, int64, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -94,7 +94,7 @@ func (j *Journal) unfollow(f *follower) {
 
 // A follower is the bounded queue of one call of [Dir.Follow].
 type follower struct {
-	ready chan struct{} // holds a token when take has something new
+	ready chan struct{} // signals that the queue has new events or has ended; has a buffer of one
 
 	mu      sync.Mutex
 	queue   []byte

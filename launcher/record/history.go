@@ -8,14 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
-// History holds the readable parts of a run's record, which may be damaged.
+// History holds the readable parts of the files that record a run. The files may be damaged.
 type History struct {
 	Run        string
-	Running    bool // its launcher is alive
+	Running    bool // the run's launcher is alive
 	Header     Header
 	Resources  []Resource
 	Operations []OperationCount
-	Unread     []string // the parts that could not be read
+	Unread     []string // a description of each part of the run's files that could not be read
 }
 
 // History reads the record of a run and calls take with each of its events. The error matches [ErrNoRun]
@@ -37,7 +37,8 @@ func (s *State) History(name string, take func(Event)) (History, error) {
 	return h, nil
 }
 
-// History reads the record of the run that this process holds.
+// History reads the files that record the run whose directory this process has locked, and calls take with
+// each event.
 func (d *Dir) History(take func(Event)) History { return readHistory(d.Name, d.Path, true, take) }
 
 func readHistory(name, dir string, running bool, take func(Event)) History {

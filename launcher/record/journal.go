@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	// transferInterval is the minimum interval between a site's [Transferred] events in the file.
+	// transferInterval is the minimum interval between a site's [Transferred] events in the events file.
 	transferInterval = 10 * time.Second
-	// maxOptional limits the bytes in the file for events that sites can repeat indefinitely. The run's
-	// start, its end and the results of tasks are always written.
+	// maxOptional limits the bytes in the events file for events that sites can repeat indefinitely. The
+	// run's start, its end and the results of tasks are always written.
 	maxOptional = 256 << 20
 )
 
 // Journal records the events of a run. It writes all events except output and progress to the run's
-// events.jsonl. It passes all events to followers, and never blocks on them. It is safe for concurrent use.
+// events.jsonl. It passes all events to the callers of [Dir.Follow], and never blocks on them. It is safe
+// for concurrent use.
 type Journal struct {
 	mu        sync.Mutex
 	file      *lineFile
@@ -32,7 +33,7 @@ type Journal struct {
 func OpenJournal(path string) (*Journal, error) {
 	j := &Journal{followers: make(map[*follower]bool), transfers: make(map[string]time.Time)}
 	var err error
-	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil { // the receipt reports damaged lines
+	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil { // damaged lines are skipped here; the run's receipt reports them
 		return nil, fmt.Errorf("open events: %w", err)
 	}
 	return j, nil

@@ -41,16 +41,16 @@ type Details struct {
 	PID    int      `json:"pid,omitempty"`    // process ID on the host
 	Start  string   `json:"start,omitempty"`  // start token that distinguishes the process from a later one with the same PID
 	Job    string   `json:"job,omitempty"`    // job ID assigned by the middleware
-	Name   string   `json:"name,omitempty"`   // name of the jobs, or as described for the Kind
+	Name   string   `json:"name,omitempty"`   // name of the batch jobs; for cloud resources, see [KindOrder] and [KindRented]
 	Jobs   []string `json:"jobs,omitempty"`   // job IDs assigned by the middleware
 	URLs   []string `json:"urls,omitempty"`   // login URLs, in order
 	Hosts  []string `json:"hosts,omitempty"`  // hosts behind the login host
 	Digest string   `json:"digest,omitempty"` // digest of a file's content, in hexadecimal
-	Keep   bool     `json:"keep,omitempty"`   // retained on purpose, so it is not a leftover
-	Cache  bool     `json:"cache,omitempty"`  // with Keep: retained until zorilla gc runs
+	Keep   bool     `json:"keep,omitempty"`   // the resource is retained on purpose, so the cleanup does not remove it
+	Cache  bool     `json:"cache,omitempty"`  // the retained resource is a cache, which zorilla gc removes; set only together with Keep
 
-	Out   string    `json:"out,omitempty"`  // the output directory that parked results belong in
-	Until time.Time `json:"until,omitzero"` // when the lease of parked results expires
+	Out   string    `json:"out,omitempty"`  // for undelivered results stored on a host: the output directory that they belong in
+	Until time.Time `json:"until,omitzero"` // for undelivered results stored on a host: when the host removes them
 
 	Account string  `json:"account,omitempty"` // cloud account
 	ID      string  `json:"id,omitempty"`      // resource ID assigned by a cloud
@@ -58,7 +58,8 @@ type Details struct {
 	Cost    float64 `json:"usd,omitempty"`     // maximum cost in US dollars; an order's cost includes its instances
 }
 
-// Resource is the ledger entry for something that was created, or that was about to be created when the launcher died.
+// Resource is the ledger entry for a file, process, job or other resource that a run created, or was about
+// to create when the launcher died.
 type Resource struct {
 	Seq     int
 	Time    time.Time
@@ -81,7 +82,7 @@ type Resource struct {
 // text.
 const RemovedByGC = "gc"
 
-// Header is the header of a ledger.
+// Header describes the run to which a ledger belongs.
 type Header struct {
 	Run     string    `json:"run"`
 	Time    time.Time `json:"time"`
@@ -94,7 +95,7 @@ type Header struct {
 	Machine string    `json:"machine,omitempty"`
 
 	Name    string `json:"name,omitempty"`    // name of a long-lived session
-	Session string `json:"session,omitempty"` // for a job of such a session: the run whose ledger lists its resources
+	Session string `json:"session,omitempty"` // for a job that runs in a long-lived session: the name of the session's run, whose ledger lists the resources
 
 	// On is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
 	// Lease is how many seconds the remote resources survive without the launcher, as the maximum over all
@@ -149,7 +150,8 @@ type Ledger struct {
 	resources []Resource // indexed by Seq-1
 	unread    int        // unreadable lines that may have described a resource
 
-	// newDirs are the directories that lead to a new ledger. They are synced with its first synced entry.
+	// newDirs are the newly created parent directories of the ledger's file. They are synced to disk
+	// together with its first synced entry.
 	newDirs []string
 }
 
@@ -162,7 +164,7 @@ func OpenLedger(path string) (*Ledger, error) {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
 	if got.first != nil {
-		_ = file.close() // nothing was written
+		_ = file.close() // the error does not matter, because nothing was written
 		return nil, fmt.Errorf("read ledger %s: %w", path, got.first)
 	}
 	l.file = file

@@ -40,7 +40,7 @@ func openLines(path string, maxLine int, take func(line []byte) error) (*lineFil
 	}
 	r, err := readLines(f, maxLine, take)
 	if err == nil {
-		err = f.Truncate(r.completeBytes) // an incomplete last line is from a write that never returned
+		err = f.Truncate(r.completeBytes) // cut off an incomplete last line, which is from a write that never returned
 	}
 	if err != nil {
 		f.Close()

@@ -22,10 +22,10 @@ const (
 	onEndTaken = "on-end-taken" + scriptExtension
 )
 
-// Limits of the command.
+// Limits on the command given with --on-end.
 const (
 	onEndTimeout   = 10 * time.Minute
-	maxOnEndOutput = 64 << 10 // bytes of its output that are returned
+	maxOnEndOutput = 64 << 10 // maximum number of bytes of the command's output that are returned
 )
 
 // SaveOnEnd writes the command of --on-end into the state directory of a run.
@@ -33,7 +33,8 @@ func SaveOnEnd(dir, command string) error {
 	return os.WriteFile(filepath.Join(dir, onEndDue), []byte(command+"\n"), 0o600)
 }
 
-// InheritOnEnd moves the command of an earlier run, if it has one, to the state directory of its rerun.
+// InheritOnEnd moves the --on-end command of an earlier run, if it has one, to the state directory of its
+// rerun.
 func InheritOnEnd(dir, earlier string) error {
 	for _, name := range []string{onEndDue, onEndTaken} {
 		if err := os.Rename(filepath.Join(earlier, name), filepath.Join(dir, onEndDue)); !errors.Is(err, fs.ErrNotExist) {
@@ -87,7 +88,8 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 	}
 }
 
-// onEndVariables describes a run to its command. The values never contain text from a site.
+// onEndVariables returns the environment variables that describe a run to its --on-end command. The values
+// never contain text from a site.
 func onEndVariables(run RunInfo) []string {
 	st := run.Status
 	total, done, failed := st.Workers, st.Done, st.Failed

@@ -19,13 +19,13 @@ import (
 
 // Limits and names of the operations log.
 const (
-	maxOperations      = 8192            // distinct operations; further ones are recorded without detail
-	maxOperationJobs   = 64              // job IDs recorded for one operation
+	maxOperations      = 8192            // maximum number of distinct operations in the log; further ones are recorded without detail
+	maxOperationJobs   = 64              // maximum number of job IDs recorded for one operation
 	operationsInterval = 5 * time.Second // minimum interval between writes for repeated operations
-	maxOperationLine   = 64 << 10        // bytes
+	maxOperationLine   = 64 << 10        // maximum length of a line of the operations log in bytes
 	operationsSlack    = 1 << 20         // the file is compacted when it has grown by twice this many bytes
 	operationError     = 300             // bytes of an error message that are recorded
-	anyDetail          = "(many others)" // detail of operations beyond maxOperations
+	anyDetail          = "(many others)" // replaces the detail of an operation once the log has maxOperations entries
 	operationsName     = "operations.jsonl"
 )
 
@@ -34,16 +34,16 @@ const OpListen gat.Op = "listen"
 
 // OperationCount aggregates identical operations at one host of a site.
 type OperationCount struct {
-	Number int       `json:"n"` // from 1, in order of first start
+	Number int       `json:"n"` // number of the entry, from 1, in the order in which the operations first started
 	Site   string    `json:"site"`
 	Host   string    `json:"host,omitempty"` // host behind the login host; empty for the login host
 	URL    string    `json:"url,omitempty"`
 	Op     gat.Op    `json:"op"` // an operation of a [gat.Site], or [OpListen]
 	Detail string    `json:"detail,omitempty"`
-	Jobs   []string  `json:"jobs,omitempty"` // the first job IDs involved
+	Jobs   []string  `json:"jobs,omitempty"` // IDs of the first jobs that the operations involved
 	Count  int       `json:"count"`
-	Failed int       `json:"failed,omitempty"` // how many of Count failed
-	Open   int       `json:"open,omitempty"`   // how many of Count were still in progress when this was written
+	Failed int       `json:"failed,omitempty"` // number of the operations that failed
+	Open   int       `json:"open,omitempty"`   // number of the operations that were still in progress when the entry was written
 	Up     int64     `json:"up,omitempty"`     // bytes sent to the site, counted when an operation ends
 	Down   int64     `json:"down,omitempty"`   // bytes received from the site
 	First  time.Time `json:"first"`            // start of the first operation
@@ -79,12 +79,12 @@ func openOperations(dir string) (*operations, error) {
 	o := &operations{known: make(map[operationKey]*OperationCount), stale: make(map[*OperationCount]bool)}
 	old := make(operationsRead)
 	var err error
-	if o.file, _, err = openLines(filepath.Join(dir, operationsName), maxOperationLine, old.take); err != nil { // the receipt reports damaged lines
+	if o.file, _, err = openLines(filepath.Join(dir, operationsName), maxOperationLine, old.take); err != nil { // damaged lines are skipped here; the run's receipt reports them
 		return nil, fmt.Errorf("open operations: %w", err)
 	}
 	o.compact = o.file.size
 	for _, c := range old.list() {
-		c.Open = 0 // the process that started those operations has ended
+		c.Open = 0 // none is still in progress, because the process that started them has ended
 		o.list, o.last = append(o.list, &c), c.Number
 		o.known[operationKey{c.Site, c.Host, c.URL, c.Op, c.Detail}] = &c
 	}

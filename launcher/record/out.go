@@ -25,13 +25,13 @@ import (
 //	worker-0/...             its output files
 //	report.json              the run's report
 type Out struct {
-	Path   string // absolute
+	Path   string // absolute path of the output directory
 	Root   *os.Root
 	Umask  disk.Umask // umask of the command that requested the results; applies to all files here
 	made   bool       // CreateOut created the directory
 	lock   *os.File   // lock that excludes other runs; may be nil
 	named  bool       // the user chose the path
-	before string     // previous target of the LastOut link; empty if none
+	before string     // previous target of the link to the latest output directory ([LastOut]); empty if none
 }
 
 // CreateOut creates the output directory at path, or dir/zorilla-runs/RUN if path is empty. Files in
@@ -64,7 +64,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	case !info.IsDir():
 		return nil, fmt.Errorf("output directory %s: not a directory", path)
 	}
-	// Another run may have started at the same moment with the same directory.
+	// Lock the directory, because another run may have started at the same moment with the same directory.
 	if o.lock, err = lockDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
@@ -104,7 +104,8 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	return o, nil
 }
 
-// becomeLast points the LastOut link at a default output directory.
+// becomeLast points the link to the latest output directory ([LastOut]) at this directory, unless the user
+// chose its path.
 func (o *Out) becomeLast() {
 	if o.named {
 		return
@@ -152,7 +153,7 @@ func checkEmpty(path string) error {
 			removeIgnore(path)
 			_, err = d.Seek(0, io.SeekStart)
 			if err == nil {
-				_, err = d.Readdirnames(1) // the .gitignore remains if it was not ours
+				_, err = d.Readdirnames(1) // check again: the .gitignore remains if CreateOut did not write it
 			}
 		}
 	}
@@ -163,7 +164,7 @@ func checkEmpty(path string) error {
 		return err
 	}
 	report, err := ReadReport(filepath.Join(path, reports[0]))
-	if err != nil || report.Run == "" { // the file may belong to another program
+	if err != nil || report.Run == "" { // the directory has no report.json, or one that another program wrote
 		return hint.Errorf(errors.New("the directory is not empty"), "choose another directory with --out DIR")
 	}
 	if slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) }) ||
@@ -233,8 +234,8 @@ func (o *Out) Removed() bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// Disposable reports whether a run that never started can remove the directory without a loss. That is
-// true of a new default directory that holds only empty files and a table of tasks.
+// Disposable reports whether a run that never started can remove the output directory without a loss. That
+// is true of a new default directory that holds only empty files and tasks.csv.
 func (o *Out) Disposable() bool {
 	if o.named || !o.made {
 		return false
@@ -252,12 +253,12 @@ func (o *Out) Disposable() bool {
 	return err == nil
 }
 
-// Discard is for runs that failed before anything ran. It removes the directory if CreateOut created it
-// and it is unused or [Out.Disposable], and restores the LastOut link.
+// Discard is for runs that failed before any worker ran. It removes the directory if CreateOut created it
+// and it is unused or [Out.Disposable], and restores the link to the latest output directory.
 func (o *Out) Discard() {
 	switch {
 	case o.Disposable():
-		_ = disk.RemoveExceptMounts(o.Path) // "zorilla clean" removes what remains
+		_ = disk.RemoveExceptMounts(o.Path) // best effort: "zorilla clean" removes any remaining files
 		forgetOut(o.Path, o.before, o.Umask)
 	case o.Unused():
 		removeIgnore(o.Path)

@@ -18,7 +18,7 @@ type OverlayNode struct {
 	Site       string             `json:"site"`
 	Host       string             `json:"host,omitempty"`
 	Slots      int                `json:"slots,omitempty"`
-	Hubs       []string           `json:"hubs,omitempty"` // nodes that relay to it, best first
+	Hubs       []string           `json:"hubs,omitempty"` // IDs of the hubs that relay traffic to this node, best first
 	Coordinate *OverlayCoordinate `json:"coordinate,omitempty"`
 	Lost       bool               `json:"lost,omitempty"` // the node is currently unreachable
 }
@@ -28,7 +28,7 @@ type OverlayNode struct {
 type OverlayCoordinate struct {
 	PositionMS []float64 `json:"position_ms"`
 	HeightMS   float64   `json:"height_ms"`
-	Error      float64   `json:"error"` // relative error, as the node estimates it
+	Error      float64   `json:"error"` // relative error of the coordinate, as the node estimates it
 }
 
 // OverlayLink is a link between two nodes. An [Overlay] lists the launcher's links, the links between
@@ -36,8 +36,8 @@ type OverlayCoordinate struct {
 type OverlayLink struct {
 	A     string  `json:"a"`
 	B     string  `json:"b"`
-	Path  string  `json:"path"`             // local, direct, reverse, simultaneous, ssh, routed or unknown
-	RTTMS float64 `json:"rtt_ms,omitempty"` // round-trip time; 0 means unknown
+	Path  string  `json:"path"`             // how the link was made: local, direct, reverse, simultaneous, ssh, routed or unknown
+	RTTMS float64 `json:"rtt_ms,omitempty"` // round-trip time in milliseconds; 0 means unknown
 }
 
 // OverlayOf converts a node's view of its overlay to an [Overlay].

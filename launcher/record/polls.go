@@ -21,7 +21,7 @@ import (
 // pollsName is the subdirectory of the state directory that caches the answers of batch schedulers.
 const pollsName = "polls"
 
-// Limits of the cached answers.
+// Limits on the cached answers of batch schedulers.
 const (
 	maxPoll       = 16 << 20       // maximum size of one answer in bytes
 	pollRetention = 24 * time.Hour // age at which an unused answer is deleted
@@ -36,10 +36,10 @@ type PollStore struct {
 
 	mu       sync.Mutex
 	since    time.Time       // answers older than this are not used
-	fallback map[string]poll // in-memory fallback if the file cannot be written
+	fallback map[string]poll // answers cached in memory, by query, if their file cannot be written
 }
 
-// poll is the header of a cached answer. In the file, the answer's bytes follow it.
+// poll is the header of a batch scheduler's cached answer. In the file, the answer's bytes follow it.
 type poll struct {
 	V     int       `json:"v"`
 	Asked time.Time `json:"asked"`
@@ -68,7 +68,8 @@ func (s *State) Polls() (*PollStore, error) {
 	return &PollStore{dir: dir, fallback: make(map[string]poll)}, nil
 }
 
-// Refresh invalidates all earlier answers. Call it after a change that the next answer must reflect.
+// Refresh invalidates all cached answers of schedulers. Call it after a change, such as cancelling a job,
+// that the next answer must reflect.
 func (s *PollStore) Refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,18 +9,18 @@ import (
 // Limits of the events that one site can cause. They protect the terminal, the events file and
 // the emitter's queue. Each site has its own quota, so it cannot silence another.
 const (
-	messageBurst    = 500         // burst of warnings and notes
-	messageInterval = time.Minute // interval between messages after the burst
+	messageBurst    = 500         // number of warnings and notes that a site may emit in a burst
+	messageInterval = time.Minute // minimum interval between a site's warnings and notes once its burst is used up
 	maxMessage      = 8 << 10     // maximum size of a message in bytes
 
-	changeBurst    = 50_000 // burst of changes to pilots and to the site's counts
+	changeBurst    = 50_000 // number of PilotChanged and SiteChanged events that a site may emit in a burst
 	changeInterval = time.Second
 )
 
-// A siteQuota holds the remaining quota of one site.
+// A siteQuota holds the rate limiters for the events of one site.
 type siteQuota struct {
 	messages, changes bucket
-	state             SiteState // from the last [SiteChanged] event
+	state             SiteState // the site's state in its last [SiteChanged] event
 	warned            bool      // the warning about dropped messages was emitted
 }
 
@@ -40,7 +40,7 @@ func (b *bucket) take(now time.Time, burst int, every time.Duration) bool {
 	return true
 }
 
-// quotas has the quota of each site, by its name.
+// quotas holds the rate limiters for the events of each site, by site name.
 type quotas map[string]*siteQuota
 
 func (q quotas) of(site string) *siteQuota {
@@ -50,7 +50,8 @@ func (q quotas) of(site string) *siteQuota {
 	return q[site]
 }
 
-// admit returns the event to emit in place of d, or nil if d is dropped.
+// admit applies a site's rate limits to the event d. It returns the event to emit, which may be shortened
+// or replaced by a warning, or nil if d is dropped.
 func (q quotas) admit(now time.Time, d EventData) EventData {
 	switch d := d.(type) {
 	case Warned:

@@ -13,7 +13,7 @@ type Report struct {
 	Run     string    `json:"run"`
 	App     string    `json:"app"`
 	Command []string  `json:"command,omitempty"`
-	Version string    `json:"version,omitempty"` // version of the program that ran it
+	Version string    `json:"version,omitempty"` // version of the program that started the run
 	Started time.Time `json:"started,omitzero"`
 
 	Outcome Outcome `json:"outcome"`
@@ -21,7 +21,7 @@ type Report struct {
 	Error   string  `json:"error,omitempty"`
 	Wall    float64 `json:"wall_s"` // seconds from the start of the run to its end
 
-	// Efficiency is the fraction of the workers' time, from 0 to 1, that was spent running the final
+	// Efficiency is the fraction of the workers' time, from 0 to 1, that was spent running their final
 	// attempts; see [Tally.Report].
 	Efficiency float64 `json:"efficiency"`
 
@@ -48,7 +48,7 @@ type SweepReport struct {
 	Done        int           `json:"done"`
 	Failed      int           `json:"failed"`
 	Busy        float64       `json:"busy_s"`          // total run time of this run's tasks in seconds
-	EarlierRun  string        `json:"again,omitempty"` // the earlier run whose remaining tasks this one ran
+	EarlierRun  string        `json:"again,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"away,omitempty"`  // results that remain on hosts
 }
 
@@ -65,27 +65,27 @@ type WorkerReport struct {
 	Reason      string       `json:"reason,omitempty"`
 	Started     time.Time    `json:"started,omitzero"` // when the program started
 	Ended       time.Time    `json:"ended,omitzero"`
-	Wall        float64      `json:"wall_s"` // running time of the program
+	Wall        float64      `json:"wall_s"` // running time of the program in seconds
 	Files       *FilesReport `json:"files,omitempty"`
-	Undelivered *Undelivered `json:"away,omitempty"`   // set if some of its output files were not delivered
-	Memory      int64        `json:"memory,omitempty"` // peak use of all its processes in bytes; measured only with --memory
+	Undelivered *Undelivered `json:"away,omitempty"`   // set if some of the worker's output files were not delivered
+	Memory      int64        `json:"memory,omitempty"` // peak memory use of all the worker's processes in bytes; measured only with --memory
 }
 
 // FilesReport lists the output files of a worker that were stored differently on this machine, or not at
 // all.
 type FilesReport struct {
 	Changed    []FileReport `json:"changed,omitempty"`  // files stored with a different name or mode
-	NotCreated []FileReport `json:"not_made,omitempty"` // files not created, such as links that lead outside
+	NotCreated []FileReport `json:"not_made,omitempty"` // files that were not created on this machine, such as links that point outside the results
 	More       int          `json:"more,omitempty"`     // number of further files that are not listed
 }
 
 // FileReport describes one file of a [FilesReport].
 type FileReport struct {
-	Name      string `json:"name"`            // its path in the worker's directory
+	Name      string `json:"name"`            // the file's path in the worker's directory
 	Bytes     []byte `json:"bytes,omitempty"` // the raw bytes of the path, if it is not UTF-8
-	LocalPath string `json:"home,omitempty"`  // its path on this machine
-	Mode      string `json:"mode,omitempty"`  // its original mode, in octal
-	Reason    string `json:"why,omitempty"`   // why it was not created
+	LocalPath string `json:"home,omitempty"`  // the file's path on this machine
+	Mode      string `json:"mode,omitempty"`  // the file's mode at the worker, in octal
+	Reason    string `json:"why,omitempty"`   // why the file was not created on this machine
 	Link      string `json:"link,omitempty"`  // target of the link
 }
 
@@ -95,8 +95,8 @@ type SiteReport struct {
 	State    SiteState `json:"state"`
 	Platform string    `json:"platform,omitempty"`
 	Pilots   int       `json:"pilots"`          // pilots submitted
-	Workers  int       `json:"workers"`         // workers whose final attempt ended there
-	Tasks    int       `json:"tasks,omitempty"` // tasks of a sweep that ended there
+	Workers  int       `json:"workers"`         // number of workers whose final attempt ended at the site
+	Tasks    int       `json:"tasks,omitempty"` // number of a sweep's tasks that ended at the site
 	Sent     int64     `json:"sent"`            // bytes to the site
 	Received int64     `json:"got"`             // bytes from the site
 
@@ -113,7 +113,7 @@ type Leftover struct {
 	Host   string `json:"host,omitempty"`
 	Kind   Kind   `json:"kind"`
 	Name   string `json:"name"`             // description for the user
-	Reason string `json:"reason,omitempty"` // why it could not be removed
+	Reason string `json:"reason,omitempty"` // why the resource could not be removed
 }
 
 // LeftoversOf lists the resources of a ledger that should have been removed and may still exist. If reason

@@ -18,46 +18,48 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// keysName is the name of the keys file. It starts with SavedPrefix, so that package cleanup removes it.
+// keysName is the name of the file that stores a session's [Keys]. It starts with SavedPrefix, so that
+// package cleanup removes it.
 const keysName = SavedPrefix + "keys"
 
-// maxTokens is how many of a site's newest tokens are stored for each role.
+// maxTokens is how many of a site's newest join tokens are stored for each role (hub or pilot).
 const maxTokens = 64
 
-// Keys let a launcher take over the sweep of a launcher that was killed.
+// Keys are the credentials and saved state with which a new launcher takes over the sweep of a launcher
+// that was killed.
 //
-// While a sweep runs on other machines, its state directory holds the session's Keys. The next
-// launcher opens the same record, certifies itself with the same CA, logs in again, and finds the hubs
-// and pilots that still run. They follow it because its epoch is higher (see package core), and
-// report their finished tasks to it.
+// While a sweep runs on other machines, its state directory holds the session's Keys. The next launcher
+// opens the same state directory, certifies itself with the same certificate authority, logs in again, and
+// finds the hubs and pilots that still run. They accept it because its epoch is higher (see package core),
+// and report their finished tasks to it.
 //
-// A long-lived session may have several sweeps. They are taken over one at a time, while the others
-// continue under their managers. The launcher of the last sweep cleans up the sites.
+// A long-lived session may have several sweeps. They are taken over one at a time, while nodes at the
+// sites continue to manage the other sweeps. The launcher of the last sweep cleans up the sites.
 //
-// Keys give full control of the session. Their file has mode 0600, and exists only while such a
-// sweep runs. AddToken and Forget do nothing on nil Keys.
+// Keys give full control of the session. Their file has mode 0600, and exists only while such a sweep
+// runs. AddToken and Forget do nothing on nil Keys.
 type Keys struct {
-	Epoch     uint32   // 1 for the first launcher
-	Authority []byte   // the CA, as PEM
+	Epoch     uint32   // number of the launcher: 1 for the first, and one more for each that takes over
+	Authority []byte   // the session's certificate authority, in PEM format
 	Program   string   // name under which hubs serve their binary to compute nodes
-	Sites     []string // site names in order; their socket names depend on the order
-	Added     [][]byte // the sites that were added later, see [Keys.AddSite]
+	Sites     []string // site names in order; the names of the sites' sockets depend on the order
+	Added     [][]byte // the sites that were added while the session ran, in gob encoding; see [Keys.AddSite]
 	Tokens    map[string][]wire.Token
-	Sweeps    map[string]SavedSweep // by the names of their runs
+	Sweeps    map[string]SavedSweep // the sweeps that can be taken over, by the names of their runs
 
 	mu   sync.Mutex
 	path string
 }
 
-// A SavedSweep holds the parts of a sweep that cannot be derived from its command again, or not with the
-// same result.
+// A SavedSweep holds the parts of a sweep that a new launcher could not compute again from the command
+// line with the same result.
 type SavedSweep struct {
 	Job      wire.JobID
 	Env      []string
-	Stdin    string // path of the file for stdin
+	Stdin    string // path of the file that holds the sweep's standard input
 	Packages wire.Digest
 	Command  []byte      // the resolved job, in the encoding of the first launcher
-	Secret   wire.Secret // key that encrypts its checkpoints at other sites
+	Secret   wire.Secret // key that encrypts the copies of the sweep's checkpoints at other sites
 }
 
 // Add saves a sweep before it is submitted.
@@ -140,7 +142,7 @@ func (k *Keys) write() error {
 	return nil
 }
 
-// AddToken saves a token of a site. The next launcher needs it, because queued pilots join with their
+// AddToken saves a join token of a site. The next launcher needs it, because queued pilots join with their
 // tokens much later, and hubs use theirs to renew certificates.
 func (k *Keys) AddToken(site string, t wire.Token) error {
 	if k == nil {
@@ -167,7 +169,7 @@ func (k *Keys) AddSite(site *sites.Site) error {
 		return nil
 	}
 	var b bytes.Buffer
-	if err := gob.NewEncoder(&b).Encode(site); err != nil { // JSON would drop the user name of a URL
+	if err := gob.NewEncoder(&b).Encode(site); err != nil { // use gob, because JSON would drop the user name of a URL
 		return fmt.Errorf("write the keys of the run: %w", err)
 	}
 	k.mu.Lock()

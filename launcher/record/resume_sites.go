@@ -19,7 +19,7 @@ const (
 type SavedSite struct {
 	HubTokens, PilotTokens []wire.Token
 	Addresses              []string       // addresses at which pilots connect to the hub
-	Pilots                 map[string]int // number of pilots started, by the ledger's host name
+	Pilots                 map[string]int // number of pilots started on each host; the login host has the empty name
 
 	name  string
 	job   wire.JobID

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Names in the directory in which a run is started.
+// Names of the files that Zorilla creates in the directory in which a run is started.
 const (
 	// RunsDir holds the default output directories. Each is named after its run.
 	RunsDir = "zorilla-runs"
@@ -48,7 +48,7 @@ func isRunName(name string) bool { return wire.SessionID(name).Validate() == nil
 // makeDefaultOut creates an output directory below RunsDir, and makes git ignore RunsDir.
 func makeDefaultOut(path string, umask disk.Umask) error {
 	err := umask.MkdirAll(disk.Paths{}, path, 0o777)
-	if errors.Is(err, fs.ErrNotExist) { // another process has just removed the empty RunsDir
+	if errors.Is(err, fs.ErrNotExist) { // try again, because another process has just removed the empty RunsDir
 		err = umask.MkdirAll(disk.Paths{}, path, 0o777)
 	}
 	if err == nil {
@@ -57,8 +57,8 @@ func makeDefaultOut(path string, umask disk.Umask) error {
 	return err
 }
 
-// addIgnore creates our .gitignore in a directory that has none. Errors are ignored, because no result
-// depends on the file.
+// addIgnore creates a .gitignore that ignores all files, in a directory that has none. Errors are ignored,
+// because no result depends on the file.
 func addIgnore(dir string, umask disk.Umask) {
 	f, err := umask.OpenFile(disk.Paths{}, filepath.Join(dir, ignoreName), disk.CreateFlags, 0o666)
 	if err == nil {
@@ -97,9 +97,9 @@ func lastTarget(dir string) string {
 	return filepath.Join(dir, target)
 }
 
-// forgetOut updates the surroundings of a default output directory that was removed. If the LastOut link
-// points at it, the link is moved to previous if that exists, or else to the newest remaining output
-// directory, or else removed. RunsDir is removed if it is empty.
+// forgetOut updates the link to the latest output directory ([LastOut]) after a default output directory
+// was removed. If the link points at that directory, it is moved to previous if that exists, or else to
+// the newest remaining output directory, or else removed. [RunsDir] is removed if it is empty.
 func forgetOut(path, previous string, umask disk.Umask) {
 	dir, _ := SplitOut(path)
 	if lastTarget(dir) == path {
@@ -118,7 +118,7 @@ func forgetOut(path, previous string, umask disk.Umask) {
 		return
 	}
 	removeIgnore(runs)
-	if os.Remove(runs) != nil { // another run has just started
+	if os.Remove(runs) != nil { // restore the .gitignore, because another run has just created its directory there
 		addIgnore(runs, umask)
 	}
 }
@@ -134,12 +134,12 @@ type Output struct {
 	Path     string
 	Run      string    // the run that created the directory
 	Modified time.Time // when the directory last changed, which is normally the end of its last run
-	Report   *Report   // nil if it has no readable report
+	Report   *Report   // the directory's report.json; nil if it has no readable one
 }
 
 // ReadOutput describes the default output directory at path. It returns [ErrNotOutput] unless the
-// directory has the name of one, and contains the report of that run or of a rerun, or else our
-// .gitignore. Neither the directory nor RunsDir may be a symbolic link.
+// directory has the name of one, and contains the report of that run or of a rerun, or else the .gitignore
+// that Zorilla writes. Neither the directory nor RunsDir may be a symbolic link.
 func ReadOutput(path string) (Output, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -153,7 +153,7 @@ func ReadOutput(path string) (Output, error) {
 	out := Output{Path: path, Run: run, Modified: info.ModTime()}
 	report, err := ReadReport(filepath.Join(path, reports[0]))
 	switch {
-	case err != nil && hasOurIgnore(path): // the run is still active, or was killed
+	case err != nil && hasOurIgnore(path): // there is no report because the run is still active, or was killed
 		return out, nil
 	case err == nil && (report.Run == run || report.Sweep != nil && report.Sweep.EarlierRun != ""):
 		out.Report = &report
@@ -194,7 +194,8 @@ func RemoveOutput(path string) error {
 	defer lock.Close() // closing a nil file is harmless
 	err = disk.RemoveExceptMounts(path)
 	if err != nil {
-		// Mark the remainder as ours again, so that a later call can remove it.
+		// Restore the .gitignore that marks the directory as Zorilla's, so that a later call can remove
+		// the remaining files.
 		addIgnore(path, disk.ProcessUmask())
 		return fmt.Errorf("some files remain: %w", err)
 	}

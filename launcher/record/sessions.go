@@ -17,7 +17,7 @@ import (
 // maxSessionName is the length of the longest name of a session.
 const maxSessionName = 40
 
-// SessionPath returns the directory of a session's name, which need not exist.
+// SessionPath returns the directory of the named long-lived session. The directory need not exist.
 func (s *State) SessionPath(name string) (string, error) {
 	if name == "" || len(name) > maxSessionName || name[0] == '-' || strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
 		return "", hint.Errorf(fmt.Errorf("invalid session name %q", name), "use up to %d letters, digits, - and _", maxSessionName)
@@ -29,7 +29,7 @@ func (s *State) sessions() string { return filepath.Join(filepath.Dir(s.dir), "s
 
 // SessionNames lists the sessions that are up, and those whose process was killed.
 func (s *State) SessionNames() (up, dead []string) {
-	list, _ := os.ReadDir(s.sessions()) // most users have none
+	list, _ := os.ReadDir(s.sessions()) // ignore the error: the directory does not exist unless the user has started a named session
 	for _, d := range list {
 		dir := filepath.Join(s.sessions(), d.Name())
 		if _, err := os.Lstat(filepath.Join(dir, ControlSocket)); err != nil {
@@ -44,8 +44,8 @@ func (s *State) SessionNames() (up, dead []string) {
 	return up, dead
 }
 
-// LockSession takes the name of a session until the returned lock is closed. The error matches
-// [ErrRunning] if another process has the name.
+// LockSession reserves the name of a session until the returned lock is closed. The error matches
+// [ErrRunning] if another process has reserved the name.
 func (s *State) LockSession(name string) (io.Closer, error) {
 	dir, err := s.SessionPath(name)
 	if err != nil {
@@ -70,8 +70,8 @@ type JobCounted struct {
 // EventType implements [EventData].
 func (JobCounted) EventType() string { return "job" }
 
-// Inner creates a record inside a session's record, for a job that is not a run of its own. The inner
-// record has only a journal. The caller must remove it.
+// Inner creates a subdirectory of a session's state directory, for a job that is not a run of its own. The
+// returned Dir has only a [Journal] of events. The caller must remove it.
 func (r *Dir) Inner(name string) (inner *Dir, err error) {
 	inner = &Dir{Name: name, Path: InnerPath(r.Path, name)}
 	if err = os.Mkdir(inner.Path, 0o700); err == nil {

@@ -27,18 +27,19 @@ var (
 	ErrNoRun = errors.New("no such run")
 )
 
-// Names in a run's directory.
+// Names of files in a run's state directory.
 const (
 	ledgerName    = "ledger.jsonl"
 	eventsName    = "events.jsonl"
-	ControlSocket = "control.sock" // for package control
-	NodeSocket    = "node.sock"    // socket of this machine's node
-	AccessSocket  = "access.sock"  // for forward and shell
+	ControlSocket = "control.sock" // socket on which the launcher serves the API of package control
+	NodeSocket    = "node.sock"    // socket of the launcher's node, to which pilots on this machine connect
+	AccessSocket  = "access.sock"  // socket through which zorilla forward and zorilla shell reach workers
 	SavedPrefix   = "saved-"       // prefix of directories with the saved files of stopped workers
 	lockName      = "lock"
 )
 
-// RunRetention is how long the state of an ended run without leftovers is retained.
+// RunRetention is how long the state directory of an ended run is retained if all its resources were
+// removed.
 const RunRetention = 30 * 24 * time.Hour
 
 // State is the directory that holds the records of the user's runs. Each run has a subdirectory with its
@@ -110,7 +111,8 @@ type Dir struct {
 	stopHeartbeat func() // stops the heartbeat; nil if there is none
 }
 
-// heartbeatInterval is the interval of the launcher's heartbeat, which other machines can see in the lock file.
+// heartbeatInterval is how often a launcher writes to its run's lock file, to show other machines that it
+// is alive.
 const heartbeatInterval = 15 * time.Second
 
 // startHeartbeat starts a heartbeat that lasts until r is closed. The heartbeat writes to the lock file, because the
@@ -129,7 +131,7 @@ func (r *Dir) startHeartbeat() {
 				return
 			}
 			if _, err := lock.WriteAt([]byte("alive\n"), 0); err == nil {
-				_ = lock.Sync() // the next heartbeat tries again
+				_ = lock.Sync() // ignore errors: the next heartbeat tries again
 			}
 			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach reads the hubs' addresses from this file, but works without them
 		}
@@ -149,7 +151,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 	if b.PID == 0 {
 		b.PID = os.Getpid()
 	}
-	_, _ = s.Prune(RunRetention) // Runs still lists any run that is not pruned
+	_, _ = s.Prune(RunRetention) // ignore errors: a run that could not be removed just remains listed
 	path := filepath.Join(s.dir, b.Run)
 	// Use a hidden name, so that no other process sees the run before it is locked.
 	hidden := filepath.Join(s.dir, ".new-"+b.Run)
@@ -166,7 +168,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 		}
 	}
 	if err != nil {
-		_ = disk.Remove(hidden) // best effort: the first error is reported
+		_ = disk.Remove(hidden) // best effort: the error that caused the removal is the one to report
 		return nil, fmt.Errorf("state of run %s: %w", b.Run, err)
 	}
 	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
@@ -212,7 +214,8 @@ func (s *State) Adopt(name string) (*Dir, error) {
 	return r, nil
 }
 
-// TakeOver is like Adopt, but also starts the heartbeat. It is for the run's next launcher.
+// TakeOver is like [State.Adopt], but also starts writing to the lock file periodically, to show that the
+// run has a launcher again.
 func (s *State) TakeOver(name string) (*Dir, error) {
 	r, err := s.Adopt(name)
 	if err == nil {
@@ -266,19 +269,19 @@ func (s *State) RunPath(name string) (string, error) {
 // RunInfo describes a run as read from its state directory, without taking its lock.
 type RunInfo struct {
 	Header
-	Path    string // its state directory
-	Running bool   // its launcher is alive, or may be
+	Path    string // the run's state directory
+	Running bool   // the run's launcher is alive, or may be alive on another machine
 
 	// Until is set if the launcher runs on another machine, where only its last heartbeat is known. At
 	// that time the launcher is presumed dead, and the leases of all its resources have expired.
 	Until  time.Time
-	Ended  bool   // its end was recorded
-	Status Status // as of its last recorded event
+	Ended  bool   // the run's end was recorded
+	Status Status // the run's status as of its last recorded event
 	// Leftovers are the resources that the ledger does not record as removed. While the run is active,
 	// these are the resources in use.
 	Leftovers []Resource
 	Kept      []Resource // resources retained for later runs
-	Err       error      // why part of the record could not be read
+	Err       error      // why part of the run's state directory could not be read
 }
 
 // Elsewhere reports whether the run was started on another machine, or before this machine's last boot, so
@@ -368,9 +371,9 @@ func readRun(name, path string) RunInfo {
 	return info
 }
 
-// Prune removes the state of runs that ended more than age ago and have no leftovers. It returns the
-// number of removed runs. To be cheap, it reads only directories that have not been modified for that
-// long.
+// Prune removes the state of runs that ended more than age ago and whose resources were all removed. It
+// returns the number of removed runs. To be cheap, it reads only directories that have not been modified
+// for that long.
 func (s *State) Prune(age time.Duration) (int, error) {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -397,7 +400,8 @@ func (s *State) Prune(age time.Duration) (int, error) {
 	return n, errors.Join(errs...)
 }
 
-// Forget removes the state of a run that is not running, even if its ledger lists leftovers.
+// Forget removes the state directory of a run that is not running, even if some of its remote resources
+// may still exist.
 func (s *State) Forget(name string) error {
 	r, err := s.Adopt(name)
 	if err != nil {

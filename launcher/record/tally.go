@@ -16,15 +16,16 @@ type Status struct {
 	Ended   time.Time `json:"ended,omitzero"`
 
 	Workers  int `json:"workers"`  // number of workers wanted
-	Starting int `json:"starting"` // granted a slot, not running yet
-	Running  int `json:"running"`  // includes workers whose output files are being fetched
-	Done     int `json:"done"`     // ended with status 0
-	Failed   int `json:"failed"`   // ended with another status, or by a signal
-	Lost     int `json:"lost"`     // lost or stopped, and not started again so far
+	Starting int `json:"starting"` // number of workers that have a slot but are not running yet
+	Running  int `json:"running"`  // number of running workers, including those whose output files are being fetched
+	Done     int `json:"done"`     // number of workers that exited with status 0
+	Failed   int `json:"failed"`   // number of workers that exited with a non-zero status or were killed by a signal
+	Lost     int `json:"lost"`     // number of workers that were lost or stopped, and have not been started again
 
 	Sweep *TasksStatus `json:"sweep,omitempty"` // nil unless the job is a sweep
 
-	// Checkpoints are those of the first workers or tasks that are not done; MoreCheckpoints counts the others.
+	// Checkpoints lists the checkpoints of the first few unfinished workers or tasks. MoreCheckpoints is
+	// the number of further checkpoints that are not listed.
 	Checkpoints     []Checkpoint `json:"checkpoints,omitempty"`
 	MoreCheckpoints int          `json:"more_checkpoints,omitempty"`
 
@@ -34,7 +35,7 @@ type Status struct {
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
 
-	NotStarted bool `json:"not_started,omitempty"` // see [RunEnded]
+	NotStarted bool `json:"not_started,omitempty"` // the run failed before its program started anywhere
 }
 
 // Discarded reports whether the run never started and therefore left no output directory.
@@ -44,8 +45,8 @@ func (s Status) Discarded() bool { return s.NotStarted && s.Out == "" }
 type SiteStatus struct {
 	SiteChanged
 	Running  int   `json:"running"`         // workers running at the site
-	Done     int   `json:"done"`            // workers that ended there, whatever their status
-	Tasks    int   `json:"tasks,omitempty"` // tasks of a sweep that ended there
+	Done     int   `json:"done"`            // number of workers that ended at the site, with any exit status
+	Tasks    int   `json:"tasks,omitempty"` // number of a sweep's tasks that ended at the site
 	Sent     int64 `json:"sent"`            // bytes to the site
 	Received int64 `json:"got"`             // bytes from the site
 }

@@ -21,8 +21,8 @@ import (
 
 const (
 	outputsName = sweep.PackName
-	logName     = ".tasks.log" // rows that are not yet in tasks.csv
-	partName    = ".part"      // holds incoming results, and results that are being replaced
+	logName     = ".tasks.log" // file with the task rows that are not yet in tasks.csv
+	partName    = ".part"      // subdirectory for incoming results, and for results that are being replaced
 	oldPrefix   = "old-"
 )
 
@@ -35,9 +35,9 @@ type Dir struct {
 	mu      sync.Mutex
 	table   *tasks.Table
 	log     *os.File
-	outputs *os.File // nil until the first packed output is written
+	outputs *os.File // shared file with the output of tasks that have no directory; nil until it is first written
 	unsaved bool
-	due     time.Time // when the table is to be written again
+	due     time.Time // earliest time at which tasks.csv is written again
 }
 
 // Open opens the results directory of a sweep. It loads the results of any earlier run of the sweep.
@@ -73,7 +73,7 @@ func Remaining(path string, s *tasks.Sweep) (int, error) {
 	return s.Count() - table.Count(tasks.Done), nil
 }
 
-// readTable reads the task table and its log. It reports whether the log has any rows.
+// readTable reads tasks.csv and the log of newer rows. It reports whether the log has any rows.
 func readTable(path string, s *tasks.Sweep) (table *tasks.Table, unsaved bool, err error) {
 	table = tasks.NewTable(s)
 	for _, name := range []string{tasks.TableName, logName} {
@@ -89,7 +89,7 @@ func readTable(path string, s *tasks.Sweep) (table *tasks.Table, unsaved bool, e
 	return table, unsaved, nil
 }
 
-// recover repairs the directory after a killed run.
+// recover repairs a sweep's results directory after its launcher was killed.
 func (d *Dir) recover() error {
 	part := filepath.Join(d.path, partName)
 	list, err := os.ReadDir(part)
@@ -117,7 +117,8 @@ func (d *Dir) recover() error {
 	return repairOutputs(filepath.Join(d.path, outputsName))
 }
 
-// repairOutputs truncates an incomplete record at the end of the packed outputs.
+// repairOutputs truncates an incomplete record at the end of the shared file that holds the stdout and
+// stderr of many tasks.
 func repairOutputs(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -167,8 +168,8 @@ func (d *Dir) Place(index int, from string) error {
 	return disk.Remove(old)
 }
 
-// AddOutputs appends the packed stdout and stderr of tasks that have no directory. If the write fails, it
-// removes the partly written data.
+// AddOutputs appends encoded records with the stdout and stderr of tasks that have no directory to the
+// sweep's shared outputs file. If the write fails, it removes the partly written data.
 func (d *Dir) AddOutputs(packed []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -189,9 +190,9 @@ func (d *Dir) AddOutputs(packed []byte) error {
 	return nil
 }
 
-// Set records the rows of tasks, by index. If it returns nil, the rows are on disk. The caller must have
-// synced the tasks' results, so that no row refers to results that a power failure could lose. After an
-// error the call may be repeated.
+// Set records the tasks.csv rows of tasks, by index. If it returns nil, the rows are on disk. The caller
+// must have synced the tasks' results, so that no row refers to results that a power failure could lose.
+// After an error the call may be repeated.
 func (d *Dir) Set(rows map[int]tasks.Row) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -202,7 +203,7 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	}
 	d.unsaved = true
 	if d.table.Count(tasks.Waiting) == 0 {
-		return d.save() // write the table now, while the caller can still wait for free disk space
+		return d.save() // all tasks have ended: write tasks.csv now, while the caller can still wait for free disk space
 	}
 	end, err := d.log.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -214,10 +215,10 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	return disk.Sync(d.log.Name())
 }
 
-// saveFraction limits the periodic rewriting of the table to 1/saveFraction of the run's time.
+// saveFraction limits the periodic rewriting of tasks.csv to 1/saveFraction of the run's time.
 const saveFraction = 50
 
-// SaveDue writes the table if it has changed and was not written recently.
+// SaveDue writes tasks.csv if it has changed and was not written recently.
 func (d *Dir) SaveDue() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -230,7 +231,7 @@ func (d *Dir) SaveDue() error {
 	return err
 }
 
-// save replaces the table atomically and durably, and empties the log.
+// save replaces tasks.csv atomically and durably, and empties the log of newer rows.
 func (d *Dir) save() error {
 	part := filepath.Join(d.path, partName, tasks.TableName)
 	f, err := d.umask.OpenFile(disk.Paths{}, part, os.O_WRONLY|os.O_TRUNC, 0o666)
@@ -254,7 +255,7 @@ func (d *Dir) save() error {
 	return nil
 }
 
-// Row returns the row of the task with the given index.
+// Row returns the tasks.csv row of the task with the given index.
 func (d *Dir) Row(index int) tasks.Row {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -284,7 +285,7 @@ func (d *Dir) Missing() (list []wire.Range) {
 	return list
 }
 
-// Close writes the table and closes the directory. It removes incomplete incoming results.
+// Close writes tasks.csv and closes the directory. It removes incomplete incoming results.
 func (d *Dir) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

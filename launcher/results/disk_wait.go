@@ -20,8 +20,8 @@ import (
 // writeBackoff paces the attempts to write results after a disk error.
 var writeBackoff = backoff.Policy{First: time.Second, Max: 30 * time.Second}
 
-// A diskWaiter makes results wait at their holders while this machine cannot write them. It warns the
-// user once for all results that wait. It is safe for concurrent use.
+// A diskWaiter delays the download of results, which remain at their pilots or hubs, while this machine
+// cannot write them. It warns the user once for all delayed results. It is safe for concurrent use.
 type diskWaiter struct {
 	events *record.Emitter
 	dir    string
@@ -106,7 +106,8 @@ func (h *diskWaiter) reportRecovery() {
 	}
 }
 
-// StopWaiting ends all waiting. From now on, results that cannot be written are parked.
+// StopWaiting ends all waiting for disk space. From now on, results that cannot be written are left on
+// their hosts; see [Outputs.Park].
 func (h *diskWaiter) StopWaiting() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

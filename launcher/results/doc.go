@@ -1,26 +1,27 @@
-// Package results receives the results of a job and stores them in its output directory. It reaches
-// pilots and hubs only through [Holders].
+// Package results receives the results of a job and stores them in its output directory. It reaches pilots
+// and hubs only through [Holders].
 //
 // # Receiving results
 //
-// The results of a worker, and those of a bundle of tasks, are a [ResultSet]. All sets take the same path:
+// The results of a worker, and those of a bundle of tasks that are sent together, are a [ResultSet]. The
+// pilot or hub that has a set is its holder. All sets take the same path:
 //
 //	pilot ─────────────────► [Outputs.Receive] ──► [Outputs.Sync] ──► the holder drops its copy
 //	  └──► hub (handover) ──┘        └──► [Outputs.Park]
 //
-// While this machine cannot write (see Outputs.Retry), a set waits at its holder. If the job ends first, or if
-// the pilot cannot send some files, the set is parked on a host under a lease, and the ledger records
-// where.
+// While this machine cannot write (see Outputs.Retry), a set waits at its holder. If the job ends first,
+// or if the pilot cannot send some files, the set is parked: its host stores it until a lease expires, and
+// the run's ledger records where.
 //
-// The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot
-// that has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
+// The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot that
+// has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
 //
 // # Live files
 //
-// [Mirrors] keeps copies of files that programs are still writing (--live). A live file is only a
-// preview. It is stored where the result will be, and is removed when the result is complete or the
-// next attempt starts. The result reuses the unchanged parts. An attempt that continues from a
-// checkpoint does not write the files again, so [Mirrors.MoveAside] preserves them first.
+// [Mirrors] keeps copies of files that programs are still writing (--live). A live file is only a preview.
+// It is stored where the result will be, and is removed when the result is complete or the next attempt
+// starts. The result reuses the unchanged parts. An attempt that continues from a checkpoint does not
+// write the files again, so [Mirrors.MoveAside] preserves them first.
 //
 // # The directory of a sweep
 //
@@ -32,6 +33,6 @@
 //	DIR/tasks.csv          the state of each task
 //	DIR/outputs            in large sweeps, the output of the tasks that have no directory
 //
-// The results of a task are replaced in one step, and only when the new ones are complete. If the
-// launcher is killed, the next [Open] finds the results of every task that the table lists as done.
+// The results of a task are replaced in one step, and only when the new ones are complete. If the launcher
+// is killed, the next [Open] finds the results of every task that tasks.csv lists as done.
 package results

@@ -20,32 +20,33 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// Limits on the number of workers whose live files are received concurrently. Further workers retry.
+// Limits on the number of workers whose live files (copies of files that they are still writing) are
+// received concurrently. Further workers retry.
 const (
 	maxMirrorFetches = 32
-	maxInline        = 512 // for files sent inline with the request, so they do not wait behind large ones
+	maxInline        = 512 // separate limit for small files that arrive inside the request, so that they do not wait behind large ones
 )
 
-// MirrorConfig configures where the live files of a job are stored.
+// MirrorConfig configures where the copies of the files that a job is still writing (--live) are stored.
 type MirrorConfig struct {
 	Out   *os.Root
 	Umask disk.Umask
-	Name  func(rank uint32) string // directory in Out for a worker's rank or a task's index
+	Name  func(rank uint32) string // returns the directory in Out for a worker's rank or a task's index
 	Tasks bool
 	// Allows reports whether a pilot may send a path.
 	Allows func(name string) bool
 	Node   *replica.Node
 	Seen   *staging.Seen
-	Room   func() int64 // free bytes in Out; 0 means unknown
+	Room   func() int64 // returns the free bytes in Out; 0 means unknown
 	// Changed is called with the files in a directory that were written or removed.
 	Changed func(dir string, names []string)
 }
 
-// Mirrors holds the live files of one job. It is safe for concurrent use. On a nil Mirrors, all methods
-// except Receive and MoveAside do nothing.
+// Mirrors holds the live files of one job: copies of files that its programs are still writing (--live).
+// It is safe for concurrent use. On a nil Mirrors, all methods except Receive and MoveAside do nothing.
 type Mirrors struct {
 	MirrorConfig
-	fetching, inline chan struct{} // semaphores
+	fetching, inline chan struct{} // semaphores that enforce maxMirrorFetches and maxInline
 
 	mu     sync.Mutex
 	copies map[uint32]*workerCopy
@@ -65,9 +66,9 @@ func NewMirrors(cfg MirrorConfig) *Mirrors {
 	return &Mirrors{MirrorConfig: cfg, fetching: make(chan struct{}, maxMirrorFetches), inline: make(chan struct{}, maxInline), copies: make(map[uint32]*workerCopy)}
 }
 
-// Receive fetches a version of live files from the node that runs their attempt. The function runs reports
-// whether the node still runs that attempt. If wait is true, too many transfers are in progress and the
-// node must retry.
+// Receive fetches a snapshot of the files that an attempt is still writing, from the node that runs the
+// attempt. The function runs reports whether the node still runs that attempt. If wait is true, too many
+// transfers are in progress and the node must retry.
 func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
 	semaphore := h.fetching
 	if len(m.Blobs) > 0 {
@@ -83,7 +84,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	defer cancel()
 	c := h.takeOver(m.Of.Rank, cancel)
 	defer c.Unlock()
-	if !runs() { // its result may be in place by now
+	if !runs() { // the attempt has ended, and its final result must not be overwritten
 		return false, context.Canceled
 	}
 	before := c.names()
@@ -105,7 +106,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	return false, err
 }
 
-// version returns the version that a message names. The caller must release it.
+// version returns the snapshot of files that a message contains or refers to. The caller must release it.
 func (h *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter snapshot.Filter) (*snapshot.Version, error) {
 	if len(m.Blobs) > 0 {
 		return snapshot.FromBlobs(h.Node.Store, m.Blobs, filter)
@@ -123,7 +124,7 @@ func (h *Mirrors) begin(c *workerCopy) error {
 	if c.attempt > 0 || !h.Tasks {
 		return c.clear()
 	}
-	if _, err := h.Out.Lstat(c.dir + earlierSuffix); err == nil { // the directory has a killed run's live files
+	if _, err := h.Out.Lstat(c.dir + earlierSuffix); err == nil { // the earlier result is already renamed, so the directory has only the live files of a killed run
 		return disk.Remove(filepath.Join(h.Out.Name(), c.dir))
 	}
 	if err := h.Out.Rename(c.dir, c.dir+earlierSuffix); !errors.Is(err, fs.ErrNotExist) {
@@ -132,8 +133,9 @@ func (h *Mirrors) begin(c *workerCopy) error {
 	return nil
 }
 
-// takeOver cancels the transfer in progress for a rank and returns the rank's copy, locked. It stores
-// cancel for the next transfer. If cancel is nil, it creates no copy and may return nil.
+// takeOver cancels the transfer in progress for a rank and returns the rank's [workerCopy], locked. It
+// stores cancel as the way to cancel the next transfer. If cancel is nil, it creates no workerCopy and may
+// return nil.
 func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 	if h == nil {
 		return nil
@@ -200,7 +202,7 @@ func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool)
 		}
 	}
 	if h.Tasks {
-		h.Out.Remove(c.dir) // the result replaces it anyway
+		h.Out.Remove(c.dir) // remove the task's directory if it is empty; the result replaces it in any case
 	}
 	names := c.names()
 	c.mirror = newMirror(h.Out, h.Umask, c.dir)

@@ -23,17 +23,17 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// partPrefix begins the name of the directory in which the new files of a version are written.
+// partPrefix begins the name of the temporary directory in which new copies of live files are written.
 const partPrefix = ".part-live-"
 
-// A mirror updates the files in a directory to match a version. It creates no links. A file that has only
-// grown is appended to in place, so that tail -f can follow it. Any other changed file is replaced
-// atomically.
+// A mirror updates the files in a directory to match a snapshot of a worker's files. It creates no links.
+// A file that has only grown is appended to in place, so that tail -f can follow it. Any other changed
+// file is replaced atomically.
 type mirror struct {
 	out     *os.Root
 	umask   disk.Umask
 	dir     string
-	files   map[string]mirrored // by their paths in dir
+	files   map[string]mirrored // the files that the mirror has written, by their paths in dir
 	tops    map[string]bool     // top-level directories in dir that the mirror created
 	cleared []string            // the files that clear has removed
 }
@@ -77,7 +77,8 @@ func (m *mirror) index() index {
 	return x
 }
 
-// source serves the chunks of a version that were fetched, and those that the mirror had.
+// source serves the chunks of a snapshot of files: those that were fetched, and those that the local files
+// already contain.
 type source struct {
 	*mirror
 	fetched *snapshot.Version
@@ -110,9 +111,9 @@ func (m *mirror) read(name string, off, size int64) []byte {
 	return data[:n]
 }
 
-// update writes a version and returns the names of the changed files. It fails if the version needs more
-// than room bytes; 0 means no limit. It writes all new files before it replaces any, because a rotated log
-// is built from the chunks of the old file.
+// update makes the local files match the snapshot v, and returns the names of the changed files. It fails
+// if that needs more than room bytes; 0 means no limit. It writes all new files before it replaces any,
+// because a rotated log is built from the chunks of the old file.
 func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (changed []string, err error) {
 	from, part := source{m, v, here}, partPrefix+m.dir
 	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
@@ -188,7 +189,7 @@ func (s source) append(ctx context.Context, w *tree.Writer, f *snapshot.File, st
 		return s.note(f)
 	}
 	if !errors.Is(disk.Error(err), disk.ErrFull) {
-		s.files[name] = mirrored{} // the user may have made it read-only, so the next update replaces it
+		s.files[name] = mirrored{} // make the next update replace the file, which the user may have made read-only
 	}
 	return err
 }
@@ -204,11 +205,12 @@ func (s source) stage(ctx context.Context, w *tree.Writer, f *snapshot.File, tem
 	return w.Write(e, f.Content(ctx, s, 0))
 }
 
-// install moves a staged file to its place. It does not replace a file that the user has put there.
+// install moves a file from its temporary name to its final one. It does not replace a file that the user
+// has put there.
 func (m *mirror) install(w *tree.Writer, f *snapshot.File, temp string) error {
 	name := staging.ResultName(f.Path)
 	if runtime.GOOS == "windows" && strings.ContainsAny(name, `\:`) {
-		return nil // the file arrives with the results, under an escaped name
+		return nil // skip a name that is invalid on Windows; the file arrives with the final results, under an escaped name
 	}
 	if top, _, nested := strings.Cut(name, "/"); nested {
 		top = path.Join(m.dir, top)

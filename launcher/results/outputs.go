@@ -41,7 +41,7 @@ type Config struct {
 
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker
-	Ledger  *record.Ledger   // records where results are parked
+	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
 	Events  *record.Emitter
 	Log     *slog.Logger
 }
@@ -54,7 +54,7 @@ type Holders interface {
 	// Locate returns where a node runs. It returns [ErrNodeGone] if that is no longer known.
 	Locate(ctx context.Context, node wire.NodeID) (Location, error)
 
-	// RequestRetention asks a node to park a result set, and returns the place.
+	// RequestRetention asks a node to store undelivered results on its host, and returns their location.
 	RequestRetention(ctx context.Context, node wire.NodeID, m *wire.Retain) (wire.Retained, error)
 }
 
@@ -76,7 +76,7 @@ type Outputs struct {
 	Seen  staging.Seen
 
 	cfg         Config
-	live        *Mirrors             // nil without live files
+	live        *Mirrors             // copies of the files that workers are still writing; nil without --live
 	checkpoints *checkpoints.Tracker // nil without checkpoints
 
 	sink *spool.Sink
@@ -84,16 +84,16 @@ type Outputs struct {
 	// fetching holds a semaphore for each site name, so that an unreachable site does not delay the
 	// others.
 	fetching    sync.Map
-	skipped     atomic.Int64 // files that WarnSkipped has counted
-	limitedOnce sync.Once    // warns that the umask has changed a mode
+	skipped     atomic.Int64 // number of links and special files that were left out of the results
+	limitedOnce sync.Once    // ensures that the user is warned only once that the umask has changed a mode
 
 	syncer  syncer
 	parking parking
 
 	mu             sync.Mutex
-	granted        map[uint32]grantee // by rank
+	granted        map[uint32]grantee // the newest attempt of each rank, and the node that has its output
 	receiving      map[*ResultSet]context.CancelCauseFunc
-	stopped        bool                             // see [Outputs.StopReceiving]
+	stopped        bool                             // no more results are downloaded; see [Outputs.StopReceiving]
 	streams        map[*transport.Stream]struct{}   // incoming stdout and stderr streams
 	bytes          int64                            // total size of the files received or being received
 	arrived        map[uint32]*staging.Arrived      // report on the files of each rank's newest attempt
@@ -128,7 +128,7 @@ func NewOutputs(cfg Config) *Outputs {
 		},
 		Failed: func(rank uint32, fd uint8, err error) {
 			if cfg.Out.Removed() {
-				return // the removal has its own warning
+				return // the removal of the output directory is reported by another warning
 			}
 			o.mu.Lock()
 			defer o.mu.Unlock()
@@ -143,8 +143,8 @@ func NewOutputs(cfg Config) *Outputs {
 	return o
 }
 
-// Follow connects the job's live files and checkpoints, which a result replaces. Either may be nil.
-// It must be called before the first worker is granted.
+// Follow gives the Outputs the job's live files and checkpoints, so that it can replace them when a final
+// result arrives. Either may be nil. It must be called before the first worker gets a slot.
 func (o *Outputs) Follow(live *Mirrors, tracker *checkpoints.Tracker) {
 	o.live = live
 	o.checkpoints = tracker
@@ -157,7 +157,7 @@ func streamName(fd uint8) record.Stream {
 	return record.Stdout
 }
 
-// Grant makes an attempt its rank's newest.
+// Grant records that a pilot runs the newest attempt of a rank. The output of older attempts is discarded.
 func (o *Outputs) Grant(key wire.Key, pilot wire.Peer) {
 	o.mu.Lock()
 	o.granted[key.Rank] = grantee{key.Attempt, pilot.ID, pilot.Site}
@@ -315,7 +315,7 @@ const maxSkippedWarnings = 20
 func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) string) {
 	for _, s := range files.Skipped {
 		if s.Reason.Lost() {
-			continue // its pilot has already sent a warning
+			continue // the worker's pilot has already sent a warning about this file
 		}
 		what := s.Reason.String()
 		if s.Reason == wire.AbsentLink {
@@ -364,8 +364,8 @@ func (o *Outputs) Moved(node wire.NodeID) {
 	}
 }
 
-// Lost stops receiving the results of workers from a node. Bundles are still received, because their tasks
-// count if the node reconnects before the fetch times out.
+// Lost stops receiving the results of workers from a node. The results of a sweep's tasks are still
+// received, because they count if the node reconnects before the fetch times out.
 func (o *Outputs) Lost(node wire.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

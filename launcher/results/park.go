@@ -19,28 +19,30 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
-// parking records where the result sets of a job are parked.
+// parking records on which hosts the undelivered results of a job are stored.
 type parking struct {
-	moved atomic.Bool // see [Outputs.Parking]
+	moved atomic.Bool // results were left on a host since the last call of [Outputs.Parking]
 
 	mu     sync.Mutex
-	asked  map[wire.NodeID]int // the ledger entry written before a node was first asked; 0 once it has answered
-	places map[place]time.Time // the end of each place's lease
+	asked  map[wire.NodeID]int // number of the provisional ledger entry written before a node was first asked to store results; 0 once it has answered
+	places map[place]time.Time // when each directory of undelivered results expires
 }
 
-// A place is the directory in which a host parks the results of a job.
+// A place is the directory in which a host stores the undelivered results of a job.
 type place struct{ site, host, path string }
 
-// A ParkedError reports that a result set was not stored on this machine, and is parked on a host.
+// A ParkedError reports that a result set was not stored on this machine, and remains on a host for a
+// limited time.
 type ParkedError struct{ Undelivered record.Undelivered }
 
 func (e *ParkedError) Error() string { return e.Undelivered.String() }
 
-// Parking reports whether a result set was parked since the last call.
+// Parking reports whether [Outputs.Park] has left a result set on a host since the last call.
 func (o *Outputs) Parking() bool { return o.parking.moved.Swap(false) }
 
-// Park asks the holder of a set to retain it on a host for a lease, and records the location in the
-// ledger. It returns that location. The path is empty if the set could not be parked.
+// Park asks the pilot or hub that has a result set to retain it on a host until a lease expires, and
+// records the location in the run's ledger. It returns that location. The path is empty if the set could
+// not be retained.
 func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Undelivered {
 	for {
 		holder := o.holder(set)
@@ -50,13 +52,13 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Un
 			o.parking.moved.Store(true)
 			return away
 		}
-		if holder == o.holder(set) { // otherwise the pilot has just handed the set over to a hub
+		if holder == o.holder(set) { // give up, unless the pilot has just handed the results over to a hub, which is then asked
 			return record.Undelivered{Reason: format.OneLine(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))}
 		}
 	}
 }
 
-// parkAt parks a set at one holder.
+// parkAt asks one pilot or hub to retain a result set on a host, and records the location.
 func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet) (record.Undelivered, error) {
 	var none record.Undelivered
 	cfg := &o.cfg
@@ -120,13 +122,13 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	return away, nil
 }
 
-// entry returns the ledger entry for results that are parked at the location.
+// entry returns the ledger entry for undelivered results that are stored at the location.
 func (l Location) entry(what record.Details) record.Resource {
 	return record.Resource{Site: l.Site.Name, Host: l.Behind, Kind: record.KindResults, Local: l.Local, Details: what}
 }
 
-// logLedger logs an error from writing the ledger, which may be on the full disk. The error is not fatal,
-// because parked results expire with their lease even without an entry.
+// logLedger logs an error from writing the run's ledger, which may be on the full disk. The error is not
+// fatal, because undelivered results on a host expire with their lease even without an entry.
 func (o *Outputs) logLedger(err error) {
 	if err != nil {
 		o.cfg.Log.Warn("cannot record retained results in the ledger", "error", err)
@@ -137,7 +139,7 @@ func (o *Outputs) logLedger(err error) {
 // a host behind it, to this machine.
 func fetchCommand(where Location, from, to string) string {
 	u, behind := where.Site.URLs[0], where.Behind
-	if where.Local || u.Hostname() == "" && behind == "" { // a queue's head node may be this machine
+	if where.Local || u.Hostname() == "" && behind == "" { // the results are on this machine, which may also be a cluster's head node
 		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
 	}
 	login := u.Hostname()

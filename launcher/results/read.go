@@ -19,7 +19,7 @@ type Reader struct {
 	Numbers []int // task numbers, by index
 
 	path    string
-	outputs *os.File      // the packed outputs; nil if there are none
+	outputs *os.File      // shared file with the output of tasks that have no directory; nil if it does not exist
 	at      map[int]int64 // offset of each task's record in outputs, by index
 }
 
@@ -74,7 +74,8 @@ func (r *Reader) Close() error {
 	return r.outputs.Close()
 }
 
-// HasOutput reports whether the task with the given index has a directory or packed output.
+// HasOutput reports whether the task with the given index has a directory, or a record in the shared
+// outputs file.
 func (r *Reader) HasOutput(index int) bool {
 	if _, err := os.Lstat(filepath.Join(r.path, tasks.Name(r.Numbers[index]))); err == nil {
 		return true

@@ -15,13 +15,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A ResultSet is the output of one worker, or of the tasks in one bundle, at the node that holds it.
+// A ResultSet is the output of one worker, or of a bundle of tasks that are sent together, at the node
+// that stores it.
 type ResultSet struct {
-	Holder wire.NodeID  // a pilot or a hub; it may change during [Outputs.Receive]
-	Files  staging.Name // zero if there are no files
+	Holder wire.NodeID  // the pilot or hub that has the results; it may change during [Outputs.Receive]
+	Files  staging.Name // identifies the output files; zero if there are none
 
-	Worker *wire.Attempt     // nil for a bundle
-	Bundle uint64            // the bundle's number at the holder
+	Worker *wire.Attempt     // the worker's rank and attempt; nil for the results of a sweep's tasks
+	Bundle uint64            // number of the bundle of task results at the node that has it
 	Tasks  []wire.TaskNumber // the tasks of the bundle whose results are needed
 
 	// Incomplete means that the pilot has files of the set that it cannot send.
@@ -34,10 +35,10 @@ var (
 	ErrRunEnded = errors.New("the run ended before all results had arrived")
 )
 
-// Receive downloads a result set to this machine. It calls store with a request for the set's files, to
-// which store adds Wanted and Place. While store fails because this machine cannot write, Receive waits
-// and calls it again. If the run ends first, the set is parked, and the error is a [*ParkedError]. It is
-// safe for concurrent use.
+// Receive downloads a result set to this machine. It calls store with a request for the set's files, in
+// which store sets the fields Wanted and Place. While store fails because this machine cannot write,
+// Receive waits and calls it again. If the run ends first, the set is left on its host, and the error is a
+// [*ParkedError]. It is safe for concurrent use.
 func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.ResultRequest) error) error {
 	receiving, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -53,7 +54,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		delete(o.receiving, set)
 	}()
 
-	missing := int64(-1) // bytes; negative until the size is known
+	missing := int64(-1) // bytes that remain to be downloaded; negative until the size is known
 	source := staging.Request{
 		Job:     o.cfg.Job,
 		Set:     set.Files,
@@ -80,7 +81,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 			request.Room = o.Room()
 			holder := o.holder(set)
 			err := store(receiving, request)
-			if err == nil || holder == o.holder(set) { // otherwise a hub has taken the set over from the pilot
+			if err == nil || holder == o.holder(set) { // try again only if a hub has taken the results over from the pilot
 				return missing, err
 			}
 		}
@@ -101,22 +102,23 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	return err
 }
 
-// NotWritten returns the reason to park results after an error of this machine's disk.
+// NotWritten returns the reason for leaving results on their host after an error of this machine's disk.
 func NotWritten(err error) error {
 	return fmt.Errorf("cannot write the results on this machine: %s", DiskReason(err))
 }
 
-// NotSent returns the reason to park results of which the pilot cannot send some files.
+// NotSent returns the reason for leaving results on their host if the pilot cannot send some of their
+// files.
 func NotSent(files uint32) error { return fmt.Errorf("%d of the output files cannot be sent", files) }
 
-// holder returns the node that has a set now.
+// holder returns the pilot or hub that currently has a result set.
 func (o *Outputs) holder(set *ResultSet) wire.NodeID {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return set.Holder
 }
 
-// largeOutput is how many bytes of files arrive before the user is warned.
+// largeOutput is the total size in bytes of output files above which the user is warned.
 const largeOutput = 10e9
 
 // countBytes counts the size of a set, and warns once when the total becomes large.
@@ -131,7 +133,8 @@ func (o *Outputs) countBytes(size int64) {
 	}
 }
 
-// StopReceiving stops receiving. Result sets that have not arrived completely are parked, and so are later ones.
+// StopReceiving stops all downloads of results. Result sets that have not arrived completely are left on
+// their hosts (see [Outputs.Park]), and so are later ones.
 func (o *Outputs) StopReceiving() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -141,8 +144,8 @@ func (o *Outputs) StopReceiving() {
 	}
 }
 
-// Sync writes files and directory trees in the output directory to the disk. It must return before a
-// holder is asked to drop its copy. Calls that are made while the disk is busy share one sync.
+// Sync writes files and directory trees in the output directory to the disk. It must return before a pilot
+// or hub is asked to delete its copy. Calls that are made while the disk is busy share one sync.
 func (o *Outputs) Sync(names ...string) error {
 	s := &o.syncer
 	s.mu.Lock()

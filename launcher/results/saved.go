@@ -23,10 +23,10 @@ const SaveTimeout = 10 * time.Minute
 type Saves struct {
 	cfg     *Config
 	outputs *Outputs
-	wg      sync.WaitGroup // goroutines that export or remove sets
+	wg      sync.WaitGroup // goroutines that write saved files to the output directory or remove them
 
 	mu   sync.Mutex
-	sets map[uint32][]savedSet // by rank, the newest last
+	sets map[uint32][]savedSet // the files that each rank's stopped attempts have saved, the newest last
 }
 
 type savedSet struct {
@@ -35,7 +35,7 @@ type savedSet struct {
 	site    string
 	store   *staging.Store
 	files   int
-	names   []string // names of the first files
+	names   []string // names of the first few saved files, for a message
 }
 
 // fetch downloads the files that a stopped worker had changed.
@@ -166,7 +166,7 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 			continue
 		}
 		v.cfg.Library.Remove(v.cfg.Job, one.store)
-		v.wg.Go(func() { one.store.Close() }) // any remainder is removed with the run's directory
+		v.wg.Go(func() { one.store.Close() }) // ignore errors: remaining files are removed with the run's state directory
 	}
 	if len(kept) == 0 {
 		delete(v.sets, rank)
@@ -198,7 +198,7 @@ func (v *Saves) Close() {
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the files that worker %d saved when it was stopped are lost: %v", rank, err)})
 		default:
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
-			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) // most results have no marker
+			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) // remove the checkpoint's marker file; most results have none
 		}
 		for _, set := range sets {
 			set.store.Close()

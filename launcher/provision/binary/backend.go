@@ -21,8 +21,8 @@ func BackendName(scheme, platform string) string {
 	return "zorilla-backend-" + scheme
 }
 
-// Backend returns the path of one of our backend programs for this machine. It builds the
-// program unless the cache has it.
+// Backend returns the path of Zorilla's backend program (plugin) for a URL scheme, built for this machine.
+// It builds the program unless the cache has it.
 func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 	const platform = runtime.GOOS + "/" + runtime.GOARCH
 	name := BackendName(scheme, platform)
@@ -32,7 +32,7 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 	}
 	lock, err := filelock.WaitPath(ctx, filepath.Join(filepath.Dir(path), ".lock-"+scheme), filelock.Exclusive)
 	if err != nil {
-		return "", fmt.Errorf("wait for another build: %w", err)
+		return "", fmt.Errorf("wait for another build of the backend: %w", err)
 	}
 	defer filelock.Release(lock)
 	if runnable(path, platform) == nil {
@@ -54,7 +54,8 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 	return path, err
 }
 
-// BuildBackend builds one of our backend programs. Its build tag is its scheme.
+// BuildBackend builds Zorilla's backend program (plugin) for a URL scheme, and writes it to the file out.
+// The scheme is also the program's build tag.
 func (f *Finder) BuildBackend(ctx context.Context, scheme, platform, out string) error {
 	gocmd, err := f.goCommand()
 	if err != nil {
@@ -68,7 +69,8 @@ func (f *Finder) BuildBackend(ctx context.Context, scheme, platform, out string)
 		f.opts.Log("building " + BackendName(scheme, platform) + ", which takes a few minutes the first time")
 	}
 	goos, goarch, _ := strings.Cut(platform, "/")
-	// The client library compiles faster without inlining and debugging information.
+	// The gcflags turn off inlining and debugging information for the AWS client library, which then
+	// compiles faster.
 	_, err = run(ctx, dir, []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOFLAGS=-buildvcs=false", "GOWORK=off"},
 		gocmd, "build", "-tags", scheme, "-trimpath", "-ldflags=-s -w", "-gcflags=github.com/aws/...=-l -dwarf=false", "-o", out, "./cmd/"+BackendName(scheme, ""))
 	return err

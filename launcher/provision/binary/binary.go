@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// maxSize is the largest binary that is shipped, in bytes. A stripped pilot has
-	// less than a tenth of that.
+	// maxSize is the maximum size in bytes of a pilot binary that is uploaded to sites. A stripped pilot
+	// has less than a tenth of that.
 	maxSize = 128 << 20
 	// buildTimeout limits a build from source, including the wait for a build by another process.
 	buildTimeout = 5 * time.Minute
@@ -95,9 +95,9 @@ func (b *Binary) gzip() ([]byte, error) {
 	}
 	defer r.Close()
 	var out bytes.Buffer
-	// Measured on a pilot of 8 MB compressed: BestSpeed takes 0.2 s. Level 6 takes 0.8 s and saves 6 % of
-	// the bytes, which pays off only on links slower than 6 Mbit/s. The first worker waits for this
-	// compression.
+	// Use the fastest compression level, because the first worker waits for the compression. For a pilot
+	// that compresses to 8 MB, BestSpeed takes 0.2 s. Level 6 takes 0.8 s and saves 6 % of the bytes,
+	// which pays off only on links slower than 6 Mbit/s.
 	z, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
 	if err != nil {
 		return nil, err

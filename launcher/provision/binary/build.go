@@ -38,7 +38,7 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	}
 	lock, err := filelock.WaitPath(ctx, filepath.Join(filepath.Dir(path), ".lock"), filelock.Exclusive)
 	if err != nil {
-		return nil, fmt.Errorf("wait for another build: %w", err)
+		return nil, fmt.Errorf("wait for another build of the pilot: %w", err)
 	}
 	defer filelock.Release(lock)
 	if b, err := accept(inspectFile(path, platform)); err == nil {
@@ -242,7 +242,7 @@ func moduleHere() string {
 	return ""
 }
 
-// isModule reports whether dir holds our module with the pilot's package.
+// isModule reports whether dir contains Zorilla's Go module, including the pilot's main package.
 func isModule(dir string) bool {
 	if dir == "" {
 		return false

@@ -86,7 +86,7 @@ func goBuildID(r io.ReaderAt) []byte {
 		}
 		return note
 	}
-	// In other executable formats, the ID is at the start of the text segment.
+	// In executable formats other than ELF, the build ID is at the start of the text segment.
 	head := make([]byte, 64<<10)
 	n, err := r.ReadAt(head, 0)
 	if err != nil && err != io.EOF {
@@ -103,7 +103,7 @@ func goBuildID(r io.ReaderAt) []byte {
 // touch marks a cached binary as recently used.
 func touch(path string) {
 	now := time.Now()
-	_ = os.Chtimes(path, now, now) // best effort: it affects only the order of eviction
+	_ = os.Chtimes(path, now, now) // best effort: the time affects only the order of eviction from the cache
 }
 
 // store writes a binary to the cache atomically and evicts the oldest ones.
@@ -138,7 +138,7 @@ func prune(dir string) {
 		case err != nil || !info.Mode().IsRegular():
 		case d.Name()[0] != '.':
 			files = append(files, info)
-		case strings.HasPrefix(d.Name(), ".lock"): // another process may hold it
+		case strings.HasPrefix(d.Name(), ".lock"): // never remove a lock file, because another process may hold the lock
 		case time.Since(info.ModTime()) > 24*time.Hour:
 			os.Remove(filepath.Join(dir, d.Name())) // left over from a killed build
 		}

@@ -37,7 +37,8 @@ func firstInstalled[T any](inspect func(path string) (T, error)) (result T, err 
 		if err != nil {
 			continue
 		}
-		// The user has chosen the PATH, but this program may be in a directory such as /tmp.
+		// Check the ownership only of files next to this program, which may be in a shared directory such
+		// as /tmp. The PATH is trusted, because the user has chosen it.
 		if filepath.IsAbs(name) {
 			err = sites.CheckOwnership(path)
 		}

@@ -208,7 +208,7 @@ func (f *Finder) self(_ context.Context, platform string) (*Binary, error) {
 	}
 	b, err := accept(inspectFile(path, platform))
 	if errors.Is(err, errNotStatic) {
-		return nil, errAbsent // go build links dynamically wherever a C compiler is installed
+		return nil, errAbsent // not an error: a plain go build links dynamically wherever a C compiler is installed
 	}
 	return b, err
 }
@@ -230,8 +230,8 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 		}
 		return path, nil
 	}
-	// The same user created the cache and this program on this machine, so skip the slow inspection of the
-	// whole file.
+	// Check only the headers of a cached binary. The same user created the cache and this program on this
+	// machine, so the slow inspection of the whole file is unnecessary.
 	if path, err := f.cachePath(platform); err == nil {
 		if runnable(path, platform) == nil {
 			return path, nil

@@ -13,26 +13,26 @@ type state int
 
 const (
 	booting   state = iota
-	ready           // the launcher has logged in
-	serving         // its pilot is up
-	finishing       // its pilot takes no new work
-	relaying        // its pilot has left, but its hub may still be needed
+	ready           // the launcher has logged in to the instance
+	serving         // the instance's pilot has joined
+	finishing       // the instance's pilot takes no new work
+	relaying        // the instance's pilot has exited, but a hub on it may still be needed
 	ending
 	gone
 )
 
 // An Instance is a cloud instance that has appeared in a listing.
 type Instance struct {
-	iaas.Resource // its entry in the latest listing
+	iaas.Resource // the instance's entry in the provider's latest listing
 	Order         *Order
 	Cost          iaas.Money // upper bound on the cost; equals the reserved amount until the instance is gone
 
 	state             state
-	since             time.Time  // start of the state; while serving, when it last had work
-	due               time.Time  // time of the next terminate call
-	lastListed        time.Time  // time of the last listing that showed it
-	traffic           iaas.Money // upper bound on the cost of its traffic
-	connectEmitted    bool       // a Connect effect was emitted
+	since             time.Time  // when the current state began; in state serving, when the instance last had work
+	due               time.Time  // earliest time of the next call to terminate the instance
+	lastListed        time.Time  // time of the last provider listing that included the instance
+	traffic           iaas.Money // upper bound on the cost of the instance's network traffic
+	connectEmitted    bool       // the caller has been asked to log in to the instance (see Effects.Connect)
 	joined            time.Time
 	worked            bool // the instance was busy for at least a minute, so its workers did not just fail at startup
 	terminateAccepted bool // the provider has accepted a terminate call
@@ -94,7 +94,8 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 	in.lastListed = now
 }
 
-// markGone marks an instance as gone and releases the unused part of its reservation.
+// markGone marks an instance as terminated, and releases the unused part of the money that was reserved
+// for it.
 func (s *Planner) markGone(now time.Time, in *Instance) {
 	o, hourly := in.Order, in.Order.Hourly()
 	if i := slices.IndexFunc(o.Types, func(t Type) bool { return t.Name == in.Type }); i >= 0 {
@@ -134,9 +135,9 @@ func (s *Planner) Joined(now time.Time, id string) {
 	}
 }
 
-// Left records that the pilot of an instance has left cleanly. If takenBack is set, the provider is
-// reclaiming the instance. The planner then lets the provider terminate it, because the provider may not
-// charge for it in that case.
+// Left records that the pilot of an instance has exited cleanly. If reclaimed is set, the provider is
+// reclaiming the spot instance. The planner then lets the provider terminate it, because the provider may
+// not charge for it in that case.
 func (s *Planner) Left(now time.Time, id string, reclaimed bool) {
 	in := s.byID[id]
 	if in == nil || in.state >= relaying {
@@ -224,14 +225,14 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 		s.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute
-	case in.state == serving && d.Min > 1 && s.expectsPilots(): // the job waits for the other instances
+	case in.state == serving && d.Min > 1 && s.expectsPilots(): // not idle: the job cannot start until other instances have booted
 		in.since = now
 	case in.state == serving && waited >= s.cfg.Idle && !s.needed(in, serving):
 		if !in.worked {
 			s.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
 		}
 		s.finish(now, in)
-	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute): // its pilot has failed to leave
+	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute): // the pilot was asked to exit, but has not done so in time
 		in.state = relaying
 	case in.state == relaying && !s.needed(in, finishing):
 		s.end(in)
@@ -248,9 +249,9 @@ func (s *Planner) finish(now time.Time, in *Instance) {
 }
 
 // shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
-// work, and the head last. It never interrupts a running worker.
+// work, and last the one that runs the hub. It never interrupts a running worker.
 func (s *Planner) shrink(now time.Time, d Demand) {
-	spare, spareNow := s.room(d)-d.Want, d.Others-d.Want // with and without pilots that are still to come
+	spare, spareNow := s.room(d)-d.Want, d.Others-d.Want // surplus capacity in workers, with and without the pilots that have not joined yet
 	for _, site := range s.budget.sites {
 		for _, in := range site.live {
 			if in.state == serving {

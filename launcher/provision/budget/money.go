@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Slack is the extra time for which money is reserved after each lifetime, because an instance takes
-	// time to shut down.
+	// Slack is the time beyond an instance's lifetime for which money is reserved, because an instance
+	// takes time to shut down.
 	Slack = 5 * time.Minute
 
 	// InnerTraffic is the quota for traffic to other subnets, as a multiple of an instance's quota for
@@ -22,7 +22,8 @@ const (
 	goodLifetime = time.Hour // the planner orders fewer instances rather than reduce their lifetime below this
 	maxTypes     = 10        // maximum number of instance types in one order
 
-	// Unless the user sets a quota, 1/trafficFraction of the money is reserved for traffic.
+	// Unless the user sets a traffic quota, 1/trafficFraction of an instance's money is reserved for
+	// network traffic.
 	trafficFraction = 5
 	minTraffic      = 10e6
 	maxTraffic      = 100e9
@@ -31,11 +32,12 @@ const (
 // A Budget is the money of one run, which its cloud sites share. A Budget and its planners are not safe
 // for concurrent use.
 type Budget struct {
-	Cap   iaas.Money // limit for all sites together; 0 means only the sites' own caps apply
+	Cap   iaas.Money // spending limit for all sites together; 0 means only the sites' own limits apply
 	sites []*Planner
 }
 
-// free returns the amount that the site may still reserve. If no cap is set at all, that amount is zero.
+// free returns the money that the site may still reserve. If no spending cap is set at all, that amount is
+// zero.
 func (s *Planner) free() iaas.Money {
 	free := cmp.Or(s.cfg.Cap, s.budget.Cap) - s.Committed()
 	if all := s.budget.Cap; all > 0 {
@@ -76,11 +78,11 @@ func (o *Order) rent(hourly iaas.Money, until time.Time) iaas.Money {
 
 // A Quote describes the instances that the available money buys for a number of workers.
 type Quote struct {
-	Types    []Type // types with the same processor and number of workers, cheapest first
+	Types    []Type // instance types with the same architecture and number of workers, cheapest first
 	Count    int
 	Lifetime time.Duration
 	Traffic  int64      // bytes that each instance may send to the internet
-	Each     iaas.Money // amount to reserve for each instance
+	Each     iaas.Money // money to reserve for each instance
 }
 
 // Hourly returns the price of the most expensive type. It is also the maximum price for spot instances.
@@ -98,16 +100,17 @@ func (q Quote) workers() int {
 // workers. Its Count is 0 if there is none.
 func (s *Planner) Quote(want, least int) Quote { return s.quote(s.cfg.Types, want, least) }
 
-// quote is like Quote for the given types. It prefers a good lifetime, then more workers, then the lower
-// price.
+// quote is like [Planner.Quote], but considers only the given instance types. It prefers a sufficient
+// lifetime (see goodLifetime), then more workers, then the lower price.
 func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	instances, workers := s.capacity()
 	if s.cfg.Workers > 0 {
 		want = min(want, s.cfg.Workers-workers)
 	}
 	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.MinLifetime))
-	// One large instance is a little cheaper than several small ones. But it cannot be released in part,
-	// and as the head it is never a spot instance. So count half an instance as wasted.
+	// When comparing prices, count half an instance as wasted. One large instance is a little cheaper than
+	// several small ones, but it cannot be released in part, and if it runs the hub it is never a spot
+	// instance.
 	waste := 0
 	if least < want || s.cfg.Spot {
 		waste = 1

@@ -18,25 +18,25 @@ type Order struct {
 	Spot    bool
 	Expires time.Time
 
-	at         time.Time // when its money was reserved
-	lastCall   time.Time // time of the last Launch or Close effect
+	at         time.Time // when the money for the order was reserved
+	lastCall   time.Time // when the caller was last asked to send or to close the order
 	instances  []*Instance
-	unseenCost iaas.Money // cost of each instance that no listing has shown
+	unseenCost iaas.Money // money reserved for each ordered instance that no provider listing has included
 
 	waiting    bool      // the order's instances are still expected
-	unanswered bool      // a call had no answer, and no later one has succeeded
+	unanswered bool      // a call that sent the order got no reply, and no later call has succeeded
 	listingGap bool      // instances may have started and ended between two listings
 	failed     bool      // the order has been counted as a failure
-	closing    bool      // its fleet is being removed
-	closed     bool      // its fleet is removed and starts no more instances
+	closing    bool      // the order's fleet (the provider's group of its instances) is being removed
+	closed     bool      // the order's fleet has been removed, so the provider starts no more instances for it
 	closedAt   time.Time // time of the first listing after closed was set
-	settled    bool      // unseenCost is final
+	settled    bool      // unseenCost, the cost of the instances that were never listed, is final
 }
 
 func (o *Order) unseen() int   { return max(0, o.Count-len(o.instances)) }
 func (o *Order) awaited() bool { return o.waiting && o.unseen() > 0 }
 
-// Names returns the names of the types.
+// Names returns the names of the quote's instance types.
 func (q Quote) Names() (names []string) {
 	for _, t := range q.Types {
 		names = append(names, t.Name)
@@ -74,7 +74,8 @@ func (s *Planner) grow(now time.Time, d Demand) {
 			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
 		}
 	}
-	// If the delays of several sites end at about the same time, the cheapest site orders first.
+	// If several cloud sites become ready to order instances at about the same time, the cheapest site
+	// orders first.
 	wait := max(after-now.Sub(s.shortSince), s.pausedUntil.Sub(now))
 	s.orderable = 0
 	if wait > fastListInterval {
@@ -100,7 +101,7 @@ func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 	for _, site := range s.budget.sites {
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
 			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
-			return nil // some reserved money will be released
+			return nil // waiting may help, because some reserved money will be released
 		}
 	}
 	instances, workers := s.capacity()
@@ -126,8 +127,8 @@ var (
 	ErrFull = errors.New("the site has its maximum number of instances")
 )
 
-// place reserves the money for a quote and orders it. It ensures that one instance, which can run the hub,
-// is on demand and outlives the others.
+// place reserves the money for a quote and orders its instances. It ensures that one instance, which can
+// run the hub, is an on-demand (not spot) instance and outlives the others.
 func (s *Planner) place(now time.Time, q Quote) {
 	var headLeft time.Duration
 	for _, o := range s.orders {
@@ -165,7 +166,7 @@ func (s *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "":
 		o.unanswered = false
-	case !o.unanswered: // otherwise an earlier call may have succeeded
+	case !o.unanswered: // ignore a refusal after a call without a reply, because that call may have succeeded
 		o.waiting, o.settled, o.unseenCost = false, true, 0
 		s.Explained(now, o, r)
 	}
@@ -196,7 +197,7 @@ func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 	}
 }
 
-// Closed records that an order's fleet has been removed.
+// Closed records that an order's fleet (the provider's group of its instances) has been removed.
 func (s *Planner) Closed(o *Order) { o.closed = true }
 
 func (s *Planner) tickOrder(now time.Time, o *Order) {
@@ -216,16 +217,17 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 			o.lastCall = now
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
-	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // its fleet may not be listed yet
+	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // do not close the order yet: the provider may have accepted it without listing it so far
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
-		// Close the order only when all its instances are gone. Removing a fleet would either terminate
-		// its instances or cancel their expiry.
+		// Close the order only when all its instances are gone. Removing its fleet (the provider's group
+		// of instances) earlier would either terminate the instances or cancel their expiry time.
 		o.lastCall, o.closing = now, true
 		s.fx.Close = append(s.fx.Close, o)
 	}
 }
 
-// settle releases the money for instances that never started, once a listing would have shown them.
+// settle releases the money reserved for instances that never started, once enough time has passed that
+// the provider would have listed them.
 func (o *Order) settle(listed time.Time) {
 	switch {
 	case o.settled || !o.closed:

@@ -11,16 +11,16 @@ import (
 
 // Timeouts, intervals and limits.
 const (
-	LoginTimeout    = 5 * time.Minute  // from an instance's first listing to the login
-	JoinTimeout     = 10 * time.Minute // from the login until the pilot joins
-	NoCapacityPause = 10 * time.Minute // pause before a type that had no capacity is ordered again
+	LoginTimeout    = 5 * time.Minute  // maximum time from when the provider first lists an instance until the launcher has logged in
+	JoinTimeout     = 10 * time.Minute // maximum time from the login to an instance until its pilot joins
+	NoCapacityPause = 10 * time.Minute // pause before an instance type for which the provider had no capacity is ordered again
 
 	fillTimeout      = 90 * time.Second // time for the instances of an order to appear in a listing
 	retryPause       = 10 * time.Second // delay between retries of a call
 	spotNotice       = 3 * time.Minute  // time for the provider to reclaim a spot instance
 	listingRetention = 30 * time.Minute // minimum time that a terminated instance remains listed
 
-	fastListInterval = 3 * time.Second // listing interval while instances are starting
+	fastListInterval = 3 * time.Second // interval between requests for the list of instances while some are starting
 	slowListInterval = time.Minute
 
 	maxFailures = 3    // consecutive orders with failed instances that stop the site
@@ -38,17 +38,17 @@ type Type struct {
 type Config struct {
 	Types       []Type
 	Fees        iaas.Fees
-	Cap         iaas.Money    // spending limit of this site; 0 means the budget's cap
+	Cap         iaas.Money    // spending limit of this site; 0 means only the run's limit applies
 	Instances   int           // maximum number of instances at a time
 	Workers     int           // maximum number of workers at a time; 0 means no limit
 	Lifetime    time.Duration // lifetime of an instance, if the money suffices
 	MinLifetime time.Duration // shortest useful lifetime
-	Traffic     int64         // quota of an instance in bytes; 0 means derive it from the money
-	After       time.Duration // how long other sites must lack room before this one orders
+	Traffic     int64         // bytes that an instance may send to the internet; 0 means derive the quota from the available money
+	After       time.Duration // how long the unpaid sites must lack capacity before this site orders instances
 	Idle        time.Duration // how long an instance may have no worker
 	Spot        bool
-	Fleets      bool // the provider supports fleets; see [iaas.Catalogue]
-	PublicHub   bool // other sites need the head: start it at once and retain it while they have a job
+	Fleets      bool // the provider supports fleets, which are groups of instances that it terminates at an expiry time; see [iaas.Catalogue]
+	PublicHub   bool // pilots of other sites use this site's hub: start its instance at once, and retain it while they have a job
 }
 
 // Demand describes the jobs' need for workers at one moment.
@@ -56,9 +56,9 @@ type Demand struct {
 	Want   int  // workers wanted, including running ones
 	Min    int  // minimum workers needed to start; 0 only if no job is active
 	Others int  // workers that fit on pilots that cost nothing
-	More   bool // more pilots that cost nothing may still start
+	More   bool // more pilots may still start at sites that cost nothing
 
-	Busy map[string]bool // instances with workers or with undelivered results
+	Busy map[string]bool // IDs of the instances that have workers or undelivered results
 }
 
 // Effects are the actions that the caller of [Planner.Tick] must perform, in the order of the fields. The
@@ -66,13 +66,13 @@ type Demand struct {
 type Effects struct {
 	Warnings  []string
 	Gone      []*Instance // instances whose cost is now final
-	Connect   []*Instance // answer with Ready or Failed
+	Connect   []*Instance // instances to log in to; report the result with Planner.Ready or Planner.Failed
 	Finish    []*Instance // instances whose pilots must leave once their workers have ended
-	Terminate []*Instance // answer with Terminated
-	Explain   []*Order    // answer with Explained
-	Close     []*Order    // remove its fleet and template; answer with Closed
-	Launch    []*Order    // answer with Launched or Unanswered
-	List      bool        // answer with Listed
+	Terminate []*Instance // instances to terminate; report success with Planner.Terminated
+	Explain   []*Order    // orders whose instances did not start; ask the provider why, and call Planner.Explained
+	Close     []*Order    // orders whose fleet and launch template must be removed; report success with Planner.Closed
+	Launch    []*Order    // orders to send to the provider; report the result with Planner.Launched or Planner.Unanswered
+	List      bool        // whether to list the site's instances and pass the result to Planner.Listed
 }
 
 // A Planner holds the orders and instances of a run at one cloud. All its times are on the provider's
@@ -89,16 +89,16 @@ type Planner struct {
 	head   *Instance
 
 	listed, listRequested time.Time // times of the last listing and of the last request for one
-	listingWanted         bool      // a listing is wanted soon
+	listingWanted         bool      // the provider's list of instances should be fetched soon
 	shortSince            time.Time
 	hubNeededAt           time.Time // when other sites last needed the public hub
-	public                bool      // the public hub is needed, so there must be a head
+	public                bool      // other sites need this site's public hub, so an instance must run for it
 	pausedUntil           time.Time
-	noCapacityUntil       map[market]time.Time // end of the pause for each market without capacity
+	noCapacityUntil       map[market]time.Time // when each instance type (spot or on-demand) that had no capacity may be ordered again
 	failures              int
 	err                   error // why nothing more is ordered
 	blocked               error // why nothing can be ordered now
-	orderable             int   // workers that the site could order now
+	orderable             int   // number of workers for which the site could order instances now
 }
 
 type market struct {
@@ -113,12 +113,13 @@ func (b *Budget) Add(cfg Config) *Planner {
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.MinLifetime = max(cfg.MinLifetime, time.Second)
 	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), noCapacityUntil: make(map[market]time.Time)}
-	s.orderable = s.Quote(1, 1).workers() // more expensive sites wait for its first Tick
+	s.orderable = s.Quote(1, 1).workers() // set now, so that more expensive sites wait for this site even before its first Tick
 	b.sites = append(b.sites, s)
 	return s
 }
 
-// Tick returns the actions to perform now. Call it about once a second, and after each answer.
+// Tick returns the actions to perform now. Call it about once a second, and after reporting the result of
+// an action.
 func (s *Planner) Tick(now time.Time, d Demand) Effects {
 	if s.cfg.PublicHub && d.Min > 0 && (d.More || d.Others > 0) {
 		s.hubNeededAt = now
@@ -139,14 +140,15 @@ func (s *Planner) Tick(now time.Time, d Demand) Effects {
 	return s.Flush()
 }
 
-// Flush returns the pending effects of answers. It makes no new decisions.
+// Flush returns the actions that are pending since the last call to Tick. Unlike Tick, it makes no new
+// decisions.
 func (s *Planner) Flush() Effects {
 	fx := s.fx
 	s.fx = Effects{}
 	return fx
 }
 
-// listEvery returns how often a listing is needed; 0 means never.
+// listEvery returns how often the provider's list of instances must be fetched; 0 means never.
 func (s *Planner) listEvery() time.Duration {
 	switch {
 	case s.listingWanted, slices.ContainsFunc(s.orders, (*Order).awaited), s.has(func(in *Instance) bool { return in.state == booting && !in.connectEmitted }):
@@ -159,7 +161,8 @@ func (s *Planner) listEvery() time.Duration {
 	return 0
 }
 
-// RequestListing requests a new listing soon. Call it when an instance does not respond.
+// RequestListing makes Tick ask for the provider's list of instances soon. Call it when an instance does
+// not respond.
 func (s *Planner) RequestListing() { s.listingWanted = true }
 
 // Stop prevents further orders, with err as the reason. Existing instances continue to run.

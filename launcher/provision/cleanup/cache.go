@@ -15,15 +15,15 @@ import (
 // may name the same directory, so it logs in to each site once and removes each directory once.
 type caches struct {
 	Options
-	sites   map[string]*gat.Site // by URLs; nil if the login failed
-	removed map[[3]string]bool   // by URLs, host and path; false if the removal failed
+	sites   map[string]*gat.Site // logins, keyed by the site's URLs; nil if the login failed
+	removed map[[3]string]bool   // whether the removal of each directory succeeded, keyed by site URLs, host and path
 	emptied []record.Resource
 }
 
 func isCache(m record.Resource) bool { return m.Details.Cache && !m.Removed }
 
-// emptyCaches removes the sites' cache directories and returns their ledger entries. It does nothing while
-// any run is active, because that run may use a cache.
+// emptyCaches removes the sites' cache directories and returns their entries in the runs' resource
+// ledgers. It does nothing while any run is active, because that run may use a cache.
 func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.Resource, error) {
 	all, err := state.Runs()
 	if err != nil || slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Running }) {

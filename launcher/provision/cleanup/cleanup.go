@@ -29,7 +29,7 @@ import (
 
 // Limits of the cleanup.
 const (
-	timeout           = time.Minute // for one host or one queue, excluding the login
+	timeout           = time.Minute // timeout for cleaning one host or one scheduler queue, excluding the login
 	maxConcurrentRuns = 8           // number of runs cleaned concurrently
 )
 
@@ -52,9 +52,9 @@ type Options struct {
 type Report struct {
 	Runs      []RunReport
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo  // skipped sweeps that can be resumed, and whose sites may hold results
-	Kept      []record.Resource // pilots, files and packages that sites retain for later runs, without duplicates
-	Emptied   []record.Resource // entries like those of Kept that were in a site's cache and are now removed
+	Alone     []record.RunInfo  // sweeps that were skipped because they can be resumed, and whose sites may hold results
+	Kept      []record.Resource // pilot binaries, files and packages that sites retain for later runs, without duplicates
+	Emptied   []record.Resource // cache directories that were removed from the sites
 }
 
 // RunReport describes the cleanup of one run.
@@ -62,12 +62,13 @@ type RunReport struct {
 	Run     string
 	Removed []record.Resource // resources that are confirmed to be gone
 	Left    []record.Leftover // resources that may still exist, with the reason
-	Results []Results         // results that existed only on a host; kept ones are not listed in Left
+	Results []Results         // results of which a host had the only copy; those that remain on the host are not listed in Left
 }
 
-// Run cleans up after runs whose launcher has ended. It logs in to each site for which a ledger still
-// lists resources, ends the jobs and processes there, and removes the files. The report lists the
-// resources that it could not remove. The error joins the errors of runs that could not be examined.
+// Run cleans up after runs whose launcher has ended. It logs in to each site for which a run's ledger (its
+// list of created resources) has open entries, ends the jobs and processes there, and removes the files.
+// The report lists the resources that it could not remove. The error joins the errors of runs that could
+// not be examined.
 func Run(ctx context.Context, o Options) (Report, error) {
 	var report Report
 	state, err := record.OpenState(o.State)
@@ -169,7 +170,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	reasons := make(map[siteHost]string)
-	kept := make(map[int]bool) // ledger entries that are retained to preserve results
+	kept := make(map[int]bool) // numbers of the ledger entries whose resources are not removed, because they hold results
 	done := func(p siteHost, err error) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -271,12 +272,13 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, r, site, h, p, made)
 	}
-	// A scheduler that does not answer must not use up the time for removing files.
+	// Cancel the batch jobs with a separate timeout, so that an unresponsive scheduler does not use up the
+	// time for removing files.
 	queue, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := CancelQueued(queue, site, r.polls, made, nil)
 	if site.Kind().NoShell && p.host == "" {
-		return err // only batch jobs were created there
+		return err // a site without a shell has only batch jobs, and no files to remove
 	}
 	h.Gat = site.Head()
 	defer h.Gat.Close()
@@ -348,11 +350,11 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 // dirLocation describes where a session's directory is, or where to search for it.
 type dirLocation struct {
 	base    string // parent directory; empty if unknown
-	scratch string // scratch directory to search if base is empty; empty means the usual ones
+	scratch string // scratch directory to search if base is empty; empty means the default ones, such as /tmp
 }
 
-// dirsOf returns the locations of the session's directories from the ledger's entries. If none is
-// recorded, it returns one empty dirLocation, because a directory may exist anyway.
+// dirsOf returns the locations of the session's directories among the recorded resources in made. If none
+// is recorded, it returns one empty dirLocation, because a directory may exist anyway.
 func dirsOf(made []record.Resource, local bool) (dirs []dirLocation) {
 	for _, m := range made {
 		if m.Kind != record.KindDir {

@@ -40,8 +40,8 @@ func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, lo
 }
 
 // Clouds lists the resources of all runs at the given sites, which must be clouds, and removes those that
-// are past their lifetime. It needs no ledger. It returns a message for the user about each run that it
-// found.
+// are past their lifetime. It finds them by their tags, so it needs no local record of the runs. It
+// returns a message for the user about each run that it found.
 func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error) {
 	found, errs := make([][]string, len(list)), make([]error, len(list))
 	seen := make(map[string]bool)

@@ -17,9 +17,9 @@ import (
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
 var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * time.Second}
 
-// CancelQueued cancels the batch jobs of the ledger entries in made, and repeats that until the queue has
-// none of them or ctx ends. If exiting is not nil, it reports which jobs are about to exit by themselves.
-// The first round does not cancel those.
+// CancelQueued cancels the batch jobs among the recorded resources in made, and repeats that until the
+// queue has none of them or ctx ends. The function exiting, if not nil, reports whether a job is about to
+// exit by itself. Such jobs are not cancelled in the first round.
 func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, exiting func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string

@@ -22,8 +22,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// Results describes results of which a host has the only copy: results that were parked, or the
-// output files of workers that ended after their launcher had died.
+// Results describes results of which a host has the only copy: results that a pilot stored there (parked)
+// because it could not deliver them, or the output files of workers that ended after their launcher had
+// died.
 type Results struct {
 	Run   string
 	Host  string    // SITE, or SITE/HOST for a host behind the site's login host
@@ -48,12 +49,13 @@ const (
 // errKept reports that a host is not cleaned, because its results are to be kept.
 var errKept = errors.New("the host has results that were not fetched")
 
-// A rescue decides about the results on one host, and records each action.
+// A rescue fetches, keeps or discards the results of which one host has the only copy, and records each
+// action.
 type rescue struct {
 	Options
 	run  *record.Dir
 	done []Results
-	kept map[int]bool // ledger entries whose results remain on the host
+	kept map[int]bool // numbers of the ledger entries whose results remain on the host
 }
 
 // listScript prints the names that match the pattern "$2*" in the directory $1.
@@ -99,7 +101,8 @@ func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirLocat
 	return nil
 }
 
-// removeParked removes the parked results of a host, unless they are to be kept.
+// removeParked removes the undelivered results that pilots stored on a host. Depending on Options.Decide,
+// it first fetches them, or leaves them there.
 func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.Resource) error {
 	for _, m := range made {
 		if m.Kind != record.KindResults || m.Details.Path == "" {

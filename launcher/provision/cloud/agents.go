@@ -12,13 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// Configure adapts a boot record to an agent on an instance. It shortens the lease to the site's idle
-// timeout. If the launcher is disconnected for that long, an agent without work or results exits, and its
-// instance then shuts down.
+// Configure adapts the startup settings of a hub or pilot to a cloud instance. It shortens the lease to
+// the site's idle timeout. If the launcher is disconnected for that long, a hub or pilot without work or
+// results exits, and its instance then shuts down.
 func Configure(rec *boot.Record, site *sites.Site) {
 	rec.Lease = min(rec.Lease, boot.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
 	if rec.Idle > 0 {
-		rec.Idle = boot.Duration(core.Forever) // the instance has its own idle timer
+		rec.Idle = boot.Duration(core.Forever) // disable the pilot's idle timeout, because idle instances are released separately
 	}
 	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile

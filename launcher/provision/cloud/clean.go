@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	removalTimeout  = iaas.Lag + 2*time.Minute // large instances take minutes to terminate
-	removalFailures = 5                        // limit on consecutive failed listings
+	removalTimeout  = iaas.Lag + 2*time.Minute // timeout for removing all resources; large instances take minutes to terminate
+	removalFailures = 5                        // the removal gives up after this many consecutive failures to list the resources
 )
 
 // A removal is the state of removing cloud resources until the provider confirms that they are gone.
@@ -37,7 +37,7 @@ type removal struct {
 
 type recentResource struct {
 	iaas.Resource
-	until time.Time // deadline on this machine's clock
+	until time.Time // until this time, on this machine's clock, the provider may not list the resource yet
 }
 
 func (c *Client) removeAll(ctx context.Context, w *removal) error {
@@ -51,7 +51,7 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 		if listErr == nil {
 			failures = 0
 		} else {
-			l = iaas.Listing{} // still remove the known resources
+			l = iaas.Listing{} // the listing failed, but the resources that are known to exist are still removed
 		}
 		left := w.remaining(l)
 		if len(left) == 0 && listErr == nil {
@@ -97,7 +97,7 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Resour
 		if len(resources) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
 			continue
 		}
-		batchSize := 1 // so that an error refers to this one resource
+		batchSize := 1 // remove one resource per call, so that an error identifies the resource
 		if kind == iaas.KindInstance {
 			batchSize = 500
 		}

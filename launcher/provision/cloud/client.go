@@ -26,7 +26,7 @@ type Client struct {
 	account string // the account that the credentials must belong to; empty means any
 }
 
-// buildable is a backend whose program can be built from our sources.
+// buildable is a backend whose program can be built from Zorilla's source code.
 type buildable interface {
 	Installed() bool
 	At(path string) gat.Backend

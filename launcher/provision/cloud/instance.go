@@ -20,7 +20,7 @@ import (
 
 const (
 	sealTimeout = 5 * time.Second
-	headTimeout = time.Minute // how long the head may be unreachable while other instances respond
+	headTimeout = time.Minute // how long the instance that runs the hub may be unreachable while other instances respond
 )
 
 // An instance is a cloud instance that the launcher logs in to.
@@ -37,7 +37,7 @@ type instance struct {
 	finish   atomic.Bool // the pilot must be asked to leave
 }
 
-// connect starts the goroutine of an instance.
+// connect starts the goroutine that logs in to an instance and starts its hub and pilot.
 func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	id := in.ID
 	fail := func(err error) { s.update(func(time.Time) { s.plan.Failed(id, format.OneLine(err)) }) }
@@ -63,7 +63,7 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 		if err := x.serve(ctx); err != nil && ctx.Err() == nil {
 			fail(err)
 		}
-		<-ctx.Done() // release needs the login to seal the instance first
+		<-ctx.Done() // keep the login open, because Renter.release uses it to read the traffic counters and power off
 		if x.host != nil {
 			x.host.Forget()
 		}
@@ -104,8 +104,8 @@ func (x *instance) broken() bool {
 	}
 }
 
-// logIn logs in as soon as the instance has booted, and reports whether the instance is still wanted.
-// Package budget limits the wait.
+// logIn logs in as soon as the instance has booted, and reports whether the instance is still wanted. It
+// has no timeout of its own: the planner releases the instance after [budget.LoginTimeout].
 func (x *instance) logIn(ctx context.Context) (wanted bool) {
 	s := x.s
 	for began, warned := time.Now(), false; ; {
@@ -128,8 +128,8 @@ func (x *instance) logIn(ctx context.Context) (wanted bool) {
 	return wanted
 }
 
-// serve starts the instance's agents. Until ctx ends, it then notifies the pilot of a new hub or of a
-// request to leave.
+// serve starts the instance's pilot, and the site's hub if the instance is chosen for it. Until ctx ends,
+// it then notifies the pilot of a new hub or of a request to exit.
 func (x *instance) serve(ctx context.Context) error {
 	s := x.s
 	if !x.logIn(ctx) {
@@ -161,7 +161,7 @@ func (x *instance) serve(ctx context.Context) error {
 		})
 		if !down {
 			lost = time.Time{}
-		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // this machine may be the one that is disconnected
+		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // no other instance responds either, so this machine may be offline: restart the timeout
 			lost = time.Now()
 		}
 		switch {

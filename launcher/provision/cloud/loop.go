@@ -23,7 +23,7 @@ const firewallCheckInterval = 30 * time.Second
 type order struct {
 	sent    iaas.Order
 	boot    guest.Boot
-	entry   int // number of its ledger entry
+	entry   int // number of the order's entry in the run's resource ledger
 	created []iaas.Resource
 }
 
@@ -45,7 +45,7 @@ func (s *Renter) Loop(ctx context.Context) {
 		var count int
 		var loginFailed bool
 		s.locked(func(now time.Time) {
-			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) { // a cheaper site may still be starting
+			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) { // order nothing until all cloud sites have started, because a cheaper one may be among them
 				fx = s.plan.Tick(now, d)
 			}
 			count, err = s.plan.Count(), s.plan.Err()
@@ -94,7 +94,7 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	}
 	s.terminate(ctx, fx.Terminate)
 	for _, x := range s.instances {
-		signal(x.wake) // the head may also have changed
+		signal(x.wake) // wake every instance's goroutine, because the hub may have moved to another instance
 	}
 	for _, o := range fx.Explain {
 		s.explain(ctx, o)
@@ -199,7 +199,8 @@ func (s *Renter) updateFirewall(ctx context.Context, expires time.Time) error {
 	return nil
 }
 
-// prepare creates everything that an order needs, and records the order in the ledger.
+// prepare creates the pilot binary, the firewall and the host key that a request for instances needs, and
+// records the request in the run's resource ledger.
 func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	arch := o.Types[0].Arch
 	if err := s.Hosts.Build(ctx, "linux/"+arch); err != nil {
@@ -255,7 +256,8 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 		}
 	}
 	state := s.orders[o]
-	// Wait for the reply even after Ctrl-C, so that the cleanup cannot overtake the order.
+	// Wait for the provider's reply even after Ctrl-C, so that the cleanup cannot run before the instances
+	// are created.
 	a, err := call(context.WithoutCancel(ctx), s.client, iaas.Cloud.Launch, state.sent)
 	if s.failed(err) {
 		s.update(func(time.Time) { s.plan.Unanswered(o) })
@@ -282,7 +284,8 @@ func (s *Renter) explain(ctx context.Context, o *budget.Order) {
 	s.update(func(now time.Time) { s.plan.Explained(now, o, why) })
 }
 
-// close removes the fleet and the template of an order.
+// close removes the fleet (the provider's group of instances) and the launch template that an order
+// created.
 func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 	state := s.orders[o]
 	if state == nil {

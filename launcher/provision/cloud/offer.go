@@ -26,8 +26,8 @@ const (
 	defaultStopBefore = 2 * time.Minute
 
 	defaultLifetime = 4 * time.Hour
-	lifetimeMargin  = 15 * time.Minute // added to a job's wall time; also the shortest useful lifetime
-	bootTime        = 8 * time.Minute  // minimum addition to the wall time, for booting and draining
+	lifetimeMargin  = 15 * time.Minute // added to a job's wall time to get an instance's lifetime; also the shortest useful lifetime
+	bootTime        = 8 * time.Minute  // minimum time by which an instance's lifetime must exceed the job's wall time, for booting and shutting down
 	systemGiB       = 8
 	defaultScratch  = 20 << 30
 )
@@ -45,14 +45,15 @@ func queryOf(site *sites.Site) iaas.Query {
 	return iaas.Query{Types: c.Types, Image: c.Image, Subnets: c.Subnets, Priced: c.Price > 0}
 }
 
-// An offer is a provider's catalogue with the types and limits that apply to a job.
+// An offer is a provider's catalogue, together with the instance types and limits that apply to a job.
 type offer struct {
 	iaas.Catalogue
 	config budget.Config
 	gib    int // size of each disk in GiB
 }
 
-// offerOf chooses the types that suit a job. It skips the image check if the catalogue has no images.
+// offerOf chooses the instance types that suit a job. If the catalogue lists no images, it does not check
+// that an image exists for each type's architecture.
 func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, error) {
 	site := r.Site
 	c := site.Cloud
@@ -98,8 +99,8 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR", site.Name)
 	priceHint := "add --set " + site.Name + ".price=DOLLARS_PER_HOUR"
 	for _, t := range types {
-		// Estimate a pilot's offer. It offers nine tenths of the memory that the kernel leaves free, which
-		// is about five sixths of the total.
+		// Estimate the resources that a pilot would offer on this type. A pilot offers nine tenths of the
+		// memory that the kernel leaves free, which is about five sixths of the total.
 		cores := cmp.Or(site.Cores, t.Cores)
 		has := wire.Offer{Slots: uint32(cmp.Or(site.Slots, cores)), Cores: uint32(cores), Memory: cmp.Or(site.Memory, t.Memory/6*5), Disk: scratch, GPUs: uint32(cmp.Or(site.GPUs, t.GPUs))}
 		slots, fits := flood.PerWorker(&has, &needs)
@@ -168,7 +169,7 @@ func (o offer) quote(limit iaas.Money, job Workload) (budget.Quote, error) {
 	return budget.Quote{}, hint.Errorf(err, "raise the cap with --max-cost DOLLARS, and with --set max_cost=DOLLARS if the site has its own cap")
 }
 
-// text describes a quote.
+// text describes the number, types, lifetime and cost of a quote's instances for the user.
 func (o offer) text(q budget.Quote) string {
 	life := format.FormatDuration(q.Lifetime)
 	if q.Lifetime < o.config.Lifetime*9/10 {
@@ -180,7 +181,7 @@ func (o offer) text(q budget.Quote) string {
 
 const withoutFleets = `only timers inside the instances enforce the spending cap: an instance that hangs or never runs its user-data costs money until this run or "zorilla gc" terminates it`
 
-// limitOf returns the lower of the caps that are set.
+// limitOf returns the lower of the site's spending cap and the run's cap, all. A cap of zero is not set.
 func limitOf(site *sites.Site, all iaas.Money) iaas.Money {
 	return min(cmp.Or(all, site.Cloud.MaxCost), cmp.Or(site.Cloud.MaxCost, all))
 }
@@ -216,7 +217,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		cat = b.Prices(site.URLs[0])
 	}
 	o, err := offerOf(r, job, cat)
-	if limit == 0 { // show what the job would need
+	if limit == 0 { // without a spending cap, show what the job would need with unlimited money
 		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
 	}
 	if err != nil {

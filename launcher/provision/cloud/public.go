@@ -11,11 +11,11 @@ import (
 
 // Timeouts for other sites that wait for the public hub of a cloud.
 const (
-	spareHubTimeout = 3 * time.Minute // applies if the waiting site's pilots also have another hub
+	spareHubTimeout = 3 * time.Minute // timeout if the waiting site's pilots can also use another hub
 	onlyHubTimeout  = budget.NoCapacityPause + budget.LoginTimeout + budget.JoinTimeout
 )
 
-// A hub describes a site's hub, which runs on the head instance.
+// A hub describes the hub of a cloud site and the instance that runs it.
 type hub struct {
 	instance, platform string
 	address            string // address for the site's own pilots

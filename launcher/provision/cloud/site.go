@@ -26,10 +26,11 @@ import (
 
 // An Account holds the budget and other state that the cloud sites of a run share.
 type Account struct {
-	Cap iaas.Money // limit for all sites together, approved by the user; 0 means ask for approval of each site's own cap
+	Cap iaas.Money // spending limit for all sites together, approved by the user; 0 means ask the user to approve each site's own limit
 	Job Workload
 
-	// mu guards the budget and the renters' shared fields. It is never held while blocking.
+	// mu guards the budget and the fields of each [Renter] that several goroutines use. It is never held
+	// while blocking.
 	mu        sync.Mutex
 	budget    budget.Budget
 	sites     []*Renter
@@ -55,12 +56,12 @@ type Hosts interface {
 	Equip(ctx context.Context, id string, login *gat.Site) (Host, error)
 }
 
-// Host starts the agents of an instance.
+// Host starts the hub and the pilot of an instance.
 type Host interface {
 	StartHub(address string) (listening string, err error)
 	StartPilot(hub string, life time.Duration) error
 	Spare()  // Spare stops giving tasks to the instance's pilot.
-	Forget() // Forget records that the instance and its agents have ended.
+	Forget() // Forget records that the instance has ended, together with its hub and pilot.
 }
 
 // Options configure a [Renter].
@@ -82,7 +83,7 @@ type Renter struct {
 	grows   atomic.Bool
 	wg      sync.WaitGroup
 
-	// These fields are guarded by running.
+	// The mutex running guards the following fields.
 	client          *Client
 	offer           offer
 	user            guest.Key
@@ -95,13 +96,13 @@ type Renter struct {
 	reported        string // the last reported reason why no more instances start
 	finished        bool
 
-	// These fields are guarded by the account's lock.
+	// Account.mu guards the following fields.
 	started     bool // Start has returned
 	plan        *budget.Planner
-	epoch       time.Time // the provider's time when the core's clock was 0
+	epoch       time.Time // the provider's time at which clock.Now was 0
 	hub         hub
 	loginFailed bool      // a login to an instance has failed
-	reached     time.Time // when an instance other than the head last answered
+	reached     time.Time // when an instance that does not run the hub last responded
 }
 
 // NewRenter adds a site to the account. It may be called while other sites run.
@@ -206,7 +207,7 @@ func callWithRetry[With, Result any](ctx context.Context, c *Client, method func
 	}
 }
 
-// consent asks the user whether the site's own cap may be spent.
+// consent asks the user for approval to spend up to limit at this site.
 func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) error {
 	ctx, cancel := context.WithTimeout(ctx, gat.DefaultAskTimeout)
 	defer cancel()
@@ -225,7 +226,7 @@ func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) 
 // MayGrow reports whether more pilots may still come up. It takes no lock.
 func (s *Renter) MayGrow() bool { return s.grows.Load() }
 
-// Stop prevents further orders, with err as the reason.
+// Stop prevents further requests for instances, with err as the reason.
 func (s *Renter) Stop(err error) { s.update(func(time.Time) { s.plan.Stop(err) }) }
 
 // Abandon is like Stop, but also terminates the instances without a pilot. Use it for an error that would
@@ -292,7 +293,7 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 	return true, errors.Join(err, s.markRemoved(func(record.Resource) bool { return true }))
 }
 
-// markRemoved marks the site's ledger entries that match which as removed.
+// markRemoved marks as removed the site's ledger entries for which the function which returns true.
 func (s *Renter) markRemoved(which func(record.Resource) bool) (err error) {
 	for _, m := range s.Run.Ledger.Open() {
 		if m.Site == s.config.Name && m.Leftover() && which(m) {

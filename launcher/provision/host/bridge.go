@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
-// A BridgeConn is a connection over the stdin and stdout of a bridge process on a host. It counts the
-// transferred bytes and records the bridge's exit status.
+// A BridgeConn is a connection over the stdin and stdout of a bridge, which is a process on a host that
+// relays them to a socket there. It counts the transferred bytes and records the bridge's exit status.
 type BridgeConn struct {
 	gat.Process
 	moved       func(sent, got int)
@@ -71,8 +71,8 @@ func (c *BridgeConn) awaitExit() bool {
 	}
 }
 
-// NoAgent reports whether the bridge exited because the host has no agent. A missing pilot binary counts
-// too, because agents remove the binary when they leave.
+// NoAgent reports whether the bridge process exited because no hub or pilot runs on the host. A missing
+// pilot binary also counts, because hubs and pilots remove the binary when they exit.
 func (c *BridgeConn) NoAgent() bool {
 	return c.awaitExit() && (c.status == boot.ExitNoAgent || c.status == exitNotFound)
 }

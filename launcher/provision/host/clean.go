@@ -14,11 +14,11 @@ import (
 )
 
 // Clean removes the session's processes and files from the host, and returns one line for each item that
-// remains. It first waits up to grace for the agents to exit by themselves. If binary is not empty, Clean
-// also removes that file.
+// remains. It first waits up to grace for hubs and pilots to exit by themselves. If binary is not empty,
+// Clean also removes that file.
 func (h *Host) Clean(ctx context.Context, session wire.SessionID, binary string, grace time.Duration) (left []string, err error) {
 	bases := []string{h.Base}
-	if h.Base == "" { // the probe's answer was never recorded
+	if h.Base == "" { // the location of the session's directory was never recorded, so search for it
 		if bases, err = h.find(ctx, session); err != nil {
 			return nil, err
 		}

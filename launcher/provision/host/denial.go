@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
-// A DeniedError reports that the policy of a site's host forbids agents. Its class is
+// A DeniedError reports that the administrator's policy on a host forbids hubs or pilots. Its class is
 // [gat.Denied], so the caller does not retry.
 type DeniedError struct {
 	Site   string
@@ -27,9 +27,9 @@ func (e *DeniedError) Unwrap() error {
 	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.Site, Err: e.Denial}
 }
 
-// Denied returns an error if a host can never run an agent: its policy forbids agents, a setup command
-// failed, or a program or a GPU is missing. The arguments reason and exit describe how an agent exited
-// there. Denied returns nil for any other cause.
+// Denied returns an error if a host can never run a hub or pilot: its policy forbids them, a setup command
+// failed, or a program or a GPU is missing. The arguments reason and exit describe how a hub or pilot
+// exited there. Denied returns nil for any other cause.
 func Denied(site, host string, reason wire.Reason, exit int) error {
 	e := &gat.Error{Class: gat.Permanent, Op: gat.Op("prepare " + host), Site: site, Err: errors.New(format.Reason(reason))}
 	switch {
@@ -50,14 +50,14 @@ func Denied(site, host string, reason wire.Reason, exit int) error {
 	return e
 }
 
-// AgentOutput is the standard error of an agent that has failed.
+// AgentOutput is the standard error of a hub or pilot that has failed.
 type AgentOutput struct {
 	Text   string      // text to show to the user; may be empty
-	Reason wire.Reason // zero if the agent reported none
+	Reason wire.Reason // cause of the failure; zero if the hub or pilot reported none
 }
 
-// ParseAgentOutput finds the reason in an agent's standard error. In the text, it replaces the
-// line that holds the reason by a sentence.
+// ParseAgentOutput finds the machine-readable failure reason in the standard error of a hub or pilot. In
+// the returned text, it replaces that line with a sentence for the user.
 func ParseAgentOutput(stderr string) AgentOutput {
 	var out AgentOutput
 	lines := strings.Split(strings.TrimSpace(stderr), "\n")

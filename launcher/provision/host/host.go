@@ -49,11 +49,11 @@ guard_text=` + shellquote.Word(gat.RemoveScript+guardText) + "\n"
 const (
 	probeTimeout  = 30 * time.Second
 	uploadTimeout = 10 * time.Minute
-	maxAnswer     = 64 << 10 // bytes of output read from one of our scripts
+	maxAnswer     = 64 << 10 // maximum number of bytes read from each output stream of a script
 )
 
 // A Host is a machine of a site that the launcher can log in to. A site has one login host, and may have
-// further hosts behind it.
+// further hosts behind it, which are reached through the login host.
 type Host struct {
 	Name    string    // the site's name, or SITE/HOST for a host behind the login host
 	Behind  string    // for a host behind the login host, its name in the site's host list; otherwise empty

@@ -17,8 +17,8 @@ import (
 // MaxHosts limits how many hosts behind a login host are prepared at a time.
 const MaxHosts = 10
 
-// maxUploads limits how many of these hosts receive the pilot at a time. All uploads share one
-// login, and the messages of running pilots wait behind them.
+// maxUploads limits how many hosts behind a login host receive the pilot binary at a time. All uploads
+// share one login, and they delay the messages of running pilots.
 const maxUploads = 2
 
 // InstallConfig configures the [Installer] of a site.
@@ -27,13 +27,13 @@ type InstallConfig struct {
 	Site    *sites.Site
 	Lease   time.Duration // how long the session's directory lasts without the launcher
 
-	// LoginHub and LoginPilots specify which agents will run on the login host. They are checked against
-	// its policy.
+	// LoginHub and LoginPilots specify whether a hub and pilots will run on the login host. They are
+	// checked against that host's policy.
 	LoginHub, LoginPilots bool
 
 	Ledger   Ledger
 	Binaries Finder
-	Survey   *Survey // may be nil
+	Survey   *Survey // checks which hosts have the paths that the command uses; may be nil
 	Progress Progress
 	Log      *slog.Logger
 
@@ -63,12 +63,12 @@ type Progress interface {
 	Sent(bytes int)
 }
 
-// An Installer prepares the hosts of one site for agents. It finds scratch space, checks the host's
-// policy and paths, and uploads the pilot binary. It adds each resource to the ledger before it
-// creates it. It is safe for concurrent use on different hosts.
+// An Installer prepares the hosts of one site for hubs and pilots. It finds scratch space, checks the
+// administrator's policy and the paths that the command uses, and uploads the pilot binary. It records
+// each resource in the [Ledger] before it creates it. It is safe for concurrent use on different hosts.
 type Installer struct {
 	cfg     InstallConfig
-	uploads chan struct{} // a semaphore
+	uploads chan struct{} // semaphore that limits concurrent uploads to maxUploads
 }
 
 // NewInstaller returns the installer of a site.
@@ -123,7 +123,8 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		return gat.AtSite(h.Name, err)
 	}
 	if keep && h.Platform != UsualPlatform {
-		// The first probe checked only for a cached binary of UsualPlatform.
+		// Probe again for a cached pilot binary, because the first probe checked only for one of
+		// UsualPlatform.
 		if err := h.Probe(ctx, in.cfg.Session, in.cfg.Lease, map[string]string{h.Platform: b.Digest}); err != nil {
 			return err
 		}

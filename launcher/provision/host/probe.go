@@ -129,8 +129,8 @@ func (f *Facts) Networked() bool {
 	return strings.HasPrefix(f.FS, "fuse.")
 }
 
-// Denial returns the reason why the host's policy forbids the requested agents: a hub, pilots, or both. It
-// returns nil if the policy allows them.
+// Denial returns the reason why the host's policy forbids running a hub (if hub is set) or pilots (if
+// pilots is set). It returns nil if the policy allows them.
 func (f *Facts) Denial(hub, pilots bool) *policy.Denial {
 	d := policy.DenialOf(f.Hostname, f.Policy, f.PolicyErr)
 	if d != nil && (hub || pilots) {

@@ -22,20 +22,20 @@ func StartScript() string { return strings.TrimPrefix(text, "\n") }
 
 // Names of files in the start script's directory.
 const (
-	StartName   = "start" // the script, which the job runs as "./start"; removed before the program runs
-	ProgramName = "pilot" // the program; it appears atomically
+	StartName   = "start" // the start script, which the batch job runs as "./start"; removed before the pilot runs
+	ProgramName = "pilot" // the pilot binary; the file appears atomically
 )
 
-// ExitNoProgram is the exit status of a start script that could not fetch the program from any hub in
+// ExitNoProgram is the exit status of a start script that could not fetch the pilot binary from any hub in
 // time. It is EX_UNAVAILABLE of sysexits(3).
 const ExitNoProgram = 69
 
 // A Program describes the binary that a start script fetches, and where it is served.
 type Program struct {
-	Hubs   []string      // HOST:PORT, tried in order; if empty, the script waits for the file [ProgramName]
-	Name   string        // name under which a hub serves it; letters and digits
+	Hubs   []string      // addresses of hubs as HOST:PORT, tried in order; if empty, the script waits for the file [ProgramName]
+	Name   string        // URL path under which a hub serves the binary; letters and digits
 	Digest string        // SHA-256 of the program, hexadecimal
-	Wait   time.Duration // how long to wait for a hub; the same as a pilot's wait for a hub
+	Wait   time.Duration // how long the script tries to reach a hub; a pilot waits equally long
 }
 
 // File returns the start script as a file of a job. The script passes its arguments to the program.

@@ -23,7 +23,8 @@ const (
 	hasPath      = '2'
 )
 
-// SurveyTimeout is how long a host that lacks a path waits for the answers of the others.
+// SurveyTimeout is how long a host that lacks one of the command's paths waits to learn whether another
+// host has it.
 const SurveyTimeout = 2 * time.Minute
 
 // A Survey finds the hosts that have the paths which a command names and this machine lacks.
@@ -37,7 +38,7 @@ type Survey struct {
 	paths []string
 
 	mu      sync.Mutex
-	awaited map[string]int // number of outstanding answers, by site
+	awaited map[string]int // number of hosts that have not yet reported their paths, by site
 	answers []answer
 	changed chan struct{} // closed at the next change
 }
@@ -59,12 +60,12 @@ func (s *Survey) Paths() []string {
 	return s.paths
 }
 
-// Done records that no more hosts of a site will answer.
+// Done records that no more hosts of a site will report which paths they have.
 func (s *Survey) Done(site string) {
 	s.change(func() { delete(s.awaited, site) })
 }
 
-// skip records that one host of a site will not answer.
+// skip records that one host of a site will not report which paths it has.
 func (s *Survey) skip(site string) {
 	s.change(func() { s.awaited[site]-- })
 }
@@ -86,7 +87,7 @@ func (s *Survey) change(f func()) {
 func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	if len(digits) != len(s.paths) || strings.Trim(digits, "012") != "" {
 		s.skip(site)
-		return nil // the host's workers will report any missing files
+		return nil // accept the host despite the invalid output; its workers will report any missing files
 	}
 	s.change(func() {
 		s.awaited[site]--
@@ -113,8 +114,8 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	}
 }
 
-// lacks returns an error if another host has all the paths in digits and at least one more. The error
-// names such a path.
+// lacks returns an error if another host has all the paths that a host has, and at least one more. The
+// argument digits is that host's output of [SurveyScript]. The error names a missing path.
 func (s *Survey) lacks(digits string) error {
 	for _, other := range s.answers {
 		more, less := -1, false

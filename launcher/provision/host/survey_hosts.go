@@ -42,8 +42,8 @@ func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 	return in.cfg.Survey.Answer(ctx, in.cfg.Site.Name, h.Name, string(digits))
 }
 
-// SkipSurvey records that one host of the site will not answer the survey.
+// SkipSurvey records that one host of the site will not report which of the command's paths it has.
 func (in *Installer) SkipSurvey() { in.cfg.Survey.skip(in.cfg.Site.Name) }
 
-// EndSurvey records that no more hosts of the site will answer the survey.
+// EndSurvey records that no more hosts of the site will report which of the command's paths they have.
 func (in *Installer) EndSurvey() { in.cfg.Survey.Done(in.cfg.Site.Name) }

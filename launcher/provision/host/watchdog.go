@@ -9,8 +9,8 @@ import (
 // A Watchdog cancels a context when the hosts of a site have not responded for too long. The context
 // remains valid while they respond, however slowly.
 type Watchdog struct {
-	silence       time.Duration // the timeout for an answer
-	scriptSilence time.Duration // the timeout while one of our scripts runs
+	silence       time.Duration // how long the hosts may be unresponsive
+	scriptSilence time.Duration // how long the hosts may be unresponsive while [Host.Script] runs a script
 	cancel        context.CancelCauseFunc
 	timer         *time.Timer
 }
@@ -33,7 +33,7 @@ func noteScriptProgress(ctx context.Context) {
 	}
 }
 
-// Answered restarts the timeout after a host has finished.
+// Answered restarts the timeout. Call it when an operation on a host has finished.
 func (w *Watchdog) Answered() { w.timer.Reset(w.silence) }
 
 // Stop ends the context, and reports whether it had already timed out.

@@ -33,7 +33,7 @@ func (q *Queue) Limit() int { return q.lim.Lost }
 func (q *Queue) Wanted() (pilots, most int) {
 	switch {
 	case q.closed != nil, q.full:
-		return min(q.live(), q.lim.Pilots), 0 // a pilot and its successor may overlap
+		return min(q.live(), q.lim.Pilots), 0 // cap the count, because a pilot and its successor may run at the same time
 	case q.tooManyLost():
 		return q.lim.Pilots, 0
 	}
@@ -43,7 +43,7 @@ func (q *Queue) Wanted() (pilots, most int) {
 // Counts are the numbers of pilots in each state, for display.
 type Counts struct {
 	Queued   int // pilots waiting in the queue
-	Held     int // pilots among Queued that will not start without intervention
+	Held     int // queued pilots that will not start without intervention
 	Starting int // pilots that the scheduler reports as running and that have not connected
 	Up       int // connected pilots
 

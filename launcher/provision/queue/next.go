@@ -9,19 +9,19 @@ import (
 
 // Actions lists the actions that the caller of [Queue.Next] must perform now.
 type Actions struct {
-	// Submit is the number of pilots to submit. If it is not 0, the caller must answer with Submitted,
-	// Refused, or both.
+	// Submit is the number of pilots to submit. If it is not 0, the caller must report the result with
+	// [Queue.Submitted], [Queue.Refused], or both.
 	Submit int
 
 	// Cancel lists the jobs that are no longer wanted.
 	Cancel []gat.JobID
 
 	// Late lists running jobs, and Ended lists ended jobs, whose pilots have not connected in time. Each
-	// job is reported once. The caller answers with Fail if it cannot recover the job.
+	// job is reported once. The caller calls [Queue.Fail] if it cannot recover the job.
 	Late, Ended []gat.JobID
 
-	// Slow lists jobs that would be late without the allowance of [Limits.Setup]. Each is reported again
-	// after every [Limits.Join].
+	// Slow lists running jobs whose pilots have not connected within [Limits.Join], but still have the
+	// extra time of [Limits.Setup]. Each is reported again after every [Limits.Join].
 	Slow []gat.JobID
 
 	// Drain is set, once, when the connected pilots must leave.
@@ -70,7 +70,8 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	case q.closed != nil:
 		q.cancel(&d, func(j *job) bool { return j.pending() > 0 })
 	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
-		// The scheduler may rerun a job that has lost its pilot, and that pilot would be surplus too.
+		// Cancel all jobs without a connected pilot. That includes jobs that lost their pilot, because the
+		// scheduler may rerun them.
 		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 })
 	case !q.full:
 		q.cancelSurplus(&d)
@@ -126,7 +127,8 @@ func (q *Queue) cancelSurplus(d *Actions) {
 	}
 }
 
-// checkCoreTime closes the queue and drains its pilots when the core time limit is reached.
+// checkCoreTime stops all submissions and asks the connected pilots to exit when the core time limit is
+// reached.
 func (q *Queue) checkCoreTime(now time.Time, d *Actions, by func(time.Time)) {
 	if q.lim.CoreTime == 0 {
 		return

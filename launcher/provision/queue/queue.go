@@ -22,7 +22,7 @@ const (
 // Delays and thresholds of the queue's decisions.
 const (
 	endGrace     = 3 * time.Second // time for a pilot to connect after its job is reported as ended
-	settle       = 2 * time.Second // time with all wanted workers before queued jobs count as surplus
+	settle       = 2 * time.Second // minimum time for which the application must have all its workers before queued jobs are cancelled
 	minPilotLife = time.Minute     // a pilot that reaches its wall time sooner than this counts as lost
 )
 
@@ -33,7 +33,7 @@ var submitBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
 type Limits struct {
 	Pilots int           // number of pilots wanted
 	Lost   int           // maximum number of lost pilots that are replaced
-	Hold   time.Duration // the timeout for held jobs and for refused submissions
+	Hold   time.Duration // how long the scheduler may hold a job or reject submissions before the site is given up
 	Join   time.Duration // timeout from the start of a job until its pilot connects
 	Setup  time.Duration // time added to Join for the site's setup commands
 	Settle time.Duration // time without demand before queued jobs are cancelled; at least 2 s
@@ -48,12 +48,12 @@ type Queue struct {
 	jobs  map[gat.JobID]*job
 	order []*job // jobs in order of submission
 
-	submitting  int       // pilots in the submission in progress
-	lastBatch   int       // pilots of the last submission
-	maxBatch    int       // size limit of the next submission after a refusal; 0 means no limit
+	submitting  int       // number of pilots in the submission in progress
+	lastBatch   int       // number of pilots in the last submission
+	maxBatch    int       // maximum number of pilots in the next submission, set after a rejection; 0 means no limit
 	pausedUntil time.Time // earliest time of the next submission
 	refused     int       // number of consecutive refused submissions
-	refusedAt   time.Time // time of the first of those refusals
+	refusedAt   time.Time // time of the first of the consecutive refused submissions
 	failed      int       // jobs that produced no pilot since the last pilot connected
 	lost        int       // lost pilots, counted against Limits.Lost
 	closed      error     // why nothing is submitted any more
@@ -61,7 +61,7 @@ type Queue struct {
 
 	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants
-	fullAt time.Time // when full became true
+	fullAt time.Time // when the application got all the workers it wants
 
 	spent   time.Duration // core time used so far
 	spentAt time.Time     // when spent was last updated
@@ -77,18 +77,18 @@ type job struct {
 	state  gat.State // state reported by the scheduler
 	reason string
 	exit   int       // exit status; -1 if unknown
-	since  time.Time // when that state was first seen
+	since  time.Time // when the job's current state was first seen
 	start  time.Time // start time that the scheduler expects; zero if unknown
 	gone   bool      // the scheduler no longer has a record of the job
-	late   bool      // already reported in Actions.Late or Actions.Ended
-	slow   time.Time // when it was last reported in Actions.Slow
+	late   bool      // the job has already been reported in Actions.Late or Actions.Ended
+	slow   time.Time // when the job was last reported in Actions.Slow
 
 	up     map[wire.NodeID]pilot
-	joined int // pilots that have connected, at most pilots
+	joined int // number of the job's pilots that have connected; never more than the field pilots
 
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
-	outdated  bool // see [Queue.Outdate]
+	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
 }
 
 type pilot struct {
@@ -108,7 +108,7 @@ func (j *job) pending() int {
 	case j.cancelled, j.failed, !j.confirmed:
 		return 0
 	case j.state.Final() && j.joined > 0:
-		return 0 // the pilots on its other nodes ended with the job
+		return 0 // the job has ended, so the pilots on its other nodes will never connect
 	}
 	return max(0, j.pilots-j.joined)
 }
@@ -295,7 +295,7 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		switch {
 		case j.cancelled || q.drained:
 		case why == Unneeded, why == Expired && now.Sub(p.since) >= minPilotLife:
-			if !q.tooManyLost() { // offset an earlier loss, so that losses do not add up over days
+			if !q.tooManyLost() { // a normal exit cancels out one earlier loss, so that losses do not add up over days
 				q.lost = max(0, q.lost-1)
 			}
 		case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
@@ -334,7 +334,8 @@ func (q *Queue) Outdate() {
 	}
 }
 
-// Drop marks jobs as cancelled without counting them as failures. The caller must cancel them.
+// Drop marks jobs as cancelled without counting them as failures. The caller must cancel them at the
+// scheduler.
 func (q *Queue) Drop(ids []gat.JobID) {
 	for _, id := range ids {
 		if j := q.jobs[id]; j != nil {
@@ -343,7 +344,7 @@ func (q *Queue) Drop(ids []gat.JobID) {
 	}
 }
 
-// Adopt records single-pilot jobs that another node has submitted to replace lost pilots.
+// Adopt records single-pilot jobs that the site's hub has submitted to replace lost pilots.
 func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
 	q.account(now)
 	for _, id := range ids {

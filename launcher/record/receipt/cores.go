@@ -14,10 +14,10 @@ import (
 // to use.
 type cores struct {
 	tally   record.Tally
-	each    int // cores of each worker; 0 means one slot's
+	each    int // number of cores of each worker; 0 means the cores of one slot
 	pilots  map[string]*pilotSpan
 	workers map[attemptID]*workerSpan
-	ends    map[string]time.Time // when each site ended
+	ends    map[string]time.Time // when each site was cleaned up or failed
 	jobs    map[string]float64   // core-seconds of a session's jobs, by site
 	last    time.Time            // time of the last event
 }
@@ -108,7 +108,7 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	}
 	for _, site := range slices.Collect(maps.Keys(used)) {
 		u := used[site]
-		u.Allocated = max(u.Allocated, u.Used) // a worker's end may be reported just after its pilot's
+		u.Allocated = max(u.Allocated, u.Used) // used time can exceed allocated time, because a worker's end may be reported just after its pilot's
 		u.Idle = u.Allocated - u.Used
 		used[site] = u
 	}

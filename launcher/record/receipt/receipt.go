@@ -33,7 +33,8 @@ type Receipt struct {
 	Sites []Site `json:"sites"`
 	Total Usage  `json:"total"`
 
-	// Files gives the amount of inputs and packages that each site received, and their source.
+	// Files gives the amount of inputs and packages that each site received, and where they were sent
+	// from.
 	Files *record.FilesSent `json:"files,omitempty"`
 
 	// HeldIdle is the number of core-seconds for which slots were held for workers that had to wait for
@@ -75,26 +76,26 @@ type Site struct {
 	// without a batch scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
 
-	Operations []record.OperationCount `json:"operations,omitempty"` // in the order in which they first ran
+	Operations []record.OperationCount `json:"operations,omitempty"` // logins, commands and other operations at the site, in the order in which they first ran
 	Resources  []Resource              `json:"things,omitempty"`     // resources created at the site, in order
 
 	Check   Verdict   `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last resource was confirmed to be gone
 
-	// Unchecked lists the resources that Check cannot cover at a site without a login.
+	// Unchecked describes what could not be checked for leftovers, because the site has no shell login.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // Verdict states whether a run left anything behind at a site.
 type Verdict string
 
-// The verdicts.
+// The possible results of checking whether a run left anything behind at a site.
 const (
 	Running        Verdict = "running"      // the run has not ended
 	NothingCreated Verdict = "nothing made" // the run created nothing at the site
-	Clean          Verdict = "clean"        // everything was removed
-	Left           Verdict = "left"         // something may remain
-	Unknown        Verdict = "unknown"      // part of the ledger is unreadable
+	Clean          Verdict = "clean"        // all resources that the run created at the site were removed
+	Left           Verdict = "left"         // some resources that the run created may remain
+	Unknown        Verdict = "unknown"      // part of the run's list of created resources (its ledger) is unreadable
 )
 
 // Resource describes something that a run created at a site, such as a directory, a process or a job.
@@ -105,11 +106,11 @@ type Resource struct {
 	IDs       []string    `json:"ids,omitempty"`  // IDs of jobs, processes or cloud resources
 	Name      string      `json:"name,omitempty"` // name of the jobs, or of the cloud resource
 	Created   time.Time   `json:"made,omitzero"`
-	Confirmed bool        `json:"sure"` // its creation was confirmed; otherwise it may not have existed
+	Confirmed bool        `json:"sure"` // the resource's creation was confirmed; otherwise it may never have existed
 	Removed   time.Time   `json:"gone,omitzero"`
-	How       string      `json:"how,omitempty"`  // how its removal was established
-	Kept      bool        `json:"kept,omitempty"` // retained on purpose
-	Left      bool        `json:"left,omitempty"` // should have been removed and may still exist
+	How       string      `json:"how,omitempty"`  // how it was established that the resource is gone
+	Kept      bool        `json:"kept,omitempty"` // the resource is retained on purpose, for later runs
+	Left      bool        `json:"left,omitempty"` // the resource should have been removed and may still exist
 	Local     bool        `json:"local,omitempty"`
 	Type      string      `json:"type,omitempty"` // instance type
 	Cost      float64     `json:"usd,omitempty"`  // maximum cost in US dollars; an order's cost includes its instances

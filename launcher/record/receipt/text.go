@@ -81,7 +81,7 @@ func (w *receiptWriter) head(r Receipt) {
 	if len(r.Command) > 0 {
 		w.row(0, "What", "%s", printable(strings.Join(r.Command, " ")))
 	}
-	if r.App != "" && r.Workers > 0 { // a long-lived session has no application
+	if r.App != "" && r.Workers > 0 { // skip the row for a long-lived session, which has no application of its own
 		n, what := r.Workers, "worker"
 		if r.Tasks > 0 {
 			n, what = r.Tasks, "task"
@@ -207,7 +207,7 @@ func amount(x float64) string {
 	return fmt.Sprintf("%.0f", x)
 }
 
-// durationText formats a duration.
+// durationText formats a duration, with one decimal if it is below ten seconds.
 func durationText(d time.Duration) string {
 	if d < 10*time.Second {
 		return fmt.Sprintf("%.1f s", d.Seconds())

@@ -11,12 +11,14 @@ import (
 )
 
 const (
-	// maxAhead limits the checkpoints that are retained for a rank that is ahead of others: its maxAhead
-	// oldest and its maxAhead newest.
+	// maxAhead limits the checkpoints that are retained for a rank that has saved later steps than the
+	// slowest rank. Of those later checkpoints, the maxAhead oldest and the maxAhead newest are retained.
 	maxAhead = 4
-	// firstSaveTimeout is how long a step is retained while some ranks have not saved any checkpoint.
+	// firstSaveTimeout is how long the checkpoints of an old step are retained while some ranks have not
+	// saved any checkpoint.
 	firstSaveTimeout = time.Minute
-	// maxTries is how often a copy may fail before the other ranks move on to a later step.
+	// maxTries is how often copying a checkpoint may fail before the other ranks' copies move on to a
+	// later step.
 	maxTries = 3
 )
 
@@ -25,22 +27,22 @@ type place int
 
 const (
 	launcher place = iota
-	peer           // a node of another site, or a depot
+	peer           // a node of another site, or a hub that stored the checkpoint while the launcher was disconnected
 	places
 )
 
 // A point is one checkpoint of one rank or task.
 type point struct {
 	name      wire.FileVersion
-	encrypted wire.FileVersion // name of the peer's encrypted copy
+	encrypted wire.FileVersion // name of the encrypted copy that another node stores
 	order     uint64           // sort key: attempt, then checkpoint number
 	step      int64
-	site      string // site where it was written
+	site      string // site at which the checkpoint was written
 	announced time.Time
-	atStop    bool              // the program saved it when it was asked to stop
-	origin    wire.Peer         // pilot that wrote it; zero if that pilot is gone
-	copies    [places]wire.Peer // holder at each place; zero if there is no copy
-	copying   [places]func()    // cancels the copy in progress; nil if there is none
+	atStop    bool              // the program saved the checkpoint when it was asked to stop
+	origin    wire.Peer         // pilot on which the checkpoint was written; zero if that pilot is gone
+	copies    [places]wire.Peer // the nodes that store a copy: the launcher and one other node; zero if there is no such copy
+	copying   [places]func()    // cancels the transfer to the launcher or to the other node; nil if none is in progress
 	failures  [places]int
 
 	// volatile is set while the launcher's copy is only in the store of this process. The copy is not yet
@@ -55,14 +57,15 @@ func (p *point) safe() bool          { return p.at(launcher) || p.at(peer) }
 func (p *point) durable() bool       { return p.at(peer) || p.at(launcher) && !p.volatile }
 func (p *point) exists() bool        { return p.safe() || !p.origin.ID.IsZero() }
 
-// A unit is a rank or a task.
+// A unit holds the checkpoints of one rank or one task.
 type unit struct {
-	points []*point // oldest first
-	order  uint64   // order of the newest point that the unit ever had
-	inGang bool     // the unit is an active rank that reports steps; such ranks (the gang) resume from the same step
+	points []*point // the checkpoints of the rank or task, oldest first
+	order  uint64   // sort key of the newest checkpoint that the rank or task ever had
+	inGang bool     // the rank is unfinished and numbers its checkpoints with steps; all such ranks (the gang) resume from the same step
 
-	// When a rank restarts, the other ranks are bound to its step, boundStep, until they have saved twice
-	// more, which shows that they survived the restart. bound counts the remaining saves.
+	// When a rank restarts, the other ranks must resume from the same step, boundStep, until they have
+	// saved two more checkpoints, which shows that they survived the restart. bound is the number of those
+	// saves that are still missing.
 	bound     int
 	boundStep int64
 
@@ -71,22 +74,22 @@ type unit struct {
 	reported record.Checkpoint
 }
 
-// start records the checkpoint that was chosen for the newest attempt of a unit.
+// start records the checkpoint that was chosen for the newest attempt of a rank or task.
 type start struct {
 	attempt uint32
 	asked   time.Time
 	decided bool
-	point   *point // nil means start from the beginning
+	point   *point // the chosen checkpoint; nil means start from the beginning
 }
 
 // A catalog tracks the checkpoints of a job and decides which to copy, use and drop.
 type catalog struct {
 	ranks   int // number of ranks of the program; 0 for a sweep
 	units   map[uint32]*unit
-	targets [places]int64 // for each place, the step that is being copied for all ranks
+	targets [places]int64 // the step whose checkpoints are being copied for all ranks, to the launcher and to other nodes
 	done    int           // number of finished ranks
 	dropped func(*point)
-	added   int // number of points ever added
+	added   int // number of checkpoints ever added
 }
 
 func (b *catalog) unit(rank uint32) *unit {
@@ -99,7 +102,7 @@ func (b *catalog) unit(rank uint32) *unit {
 func (b *catalog) add(rank uint32, p *point) {
 	u := b.unit(rank)
 	u.points, u.order = append(u.points, p), max(u.order, p.order)
-	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // deposits may be reported late
+	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // sort, because a hub may report an older checkpoint late
 	b.added++
 	u.inGang = u.inGang || b.ranks > 1 && p.step != wire.NoStep
 	if !p.atStop {
@@ -130,7 +133,8 @@ func (u *unit) ofStep(step int64, ok func(*point) bool) *point {
 	return u.newest(func(p *point) bool { return step != wire.NoStep && p.step == step && ok(p) })
 }
 
-// common returns the newest step for which every rank of the gang has a point that satisfies ok.
+// common returns the newest step for which every rank that reports steps has a checkpoint that satisfies
+// ok.
 func (b *catalog) common(ok func(*point) bool) int64 {
 	gang, have := 0, make(map[int64]int)
 	for _, u := range b.units {
@@ -153,8 +157,8 @@ func (b *catalog) common(ok func(*point) bool) int64 {
 	return best
 }
 
-// best returns a function that picks the point that a unit would start from, among those that satisfy ok.
-// That function returns nil if there is none.
+// best returns a function that picks the checkpoint that a rank or task would start from, among those that
+// satisfy ok. That function returns nil if there is none.
 func (b *catalog) best(ok func(*point) bool) func(*unit) *point {
 	step := b.common(ok)
 	return func(u *unit) *point {
@@ -165,8 +169,8 @@ func (b *catalog) best(ok func(*point) bool) func(*unit) *point {
 	}
 }
 
-// decide chooses the point that a unit starts from. It drops the unit's later points, because the new
-// attempt will write them again.
+// decide chooses the checkpoint that a rank or task starts from. It drops the later checkpoints of that
+// rank or task, because the new attempt will write them again.
 func (b *catalog) decide(u *unit) *point {
 	var p *point
 	if u.bound > 0 {
@@ -186,7 +190,7 @@ func (b *catalog) decide(u *unit) *point {
 	}
 	u.bound, u.start.decided, u.start.point = 0, true, p
 	b.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
-	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 { // a launcher that takes over restarts the attempt numbers
+	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 { // keep old checkpoints sorted before the new attempt's, because a launcher that takes over restarts the attempt numbers
 		u.order = min(u.order, first)
 		for _, q := range u.points {
 			q.order = min(q.order, first)
@@ -195,8 +199,8 @@ func (b *catalog) decide(u *unit) *point {
 	return p
 }
 
-// next returns a function that picks a unit's next point to copy to a place, or nil. The argument can
-// reports whether a point has any destination at that place.
+// next returns a function that picks the next checkpoint of a rank or task to copy to the launcher or to
+// another node, or nil. The argument can reports whether there is any such destination for a checkpoint.
 func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
 	lacks := func(p *point) bool { return p != nil && !p.at(to) && can(p) }
 	target := func(u *unit) *point {
@@ -220,7 +224,7 @@ func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
 	}
 }
 
-// prune drops the points that no attempt will start from.
+// prune drops the checkpoints that no attempt will start from.
 func (b *catalog) prune(now time.Time) {
 	gang, slowest := 0, int64(math.MaxInt64)
 	for _, u := range b.units {

@@ -17,23 +17,24 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// copyBackoff delays the next copy to a node after a failure.
+// copyBackoff delays the next attempt to copy a checkpoint to a node after a failure.
 var copyBackoff = backoff.Policy{First: time.Second, Max: 64 * time.Second}
 
 const (
-	pollInterval  = time.Second // interval for polling the peers and reporting the status
+	pollInterval  = time.Second // interval for refreshing the list of nodes and reporting the state of checkpoints
 	roundPause    = 10 * time.Millisecond
 	dropTimeout   = 30 * time.Second
-	maxDropping   = 16   // concurrent drop requests, one per node
-	maxUnwanted   = 8192 // queued drops per node; further copies remain until the node leaves
-	maxToLauncher = 16   // concurrent copies to the launcher
+	maxDropping   = 16   // maximum number of concurrent requests to delete checkpoint copies; each goes to a different node
+	maxUnwanted   = 8192 // maximum number of queued deletions for one node; further copies remain until the node leaves
+	maxToLauncher = 16   // maximum number of checkpoints that are copied to the launcher at a time
 	maxToPeers    = 128
 )
 
-// A slot serializes the copies of one unit to one place.
+// A slot ensures that the checkpoints of one rank or task are copied one at a time, either to the launcher
+// or to another node.
 type slot struct {
 	busy      bool
-	node      wire.Peer // node that received the last copy, and so has most chunks of the next
+	node      wire.Peer // node that received the previous checkpoint, and so already has most chunks of the next
 	notBefore time.Time
 	failures  int // consecutive failures
 }
@@ -94,8 +95,8 @@ func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	return list
 }
 
-// pick chooses the host for a unit's next copy. It spreads the units over the best group of hosts, and
-// tries the next host after a failure.
+// pick chooses the node that stores the next checkpoint of a rank or task. It spreads the ranks over the
+// most preferred group of nodes, and tries the next node after a failure.
 func (s *slot) pick(rank uint32, hosts [3][]wire.Peer) wire.Peer {
 	all := slices.Concat(hosts[:]...)
 	best := cmp.Or(len(hosts[0]), len(hosts[1]), len(hosts[2]))
@@ -141,7 +142,8 @@ func (k *Tracker) startCopies(ctx context.Context, to place, limit int) {
 	}
 }
 
-// copyToLauncher fetches a point from its origin, or else from its peer.
+// copyToLauncher fetches a checkpoint from the pilot on which it was written, or else from the node that
+// has its encrypted copy.
 func (k *Tracker) copyToLauncher(ctx context.Context, p *point, _ wire.NodeID) (wire.FileVersion, error) {
 	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(k.Globs)}
 	v, err := k.Node.Fetch(ctx, p.name, k.addresses(p.origin), filter)
@@ -154,8 +156,8 @@ func (k *Tracker) copyToLauncher(ctx context.Context, p *point, _ wire.NodeID) (
 	return p.name, err
 }
 
-// copyToPeer asks the origin of a point, or else the launcher, to encrypt the point. It then asks the
-// destination node to fetch the encrypted copy.
+// copyToPeer asks the pilot on which a checkpoint was written, or else the launcher, to encrypt the
+// checkpoint. It then asks the destination node to fetch the encrypted copy.
 func (k *Tracker) copyToPeer(ctx context.Context, p *point, to wire.NodeID) (name wire.FileVersion, err error) {
 	from := p.origin
 	if from.ID.IsZero() || p.atLauncher() && p.failures[peer] > 0 {
@@ -182,7 +184,7 @@ func (k *Tracker) encryptedCopy(p *point) *wire.EncryptedCopy {
 	return &wire.EncryptedCopy{Version: p.encrypted, At: k.addresses(p.copies[peer])[0], Key: k.key}
 }
 
-// copied records the result of a copy.
+// copied records the result of copying a checkpoint to the launcher or to another node.
 func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.FileVersion, took time.Duration, err error) {
 	s := &u.slots[to]
 	s.busy, p.copying[to] = false, nil
@@ -207,7 +209,7 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 		} else {
 			p.volatile = true
 		}
-		if to == launcher && p.at(peer) && u.order > p.order { // the link is too slow for all checkpoints, so leave most of its time to other transfers
+		if to == launcher && p.at(peer) && u.order > p.order { // the link is too slow for all checkpoints, so pause and leave most of its time to other transfers
 			s.notBefore = time.Now().Add(3 * took)
 		}
 	}
@@ -221,7 +223,8 @@ func (k *Tracker) request(ctx context.Context, node wire.NodeID, m *wire.Replica
 	return k.Node.Request(ctx, node, m, timeout)
 }
 
-// addresses returns the addresses at which other nodes reach the holders. It skips zero holders.
+// addresses returns the addresses at which other nodes reach the given nodes. It skips nodes with a zero
+// ID.
 func (k *Tracker) addresses(holders ...wire.Peer) (list []wire.Address) {
 	for _, p := range holders {
 		if !p.ID.IsZero() {
@@ -231,7 +234,7 @@ func (k *Tracker) addresses(holders ...wire.Peer) (list []wire.Address) {
 	return list
 }
 
-// forget makes all holders drop a point.
+// forget makes all nodes that store a checkpoint delete it.
 func (k *Tracker) forget(p *point) {
 	p.cancel()
 	delete(k.tickets, p.name.Ticket)
@@ -248,8 +251,8 @@ func (k *Tracker) dropAt(node wire.NodeID, t wire.Ticket) {
 	}
 }
 
-// sendDrops asks nodes to drop the copies that are no longer needed. Failed requests are retried by a
-// later call.
+// sendDrops asks nodes to delete the checkpoint copies that are no longer needed. Failed requests are
+// retried by a later call.
 func (k *Tracker) sendDrops(ctx context.Context) {
 	for node, tickets := range k.unwanted {
 		if k.dropping[node] || len(k.dropping) == maxDropping {
@@ -275,8 +278,8 @@ func (k *Tracker) sendDrops(ctx context.Context) {
 	}
 }
 
-// Release asks other nodes to drop all their copies for a job that was closed. It is not needed if the
-// nodes leave with the job. A node that does not answer retains its copies until it leaves.
+// Release asks other nodes to delete all their checkpoint copies for a job that was closed. It is not
+// needed if the nodes exit with the job. A node that does not answer retains its copies until it exits.
 func (k *Tracker) Release(ctx context.Context) {
 	if k == nil {
 		return
@@ -294,8 +297,8 @@ func (k *Tracker) Release(ctx context.Context) {
 	}
 }
 
-// emitChanges emits an event for each unit whose best durable checkpoint has changed. A durable checkpoint would
-// survive a crash of this machine.
+// emitChanges emits an event for each rank or task whose best durable checkpoint has changed. A durable
+// checkpoint would survive a crash of this machine.
 func (k *Tracker) emitChanges() {
 	best := k.best((*point).durable)
 	for rank, u := range k.units {

@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	maxRemoteDepots = 2 // depots at other sites for each pilot; more than one, because a pilot may not reach all
+	maxRemoteDepots = 2 // number of hubs at other sites to which a pilot may send checkpoints; more than one, because it may not reach all
 	listInterval    = 10 * time.Second
 	listTimeout     = 5 * time.Second
 	depotTimeout    = 20 * time.Second // how long a starting worker waits for an unresponsive hub
 )
 
-// A depot is a hub that accepts checkpoints while the launcher is disconnected.
+// A depot is a hub that stores the checkpoints of pilots while the launcher is disconnected.
 type depot struct {
 	hub     wire.Peer
-	wake    chan struct{} // has a buffer of one
-	after   uint64        // sequence number of the last deposit added to the catalog
-	known   time.Time     // all deposits before this time are in the catalog
+	wake    chan struct{} // makes watchDepot query the hub at once; has a buffer of one
+	after   uint64        // sequence number of the last checkpoint that the hub has reported
+	known   time.Time     // the hub has reported all checkpoints that it received before this time
 	awaited time.Time     // when starting workers began to wait for the hub's answer; zero if none is waiting
 }
 
-// A runner is the node that is known to have run the newest attempt of a unit.
+// A runner is the node that is known to have run the newest attempt of a rank or task.
 type runner struct {
 	attempt uint32
 	node    wire.NodeID
@@ -38,21 +38,22 @@ type runner struct {
 // wallTime returns the wall clock time, which advances even while this machine sleeps.
 func wallTime() time.Time { return time.Now().Round(0) }
 
-// derive returns the key for a purpose.
+// derive computes a separate key for each purpose from a secret, with HMAC-SHA256.
 func derive(secret wire.Secret, purpose string) wire.Secret {
 	mac := hmac.New(sha256.New, secret[:])
 	mac.Write([]byte(purpose))
 	return wire.Secret(mac.Sum(nil))
 }
 
-// noteKey returns the key for one pilot's notes, which no other pilot knows. The key depends on the
-// pilot's site, so a note proves where its checkpoint was written, even to a Tracker that has never seen
-// the pilot.
+// noteKey returns the key with which one pilot protects the notes that describe the checkpoints that it
+// stores at hubs. No other pilot knows the key. It depends on the pilot's site, so a note proves where its
+// checkpoint was written, even to a Tracker that has never seen the pilot.
 func (k *Tracker) noteKey(pilot wire.NodeID, site string) wire.Secret {
 	return derive(k.notesKey, string(pilot[:])+site)
 }
 
-// openNote returns the note of a deposit, and the site of its author.
+// openNote verifies and decodes the description that a pilot attached to a checkpoint stored at a hub. It
+// also returns that pilot's site.
 func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok bool) {
 	for _, site := range sites.Names(k.Sites()) {
 		if note, err := replica.OpenNote(k.noteKey(x.From, site), x.Note); err == nil {
@@ -62,7 +63,7 @@ func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok
 	return note, "", false
 }
 
-// findDepots adds the hubs that the previous launcher may have used as depots.
+// findDepots adds the hubs at which pilots may have stored checkpoints under the previous launcher.
 func (k *Tracker) findDepots() {
 	for _, p := range k.peers {
 		if k.takenOver() && p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
@@ -105,7 +106,7 @@ func (k *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
 	}
 }
 
-// openDepots starts a watchDepot goroutine for each new depot.
+// openDepots starts a watchDepot goroutine for each hub that was newly chosen to store checkpoints.
 func (k *Tracker) openDepots(ctx context.Context) {
 	for _, d := range k.depots {
 		if d.wake == nil {
@@ -115,7 +116,8 @@ func (k *Tracker) openDepots(ctx context.Context) {
 	}
 }
 
-// watchDepot periodically renews a depot's lease and adds its deposits to the catalog.
+// watchDepot periodically renews the lease under which a hub stores checkpoints, and adds the checkpoints
+// that the hub has received to the catalog.
 func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
@@ -146,9 +148,9 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	}
 }
 
-// acceptDeposit adds a deposit to the catalog and reports whether it is useful. Tasks can start while the
-// launcher is disconnected, so a deposit for a task is accepted from any pilot of the job, unless it
-// conflicts with a known attempt.
+// acceptDeposit adds a checkpoint that a pilot stored at a hub to the catalog, and reports whether it is
+// useful. Tasks can start while the launcher is disconnected, so a task's checkpoint is accepted from any
+// pilot of the job, unless it conflicts with a known attempt.
 func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	note, site, ok := k.openNote(x)
 	m := &note.Checkpoint
@@ -169,7 +171,7 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 		k.add(m.Of.Rank, p)
 	case p.at(peer) && p.copies[peer].Role == wire.RoleHub && hub.Site == p.site:
 		return false
-	default: // the previous holder may have left in the meantime
+	default: // use the hub's copy from now on, because the node with the previous copy may have left
 		p.cancel()
 		k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
 	}
@@ -178,8 +180,8 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	return true
 }
 
-// awaitDepots waits, for at most depotTimeout, until the catalog has all deposits that were made up to a
-// second before the call.
+// awaitDepots waits, for at most depotTimeout, until the hubs have reported all checkpoints that they
+// received up to a second before the call.
 func (k *Tracker) awaitDepots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, depotTimeout)
 	defer cancel()

@@ -6,17 +6,18 @@ import "slices"
 // to its lowest-ranked worker, so a rank does not find its own checkpoint if that worker changes.
 type Layout struct {
 	lowest       map[string]uint32 // lowest rank on each host
-	now, earlier []uint32          // lowest rank on each rank's host, in this start and the previous one
-	unknown      bool              // a host of this start has no name yet
+	now, earlier []uint32          // for each rank, the lowest rank on its host, in the job's current start and in the previous one
+	unknown      bool              // the name of some host in the job's current start is not known yet
 }
 
 // LayoutChanged is the warning for a rank for which [Layout.Granted] reports a change.
 const LayoutChanged = "the workers are distributed over hosts differently than before, so this rank cannot find its checkpoint" +
 	"\nhint: let only rank 0 write the checkpoint, or give all sites the same number of cores"
 
-// Granted records the host of a rank, and must be called in rank order for each start. It reports whether
-// the lowest rank on that host differs from the last start that ran. The name is empty if a pilot's claim
-// arrives before its host name. Granted then returns false for this rank and all later ranks of the start.
+// Granted records the host of a rank, and must be called in rank order each time the job starts. It
+// reports whether the lowest rank on that host differs from the last start that ran. The name is empty if
+// a pilot accepts a worker before its host name is known. Granted then returns false for this rank and all
+// later ranks of the start.
 func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	if rank == 0 || l.lowest == nil {
 		l.lowest, l.now, l.unknown = make(map[string]uint32), nil, false
@@ -33,5 +34,5 @@ func (l *Layout) Granted(rank uint32, site, name string) (changed bool) {
 	return int(rank) < len(l.earlier) && l.earlier[rank] != l.lowest[host]
 }
 
-// Runs records that the command has started with the current layout.
+// Runs records that the job's command has started with the current assignment of ranks to hosts.
 func (l *Layout) Runs() { l.earlier = slices.Clone(l.now) }

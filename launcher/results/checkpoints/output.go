@@ -109,7 +109,8 @@ func (k *Tracker) retire(dir string) error {
 }
 
 // exportLoop periodically writes the launcher's checkpoints to the output directory, so that they outlive
-// this process. It is busy for at most a tenth of the time, unless a pilot is waiting.
+// this process. It is busy for at most a tenth of the time, unless a pilot is waiting for its checkpoint
+// to be written.
 func (k *Tracker) exportLoop(ctx context.Context) {
 	for pause := pollInterval; ; {
 		select {
@@ -124,15 +125,15 @@ func (k *Tracker) exportLoop(ctx context.Context) {
 	}
 }
 
-// installBytes is the number of bytes after which written checkpoints are installed, which frees the space
-// of the older ones.
+// installBytes is how many bytes of new checkpoints are written before they replace the older ones, which
+// frees the space of those.
 const installBytes = 256 << 20
 
-// exportAll writes the new checkpoints and removes those of finished units. While the job is running, it
-// leaves half of the free space for results. Calls must not overlap.
+// exportAll writes the new checkpoints to the output directory, and removes those of finished ranks and
+// tasks. While the job is running, it leaves half of the free space for results. Calls must not overlap.
 func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	type change struct {
-		point   *point // nil if the unit is done
+		point   *point // the checkpoint to write; nil if the rank or task has finished
 		version *snapshot.Version
 	}
 	changes := make(map[uint32]change)
@@ -214,7 +215,7 @@ func ResumeBelow(out *os.Root, index func(number int) int) (below uint32) {
 	return below
 }
 
-// numberOf returns the number of the task that an entry of [DirName] is for, or -1.
+// numberOf returns the task number in the name of a checkpoint's directory, such as "task-17", or -1.
 func numberOf(name string) int {
 	name, _, _ = strings.Cut(name, ".")
 	_, digits, _ := strings.Cut(name, "-")

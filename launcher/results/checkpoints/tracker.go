@@ -24,14 +24,15 @@ import (
 )
 
 const (
-	// Timeouts of a start that waits for a newer checkpoint: saveTimeout for one that other ranks may be
+	// How long a starting worker waits for a newer checkpoint: saveTimeout for one that other ranks may be
 	// saving, and copyTimeout for one that is being copied.
 	saveTimeout = 15 * time.Second
 	copyTimeout = 10 * time.Minute
-	// lastCopyTimeout is how long a pilot waits for its program's last checkpoint to reach the launcher, if a
-	// peer already has a copy.
+	// lastCopyTimeout is how long a pilot waits for its program's last checkpoint to reach the launcher,
+	// if another node already has a copy.
 	lastCopyTimeout = 5 * time.Second
-	// maxPoints bounds the checkpoints of one unit, however fast its pilot announces them.
+	// maxPoints limits the number of checkpoints tracked for one rank or task, however fast its pilot
+	// announces them.
 	maxPoints = 32
 )
 
@@ -41,25 +42,25 @@ type Config struct {
 	Tasks int // number of tasks of a sweep
 	// Earlier is set for a sweep that runs the remaining tasks of an earlier run, or takes that run over.
 	Earlier *Earlier
-	// Secret is the source of all keys. A Tracker that takes over a job needs the previous Tracker's
-	// Secret to read the checkpoints that were deposited in between.
+	// Secret is the source of all encryption keys. A Tracker that takes over a job needs the previous
+	// Tracker's Secret to read the checkpoints that pilots stored at hubs in between.
 	Secret wire.Secret
 	Sites  func() []*sites.Site   // returns the current sites of the session
 	Remote func(*sites.Site) bool // reports whether a site is on another machine
 	Out    *os.Root
 	Umask  disk.Umask               // limits the modes of files written to Out
-	Name   func(rank uint32) string // such as "worker-0"; in a sweep, rank is the task's index
+	Name   func(rank uint32) string // returns a directory name such as "worker-0"; in a sweep, rank is the task's index
 	Globs  glob.List
 	Node   *replica.Node
 	Peers  func(context.Context) []wire.Peer // returns the nodes that are up
-	Lease  func(site string) time.Duration   // lease of a depot at the site; 0 means its hub cannot be a depot
+	Lease  func(site string) time.Duration   // returns how long the site's hub stores checkpoints without the launcher; 0 means it stores none
 	Emit   func(record.EventData)
 	Warn   func(rank uint32, text string)
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.
 type Earlier struct {
-	TakenOver bool                   // its pilots and hubs may still be running
+	TakenOver bool                   // the earlier run is being taken over, so its pilots and hubs may still be running
 	Index     func(number int) int   // returns the index of a task by its number, or -1
 	Done      func(rank uint32) bool // reports whether the task's result has been delivered
 }
@@ -70,26 +71,26 @@ type Tracker struct {
 	Config
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	wake    chan struct{} // has a buffer of one
+	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
 	urgent  chan struct{} // signals that a pilot waits for its checkpoint to reach the disk
 
-	key         wire.Secret // encrypts the copies at peers
-	notesKey    wire.Secret // source of the keys for the pilots' notes
+	key         wire.Secret // encrypts the checkpoint copies that other nodes store
+	notesKey    wire.Secret // source of the keys with which pilots protect the descriptions of checkpoints that they store at hubs
 	depotTicket wire.Ticket
 
 	mu sync.Mutex
 	catalog
 	tickets  map[wire.Ticket]*point
-	saving   int // stopped workers whose directories are being fetched
+	saving   int // number of stopped workers whose directories are being fetched
 	peers    []wire.Peer
 	copying  [places]int
-	unwanted map[wire.NodeID][]wire.Ticket // copies that each node still has to drop
+	unwanted map[wire.NodeID][]wire.Ticket // checkpoint copies that each node still has to delete
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
 	runners  map[uint32]runner
 	earlier  map[uint32]*earlierCheckpoint
-	reading  int               // earlier checkpoints being read
-	exported map[uint32]*point // checkpoints in the output directory; nil for an unread one of an earlier run
+	reading  int               // number of checkpoints of earlier runs that are being read
+	exported map[uint32]*point // checkpoints in the output directory, by rank; nil for one of an earlier run that has not been read
 }
 
 // New returns a Tracker that runs in the background until Close is called.
@@ -135,7 +136,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	k.recordRunner(from, m.Of)
 	switch {
 	case p != nil:
-		if p.origin.ID.IsZero() && p.order == order { // a depot reported it first
+		if p.origin.ID.IsZero() && p.order == order { // a hub reported the checkpoint before its pilot did
 			p.origin = from
 		}
 	case order <= u.order:
@@ -148,7 +149,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	}
-	if m.Last && p.atLauncher() && !p.durable() && !p.unwritten && !u.inGang { // for a gang, only a common step is written
+	if m.Last && p.atLauncher() && !p.durable() && !p.unwritten && !u.inGang { // do not wait for ranks that resume together, because only a step that all of them have is written to disk
 		select {
 		case k.urgent <- struct{}{}:
 		default:
@@ -250,8 +251,8 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 	return reply, nil
 }
 
-// shouldAwaitNewer reports whether a starting unit should wait for a newer checkpoint that has not been copied
-// yet.
+// shouldAwaitNewer reports whether a starting rank or task should wait for a newer checkpoint that has not
+// been copied yet.
 func (k *Tracker) shouldAwaitNewer(u *unit) bool {
 	waited := time.Since(u.start.asked)
 	if u.bound > 0 || waited > copyTimeout {
@@ -265,7 +266,8 @@ func (k *Tracker) shouldAwaitNewer(u *unit) bool {
 	return u.inGang && own != nil && own != best && (k.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout)
 }
 
-// choose picks the checkpoint that a unit starts from at a site, and reports the choice to the user.
+// choose picks the checkpoint that a rank or task starts from at a site, and reports the choice to the
+// user.
 func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	why := "no checkpoint was copied from the previous host in time"
 	if u.inGang {
@@ -274,7 +276,7 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	if p := u.newest(func(p *point) bool { return p.site != site && k.forbidsCopies(p.site) }); p != nil {
 		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
-			if u.inGang && other.inGang && other != u { // the other rank would resume from its own checkpoint
+			if u.inGang && other.inGang && other != u { // this rank cannot restart from the beginning, because the other rank would resume from its checkpoint
 				return hint.Errorf(errors.New(why), "run the job with --site %s and no other site", p.site)
 			}
 		}
@@ -298,7 +300,7 @@ func describe(p *point) string {
 	return fmt.Sprintf("the checkpoint of step %d", p.step)
 }
 
-// Has reports whether a rank has ever had a checkpoint, or a depot may have one.
+// Has reports whether a rank has ever had a checkpoint, or a hub may have stored one for it.
 func (k *Tracker) Has(rank uint32) bool {
 	if k == nil {
 		return false
@@ -326,7 +328,7 @@ func (k *Tracker) Done(rank uint32) {
 	}
 }
 
-// Down records that nodes are gone, together with the copies that they held.
+// Down records that nodes are gone, together with the checkpoint copies that they stored.
 func (k *Tracker) Down(peers []wire.Peer) {
 	if k == nil {
 		return
@@ -346,7 +348,7 @@ func (k *Tracker) Down(peers []wire.Peer) {
 			for _, holder := range []*wire.Peer{&p.origin, &p.copies[peer]} {
 				if gone[holder.ID] {
 					*holder = wire.Peer{}
-					p.cancel() // the copy restarts from the remaining holders
+					p.cancel() // cancel transfers of the checkpoint; they restart from the nodes that still have it
 				}
 			}
 			if cancel := p.copying[peer]; cancel != nil && gone[u.slots[peer].node.ID] {

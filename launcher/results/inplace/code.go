@@ -13,7 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// These lists recognize code. Names are in lower case. No such list is complete; see the package comment.
+// These lists recognize result files that may be executed as code on this machine. Names are in lower
+// case. No such list is complete; see the package comment.
 var (
 	// programExtensions are the extensions of scripts, programs and their sources.
 	programExtensions = strings.Fields(`.sh .bash .zsh .csh .tcsh .ksh .fish .ps1 .psm1 .bat .cmd .vbs .command .desktop .lnk .url .scpt .msi .scr .reg .service
@@ -81,7 +82,8 @@ func (r *Run) hasCode(file string) bool {
 		return false
 	}
 	start := head(file)
-	// Python runs the lines of a text file *.pth. PyTorch gives that extension to zip files and pickles.
+	// Treat a *.pth text file as code, because Python runs its lines. PyTorch uses the same extension for
+	// zip files and pickles, which do not count.
 	isPathFile := filepath.Ext(file) == ".pth" && !bytes.HasPrefix(start, []byte("PK\x03\x04")) && !bytes.HasPrefix(start, []byte{0x80})
 	return r.isExecutable(info.Mode()) || isPathFile ||
 		slices.ContainsFunc(codeMagics, func(s string) bool { return bytes.HasPrefix(start, []byte(s)) })
@@ -109,7 +111,8 @@ func (r *Run) isCode(f *result) bool {
 		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return within(f.path, loaded) }) {
 			return true // the link replaces a parent directory of a code file
 		}
-		// A link gives code another name. Through a link to code, the next program that writes data would change code.
+		// Treat a link to code as code: a later program that writes data through the link would change the
+		// code.
 		target = project.Real(filepath.Join(filepath.Dir(f.path), target))
 		if isCodePath(target, root) || isHidden(target, root) || r.Loaded.has(target) || r.hasCode(target) || holdsCode(target) {
 			return true
@@ -143,8 +146,8 @@ func (r *Run) affectsTools(file string) bool {
 
 // Loaded describes files that look like data, but that the project's own code loads.
 type Loaded struct {
-	Targets  []string // the targets of symbolic links that have the name of code
-	Patterns []string // globs for the base names that makefiles include and shell scripts source
+	Targets  []string // the targets of symbolic links whose own names look like code files
+	Patterns []string // globs for the base names of the files that makefiles include and shell scripts source
 }
 
 // includeLine matches a command of make or a shell that loads other files, and captures its arguments.
@@ -156,7 +159,8 @@ var variable = lazyregexp.New(`\$(\{[^}]*\}|\(\w*\)|\w+)`)
 // maxScript is the size in bytes of the largest script that is searched for includes.
 const maxScript = 256 << 10
 
-// note records the files that one input loads. The argument kind has the type bits of the input's mode.
+// note records the files that one input file loads or links to. The argument kind has the type bits of the
+// input's mode.
 func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	name := strings.ToLower(filepath.Base(file))
 	if kind == fs.ModeSymlink && (isCodePath(file, root) || isHidden(file, root)) {
@@ -170,7 +174,7 @@ func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	if err != nil || info.Size() > maxScript {
 		return
 	}
-	text, _ := os.ReadFile(file) // the file was read successfully a moment ago
+	text, _ := os.ReadFile(file) // ignore errors: the file was read successfully as an input a moment ago
 	for _, match := range includeLine.FindAllStringSubmatch(string(text), -1) {
 		for word := range strings.FieldsSeq(variable.ReplaceAllString(match[1], "*")) {
 			pattern := path.Base(strings.Trim(word, `"'()`))

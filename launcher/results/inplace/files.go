@@ -28,7 +28,7 @@ func create(from, to, part string) error {
 	if exists(to) {
 		return fs.ErrExist
 	}
-	return os.Rename(part, to) // the file system has no hard links
+	return os.Rename(part, to) // fall back to a rename, because the file system has no hard links
 }
 
 // link creates a hard link to a file, or a copy of a symbolic link.

@@ -12,7 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// These patterns match names as [plainName] returns them. Names with ~ are Windows short names.
+// Patterns for the names of files and directories that results must not be written to. They match names as
+// [plainName] normalizes them. Names with ~ are Windows short names.
 var (
 	versionControlName = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
 	settingsName       = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
@@ -27,8 +28,8 @@ var gitHead = lazyregexp.New(`^(ref:|[0-9a-fA-F]{40})`)
 // A guard decides which paths must not receive files from a site.
 type guard struct {
 	home      string
-	forbidden map[string][]string // forbidden directories, by reason
-	known     map[string]string   // cached results of entry
+	forbidden map[string][]string // directories that must not receive results, keyed by the reason shown to the user
+	known     map[string]string   // cached results of guard.entry, by path
 }
 
 func newGuard(r *Run) *guard {
@@ -79,7 +80,8 @@ func hasDotDotAfterName(path string) bool {
 	return first >= 0 && slices.Contains(elems[first:], "..")
 }
 
-// path returns the reason why a path or a directory between base and it is forbidden, or "".
+// path returns the reason why results must not be written to a path or to one of its parent directories
+// below base. It returns "" if they may be.
 func (g *guard) path(base, path string) string {
 	if !within(base, path) {
 		return ReasonOutside

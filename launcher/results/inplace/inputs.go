@@ -11,8 +11,8 @@ import (
 )
 
 // NoteInputs records the files and directories that are sent to all workers, by their paths on this
-// machine. Only these, and the files in [Run.Each], can be replaced or removed. Each call adds to the
-// paths of earlier calls. It does nothing if r is nil.
+// machine. Results can replace or remove only those inputs and the files in [Run.Each]. Each call adds to
+// the paths of earlier calls. It does nothing if r is nil.
 func (r *Run) NoteInputs(paths iter.Seq2[string, fs.FileMode]) error {
 	if r == nil {
 		return nil

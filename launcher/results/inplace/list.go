@@ -20,31 +20,32 @@ import (
 type result struct {
 	path  string // destination, with the links in its parent directories resolved
 	named string // destination before those links were resolved
-	base  string // the project, or the directory of the command's path, that contains it
-	name  string // its path in the directory of a worker
+	base  string // the directory that contains the destination: the project, or one for a path that the command names
+	name  string // the result's path in the directory of a worker
 
-	info     fs.FileInfo // file info of the first copy; nil if there is none
+	info     fs.FileInfo // file info of the first task's copy; nil if no task wrote the path
 	copies   []source
 	removers []string      // directories of the tasks that removed the existing file
 	modes    []fs.FileMode // modes that tasks set explicitly
 
 	old       fs.FileInfo // the existing file at path; nil if there is none
-	equal     bool        // old has the same content
-	edited    bool        // old was changed since the start, and must not be replaced
-	unsent    bool        // old was not sent to the worker, and must not be replaced
+	equal     bool        // the existing file has the same content as the result
+	edited    bool        // the existing file was changed since the run started, and must not be replaced
+	unsent    bool        // the existing file was not sent to the worker, and must not be replaced
 	mode      fs.FileMode // the permissions to apply
 	code      bool        // applying the result changes code on this machine
 	isJournal bool        // the path is a database's journal, which is removed before the database is replaced
-	skipped   bool        // the result is not applied; the summary has the reason
+	skipped   bool        // the result is not applied; the reason is reported to the user
 }
 
 // A source is one task's copy of a result.
 type source struct {
-	dir  string // such as "task-17"
+	dir  string // the task's directory in the output directory, such as "task-17"
 	path string
 }
 
-// A listedChange is a line of a task's file [staging.ChangesName], and the result that it is part of.
+// A listedChange is one entry of a task's list of removed files and changed modes ([staging.ChangesName]),
+// with the result that it belongs to.
 type listedChange struct {
 	staging.Change
 	result *result
@@ -181,14 +182,15 @@ func (p *putter) walk(dir string) error {
 		}
 		f.copies = append(f.copies, source{dir, file})
 		if d.IsDir() && removed[f.path] && !isDir(f.path) {
-			return skip // its contents are listed once the file or link in its place is gone
+			return skip // skip the directory's contents; they are listed once the local file or link in its place is removed
 		}
 		return nil
 	})
 }
 
-// readChanges adds the removals and modes that one task has listed, and returns the removed paths.
-// The list comes from a site. It adds no more entries than the task had inputs and has results.
+// readChanges adds the removed files and changed modes that one task has listed, and returns the removed
+// paths. The list comes from a site and is not trusted, so it can add no more entries than the task had
+// inputs and has results.
 func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 	file := filepath.Join(p.Out, dir, staging.ChangesName)
 	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
@@ -230,8 +232,8 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 			}
 		case removed[f.path] || !exists(f.path):
 		case f.path != f.named && p.isBelowFile(dir, c.Path):
-			// A link has already replaced the file's directory, and points to another file of the same
-			// name.
+			// Do not remove the file: a link has already replaced its directory, so the path now leads to
+			// another file of the same name.
 		case !p.received(dir, f.path):
 			p.summary.notRemoved(f.path, "the worker did not receive them as inputs")
 		case why != "":
@@ -276,7 +278,7 @@ func (p *putter) compare(f *result) bool {
 	if !p.agree(f) {
 		return false
 	}
-	f.old, _ = os.Lstat(f.path) // any other error is reported when writing
+	f.old, _ = os.Lstat(f.path) // treat an error as a missing file; a real problem is reported when the result is written
 	if f.old != nil && !f.old.IsDir() {
 		was := p.unedited[f.path]
 		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
@@ -368,7 +370,7 @@ func (p *putter) isTrusted(f *result) bool {
 
 // checkCode finds the results that change code, and withholds those from other machines.
 func (p *putter) checkCode(list []*result) {
-	linked := make(map[disk.FileID]bool) // files of which one name is code
+	linked := make(map[disk.FileID]bool) // files with several hard links, one of which counts as code
 	for _, f := range list {
 		if f.isFile() && !f.skipped {
 			f.code = p.isCode(f)

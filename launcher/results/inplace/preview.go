@@ -12,18 +12,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Preview shows live files at their destinations while the run is active, following the rules of
-// [Run.Put]. It skips the cases that Put must report to the user: scripts and programs, files that were
-// edited locally or not sent, and names that several tasks have. Close undoes all changes, so that the
-// preview does not affect Put.
+// A Preview shows live files (copies of files that programs are still writing) at their destinations while
+// the run is active, following the rules of [Run.Put]. It skips the cases that Put must report to the
+// user: scripts and programs, files that were edited locally or not sent, and names that several tasks
+// have. Close undoes all changes, so that the preview does not affect Put.
 //
 // A Preview is safe for concurrent use. The methods of a nil Preview do nothing.
 type Preview struct {
 	run *Run
 
 	// The following fields are guarded by run.mu.
-	shown   map[string]*shown // by local path; nil after Close
-	dirs    []string          // directories created for shown files
+	shown   map[string]*shown // the files that the preview has placed in the project, by local path; nil after Close
+	dirs    []string          // directories that were created for the preview's files
 	written previewLog
 }
 
@@ -80,7 +80,8 @@ func (v *Preview) Show(dir string, names []string) {
 	}
 }
 
-// show links a live file to its destination.
+// show creates a hard link at the destination of a file that a task is still writing, or a copy if that
+// fails.
 func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	from, part := f.copies[0].path, v.run.partOf(f.path)
 	p.chooseMode(f)
@@ -133,8 +134,8 @@ func (v *Preview) notEdited(path string) {
 	}
 }
 
-// hide removes a shown file and restores the file that it replaced, unless the user has edited the shown
-// file.
+// hide removes a file that the preview has placed, and restores the file that it replaced. It does nothing
+// if the user has edited the preview's file.
 func (v *Preview) hide(path string, s *shown) {
 	switch {
 	case s.info == nil || !unchanged(path, s.info):
@@ -151,7 +152,7 @@ func (v *Preview) hide(path string, s *shown) {
 	s.info, s.replaced = nil, ""
 }
 
-// Close removes all shown files and restores the originals.
+// Close removes all files that the preview has placed, and restores the originals.
 func (v *Preview) Close() error {
 	if v == nil {
 		return nil
@@ -162,7 +163,7 @@ func (v *Preview) Close() error {
 		v.hide(path, s)
 	}
 	if v.run.Watched {
-		v.dirs = nil // other jobs are about to put files there
+		v.dirs = nil // keep the created directories, because other jobs are about to put files there
 	}
 	slices.Sort(v.dirs)
 	for _, dir := range slices.Backward(v.dirs) {

@@ -12,11 +12,12 @@ import (
 // would mistake them for the user's edits, and store the results next to them.
 const previewLogName = "preview.gob"
 
-// A previewRecord is the state of one shown file. Later records of a path replace earlier ones.
+// A previewRecord is the state of one file that a [Preview] has placed in the project. Later records of a
+// path replace earlier ones.
 type previewRecord struct {
 	Path     string
 	Replaced string
-	Size     int64 // -1 means nothing is shown at Path
+	Size     int64 // size of the preview's file in bytes; -1 means the preview has no file at Path
 	Modified time.Time
 }
 
@@ -28,7 +29,8 @@ type previewLog struct {
 	records int
 }
 
-// log records the state of a shown file. It rewrites the log when most records are out of date.
+// log records the state of a file that the preview has placed. It rewrites the log when most records are
+// out of date.
 func (v *Preview) log(path string) {
 	l := &v.written
 	if l.file != nil && l.records < 4*len(v.shown)+1000 {

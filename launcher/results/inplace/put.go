@@ -31,17 +31,18 @@ type putter struct {
 	outputs glob.List
 
 	// The list method sets the following fields.
-	found       map[string]*result        // by path
+	found       map[string]*result        // the results of all tasks, by destination path
 	walked      []string                  // subdirectories of the tasks' directories
-	changeLists map[string][]listedChange // by the path of a task's file [staging.ChangesName]
+	changeLists map[string][]listedChange // the removals and mode changes of each task, by the path of its file [staging.ChangesName]
 
 	cleared map[string]bool // paths that makeRoom has removed
-	// unedited has the files that had no edits before makeRoom ran. Removing one name of a file
-	// updates the change time of its other names.
+	// unedited holds the existing files that had no local edits before makeRoom ran. They must be
+	// remembered, because removing one hard link of a file updates the change time of its other names,
+	// which looks like an edit.
 	unedited map[string]fs.FileInfo
 	anchors  map[disk.FileID]string // for a result with hard links: one of its names that is already in place
 	dirty    []string               // paths that were changed and not synced
-	applied  []*result              // applied results, whose copies are no longer needed
+	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
 }
 
 // Put applies the results, and calls report with each message for the user. The map failed holds the
@@ -86,7 +87,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 		return nil, err
 	}
 	if p.makeRoom(list) {
-		p.summary.problems = problems{} // the second listing finds them again
+		p.summary.problems = problems{} // forget the problems found so far, because listing the results again finds them again
 		if list, err = p.list(); err != nil {
 			return nil, err
 		}
@@ -133,8 +134,8 @@ func (p *putter) makeRoom(list []*result) bool {
 }
 
 // linkAnchors prepares for results that are hard links to each other. An existing file with the right
-// content is retained, and the other names become links to it. If the existing names are linked
-// differently than at the worker, they are replaced even though their content is equal.
+// content is retained (the anchor), and the other names become links to it. If the existing names are
+// linked differently than at the worker, they are replaced even though their content is equal.
 func (p *putter) linkAnchors(list []*result) {
 	p.anchors = make(map[disk.FileID]string)
 	becomes := make(map[disk.FileID]disk.FileID) // the result that each existing file corresponds to
@@ -192,7 +193,8 @@ func shareModes(list []*result) {
 		}
 	}
 	for _, group := range names {
-		// A name that is put beside the user's file takes the mode of the others.
+		// Ignore names that are stored beside a conflicting local file. They get the mode of the other
+		// hard links.
 		placed := slices.DeleteFunc(slices.Clone(group), (*result).conflicts)
 		if len(placed) == 0 {
 			continue
@@ -243,11 +245,11 @@ func (p *putter) putAll(list []*result) {
 		}
 		p.summary.fail(f.path, err)
 		if p.Watched {
-			return // the last file would wrongly signal that all files have arrived
+			return // stop, because a local program may take the last file as the sign that all files have arrived
 		}
 	}
 	if len(p.applied) < len(files) {
-		return // a file to be removed may be the source of one that could not be written
+		return // skip the removals: a file to be removed may be the source of one that could not be written
 	}
 	for _, f := range slices.Backward(removals) {
 		switch err := p.remove(f); {
@@ -285,17 +287,17 @@ func (p *putter) applyMode(f *result) {
 
 // cleanUp syncs the changes in one batch, and then removes the applied results from the tasks' directories.
 func (p *putter) cleanUp() error {
-	p.dirty = slices.DeleteFunc(p.dirty, func(path string) bool { return !isDir(filepath.Dir(path)) }) // in a removed directory
+	p.dirty = slices.DeleteFunc(p.dirty, func(path string) bool { return !isDir(filepath.Dir(path)) }) // skip paths whose directory was removed
 	if len(p.dirty) > 0 {
 		if err := disk.SyncTrees(append(p.dirty, filepath.Join(p.Out, replacedName))...); err != nil {
 			return err
 		}
 	}
 	if p.summary.err != nil {
-		return nil // the next Put starts from the same results
+		return nil // keep the tasks' copies, so that the next Put starts from the same results
 	}
-	// Trim the lists of changes first. Without its results, a list would make the next Put remove a file
-	// that has replaced a removed directory.
+	// Remove the applied entries from the tasks' lists of changes before removing their copies. Otherwise,
+	// after a crash, a list would make the next Put remove a file that has replaced a removed directory.
 	if err := p.trimChangeLists(); err != nil {
 		return err
 	}
@@ -329,7 +331,7 @@ func (p *putter) trimChangeLists() error {
 		if len(text) == 0 {
 			err = os.Remove(file)
 		} else {
-			os.Remove(file + ".part") // a site may have put a link there
+			os.Remove(file + ".part") // clear the temporary name first, because a site may have put a link there
 			err = disk.WriteFile(file, text, p.mask&0o666)
 		}
 		if err != nil {
@@ -423,7 +425,8 @@ func (p *putter) put(f *result) error {
 	return p.write(f, part)
 }
 
-// partOf returns the temporary name, in the same directory, that a path's new and old versions pass through.
+// partOf returns the temporary name, in the same directory, that is used while a file is created or
+// replaced.
 func (r *Run) partOf(path string) string {
 	return filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x.part", labelOf(r.Out), hashPath(path)))
 }

@@ -25,7 +25,7 @@ type Run struct {
 	Dir    string     // the directory in which the run was started; empty means the parent of Out
 	Umask  disk.Umask // umask of the command that requested the results
 	Layout project.Layout
-	Own    map[string]project.Place // the file of --each from outside the project, by the directory of its task
+	Own    map[string]project.Place // each task's --each file, if it is outside the project, by the task's directory
 	Each   map[string]string        // local path of each task's file of --each, by the directory of the task
 
 	Outputs  []string        // the globs of --output
@@ -36,7 +36,7 @@ type Run struct {
 	// [Begin] sets it.
 	NoModes bool
 
-	// [Run.NoteInputs] sets these.
+	// [Run.NoteInputs] sets the following fields, which describe the run's inputs.
 	Sent   []uint64 // sorted hashes of the inputs' paths
 	Loaded Loaded
 
@@ -78,7 +78,7 @@ const recordName = "inplace.gob"
 // Begin records the start of a run in its state directory. It must be called before the run's inputs are
 // read. If the run continues an earlier one, earlier is that run's state directory.
 func Begin(r Run, state, earlier string) (*Run, error) {
-	info, err := os.Stat(r.Out) // just written, so its change time is the file system's current time
+	info, err := os.Stat(r.Out) // the output directory was just written, so its change time is the file system's current time
 	if err != nil {
 		return nil, err
 	}
@@ -150,8 +150,8 @@ func Open(state string) (*Run, error) {
 	return r, nil
 }
 
-// save writes the record durably. A job of "zorilla slurm" has no record, because no later run continues
-// it.
+// save writes the Run durably to its state directory. It does nothing for a job of "zorilla slurm",
+// because no later run continues such a job.
 func (r *Run) save() error {
 	if r.Watched {
 		return nil

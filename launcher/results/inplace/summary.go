@@ -40,7 +40,7 @@ type Line struct {
 const (
 	namesInNote    = 3
 	namesInWarning = 20
-	maxNames       = 200 // for code, which is listed over several lines
+	maxNames       = 200 // limit for scripts and programs, which are listed over several lines
 )
 
 // names is a count of paths, with the first [maxNames] of them.
@@ -68,8 +68,8 @@ type summary struct {
 	removed  names
 	replaced int
 
-	besides     int   // results that were stored next to the user's file
-	moreBesides names // those results that did not get a message of their own
+	besides     int   // number of results that were stored next to a conflicting local file
+	moreBesides names // results stored next to a conflicting local file that did not get a message of their own
 	limited     names // files that got fewer permissions than the program gave them
 	unlinked    names // replaced files whose other hard links were not replaced
 	recreated   names // files that were removed locally since the start and written again
@@ -80,10 +80,10 @@ type summary struct {
 // problems are the results that are not applied.
 type problems struct {
 	different names
-	disputed  names             // removed by one task and written by another
-	withheld  names             // code from another machine
-	refused   map[string]*names // not put in place, by the reason
-	unremoved map[string]*names // not removed, by the reason
+	disputed  names             // paths that one task removed and another wrote
+	withheld  names             // scripts, programs and settings from another machine that were not put in place
+	refused   map[string]*names // results that were not put in place, by the reason
+	unremoved map[string]*names // paths that a program removed but that remain on this machine, by the reason
 	failed    names
 	err       error // error of the first path in failed
 }
@@ -154,7 +154,7 @@ func addByReason(lists *map[string]*names, why, path string) {
 	if (*lists)[why] == nil {
 		(*lists)[why] = new(names)
 	}
-	if !slices.Contains((*lists)[why].first, path) { // several tasks may have removed it
+	if !slices.Contains((*lists)[why].first, path) { // avoid duplicates: several tasks may have removed the same path
 		(*lists)[why].add(path)
 	}
 }

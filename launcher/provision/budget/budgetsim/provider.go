@@ -26,12 +26,12 @@ type guest struct {
 	order *budget.Order
 	kind  budget.Type
 
-	start, end time.Time // the billed period
-	shown      time.Time // when it first appears in listings
+	start, end time.Time // start and end of the period for which the instance is billed
+	shown      time.Time // when the instance first appears in the provider's listings
 	boots      time.Time
-	cut        time.Time // when it loses its network
-	leaves     time.Time // when its pilot leaves
-	hasTimers  bool      // the guest runs its user-data, which starts its timers
+	cut        time.Time // when the instance loses its network connection
+	leaves     time.Time // when the instance's pilot exits
+	hasTimers  bool      // the instance runs its boot script (user-data), which starts its shutdown timers
 	sent       int64
 
 	connecting, ready, joined bool
@@ -59,7 +59,8 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 	return &provider{world: w, cfg: cfg, site: ledger.Add(cfg), byID: make(map[string]*guest), fleets: make(map[*budget.Order]bool)}
 }
 
-// launch accepts an order. Without fleets it is not idempotent: each call starts new instances.
+// launch accepts a request for instances. If the provider has no fleets (groups of instances that it
+// manages), launch is not idempotent: each call starts new instances.
 func (p *provider) launch(o *budget.Order) iaas.Refusal {
 	if p.fault(1) {
 		return iaas.Refusal{Cause: []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Capacity, iaas.Capacity, iaas.Quota}[p.rand.IntN(5)]}
@@ -96,7 +97,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 	}
 	if g.hasTimers {
 		g.endBy(g.boots.Add(o.Lifetime + p.upTo(time.Minute)))
-		if !p.fault(0.5) { // otherwise its clock is wrong
+		if !p.fault(0.5) { // simulated fault: the instance's clock is wrong, so it misses its expiry time
 			g.endBy(o.Expires.Add(p.upTo(time.Minute)))
 		}
 	}
@@ -119,7 +120,7 @@ func (p *provider) terminate(g *guest) {
 	g.endBy(p.now.Add(p.upTo(2 * time.Minute)))
 }
 
-// close removes the fleet of an order.
+// close removes the fleet (the provider's group of instances) that an order created.
 func (p *provider) close(o *budget.Order) {
 	for _, g := range p.guests {
 		if g.order == o && p.cfg.Fleets {

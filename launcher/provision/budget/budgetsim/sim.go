@@ -1,9 +1,10 @@
-// Package budgetsim runs package budget against providers, guests and a laptop that can fail at every
-// step. It runs in virtual time and is deterministic for a seed.
+// Package budgetsim tests package budget against simulated cloud providers, instances and a launcher's
+// machine, which can all fail at every step. It runs in virtual time and is deterministic for a seed.
 //
-// The real code makes all decisions. Provider and guest are models, and the provider computes its bill
-// independently of the reservations. At a provider without fleets every guest runs its user-data, because
-// otherwise nothing would terminate the guest.
+// The real code makes all decisions. The provider and its instances (guests) are models, and the provider
+// computes its bill independently of the money that package budget reserves. If a provider cannot
+// terminate instances at an expiry time, every instance runs its boot script, because otherwise nothing
+// would terminate it.
 package budgetsim
 
 import (
@@ -16,14 +17,14 @@ import (
 
 // Options disable safeguards, to show that the simulation detects their absence.
 type Options struct {
-	NoExpiry bool // fleets do not terminate their instances at expiry
-	NoQuota  bool // guests ignore their traffic quota
+	NoExpiry bool // the provider does not terminate instances at their expiry time
+	NoQuota  bool // instances ignore their quota for outgoing traffic
 }
 
 // Result is the outcome of one simulated run.
 type Result struct {
 	Cap, Billed iaas.Money
-	OverCap     bool // the bill is above a cap
+	OverCap     bool // the bill exceeds the spending cap of the run or of a site
 	Understated bool // the bill is above the launcher's estimate
 	Leaked      int  // instances that lived beyond their lifetime
 	Instances   int
@@ -37,8 +38,8 @@ type world struct {
 	now       time.Time
 	risk      float64 // base probability that a step fails
 	faults    int
-	dead      bool      // the laptop has died
-	lastAwake time.Time // when the laptop was last awake
+	dead      bool      // the launcher's machine has crashed
+	lastAwake time.Time // when the launcher's machine was last awake
 	clouds    []*provider
 }
 
@@ -69,7 +70,7 @@ func Run(seed uint64, o Options) (r Result) {
 	for end := w.now.Add(8 * time.Hour); !w.dead && work > 0 && w.now.Before(end); {
 		step := time.Second + w.upTo(40*time.Second)
 		w.lastAwake, w.now = w.now, w.now.Add(step)
-		if w.fault(0.03) { // the laptop sleeps
+		if w.fault(0.03) { // the launcher's machine is suspended
 			w.now = w.now.Add(w.upTo(3 * time.Hour))
 		}
 		if w.rand.IntN(60) == 0 {
@@ -156,7 +157,7 @@ func (p *provider) call(do func()) bool {
 	return !p.dead && !p.fault(0.7)
 }
 
-// stepGuest reports to the planner the changes of a guest that the launcher would observe.
+// stepGuest reports to the planner those changes of a simulated instance that the launcher would observe.
 func (p *provider) stepGuest(now time.Time, g *guest) {
 	if p.now.Sub(p.lastAwake) > p.cfg.Idle && g.hasTimers && !g.joined {
 		g.endBy(p.lastAwake.Add(budget.JoinTimeout))

@@ -21,32 +21,33 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Script is the boothook without the lines that set its variables.
+// Script is the boot script of an instance (a cloud-init boothook), without the lines that set its
+// variables.
 //
 //go:embed boot.sh
 var Script string
 
 // Paths on an instance.
 const (
-	Scratch    = "/var/lib/zorilla/scratch" // on disk, because /tmp may be in memory
+	Scratch    = "/var/lib/zorilla/scratch" // scratch directory; on disk, because /tmp may be in memory
 	StopFile   = "/run/zorilla/stop"        // root writes a [wire.ReasonCode] to this file to stop the workers
 	FinishFile = "/run/zorilla/ask/finish"  // the launcher writes a [wire.ReasonCode] to this file to make the pilot leave
 	HubsFile   = "/run/zorilla/ask/hubs"
 )
 
 const (
-	// noAgentTimeout is how long an instance continues to run after its last agent has exited. Agents exit when
-	// their lease expires.
+	// noAgentTimeout is how long an instance continues to run after its last hub or pilot has exited. Hubs
+	// and pilots exit when their lease expires.
 	noAgentTimeout = 20 * time.Second
 
-	lastBytes = 100_000 // bytes that a sealed instance may still send
+	lastBytes = 100_000 // bytes that an instance may still send after [Login.Seal] has read its traffic counters
 )
 
-// Boot holds the boot parameters for the instances of one order.
+// Boot holds the boot parameters for the instances of one request to the provider.
 type Boot struct {
 	Run      string
 	Expires  time.Time
-	Lifetime time.Duration // counted from the first boot, in case the guest's clock is wrong
+	Lifetime time.Duration // maximum running time from the first boot; it ends the instance even if its clock is wrong
 	Traffic  int64
 	Spot     bool
 	Port     uint16         // port of a public hub; 0 means none
@@ -56,7 +57,8 @@ type Boot struct {
 	User     Key            // login key; the instance gets only the public half
 }
 
-// UserData returns the boothook with its variables. It contains the private host key.
+// UserData returns the instance's boot script with its variables set. It contains the private SSH host
+// key.
 func (b Boot) UserData() []byte {
 	spot := ""
 	if b.Spot {

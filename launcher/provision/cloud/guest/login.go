@@ -52,7 +52,7 @@ const scriptTimeout = 20 * time.Second
 // A Login is the SSH access to one instance. It uses none of the user's keys or SSH settings.
 type Login struct {
 	Gat   *gat.Site
-	dir   string // its private .ssh directory
+	dir   string // .ssh directory that only this login uses
 	first Key
 }
 
@@ -84,12 +84,13 @@ func (l *Login) run(ctx context.Context, script string, args ...string) ([]byte,
 	return (&host.Host{Gat: l.Gat}).Script(ctx, script, nil, args...)
 }
 
-// askRoot sends a request to the boothook, which runs as root, and returns the reply.
+// askRoot sends a request to the instance's boot script, which runs as root, and returns the reply.
 func (l *Login) askRoot(ctx context.Context, request string) ([]byte, error) {
 	return l.run(ctx, `cd /run/zorilla && : >"ask/$1" && until [ -s "$1" ]; do sleep 0.1; done && cat "$1"`, request)
 }
 
-// Enter logs in and replaces the host key of the user-data. It may be called again after an error.
+// Enter logs in, and replaces the SSH host key that was passed in the instance's user-data with one
+// generated on the instance. It may be called again after an error.
 func (l *Login) Enter(ctx context.Context) error {
 	if err := l.Gat.Login(ctx); err != nil {
 		return err
@@ -102,7 +103,8 @@ func (l *Login) Enter(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("parse the host key that the instance generated: %w", err)
 	}
-	// If the connection breaks now, the server may present either key next time.
+	// Trust both the old and the new host key: if the connection breaks now, the server may present either
+	// next time.
 	if err := l.trust(l.first.public, publicText(key)); err != nil {
 		return err
 	}

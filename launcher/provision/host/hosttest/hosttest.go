@@ -30,7 +30,7 @@ type Host struct {
 
 	Name  string
 	Cores int
-	Paths []string // the paths that a survey finds
+	Paths []string // the paths that exist on the host, as [host.SurveyScript] reports them
 
 	// Pilot is the program that an uploaded pilot binary runs. Its context ends when the session's
 	// directory is removed.
