@@ -15,13 +15,13 @@ import (
 // another.
 const pollEvery = 60 * time.Second
 
-// New returns the backend that runs the commands of dialect d over shell, a backend whose logins are
-// [gat.Runner]s. Its schemes are the shell's, prefixed with the dialect's name and a plus sign. Otherwise
-// its URLs are the same as the shell's.
+// New returns a backend that runs the scheduler commands of dialect d through shell. The shell is a
+// backend, such as ssh, whose logins implement [gat.Runner]. The new backend's URLs are the shell's, with
+// the dialect's name and a plus sign before the scheme, as in slurm+ssh.
 func New(d *Dialect, shell gat.Backend) gat.Backend { return backend{d, shell, new(compressor)} }
 
-// Over returns a backend with the dialect of b over another shell. It returns false if b was not created
-// by [New].
+// Over returns a backend for the same scheduler as b that runs the scheduler's commands through the
+// backend shell. It returns false if b was not created by [New].
 func Over(b, shell gat.Backend) (gat.Backend, bool) {
 	queue, ok := b.(backend)
 	if !ok {
@@ -44,7 +44,7 @@ func (b backend) Schemes() []string {
 	return all
 }
 
-// shellURL returns u without the dialect's prefix, which is the URL for the shell.
+// shellURL returns the URL for the underlying backend: u without the scheduler's prefix, such as "slurm+".
 func (b backend) shellURL(u *url.URL) *url.URL {
 	v := *u
 	v.Scheme = strings.TrimPrefix(u.Scheme, b.d.Name+"+")
@@ -53,11 +53,11 @@ func (b backend) shellURL(u *url.URL) *url.URL {
 
 func (b backend) Check(u *url.URL) error { return b.shell.Check(b.shellURL(u)) }
 
-// Kind returns the shell's location together with the name of the scheduler.
+// Kind reports the name of the scheduler, and whether its commands run on this machine.
 func (b backend) Kind() gat.Kind { return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name} }
 
-// Open logs in to the shell. It does not contact the scheduler, so that the host can be used while its
-// scheduler is down.
+// Open logs in to the scheduler's login host. It does not contact the scheduler, so that the host can be
+// used while its scheduler is down.
 func (b backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	below := t
 	below.URL = b.shellURL(t.URL)
@@ -134,7 +134,8 @@ func invalid(op gat.Op, err error) error {
 	return &gat.Error{Class: gat.Invalid, Op: op, Err: err}
 }
 
-// valid returns an error if spec is invalid for the dialect, whatever the site.
+// valid returns an error if spec is malformed, or requests a feature that this kind of scheduler supports
+// at no site.
 func (d *Dialect) valid(spec gat.JobSpec) error {
 	if err := spec.Validate(); err != nil {
 		return invalid(gat.OpSubmit, err)

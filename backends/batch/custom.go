@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
-// Limits of a custom dialect's description.
+// Size limits for the definition of a custom scheduler in a sites file.
 const (
 	maxPattern    = 4 << 10
 	maxDirectives = 100
@@ -49,7 +49,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 	}
 	tool := strings.Fields(cfg.Submit)[0]
 	if !safe.MatchString(tool) || strings.Contains(tool, "=") {
-		tool = "sh" // compound shell code: its commands are resolved when it runs
+		tool = "sh" // the submit command is compound shell code, so there is no single program to search for
 	}
 	d := &Dialect{
 		Name:       cfg.Name,
@@ -146,7 +146,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	return c, nil
 }
 
-// keyErrorf returns the error for a mistake in one field of a description.
+// keyErrorf returns the error for a mistake in one key of a custom scheduler's definition.
 func keyErrorf(key, format string, args ...any) error {
 	return &gat.DialectError{Key: key, Err: fmt.Errorf(format, args...)}
 }
@@ -230,7 +230,7 @@ func (c *custom) values(j *Job) map[string]string {
 		v["walltime_hm"] = fmt.Sprintf("%d:%02d", m/60, m%60)
 		v["walltime_hms"] = HMS(r.Walltime)
 	}
-	args, _ := Native(r.Native) // already validated
+	args, _ := Native(r.Native) // Dialect.valid has already checked the flags
 	v["native"] = shellquote.Join(args)
 	return v
 }

@@ -23,8 +23,9 @@ func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	return facts.Info, nil
 }
 
-// cachedFacts returns the site's cached facts, and probes the site if they have expired. Concurrent callers
-// share one probe. If the probe times out, known returns empty facts.
+// cachedFacts returns the cached description of the site's scheduler, and queries the scheduler if the
+// cache has expired. Concurrent callers share one query. If the query times out, cachedFacts returns empty
+// Facts and no error.
 func (l *login) cachedFacts(ctx context.Context) (*Facts, error) {
 	short, cancel := context.WithTimeout(ctx, cmp.Or(l.d.ProbeTimeout, defaultProbeTimeout))
 	defer cancel()
@@ -89,7 +90,8 @@ func (l *login) probe(ctx context.Context) (*Facts, error) {
 // MaxNodeNames is the maximum number of compute node names in a site's description.
 const MaxNodeNames = 16
 
-// Sections splits the output of a probe at its lines "== NAME".
+// Sections splits a script's output at its heading lines "== NAME", and returns the non-empty lines under
+// each NAME.
 func Sections(out string) map[string][]string {
 	all := make(map[string][]string)
 	name := ""

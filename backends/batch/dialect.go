@@ -52,9 +52,9 @@ type Dialect struct {
 	// ignores any text that a site's wrapper prints around them.
 	IDs func(out string, j *Job) []gat.JobID
 
-	// Env returns shell code for the job script that sets and exports the variables of [gat.JobSpec] from
-	// the scheduler's own. GAT_NODE is not set in single-node jobs. In a multi-node job the code also runs
-	// on each node.
+	// Env returns shell code for the job script that sets and exports the GAT_ environment variables (see
+	// [gat.JobSpec]) from the scheduler's own variables. GAT_NODE is not set in single-node jobs. In a
+	// multi-node job the code also runs on each node.
 	Env func(j *Job) string
 
 	// Spread returns shell code that starts a multi-node job. The shell function gat_node prints a script.
@@ -96,12 +96,12 @@ type Dialect struct {
 	// Inside is nil if the scheduler does not support this.
 	Inside func(id gat.JobID, node int) string
 
-	// Growing holds the scripts with which another program can submit, list and cancel jobs. It is nil if
-	// the dialect does not support this.
+	// Growing holds the scripts with which a hub on the login host submits, lists and cancels batch jobs
+	// by itself. It is nil if the dialect does not support this.
 	Growing *Growing
 
-	// Naming looks up the queues, accounts and other names that job scripts use. If it is nil, all such
-	// names count as unknown.
+	// Naming checks whether the queues, accounts and other resources that a user's job script names exist
+	// at the site. If Naming is nil, they all count as unknown.
 	Naming *Naming
 
 	// Probe is shell code that prints a description of the scheduler, and Facts parses it. An error of
@@ -122,10 +122,10 @@ type Job struct {
 	Spec  gat.JobSpec // already validated; Spec.Count is ignored
 	Name  string      // job name that the scheduler accepts; never empty
 	Count int         // number of jobs; more than 1 means an array
-	Facts *Facts      // facts about the site; nil if the job is only rendered
+	Facts *Facts      // queues and limits of the site's scheduler; nil if the job is only displayed, not submitted
 }
 
-// Facts is the result of probing a site's scheduler.
+// Facts describes the queues, nodes and limits of a site's scheduler, as found by [Dialect.Probe].
 type Facts struct {
 	Info gat.QueueInfo
 
@@ -142,7 +142,7 @@ type Facts struct {
 	Extra any // dialect-specific data
 }
 
-// A Node is the size of a node.
+// A Node holds the amounts of cores, GPUs and memory of a compute node.
 type Node struct {
 	Cores  int
 	GPUs   int
@@ -215,7 +215,7 @@ func (l *Listing) named(name string) []gat.JobStatus {
 	}
 	slices.SortFunc(all, func(a, b gat.JobStatus) int {
 		if d := len(a.ID) - len(b.ID); d != 0 {
-			return d // 9 before 10
+			return d // shorter IDs sort first, so that 9 comes before 10
 		}
 		return strings.Compare(string(a.ID), string(b.ID))
 	})

@@ -15,13 +15,13 @@ type Fault struct {
 	Class gat.Class
 	About Subject // the part of the job that was rejected
 	Hint  string  // advice for the user, if About does not imply any
-	Key   string  // the site's key that the hint refers to; may be empty
+	Key   string  // the site setting that the hint tells the user to change; may be empty
 }
 
 // A Subject is the part of a job that a scheduler rejects.
 type Subject int
 
-// The subjects of a refusal.
+// The parts of a job for which a scheduler can reject it.
 const (
 	Nothing Subject = iota
 	Queue

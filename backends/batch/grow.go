@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// A Growing holds a [Dialect]'s shell code for the scripts with which another program submits, lists and
-// cancels jobs. The output of the code is machine-readable.
+// A Growing holds a [Dialect]'s shell code for the scripts with which a hub on the login host submits,
+// lists and cancels batch jobs by itself. The output of the code is machine-readable.
 type Growing struct {
 	ID     string // filter that extracts the job ID from the submit command's output
 	Status string // prints a line per job of the user: ID, then queued, held, running or done
@@ -27,7 +27,8 @@ while [ "$gat_n" -gt 0 ]; do
 done
 `
 
-// Grow returns the scripts with which another program can submit single jobs.
+// Grow returns the scripts with which a hub on the login host can submit, list and cancel single batch
+// jobs.
 func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.SubmitScripts, error) {
 	const op = "render submissions"
 	d := l.d

@@ -15,11 +15,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// login is a login to a batch scheduler's host. It lives as long as the shell's login.
+// login is a login to a batch scheduler's host. It lives as long as the underlying login, such as an SSH
+// connection.
 type login struct {
-	gat.Login          // the shell's login
+	gat.Login          // the underlying login, which runs commands on the host
 	d                  *Dialect
-	key                string // identifies the site in shared queries
+	key                string // identifies the site in the cache of job listings that logins share
 	polls              gat.Polls
 	minInterval        time.Duration // minimum interval between two status commands
 	configuredInterval time.Duration
@@ -28,11 +29,11 @@ type login struct {
 	mu      sync.Mutex
 	facts   *Facts
 	factsAt time.Time
-	probing chan struct{} // closed when the running probe ends
+	probing chan struct{} // closed when the current query for the scheduler's Facts ends
 	jobs    map[gat.JobID]*memo
 
 	submittedAt  time.Time // time of the last submission
-	listedAt     time.Time // time of the newest listing request, or of a failed one
+	listedAt     time.Time // when the scheduler was last asked to list jobs, successfully or not
 	lastStatusAt time.Time // time of the last call of Status
 
 	files *compressor
@@ -46,10 +47,11 @@ type memo struct {
 	accounted  gat.JobStatus // result of the last accounting lookup
 }
 
-// maxMemos is the maximum number of memos that a login caches.
+// maxMemos is the maximum number of jobs about which a login caches information.
 const maxMemos = 4 * gat.MaxCount
 
-// memo returns the memo of a job, creating it if necessary. The caller must hold l.mu.
+// memo returns the cached information about a job, creating an empty entry if necessary. The caller must
+// hold l.mu.
 func (l *login) memo(id gat.JobID) *memo {
 	m := l.jobs[id]
 	if m == nil {
@@ -62,11 +64,11 @@ func (l *login) memo(id gat.JobID) *memo {
 	return m
 }
 
-// Head returns the shell's login.
+// Head returns the underlying login to the scheduler's host.
 func (l *login) Head() gat.Login { return l.Login }
 
-// startDelay returns the delay between a submission and the first listing of its jobs. By then a free node has
-// started them.
+// startDelay returns how long to wait after a submission before asking the scheduler for the jobs' states.
+// The delay is long enough for an idle node to start the jobs.
 func (l *login) startDelay() time.Duration { return min(5*time.Second, l.minInterval/12) }
 
 // PollEvery returns the interval at which to call Status. It is a little longer than listings are cached,
@@ -101,7 +103,7 @@ func (l *login) usable(ctx context.Context, op gat.Op) error {
 	}
 }
 
-// unsupported returns the error for an operation that the shell does not support.
+// unsupported returns the error for an operation that the login does not support.
 func unsupported(op gat.Op) error {
 	return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("cannot %[2]s: %[1]w", gat.ErrCannot, op)}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Naming is how a dialect checks whether a name, such as a queue or an account, exists at a site, and how
-// a job requests it.
+// Naming holds a scheduler's code to check whether a queue, an account or another [gat.Name] exists at a
+// site, and to request it for a job.
 type Naming struct {
 	// Script is shell code that defines the function gat_knows, and fails if the scheduler does not
 	// respond. The function takes the kind, value and scheduler of a [gat.Name], and succeeds if the name
@@ -21,7 +21,8 @@ type Naming struct {
 	Add func(r *gat.Resources, n gat.Name)
 }
 
-// maxNames is how many names are looked up; further ones count as unknown.
+// maxNames is the maximum number of queues, accounts and other [gat.Name] values in one lookup. Further
+// ones count as unknown.
 const maxNames = 32
 
 // AddNames implements [gat.Namer].

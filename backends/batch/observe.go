@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// How describes how the shell's login was authenticated.
+// How describes how the underlying login to the scheduler's host was authenticated.
 func (l *login) How() string {
 	if d, ok := l.Login.(gat.Described); ok {
 		return d.How()
@@ -16,8 +16,8 @@ func (l *login) How() string {
 	return ""
 }
 
-// observed calls run and reports the command to l.observe. The report omits the code that wraps text, so
-// that equal commands have equal reports.
+// observed calls run, which executes the shell code text, and reports the command to l.observe. The report
+// omits the setup code that is added around text, so that equal commands have equal reports.
 func (l *login) observed(text, in string, args []string, run func() (commandResult, error)) (commandResult, error) {
 	began := time.Now()
 	a, err := run()

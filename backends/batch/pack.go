@@ -39,7 +39,7 @@ const minCachedSize = 64 << 10
 // is often submitted repeatedly.
 type compressor struct {
 	mu   sync.Mutex
-	last [2]compressedFile // the last large files, the newest first
+	last [2]compressedFile // the two most recently compressed large files, the newest first
 }
 
 type compressedFile struct {
@@ -53,7 +53,7 @@ func (s *compressor) compress(data []byte) []byte {
 	}
 	digest := sha256.Sum256(data)
 	s.mu.Lock()
-	defer s.mu.Unlock() // a concurrent caller most likely needs the same file
+	defer s.mu.Unlock() // hold the lock while compressing, because a concurrent caller most likely needs the same file
 	for _, f := range s.last {
 		if f.digest == digest && f.packed != nil {
 			return f.packed

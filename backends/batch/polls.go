@@ -48,7 +48,7 @@ func (m *memoryPolls) Poll(ctx context.Context, key string, every time.Duration,
 		when := time.Now()
 		answer, err := ask(ctx)
 		if err != nil && (ctx.Err() != nil || errors.Is(err, gat.ErrClosed)) {
-			return nil, time.Time{}, err // not the site's failure, so it is not cached
+			return nil, time.Time{}, err // do not cache the error, because the caller cancelled the query or closed the login
 		}
 		a.when, a.answer, a.err = when, answer, err
 	}

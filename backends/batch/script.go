@@ -10,7 +10,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// The code at the start of every script, and the shell functions for private directories.
+// The shell code at the start of every job script, and the shell functions that manage a job's temporary
+// directory on a node.
 var (
 	//go:embed start.sh
 	startText string
@@ -26,8 +27,9 @@ const (
 	exitNoScratch = 120 // no usable directory for the files
 )
 
-// exitReasons maps those exit statuses to messages for the user. They become part of a job's Reason,
-// which is a single line, so they have no separate hint.
+// exitReasons maps the exit statuses of a job script that failed before its command started to messages
+// for the user. A message becomes part of a job's Reason, which is a single line, so it has no separate
+// hint.
 var exitReasons = map[int]string{
 	exitNodes:     "ssh between the job's nodes needs a password, so its files can reach them only with --set shared=DIR or --set shape=array",
 	exitDir:       "the job's working directory does not exist on the node",
@@ -92,7 +94,8 @@ func requestedDefaults(r gat.Resources) string {
 	return b.String()
 }
 
-// node writes the part of the script that runs on a node: it unpacks the files and runs the command.
+// node writes the part of the job script that runs on a compute node: it unpacks the job's files and runs
+// the command.
 func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	b.WriteString(gat.ScratchScript + gat.RemoveScript)
 	b.WriteString(nodeText)
@@ -186,7 +189,7 @@ func command(argv, env []string) string {
 		return quoteAll(argv)
 	}
 	w := "env -- " + quoteAll(env) + " "
-	if strings.Contains(argv[0], "=") { // env would take it for a variable
+	if strings.Contains(argv[0], "=") { // env(1) would mistake the program's name for a variable assignment
 		w += `sh -c 'exec "$@"' sh `
 	}
 	return w + quoteAll(argv)

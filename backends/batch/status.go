@@ -9,8 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Status returns the jobs' states from the shared listing. Jobs that are no longer listed are looked up in
-// the accounting.
+// Status returns the jobs' states from the scheduler's job listing, which is cached and shared between
+// logins. Jobs that are no longer listed are looked up in the scheduler's accounting.
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, error) {
 	if err := l.usable(ctx, gat.OpStatus); err != nil {
 		return nil, err
@@ -64,7 +64,8 @@ func (l *login) justSubmitted(ids []gat.JobID) bool {
 	})
 }
 
-// list returns the shared listing and the time at which it was requested from the scheduler.
+// list returns the scheduler's job listing, possibly from the cache, and the time at which it was
+// requested from the scheduler.
 func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time, error) {
 	text := l.d.Status(ids)
 	out, when, err := l.polls.Poll(ctx, l.key+" "+text, l.minInterval, func(ctx context.Context) ([]byte, error) {
@@ -98,7 +99,8 @@ func (l *login) listed(when time.Time) {
 	}
 }
 
-// Find returns the unfinished jobs with the given name, from a shared listing that is no older than since.
+// Find returns the unfinished jobs with the given name, from a job listing that was requested no earlier
+// than since.
 func (l *login) Find(ctx context.Context, name string, since time.Time) ([]gat.JobStatus, error) {
 	if err := l.usable(ctx, gat.OpFindJobs); err != nil {
 		return nil, err
@@ -189,7 +191,8 @@ func (d *Dialect) needsLookup(st gat.JobStatus) bool {
 	return d.NeedsLookup != nil && d.NeedsLookup(st)
 }
 
-// resolveStatus returns a job's status, combined from the listing and the job's memo. The caller must hold l.mu.
+// resolveStatus returns a job's status, combined from the scheduler's listing and the information that the
+// login has cached about the job. The caller must hold l.mu.
 func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) gat.JobStatus {
 	m := l.memo(id)
 	st, listed := listing.Find(id)

@@ -55,14 +55,15 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	return all, nil
 }
 
-// checkLimits returns the site's facts, and an error if they show that the job cannot run.
+// checkLimits returns the description of the site's scheduler, and an error if its queues and limits show
+// that the job cannot run.
 func (l *login) checkLimits(ctx context.Context, spec gat.JobSpec) (*Facts, error) {
 	facts, err := l.cachedFacts(ctx)
 	switch class := gat.ClassOf(err); {
 	case err != nil && (class == gat.Transient || class == gat.Invalid || ctx.Err() != nil):
 		return nil, err
 	case err != nil:
-		return &Facts{}, nil // a site may refuse the probe and still accept jobs
+		return &Facts{}, nil // submit without checking, because a site may refuse to describe its queues and still accept jobs
 	}
 	return facts, facts.allow(spec)
 }
@@ -108,7 +109,7 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	a, err := l.sh(ctx, fixUmask+text, script, args...)
 	ids := d.IDs(a.stdout, j)
 	if n := times * j.Count; len(ids) > n {
-		ids = ids[len(ids)-n:] // earlier matches are a wrapper's output
+		ids = ids[len(ids)-n:] // use the last IDs; earlier matches were printed by a site's wrapper script
 	}
 	switch {
 	case err != nil:

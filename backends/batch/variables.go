@@ -15,10 +15,9 @@ type Variables struct {
 	View []string // user settings that change the commands' output or job selection
 }
 
-// Variables that are set in jobs under any scheduler.
+// Environment variables that are set in jobs under any scheduler.
 var (
-	// ranks lists the variables in which launchers of parallel programs, such as mpirun, pass a process
-	// its rank.
+	// ranks lists the environment variables in which programs such as mpirun pass a process its rank.
 	ranks = []string{"PMI_*", "PMI2_*", "PMIX_*", "PRTE_*", "PALS_*", "HYDI_*", "MPI_LOCALRANKID", "MPI_LOCALNRANKS", "MV2_COMM_WORLD_*",
 		"OMPI_COMM_WORLD_*", "OMPI_UNIVERSE_SIZE", "OMPI_APP_CTX_NUM_PROCS", "OMPI_FIRST_RANKS", "OMPI_NUM_APP_CTX", "OMPI_FILE_LOCATION",
 		"OMPI_ARGV", "OMPI_COMMAND", "OMPI_MCA_ess*", "OMPI_MCA_orte_*", "OMPI_MCA_pmix*", "OMPI_MCA_initial_wdir"}
@@ -29,7 +28,7 @@ var (
 		"GAT_JOB", "GAT_JOB_*", "GAT_NODE", "GAT_CORES", "GAT_MEMORY", "GAT_GPUS", "GAT_LEFT", "GAT_NOTIFY"}
 )
 
-// The variables of each scheduler.
+// The environment variables of each scheduler.
 var (
 	// SlurmVariables are the variables of Slurm. Each version adds new ones, so all that are not known to
 	// be configuration count as job variables.

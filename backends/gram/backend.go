@@ -46,7 +46,8 @@ func (*Backend) Check(u *url.URL) error {
 	return err
 }
 
-// A service is one job manager behind a gatekeeper.
+// A service is one job manager behind a gatekeeper, the Globus server that authenticates users and accepts
+// their jobs.
 type service struct {
 	host, port, name string
 	pe               string // Grid Engine's parallel environment; empty for other schedulers

@@ -36,19 +36,21 @@ const (
 
 const (
 	maxJobs          = 4 * gat.MaxCount // maximum number of jobs that a login caches
-	endCommitTimeout = 10 * time.Second // timeout for the commit of a job's end
+	endCommitTimeout = 10 * time.Second // timeout for confirming to the job manager that a job's end was seen
 	stopBefore       = 10 * time.Minute // a job manager stops this long before its proxy expires
 )
 
-// contactForm matches a job contact and captures its address and path.
+// contactForm matches a job contact, the URL at which a job manager serves one job, and captures its
+// address and path.
 var contactForm = lazyregexp.New(`^https://((?:[\w.-]{1,190}|\[[0-9a-fA-F:.]{2,45}\]):\d{1,5})(/\d{1,20}/\d{1,20}/)$`)
 
-// A job is a login's state for one GRAM job. The job's ID is its first contact.
+// A job is a login's state for one GRAM job. The job's ID is its first contact, the URL at which a job
+// manager serves it.
 type job struct {
 	l    *login
 	lock chan struct{} // guards the fields below
 
-	contact gat.JobID // current contact; a restarted job manager has another port
+	contact gat.JobID // current URL of the job; a restarted job manager has another port
 	expires time.Time // expiry of the job's proxy; zero if another login submitted the job
 	status  gat.JobStatus
 	ended   bool // the job has ended, or the site does not know it
@@ -150,8 +152,8 @@ func (j *job) update(ctx context.Context, query string) error {
 	return nil
 }
 
-// recordState records the job's state from answer. If the job has ended, note commits the end so that the site
-// can remove the job.
+// recordState records the job's state from answer. If the job has ended, it confirms that to the job
+// manager, so that the site can remove the job.
 func (j *job) recordState(ctx context.Context, answer reply) {
 	st := gat.JobStatus{ID: j.status.ID, Exit: -1}
 	switch answer.status {
@@ -178,7 +180,8 @@ func (j *job) recordState(ctx context.Context, answer reply) {
 	}
 	j.status, j.ended = st, st.State.Final()
 	if j.ended {
-		// If this fails the site removes the job after commitTimeout.
+		// Confirm the job's end to the job manager. If that fails, the site removes the job after
+		// commitTimeout.
 		j.pollWhile(ctx, queryCommitEnd, endCommitTimeout, func(r reply) bool { return r.failure == codeWrongState })
 	}
 }

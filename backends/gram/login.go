@@ -16,7 +16,7 @@ import (
 // maxConnections is the maximum number of connections that a login has open at a time.
 const maxConnections = 4
 
-// A login is a user's access to one service. It holds no connection, so it never breaks.
+// A login is a user's access to one GRAM job manager. It holds no connection, so it never breaks.
 type login struct {
 	backend *Backend
 	service service
@@ -58,7 +58,7 @@ func (l *login) checkClock(ctx context.Context) error {
 		proxy, err := l.user.Backdated(l.backend.now(), age)
 		return err == nil && l.ping(ctx, proxy) == nil
 	}
-	low, high := gsi.Backdate, 26*time.Hour // more than any wrong time zone
+	low, high := gsi.Backdate, 26*time.Hour // the upper bound exceeds any clock error that a wrong time zone can cause
 	if !accepts(high) {
 		return nil
 	}

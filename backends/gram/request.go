@@ -25,9 +25,9 @@ type kind int
 
 const (
 	pinging    kind = iota // to the gatekeeper
-	submitting             // to the gatekeeper, with a proxy
+	submitting             // to the gatekeeper; delegates a proxy certificate
 	querying               // to a job manager
-	renewing               // to a job manager, with a proxy
+	renewing               // to a job manager; delegates a proxy certificate
 )
 
 func (k kind) toGatekeeper() bool { return k <= submitting }

@@ -16,8 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// commitTimeout is how long a site waits for a commit, and how long it remembers a job that has
-// ended. It is longer than the time between two polls.
+// commitTimeout is how long a site waits for the client to confirm (commit) a submitted job, and how long
+// it remembers a job that has ended. It is longer than the time between two polls.
 const commitTimeout = 150 * time.Second
 
 // One-line shell commands.
@@ -79,8 +79,8 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 	cores, memory := int64(max(1, want.Cores)), want.Memory
 	command, jobType, env := unpack, "single", "("+quote("GAT_SCRIPT", oneLine(script))+")"
 	if s.pe != "" && cores > 1 {
-		// This job manager would turn a single job with a count into an array. Memory is requested per
-		// slot.
+		// Use the job type "multiple", because Grid Engine's job manager would turn a "single" job with a
+		// count into an array. Memory is requested per slot.
 		command, jobType, memory = onlyFirst+unpack, "multiple", memory/cores
 		env += "(" + quote("SGE_PE", s.pe) + ")"
 	}

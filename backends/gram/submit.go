@@ -83,8 +83,8 @@ func jobMessage(r rsl, callback string) string {
 	return message("job-state-mask: 0\r\ncallback-url: "+callback+"\r\nrsl: ", r.String())
 }
 
-// propose is the first phase of a submission or a restart. It returns the job's contact and the expiry of
-// the delegated proxy.
+// propose sends the first phase of a two-phase submission or restart; the job runs only after a commit. It
+// returns the job's URL and the expiry of the delegated proxy certificate.
 func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, expires time.Time, err error) {
 	post := &request{kind: submitting, address: l.service.address(), path: "/" + l.service.name, body: body}
 	answer, err := l.send(ctx, post)
@@ -101,7 +101,8 @@ func (l *login) propose(ctx context.Context, body string) (contact gat.JobID, ex
 // awaitScheduler returns an error if the scheduler rejects a job that was just committed. If no verdict
 // arrives in time, the job counts as submitted.
 func (j *job) awaitScheduler(ctx context.Context) error {
-	// A second commit has no effect. Unlike a status query, it never reports a failure without its code.
+	// Poll by repeating the commit, which has no effect. Unlike a status query, a commit never reports a
+	// failure without its error code.
 	answer := j.pollWhile(ctx, queryCommit, schedulerTimeout, func(r reply) bool { return r.status == stateUnsubmitted })
 	if answer.status != stateFailed || answer.jobFailure == 0 {
 		return nil

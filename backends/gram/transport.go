@@ -71,7 +71,8 @@ func (t transport) connect(ctx context.Context, port string) (net.Conn, error) {
 	defer cancel()
 	conn, err := t.dial(ctx, "tcp", t.address)
 	if _, unknown := errors.AsType[*net.DNSError](err); unknown && !t.kind.toGatekeeper() {
-		// A job manager's host name may resolve only inside its site.
+		// Try the gatekeeper's host name, because a job manager's host name may resolve only inside its
+		// site.
 		return t.dial(ctx, "tcp", net.JoinHostPort(t.service.host, port))
 	}
 	return conn, err
@@ -80,7 +81,7 @@ func (t transport) connect(ctx context.Context, port string) (net.Conn, error) {
 func (t transport) config() *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS12,
-		DynamicRecordSizingDisabled: true, // Globus reads a certificate from one record
+		DynamicRecordSizingDisabled: true, // Globus requires a certificate to arrive in a single TLS record
 		GetClientCertificate:        func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return t.proxy.TLS(), nil },
 
 		// Package tls supports neither proxy certificates nor signing policies, so VerifyConnection

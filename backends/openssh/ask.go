@@ -19,12 +19,12 @@ import (
 // through, and one for a notice.
 const maxHelpers = 8
 
-// prompter passes the prompts of one master to the user, one at a time.
+// prompter passes the prompts of one ssh process to the user, one at a time.
 type prompter struct {
 	listener  net.Listener
 	site      string
 	ask       gat.Asker
-	notify    func()          // called after an answer that cannot be replayed
+	notify    func()          // called after the user has given a password, code or confirmation, which a later login cannot reuse
 	ctx       context.Context // ends with the login
 	cancel    context.CancelFunc
 	semaphore chan struct{}
@@ -32,7 +32,7 @@ type prompter struct {
 
 	mu          sync.Mutex
 	open        int  // number of prompts that are waiting for an answer
-	interactive bool // the login needed an answer that cannot be replayed
+	interactive bool // the login needed a password, code or confirmation from the user
 	err         error
 }
 
@@ -166,7 +166,8 @@ func (a *prompter) fail(err error) {
 	}
 }
 
-// prompted records that the login needed an answer that cannot be replayed.
+// prompted records that the login needed a password, code or confirmation, so it cannot be repeated
+// without the user.
 func (a *prompter) prompted() {
 	a.mu.Lock()
 	a.interactive = true

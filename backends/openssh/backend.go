@@ -95,13 +95,14 @@ type connector struct {
 	to      address
 	options []string // ssh options that name the configuration file
 
-	dial  gat.DialFunc // dials an inner host; nil for other hosts
-	fresh bool         // never use a master that the user opened
+	dial  gat.DialFunc // dials a host that is reached through another login; nil for other hosts
+	fresh bool         // never use a ControlMaster connection that the user opened
 
 	user string // the user name that ssh logs in with
 }
 
-// connect uses the user's open master if there is one, and otherwise starts a new master.
+// connect uses the user's open ControlMaster connection if there is one, and otherwise starts ssh as a new
+// ControlMaster.
 func (c *connector) connect(ctx context.Context) (*line, error) {
 	dir, err := newDir()
 	if err != nil {
@@ -167,7 +168,8 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 	return newLine(m.socket(), w, m, c.b.Sessions, connectSpare), nil
 }
 
-// connectSpare makes another connection like the first, without prompting the user.
+// connectSpare makes an additional connection to the same host, without prompting the user. It is needed
+// when the server allows no more sessions on the first connection.
 func (c *connector) connectSpare(ctx context.Context) (*line, error) {
 	more := *c
 	more.t.Ask, more.options, more.fresh = nil, nil, true
@@ -190,8 +192,8 @@ func (c *connector) findConfig(dir string) error {
 	return err
 }
 
-// borrow returns a line that uses the user's own master at path. It returns nil if there is no such master
-// or its server does not respond.
+// borrow returns a connection through the user's own ControlMaster, whose socket is at path. It returns
+// nil if there is no such master or its server does not respond.
 func (c *connector) borrow(ctx context.Context, path string) *line {
 	w, err := dialMux(ctx, path)
 	if err != nil {

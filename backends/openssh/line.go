@@ -15,11 +15,11 @@ import (
 
 // A line is an SSH connection that an ssh process, the master, shares through its control socket.
 type line struct {
-	path  string // the master's socket
+	path  string // path of the ssh ControlMaster's socket
 	port  string // the server's port
 	watch *mux   // idle control connection that ends with the master
 	own   *master
-	ctx   context.Context // ends when the line is cut
+	ctx   context.Context // cancelled when Cut closes the connection
 	cut   context.CancelFunc
 	once  sync.Once
 
@@ -27,11 +27,12 @@ type line struct {
 
 	mu     sync.Mutex
 	closed bool
-	wg     sync.WaitGroup // counts the spare lines
+	wg     sync.WaitGroup // counts the additional connections that newSpare has made
 }
 
-// newLine returns a line that uses the master at path. The function connect makes spare lines; it is nil if
-// none may be made.
+// newLine returns a connection that uses the ssh ControlMaster whose socket is at path. The function
+// connect makes additional connections when the server refuses more sessions; it is nil if none may be
+// made.
 func newLine(path string, watch *mux, own *master, maxSpares int, connect func(context.Context) (*line, error)) *line {
 	n := &line{path: path, watch: watch, own: own}
 	n.ctx, n.cut = context.WithCancel(context.Background())
@@ -43,7 +44,7 @@ func newLine(path string, watch *mux, own *master, maxSpares int, connect func(c
 	return n
 }
 
-// newSpare makes a spare line that ends with n.
+// newSpare makes an additional connection to the same host, which is closed when n is closed.
 func (n *line) newSpare(ctx context.Context, connect func(context.Context) (*line, error)) (*line, error) {
 	n.mu.Lock()
 	if n.closed {
@@ -104,8 +105,8 @@ func (n *line) Open(ctx context.Context) (shell.Session, error) {
 	return &session{ctx: ctx, line: n, mux: m, done: make(chan struct{})}, nil
 }
 
-// dial opens another control connection to the master. If the master refuses, the line is unusable and
-// dial cuts it.
+// dial opens another control connection to the ssh ControlMaster. If the master refuses, the SSH
+// connection is unusable and dial closes it.
 func (n *line) dial(ctx context.Context) (*mux, error) {
 	m, err := dialMux(ctx, n.path)
 	if err == nil {
@@ -155,7 +156,7 @@ func (s *session) begin(command string, subsystem uint32) error {
 			return s.request(m, command, subsystem)
 		})
 	} else if errors.Is(err, shell.ErrBroken) {
-		s.line.Cut() // the master may still be running
+		s.line.Cut() // close the connection explicitly, because the ssh ControlMaster may still be running
 	}
 	if err != nil {
 		s.abandon()
@@ -165,7 +166,7 @@ func (s *session) begin(command string, subsystem uint32) error {
 	return nil
 }
 
-// request asks a master for the session.
+// request asks the ssh ControlMaster at m to start a session that runs command.
 func (s *session) request(m *mux, command string, subsystem uint32) error {
 	theirs, err := s.pipes(m)
 	if err != nil {

@@ -225,7 +225,8 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if dial == nil {
 		dial = l.forward
 	}
-	// The outer login's configuration file was removed with its directory, so its options are not reused.
+	// Do not reuse the outer login's ssh options: the temporary configuration file that they name may have
+	// been removed.
 	c := &connector{b: l.c.b, p: l.c.p, t: l.c.t, to: to, dial: dial, fresh: true}
 	n, err := c.connect(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 const (
 	maxSocket      = 86 // maximum bytes in a socket's path; ssh temporarily adds 17, and macOS allows 104
 	pollInterval   = 5 * time.Millisecond
-	exitTimeout    = 2 * time.Second        // time for a master to exit before it is killed
+	exitTimeout    = 2 * time.Second        // time for the ssh ControlMaster process to exit before it is killed
 	lastOutputWait = 200 * time.Millisecond // wait for a master's last message after cancellation
 	maxStderr      = 16 << 10               // bytes of ssh's messages that are retained
 )
@@ -66,7 +66,7 @@ func removeDir(dir string) {
 
 func (m *master) socket() string { return filepath.Join(m.dir, "m") }
 
-// start runs ssh as a master with these arguments.
+// start runs ssh as a ControlMaster, with the given arguments and environment.
 func (m *master) start(program string, args, env []string) error {
 	argv := append([]string{"-c", watchdogScript, "zorilla-ssh-watchdog", m.dir, program}, args...)
 	m.cmd = exec.Command("/bin/sh", argv...)

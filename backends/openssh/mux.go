@@ -45,7 +45,8 @@ type refusal struct {
 
 func (r *refusal) Error() string { return r.reason }
 
-// mux is a control connection to a master. It carries one session or one forwarding, or is idle.
+// mux is a connection to the control socket of an ssh ControlMaster. It carries one session or one
+// forwarding, or is idle.
 type mux struct {
 	conn *net.UnixConn
 }

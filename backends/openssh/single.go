@@ -21,8 +21,8 @@ import (
 // status.
 const failStatus = 255
 
-// singleLine makes a separate connection for each session. The failure of a session does not break the
-// line.
+// singleLine is a [shell.Line] that runs a separate ssh process, with its own connection, for each
+// session. The failure of one session does not affect the others.
 type singleLine struct {
 	p       program
 	to      address

@@ -29,7 +29,7 @@ type authentication struct {
 	keyIndex    int      // index of the next key
 	tried       []string // the outcome for each key
 	allowed     []string // methods that the server would accept
-	partial     bool     // the server accepted a key and requires another method
+	partial     bool     // the server accepted one authentication method and requires another
 	signed      *key     // the key that signed last; nil if none has
 	stillLocked *key     // the last encrypted key that could not be unlocked; nil if there is none
 	factors
@@ -115,7 +115,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 		return fmt.Errorf("%s: %w", at, t.stopped)
 	}
 	text := err.Error()
-	switch { // never Transient after the user has typed, because a retry would prompt again
+	switch { // the error is never Transient after the user has typed an answer, because a retry would prompt again
 	case t.typed > 0 && strings.Contains(text, "unexpected message type 60"): // SSH_MSG_USERAUTH_PASSWD_CHANGEREQ
 		return fmt.Errorf("%s: %w", at, expiredPasswordError())
 	case t.answered && timedOut:

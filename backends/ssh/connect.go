@@ -35,7 +35,7 @@ type link struct {
 	authInfo  string // describes how the login was authenticated
 	client    *gossh.Client
 	conn      *bufferedConn
-	reconnect func(context.Context) (*link, error) // makes another link; nil if the user had to answer a server's prompt
+	reconnect func(context.Context) (*link, error) // makes another connection to the same server; nil if the user had to answer a server's prompt
 }
 
 // dial opens a connection from the server to address.
@@ -110,7 +110,7 @@ func newStepTimer(d time.Duration, ring func()) *stepTimer {
 	return a
 }
 
-// set starts a new step of length d.
+// set restarts the timer with the timeout d for the next step of the login.
 func (a *stepTimer) set(d time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

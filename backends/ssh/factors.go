@@ -35,19 +35,20 @@ const (
 // factors is the state of the authentication methods other than keys during one login.
 type factors struct {
 	stage     int  // number of methods that the server has accepted
-	tries     int  // keyboard-interactive exchanges in this stage
+	tries     int  // keyboard-interactive exchanges since the server last accepted a method
 	asked     bool // the current exchange had a question
 	noPrompts bool // the server failed keyboard-interactive without asking a question
 	passwords int  // number of passwords typed
-	typed     int  // answers in this stage, none of them accepted so far
+	typed     int  // answers typed since the server last accepted a method
 
 	answered   bool // the user has typed something
 	rounds     int
 	serverText []string // server text to show with the next question
-	stopped    error    // why this side gave up
+	stopped    error    // why the client abandoned the login; nil if it has not
 }
 
-// factor returns the next interactive method, or nil if none is left to try.
+// factor returns the next authentication method that prompts the user (keyboard-interactive or password),
+// or nil if none is left to try.
 func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
 	f := &t.factors
 	if n := len(c.PartialSuccessMethods); n > f.stage {
@@ -157,7 +158,7 @@ func (t *authentication) prompt(question string, secret, again bool) (string, er
 	refused, classified := errors.AsType[*gat.Error](err)
 	switch {
 	case errors.Is(context.Cause(t.ctx), errHungUp):
-		// A question that was never shown may be retried.
+		// The login may be retried if the question was never shown to the user.
 		if classified && refused.Class == gat.Transient {
 			return "", problem(gat.Transient, "", fmt.Errorf("%w: %w", errHungUp, refused.Err))
 		}

@@ -23,8 +23,8 @@ const maxKeys = 32 // maximum number of keys offered to one server
 type keyring struct {
 	site     string
 	home     string
-	identity string // the one key to use; empty means as configured
-	jump     bool   // the server is a jump host, so identity only precedes the configured keys
+	identity string // path of the key that the URL names; empty means the configured keys
+	jump     bool   // the server is a jump host, so the URL's key is offered before the configured keys, not instead of them
 	agent    string // the agent's socket, "none", or empty for the environment's
 	config   sshconfig.Host
 	shared   *Shared
@@ -125,7 +125,8 @@ func (r *keyring) add(k *key) {
 	}
 }
 
-// files reads the key files that exist, and reports whether the agent's other keys must be left out.
+// files reads the configured key files that exist. The result only is true if ssh-agent keys that match
+// none of these files must not be offered.
 func (r *keyring) files() (keys []*key, only bool) {
 	paths, usual, only := r.config.IdentityFiles, r.config.DefaultIdentities, r.config.IdentitiesOnly
 	if r.identity != "" {

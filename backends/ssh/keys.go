@@ -38,7 +38,7 @@ type key struct {
 	signer    gossh.Signer    // nil while locked
 	pem       []byte          // contents of the encrypted file
 	unlockErr error           // why the key could not be unlocked
-	failedAt  time.Time       // time of that failure
+	failedAt  time.Time       // time at which unlockErr was set
 }
 
 // public returns the public key, or nil if it is not known until the key is unlocked.
@@ -191,7 +191,7 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.S
 		err = locked(err)
 		if again, ok := errors.AsType[*gat.Error](err); ctx.Err() == nil && !(ok && again.Class == gat.Transient) {
 			k.unlockErr, k.failedAt = err, time.Now()
-		} // otherwise the prompt was never shown, so the next login may ask
+		} // a cancelled or transient failure is not cached, so the next login may prompt again
 		return nil, err
 	}
 	k.signer, k.pub, k.pem, k.unlockErr = signer, signer.PublicKey(), nil, nil

@@ -43,7 +43,7 @@ func (u *unknownHost) Error() string { return u.text }
 type knownHosts struct {
 	file     string // the file to which new keys are added; empty means none
 	home     string // the directory that contains .ssh
-	standard bool   // home is where ssh and ssh-keygen look by default
+	standard bool   // home is the user's own home directory, which ssh and ssh-keygen use by default
 	callback gossh.HostKeyCallback
 	lines    map[string][][]byte // the lines of each file, by path
 }
@@ -210,8 +210,8 @@ func (k *knownHosts) lookupName(name string, key gossh.PublicKey) error {
 	if _, cert := key.(*gossh.Certificate); err != nil || cert {
 		return err
 	}
-	// The library would accept an authority's own key as the plain host key of any host that the authority
-	// covers.
+	// Check that the matching line is not a @cert-authority line. The library would accept an authority's
+	// own key as the plain host key of any host that the authority covers.
 	list := k.keysByName(name)
 	if slices.ContainsFunc(list, func(w knownhosts.KnownKey) bool {
 		return !k.authority(w) && bytes.Equal(w.Key.Marshal(), key.Marshal())

@@ -23,7 +23,8 @@ type login struct {
 	link *link
 }
 
-// newLogin returns a login on the last of hops. The other hops are jump hosts.
+// newLogin returns a login that uses the last connection in hops. The earlier connections lead to jump
+// hosts.
 func newLogin(c *connector, url string, hops []*link) *login {
 	last := hops[len(hops)-1]
 	l := &login{c: c, link: last}

@@ -76,7 +76,7 @@ func (p *proxyConn) Close() error {
 		p.WriteCloser.Close()
 		p.mu.Lock()
 		select {
-		case <-p.ended: // the process ID may have been reused
+		case <-p.ended: // do not kill a command that has exited, because its process ID may have been reused
 		default:
 			killGroup(p.cmd)
 		}

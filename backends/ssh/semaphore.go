@@ -31,7 +31,8 @@ func (s *Shared) server(addr string) *semaphore {
 	return d
 }
 
-// acquire waits until another handshake may start. If pause is not nil, the wait runs inside it.
+// acquire waits until another handshake may start. If pause is not nil, acquire waits inside a call of
+// pause, which suspends the caller's timeout.
 func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, func())) error {
 	for {
 		d.mu.Lock()

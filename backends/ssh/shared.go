@@ -18,8 +18,8 @@ const refusalCacheTime = time.Minute
 type Shared struct {
 	mu      sync.Mutex
 	keys    map[string]*key       // encrypted key files by their digest
-	hosts   map[string]*decision  // by name and key
-	servers map[string]*semaphore // by address
+	hosts   map[string]*decision  // the user's decisions on host keys, by host name and key
+	servers map[string]*semaphore // limits on concurrent handshakes, by server address
 }
 
 // NewShared returns an empty Shared.

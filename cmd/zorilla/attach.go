@@ -58,14 +58,14 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	info, err := chosenRun(c, state, anyRun)
 	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
-		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) { // the newest run had ended before its session was killed
+		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) { // the newest run has ended, but its session was killed and has unfinished sweeps to take over
 			info = session
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if sweeps := record.WaitingSweeps(info); info.Name != "" && len(sweeps) > 0 { // a session that was killed
+	if sweeps := record.WaitingSweeps(info); info.Name != "" && len(sweeps) > 0 { // info is a session that was killed, so attach to its first unfinished sweep
 		if info, err = state.Run(sweeps[0]); err != nil {
 			return err
 		}
@@ -85,7 +85,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s continues", info.Header.Run))
 	defer stop()
 	st, err := launcher.Status(ctx)
-	// A launcher that has just taken the run over may not answer yet.
+	// Retry for a while, because a launcher that has just taken the run over may not answer yet.
 	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
 		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // it polls another process for at most launcherStart
 		if info, err = state.Run(info.Header.Run); err == nil {

@@ -27,8 +27,9 @@ func (f boundFlag) name() string { return f.Names()[0] }
 
 type boundFlags []boundFlag
 
-// apply stores the values of the flags that were given, and appends to lists. Other fields are unchanged,
-// so a rerun can apply its flags to the saved request.
+// apply stores the value of each flag that was given in the field bound to it; a list flag appends to its
+// field. Other fields are unchanged, so "zorilla rerun" can apply its flags to the saved request of the
+// earlier run.
 func (flags boundFlags) apply(c *cli.Context) error {
 	for _, f := range flags {
 		if !c.IsSet(f.name()) {
@@ -94,7 +95,8 @@ func bindList(field *[]string, f *cli.StringSliceFlag) boundFlag {
 	}}
 }
 
-// bindSettings binds a list of settings for sites. In a rerun they replace the saved settings of the same keys.
+// bindSettings binds --set, a list of KEY=VALUE settings for sites. In "zorilla rerun" they replace the
+// earlier run's settings of the same keys.
 func bindSettings(field *[]string, f *cli.StringSliceFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = sites.Override(*field, c.StringSlice(f.Name))
@@ -102,7 +104,7 @@ func bindSettings(field *[]string, f *cli.StringSliceFlag) boundFlag {
 	}}
 }
 
-// bindInt binds a number that passes check.
+// bindInt binds an integer flag to field, and validates the value with check.
 func bindInt(field *int, check func(int) error, f *cli.IntFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		*field = c.Int(f.Name)
@@ -165,7 +167,7 @@ func parseSize(text string) (int64, error) {
 	return n, err
 }
 
-// atLeast returns a parser for durations that are not shorter than least.
+// atLeast returns a parser for durations that rejects those below shortest.
 func atLeast(shortest time.Duration) func(string) (time.Duration, error) {
 	return func(text string) (time.Duration, error) {
 		d, err := format.ParseDuration(text)

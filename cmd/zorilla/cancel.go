@@ -61,7 +61,8 @@ func controlOf(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	return namedControl(c)
 }
 
-// namedControl is like controlOf, but allows more arguments after the run.
+// namedControl returns the run that the first argument names, and a client for its launcher. Unlike
+// controlOf, it allows further arguments.
 func namedControl(c *cli.Context) (record.RunInfo, *control.RunClient, error) {
 	var info record.RunInfo
 	state, err := openState()

@@ -93,7 +93,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			return check.ProbeSite(ctx, site, wait, opts)
 		}
 	}
-	var found []check.SiteCheck // in the order in which the sites answered
+	var found []check.SiteCheck // the results, in the order in which the sites answered
 	if !c.Bool("json") {
 		t := newCheckTable(terminal.PlainFile{File: stdout}, chosen)
 		o.Found = func(s check.SiteCheck) {
@@ -139,5 +139,5 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 // exitUnusable is the status when a site cannot be used.
 const exitUnusable = 1
 
-// defaultProbeWait is how long the job of --deep may wait in a queue.
+// defaultProbeWait is how long the test job of "sites check --deep" may wait in a queue.
 const defaultProbeWait = 5 * time.Minute

@@ -26,7 +26,7 @@ const reportWidth = 100
 type checkTable struct {
 	table  *terminal.Table
 	widths []int
-	types  map[string]string // the TYPE of each site, as far as it is known without a login
+	types  map[string]string // the TYPE column (scheduler or URL scheme) by site name, as far as it is known without a login
 }
 
 func newCheckTable(out io.Writer, list []*sites.Site) checkTable {
@@ -156,7 +156,7 @@ func printDetails(out io.Writer, s check.SiteCheck) {
 	detail("java modules", strings.Join(s.JavaModules, ", "))
 }
 
-// printProbe writes what the probe's worker found on its host.
+// printProbe writes what the test job of "sites check --deep" found on its host.
 func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
 	printWrapped(out, "  ", fmt.Sprintf("a worker ran on %s after %s: %d %s offered, %d %s available",
 		p.Host, terminal.Seconds(p.Waited), p.Slots, format.Plural(p.Slots, "slot"), p.Cores, format.Plural(p.Cores, "core")))

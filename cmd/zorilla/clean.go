@@ -54,7 +54,7 @@ func cleanCommand(stdout, stderr *os.File) *cli.Command {
 
 // A retention selects the output directories that are too new to be removed.
 type retention struct {
-	keep      int // number of newest directories
+	keep      int // number of newest directories that are not removed
 	olderThan time.Duration
 }
 
@@ -123,7 +123,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		return statusOf(status)
 	}
 
-	runs, err = state.Runs() // a rerun may have started while the user was reading
+	runs, err = state.Runs() // read the runs again, because a rerun may have started during the confirmation prompt
 	if err != nil {
 		return err
 	}
@@ -151,8 +151,8 @@ func removeUnlessNeeded(o record.Output, runs []record.RunInfo) error {
 	return err
 }
 
-// outputsToClean returns the output directories that the arguments name, or else all of the current
-// directory. They are sorted oldest first.
+// outputsToClean returns the output directories that the arguments name or, without arguments, all those
+// in ./zorilla-runs. They are sorted oldest first.
 func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -183,8 +183,8 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 	return list, nil
 }
 
-// namedOutput returns the output directory that arg names. The argument is a run, or the name or path of
-// one of the directories in here, whose run may no longer be recorded.
+// namedOutput returns the output directory that arg names. The argument is either a run, or the name or
+// path of a directory in the list here. The run of such a directory need not be recorded any more.
 func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg string) (record.Output, error) {
 	if strings.HasPrefix(arg, "-") {
 		return record.Output{}, usage(c.Command.HelpName, "flag %s must come before the runs", arg)
@@ -282,7 +282,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 // onlyCopies describes the contents of an output directory that the user may not expect to lose.
 func onlyCopies(o record.Output, runs []record.RunInfo) (list []string) {
 	hasFiles := func(name string) bool {
-		entries, _ := os.ReadDir(filepath.Join(o.Path, name)) // most directories do not exist
+		entries, _ := os.ReadDir(filepath.Join(o.Path, name)) // a missing subdirectory is normal, and counts as empty
 		return len(entries) > 0
 	}
 	if hasFiles("replaced") {

@@ -29,7 +29,7 @@ type candidate struct {
 // candidates holds the possible completions at one position of a command line.
 type candidates struct {
 	list  []candidate
-	files bool // file names are possible too
+	files bool // the shell should also offer file names
 }
 
 // filesLine is the last line of the output if the shell should also offer file names.
@@ -102,7 +102,8 @@ func complete(commands []*cli.Command, words []string) candidates {
 	return found.withPrefix(typed)
 }
 
-// takesFlag reports whether a command accepts a flag after that many arguments. The command may be nil.
+// takesFlag reports whether command c accepts a flag after the given number of positional arguments. c may
+// be nil.
 func takesFlag(c *cli.Command, arguments int) bool {
 	return c != nil && (arguments == 0 || c.Name == "add")
 }
@@ -219,7 +220,8 @@ func valuesOf(f cli.Flag, given map[string]string, typed string) (found candidat
 	return found
 }
 
-// settingsLike returns the possible arguments of --set that have the same site as typed.
+// settingsLike returns the completions for the value of --set. They keep the "SITE." prefix of the text
+// typed so far.
 func settingsLike(typed string) (found candidates) {
 	name, _, hasValue := strings.Cut(typed, "=")
 	site := name[:strings.LastIndexByte(name, '.')+1]

@@ -32,7 +32,8 @@ import (
 
 const (
 	detachFlagName = "detach"
-	// detachVariable holds the path of the foreground's socket in the background process.
+	// detachVariable is the environment variable that gives the background process the path of the
+	// foreground process's socket.
 	detachVariable = "ZORILLA_DETACH_SOCKET"
 	// detachLogName is the file in the run's state directory that receives the standard error of the
 	// background process, which includes the output of --on-end.
@@ -64,7 +65,7 @@ func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) er
 	if socket == "" {
 		return startDetached(c, stdout, stderr)
 	}
-	_ = os.Unsetenv(detachVariable) // local workers must not inherit it
+	_ = os.Unsetenv(detachVariable) // local workers must not inherit the variable
 	conn, err := control.Socket(socket)(c.Context)
 	if err != nil {
 		return err
@@ -77,8 +78,9 @@ func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) er
 		message, status := explain(err)
 		b.handOver(handover{Outcome: record.OutcomeUsage, Exit: status, Error: message})
 	}
-	b.handOver(handover{}) // rerun had nothing to run
-	// The foreground stops listening when this process exits, so it must have accepted the connection.
+	b.handOver(handover{}) // release the foreground process if no message was sent yet, as when rerun had nothing to run
+	// Wait for the foreground process to disconnect. It stops listening when this process exits, so an
+	// earlier exit could lose a connection that it has not yet accepted.
 	select {
 	case <-b.connected.Done():
 	case <-time.After(detachTimeout):
@@ -86,11 +88,11 @@ func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) er
 	return nil
 }
 
-// A handover is the last message of the background process to the foreground.
+// A handover is the last message that the background process of --detach sends to the foreground process.
 type handover struct {
 	Run string // the run that continues in the background; empty if there is none
 
-	// The other fields describe a run that did not start.
+	// Outcome and the fields after it describe a run that did not start.
 	Outcome   record.Outcome
 	Exit      int
 	Error     string
@@ -98,7 +100,8 @@ type handover struct {
 	Leftovers []record.Leftover
 }
 
-// startDetached is the foreground of --detach.
+// startDetached runs in the foreground process of --detach. It starts the background process, and shows
+// the run's events and prompts until the run no longer needs the user.
 func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	state, err := openState()
 	if err != nil {
@@ -158,7 +161,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 		screen.Printf("%s", hint.Add("run "+end.Run+" continues in the background", advice))
 	}
 	if c.Bool("json") {
-		return nil // each event contains the run's name
+		return nil // do not print the run's name, because each JSON event contains it
 	}
 	_, err = fmt.Fprintln(stdout, end.Run)
 	return err
@@ -228,10 +231,10 @@ func spawnBackground(c *cli.Context, dir string) (net.Conn, error) {
 // A background holds the state of the background process of --detach.
 type background struct {
 	stream    *control.Stream // the connection to the foreground process
-	connected context.Context // ends when the foreground is gone
+	connected context.Context // cancelled when the foreground process disconnects
 
 	mu   sync.Mutex
-	sent bool // the handover was sent
+	sent bool // the last message was sent to the foreground process
 }
 
 // handOver sends the last message to the foreground. Only the first call has an effect.
@@ -317,7 +320,7 @@ func (b *background) stopRequests(ctx context.Context) (_ context.Context, relea
 
 // A startup follows the first events of a run, to decide when the run can continue without the user.
 type startup struct {
-	inSession bool // the session has logged in to the sites
+	inSession bool // the run uses an existing session, which has already logged in to the sites
 
 	submitted bool
 	sites     map[string]record.SiteState

@@ -128,7 +128,8 @@ func sweepLimit(s *workload.Spec, message string) func(int) error {
 	}
 }
 
-// minWorkers returns the check of --min. Resolve checks the upper bound, which a job script may set.
+// minWorkers returns the check that --min is at least 1. The upper bound is checked later, because a job
+// script may set the number of workers.
 func minWorkers(s *workload.Spec) func(int) error {
 	return func(n int) error {
 		if n < 1 {

@@ -72,8 +72,8 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	return notReached(stderr, info, err)
 }
 
-// notReached returns the error for a command that needs a running worker. If err means that the run has
-// ended, it also prints that.
+// notReached converts err, from an attempt to reach a worker, to the command's error. If err means that
+// the run is no longer running, it also prints the run's state.
 func notReached(stderr *os.File, info record.RunInfo, err error) error {
 	if !errors.Is(err, record.ErrNotRunning) {
 		return err

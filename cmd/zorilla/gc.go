@@ -98,7 +98,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 			opts.Runs = append(opts.Runs, info.Header.Run)
 		}
 	}
-	if state, err := openState(); err == nil { // otherwise cleanup.Run reports the error
+	if state, err := openState(); err == nil { // if the state directory cannot be opened, cleanup.Run reports the error
 		all, _ := state.Runs()
 		for _, run := range all {
 			if len(opts.Runs) == 0 && !record.Resumable(run) || slices.Contains(opts.Runs, run.Header.Run) {
@@ -209,8 +209,8 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 	}
 }
 
-// confirmDiscardOfSweeps returns an error if the sites of a run may have results for "zorilla attach",
-// unless the user agrees to discard them.
+// confirmDiscardOfSweeps returns an error if the sites of a run may hold results that "zorilla attach"
+// could still download, unless the user agrees to discard them.
 func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run record.RunInfo) error {
 	sweeps := record.WaitingSweeps(run)
 	if len(sweeps) == 0 || c.Bool("yes") {
@@ -248,8 +248,8 @@ func resultsText(r cleanup.Results) string {
 		fmt.Sprintf("download them with zorilla gc --fetch %s, or discard them with zorilla gc --yes %[1]s", r.Run))
 }
 
-// leftoverText describes one leftover resource and the reason why it remains. It does not repeat the
-// reason if that equals last.
+// leftoverText describes one resource that could not be removed from a site, and the reason. It does not
+// repeat the reason if it equals last, the reason on the previous line.
 func leftoverText(l record.Leftover, last string) string {
 	text := "left at site " + l.Site + ": " + l.Name
 	if l.Reason != "" && l.Reason == last {

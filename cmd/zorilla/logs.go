@@ -64,7 +64,7 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 					w    io.Writer
 					tty  bool
 				}{{"stdout", s.Stdout(), s.OutTTY}, {"stderr", s.Stderr(), s.ErrTTY}} {
-					w := out.w // a single worker's output is copied unchanged, as in run
+					w := out.w // a single worker's output is copied unchanged, as "zorilla run" does
 					if c.Bool("prefix") || len(ranks) > 1 {
 						opts := spool.LinesOptions{Terminate: true}
 						if c.Bool("prefix") || out.tty {

@@ -95,7 +95,8 @@ func statusOf(status int) error {
 	return exitStatus(status)
 }
 
-// failure is an error with its own exit status. Other errors get the status for a failed site.
+// failure is an error with its own exit status. Errors without one exit with [record.ExitSites], the
+// status for a failed site.
 type failure struct {
 	err    error
 	status int
@@ -184,7 +185,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		Usage:                     "run a command on every machine you can log in to",
 		HideVersion:               true,
 		HideHelpCommand:           true,
-		DisableSliceFlagSeparator: true, // a comma belongs to the value
+		DisableSliceFlagSeparator: true, // do not split the values of list flags at commas
 		Commands:                  commands,
 		OnUsageError:              onUsage,
 		ExitErrHandler:            func(*cli.Context, error) {}, // runMain handles errors

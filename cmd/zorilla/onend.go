@@ -20,8 +20,8 @@ import (
 
 const (
 	onEndFlag = "on-end"
-	// onEndHidden replaces the command wherever a command line is shown or saved, because the command may
-	// contain a secret.
+	// onEndHidden replaces the value of --on-end wherever a command line is shown or saved, because the
+	// value may contain a secret.
 	onEndHidden = "..."
 )
 
@@ -29,7 +29,7 @@ const (
 // before os.Args is copied.
 func bindOnEnd(field *string, f *cli.StringFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
-		*field = strings.Clone(c.String(f.Name)) // hideOnEnd overwrites the original
+		*field = strings.Clone(c.String(f.Name)) // copy the value, because hideOnEnd overwrites the original's memory
 		hideOnEnd(os.Args[:len(os.Args)-c.NArg()])
 		if strings.TrimSpace(*field) == "" {
 			return errors.New("--on-end: the command is empty")
@@ -67,8 +67,8 @@ func wipe(arg string) {
 	}
 }
 
-// runOnEnd runs the command of --on-end for a run that this process has ended. It returns the text to
-// show, so that the command does not have to wait for a terminal that is stopped.
+// runOnEnd runs the command of --on-end for a run that this process has ended. It returns the command's
+// output instead of printing it, so that a blocked terminal cannot delay the command.
 func runOnEnd(submission *launcher.Submission, result launcher.Result) []byte {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

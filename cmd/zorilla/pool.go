@@ -19,8 +19,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
-// poolCommand is the process behind an Executor of the Python package. Its arguments are the command
-// of a worker.
+// poolCommand returns the hidden command that Zorilla's Python package starts to run the calls submitted
+// to an Executor. Its arguments are the command line of a worker.
 func poolCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
 	flags := slices.Concat(jobFlags(&r), viewFlags(&r), machineFlags(&r).only("idle"))
@@ -41,7 +41,7 @@ func poolCommand(stdout, stderr *os.File) *cli.Command {
 }
 
 func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // Python handles these signals
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // catch and discard the signals that the parent Python process handles
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
 	defer stop()
 	sizeForManyJobs(&r.Machines)
@@ -54,7 +54,7 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	if err != nil {
 		return err
 	}
-	if !info.Remote && r.Spec.Packages == "" { // workers run in the pool's own environment
+	if !info.Remote && r.Spec.Packages == "" { // install no packages, because local workers run in the Python program's own environment
 		r.Spec.Packages = packages.None
 	}
 	pool := &python.Pool{
@@ -66,8 +66,9 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	return pool.Serve(ctx, os.Stdin, stdout)
 }
 
-// poolPrinter returns an event handler that prints the events of a pool's jobs that matter to the user,
-// without repeats. If the pool has its own session, that session already prints the events about sites.
+// poolPrinter returns an event handler for the jobs of a Python Executor. It prints the events that matter
+// to the user, without repeats. With ownSession it omits events about sites, which the Executor's own
+// session already prints.
 func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.Event) {
 	printer := terminal.NewPrinter(terminal.NewScreen(stderr, stderr, false), terminal.PrinterOptions{Quiet: c.Bool("quiet")})
 	var mu sync.Mutex

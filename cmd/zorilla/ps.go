@@ -84,7 +84,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 					notes = append(notes, r.Header.Run+": "+waitingSweepText(r.Header.Run, r.Owner()))
 				}
 				if r.Running {
-					left = 0 // the resources are still in use
+					left = 0 // a running run's resources are in use, so they do not count as left behind
 					if now, err := statusNow(c.Context, state, r.Header.Run); err == nil {
 						st = now
 					}

@@ -90,14 +90,15 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.IsSet("site") || c.IsSet("sites") {
 		dropUnusedSettings(&r.Machines, c.StringSlice("set"), stderr)
 	}
-	if r.Machines.New { // --new overrides a saved --in
+	if r.Machines.New { // --new overrides the session that the earlier run selected with --in
 		r.Machines.Session = ""
 	}
 	return run(r)
 }
 
-// dropUnusedSettings removes, with a warning, the saved settings that apply to none of the sites of a rerun.
-// The settings that were given to the rerun itself remain, so that they are reported as errors.
+// dropUnusedSettings removes, with a warning, the earlier run's --set values that apply to none of the
+// sites of the rerun. Values in given, from the rerun's own command line, remain so that they are reported
+// as errors.
 func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 	m.Set = slices.DeleteFunc(m.Set, func(setting string) bool {
 		_, err := sites.Choose(provision.RulesOf(newCatalog()), m.Dir, m.SitesFile, m.Sites, setting)
@@ -156,8 +157,8 @@ func canRerun(r record.RunInfo) bool {
 	return err == nil && !r.Running
 }
 
-// finishInPlace puts the remaining files of a run with --out . in place, if nothing has to run again. It
-// reports whether it did so.
+// finishInPlace moves the remaining result files of a run with "--out ." into the project directory, if no
+// task has to run again. It reports whether it did so.
 func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
 	put, err := launcher.FinishInPlace(info, func(l inplace.Line) {
 		if l.Warning {

@@ -61,7 +61,7 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 	}
 }
 
-// configOf returns the configuration of this program's sessions.
+// configOf returns the launcher configuration for the request r.
 func configOf(r workload.Request) launcher.Config {
 	cfg := launcher.Config{
 		Machines:    r.Machines,
@@ -76,7 +76,8 @@ func configOf(r workload.Request) launcher.Config {
 // commandLine returns the command line of this process as it is shown and recorded.
 func commandLine() []string { return append([]string{"zorilla"}, os.Args[1:]...) }
 
-// run runs a job and displays it. It serves run, rerun, and attach when that takes a sweep over.
+// run runs a job and displays its progress. It is used by the commands run and rerun, and by attach when
+// it takes over a sweep whose launcher was killed.
 func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr *os.File) error {
 	screen := terminal.NewScreen(stdout, stderr, !view.Quiet)
 	asker := terminal.NewAsker(screen)
@@ -139,7 +140,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	if view.JSON && !printer.Ended() { // the job was refused before it began
 		printEnd(stdout, result)
 	}
-	warnOfPipe() // the pipe's writer may have been slow
+	warnOfPipe() // check for piped input again, because the pipe's writer may have been slow
 	writeErr := printer.Close()
 	screen.Close()
 	if result.Err != nil {
@@ -191,7 +192,8 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.
 	return submission, session, err
 }
 
-// addHints completes the error about a request with the parts that depend on the command line.
+// addHints extends err, the reason why request r was refused, with advice that depends on the command
+// line: a pointer to --help, or the full corrected command.
 func addHints(c *cli.Context, r workload.Request, err error) error {
 	if errors.Is(err, workload.ErrNoCommand) {
 		return &usageError{err, c.Command.HelpName}

@@ -19,13 +19,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-// sessionFlags are the flags of commands that run many jobs, in the session that is up or in their own.
+// sessionFlags returns the flags of commands that run many jobs, either in a session that "zorilla up"
+// started or in a session of their own.
 func sessionFlags(r *workload.Request) boundFlags {
 	return slices.Concat(jobFlags(r).only("in", "new"), machineFlags(r))
 }
 
-// redial logs in again to those sites of a background session that need input from the user. It runs
-// concurrently with the command until stop is called.
+// redial logs in again to the disconnected sites of a background session that need a password or code from
+// the user. It runs in a goroutine until stop is called.
 func redial(session *launcher.Session, ask gat.Asker, printf func(string, ...any)) (stop func()) {
 	if !terminal.HaveTerminal() {
 		return func() {}
@@ -39,7 +40,8 @@ func redial(session *launcher.Session, ask gat.Asker, printf func(string, ...any
 	}
 }
 
-// redialDetachedSites is like redial, but returns only when the logins have ended.
+// redialDetachedSites logs in again to the disconnected sites of a background session that need a password
+// or code from the user. It returns when the logins have ended.
 func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat.Asker, printf func(string, ...any)) {
 	info, err := session.Info(ctx)
 	isDetached := func(site record.SiteChanged) bool { return site.State == record.SiteDetached }
@@ -92,8 +94,8 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 	}, nil
 }
 
-// sizeForManyJobs makes a new session request as many workers from a scheduler as a sweep does, unless the
-// user has given a number.
+// sizeForManyJobs sets the number of workers of a new session so that it requests about
+// [provision.MaxElasticCores] cores, as a sweep does. It does nothing if the user has given a number.
 func sizeForManyJobs(m *workload.Machines) {
 	if m.Size.Workers != 0 {
 		return

@@ -117,7 +117,7 @@ type stopper struct {
 	last   time.Time // time of the last interrupt that counted
 	run    string    // the run's name, once it has one
 	closed bool      // the terminal was closed
-	detach func()    // set by detachOnSignal
+	detach func()    // if set, an interrupt calls it instead of stopping the run; see detachOnSignal
 
 	terminal bool // there was a terminal at the start
 }
@@ -168,12 +168,13 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 	return st
 }
 
-// stopper returns the channels that the signals close.
+// stopper returns the channels that are closed by the first interrupt (Graceful) and by the second (Now).
 func (st *stopper) stopper() launcher.Stopper {
 	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
-// detachOnSignal returns a context that signals cancel. From then on, signals do not stop the run.
+// detachOnSignal returns a context that is cancelled by SIGINT or SIGTERM. After this call, those signals
+// no longer stop the run, which continues at its sites.
 func (st *stopper) detachOnSignal(ctx context.Context) context.Context {
 	st.mu.Lock()
 	defer st.mu.Unlock()

@@ -107,7 +107,7 @@ func argumentsBetweenFlags(c *cli.Context) ([]string, error) {
 	return args, nil
 }
 
-// entryOf returns the entry that the command line describes.
+// entryOf returns the new sites file entry that the command line describes.
 func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 	var name, address string
 	switch len(args) {
@@ -189,7 +189,8 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 	return nil
 }
 
-// An interview completes the entry of a site that has a scheduler.
+// An interview asks the user for the queue and the account of a new sites file entry, for a site that has
+// a scheduler.
 type interview struct {
 	entry *sites.Entry
 	out   io.Writer
@@ -271,7 +272,8 @@ func summaryOf(s check.SiteCheck) string {
 	return cmp.Or(strings.Join(parts, " and "), s.URL)
 }
 
-// factsOf returns the comments for the entry of a checked site.
+// factsOf returns the comment lines for a site's new entry in the sites file: the host, queues and
+// accounts that the check found.
 func factsOf(s check.SiteCheck, now time.Time) []string {
 	facts := []string{fmt.Sprintf("Found on %s: %s.", now.Format(time.DateOnly), summaryOf(s))}
 	if s.Queue == nil {

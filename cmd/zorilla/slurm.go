@@ -98,10 +98,10 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	if !signal.Ignored(syscall.SIGHUP) { // otherwise COMMAND must inherit the ignored signal
+	if !signal.Ignored(syscall.SIGHUP) { // if SIGHUP is ignored (nohup), leave it so, because COMMAND must inherit that
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
-	if !slices.Contains(cfg.Commands, c.Args().First()) { // a program submits many jobs
+	if !slices.Contains(cfg.Commands, c.Args().First()) { // unlike a single Slurm command, a program such as Snakemake may submit many jobs
 		sizeForManyJobs(&r.Machines)
 	}
 	session, closeSession, err := openSession(c.Context, r, stderr)
@@ -134,9 +134,9 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 		select {
 		case <-ended:
 			running = false
-		case s := <-signals: // the command decides whether it ends
+		case s := <-signals: // pass the signal on and keep waiting; the command decides whether to exit
 			interrupted = time.Now()
-			if s != os.Interrupt || !terminal.HaveTerminal() { // otherwise the terminal has signalled the command too
+			if s != os.Interrupt || !terminal.HaveTerminal() { // do not forward a Ctrl-C from the terminal, which the command has already received
 				cmd.Process.Signal(s) //nolint:errcheck // it fails only if the command has exited
 			}
 		}
@@ -169,8 +169,8 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	return statusOf(status)
 }
 
-// queueForShell starts this command again in the background, where it serves the queue until the session
-// ends. It prints the export line that the background process returns.
+// queueForShell starts this command again in the background, where it serves the emulated Slurm queue
+// until the session ends. It prints the export line with which the user's shell finds that queue.
 func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
 	session, err := launcher.Connect(c.Context, configOf(r))
 	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok {
@@ -208,8 +208,8 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	return err
 }
 
-// serveQueue writes the export line for the shell, or an error, to starter. It then serves the queue until
-// the session ends.
+// serveQueue opens the emulated Slurm queue, and writes the export line for the user's shell, or an error,
+// to starter. It then serves the queue until the session ends.
 func serveQueue(ctx context.Context, session *launcher.Session, cfg slurm.Config, starter io.Writer) error {
 	_ = os.Unsetenv(backgroundVariable)
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)

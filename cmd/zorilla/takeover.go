@@ -37,7 +37,8 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 	return err
 }
 
-// takeOverInTurn is like takeOver, but first waits while another sweep of the same session has a launcher.
+// takeOverInTurn makes this process the launcher of a sweep whose launcher was killed. It first waits
+// while another sweep of the same session has a launcher.
 func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	held := func() bool {
 		session, err := state.Run(info.Session)
@@ -49,7 +50,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 				return err
 			}
 		}
-		if waits == 1 { // at first the other process may be taking over this same sweep
+		if waits == 1 { // print the message only after the first wait, because the other process may be taking over this same sweep
 			fmt.Fprintf(stderr, "zorilla: waiting for another sweep of the same session to finish; run %s continues at its sites\n", info.Header.Run)
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
@@ -61,8 +62,8 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 	return errTaken
 }
 
-// afterKilledSession prints the other waiting sweeps of a sweep's session. After the last sweep it frees
-// the session's name.
+// afterKilledSession is called after this process took over a sweep of a killed session. It prints the
+// session's other sweeps that still have no launcher. After the last sweep it frees the session's name.
 func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.File) {
 	session, err := state.Run(sweep.Session)
 	if err != nil {
@@ -85,7 +86,8 @@ func waitingSweepText(run, session string) string {
 		fmt.Sprintf("download its results with zorilla attach %s, or discard them with zorilla gc %s", run, session))
 }
 
-// waitingSweepTexts returns the waitingSweepText of each waiting sweep of run, which may be a session.
+// waitingSweepTexts returns a message with a hint for each sweep of run that continues at its sites
+// without a launcher. The run may be a session.
 func waitingSweepTexts(run record.RunInfo) (lines []string) {
 	for _, sweep := range record.WaitingSweeps(run) {
 		lines = append(lines, waitingSweepText(sweep, run.Owner()))
@@ -103,8 +105,8 @@ func finishedMeanwhile(run string) bool {
 	return err == nil && !record.Resumable(info)
 }
 
-// notFinished prints why a takeover ended while the run continues at its sites, and returns the command's
-// error.
+// notFinished handles a takeover by "zorilla attach" that ended before the sweep did. It prints the reason
+// and how to continue, and returns the command's error.
 func notFinished(r launcher.Result, printf func(string, ...any)) error {
 	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken

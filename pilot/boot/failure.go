@@ -10,11 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// ExitNoAgent is the exit status of "zorilla-pilot attach" if it finds no agent to connect to. It is
-// EX_UNAVAILABLE of sysexits(3), which shells do not use themselves.
+// ExitNoAgent is the exit status of "zorilla-pilot attach" if it finds no pilot or hub to connect to. It
+// is EX_UNAVAILABLE of sysexits(3), which shells do not use themselves.
 const ExitNoAgent = 69
 
-// failure is an error that prevents an agent from starting, with a reason that the launcher can act on.
+// failure is an error that prevents a pilot or hub from starting, with a reason code that the launcher can
+// act on.
 type failure struct{ reason wire.Reason }
 
 func (f *failure) Error() string { return f.reason.String() }
@@ -44,7 +45,7 @@ func MissingGPU(model string, others []string) error {
 	return &failure{wire.Reason{Code: wire.ReasonMissingGPU, Name: model, Detail: strings.Join(others, ", ")}}
 }
 
-// NotAdmitted returns the error of an agent whose lease ended before it could join the session.
+// NotAdmitted returns the error of a pilot or hub that could not join the session within [Record.Lease].
 func NotAdmitted(err error) error {
 	return &failure{wire.Reason{Code: wire.ReasonNotAdmitted, Detail: err.Error()}}
 }

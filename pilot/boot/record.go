@@ -33,9 +33,9 @@ func isProgramName(s string) bool {
 	return len(s) >= 26 && len(s) <= 64 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
-// Record is the complete configuration that an agent gets at startup. It contains a secret, so it is
-// passed through a pipe or in a file of mode 0600. The agent removes the file after reading it, unless
-// Keep is set.
+// Record is the complete configuration that an agent (a pilot or hub process) gets at startup. It contains
+// a secret, so it is passed through a pipe or in a file of mode 0600. The agent removes the file after
+// reading it, unless Keep is set.
 type Record struct {
 	Version int            `json:"v"` // always 1
 	Session wire.SessionID `json:"session"`
@@ -43,13 +43,13 @@ type Record struct {
 	Role    wire.Role      `json:"role"` // a pilot or a hub
 
 	Pin    string `json:"pin"`    // SHA-256 of the CA's public key (SPKI), hexadecimal
-	Token  string `json:"token"`  // the admission token's name
+	Token  string `json:"token"`  // name of the token with which the agent authenticates when it joins the session
 	Secret string `json:"secret"` // the token's secret, hexadecimal
 
-	// Hubs lists the addresses to join through, in the order in which they are tried. Each is
-	// "unix:/path", "tcp:host:port" or "public:host:port". The last form is for a public hub, through
-	// which only the launcher admits nodes. A hub has no such addresses, because the launcher connects to
-	// its Socket.
+	// Hubs lists the hub addresses through which a pilot joins the session, in the order in which they are
+	// tried. Each is "unix:/path", "tcp:host:port" or "public:host:port". The last form is for a public
+	// hub, through which only the launcher admits nodes. The list is empty for a hub, because the launcher
+	// connects to its Socket.
 	Hubs []string `json:"hubs,omitempty"`
 
 	// HangUp means that the only hub is a process on this machine. If its socket refuses connections, the
@@ -73,9 +73,9 @@ type Record struct {
 	// listening addresses. Empty means that the hub does not serve it.
 	Program string `json:"program,omitempty"`
 
-	// Keep means that other agents read this boot file too, so it is not removed. Otherwise the file came
-	// with the agent's batch job, and the agent removes it together with the pilot binary in the same
-	// directory.
+	// Keep means that other pilots read the same file with this Record, so it is not removed. Otherwise
+	// the file came with the agent's batch job, and the agent removes it together with the pilot binary in
+	// the same directory.
 	Keep bool `json:"keep,omitempty"`
 
 	// Base is the directory that holds session directories; see [disk.BaseName]. If it is empty, a pilot
@@ -108,15 +108,15 @@ type Record struct {
 	Disk   int64  `json:"disk,omitempty"`   // bytes of scratch offered; 0 means all free space
 	GPUs   int    `json:"gpus,omitempty"`   // maximum GPUs offered; 0 means all available ones
 
-	Lease    Duration `json:"lease"`              // how long the agent runs without a heartbeat
-	Alone    Duration `json:"alone,omitempty"`    // how long workers run without a heartbeat; 0 means the job's lease
-	Idle     Duration `json:"idle,omitempty"`     // how long a pilot waits for more work; if not 0, jobs take turns and files are cached
+	Lease    Duration `json:"lease"`              // how long the agent keeps running without a heartbeat from the launcher
+	Alone    Duration `json:"alone,omitempty"`    // how long workers keep running without a heartbeat from the launcher; 0 means the job's lease
+	Idle     Duration `json:"idle,omitempty"`     // how long an idle pilot waits for more work; if not 0, jobs take turns on the pilot and their files are cached
 	Walltime Duration `json:"walltime,omitempty"` // the agent leaves before this much time has passed; 0 means never
 	// StopBefore is how long before the end of the agent's wall time its workers are asked to stop. 0
 	// means the default.
 	StopBefore Duration `json:"stop_before,omitempty"`
 
-	Free    bool `json:"free,omitempty"`    // use only the resources that other users leave idle
+	Free    bool `json:"free,omitempty"`    // offer only the host's resources that other users leave idle
 	Nice    int  `json:"nice,omitempty"`    // nice value for the agent and its workers
 	Verbose bool `json:"verbose,omitempty"` // log debug messages too
 
@@ -125,12 +125,13 @@ type Record struct {
 	Setup   []string `json:"setup,omitempty"`
 	SetupAt string   `json:"setup_at,omitempty"`
 
-	// Programs lists the programs that workers need on their PATH. A pilot that lacks one leaves.
+	// Programs lists the commands that workers need on their PATH. A pilot whose host lacks one exits.
 	Programs []string `json:"programs,omitempty"`
 	// JobNetwork means that jobs may need a private network. The pilot then tests whether its host allows
 	// one.
 	JobNetwork bool `json:"job_network,omitempty"`
-	// GPUModel restricts the offered GPUs to one model, such as "a100". A pilot without that model leaves.
+	// GPUModel restricts the offered GPUs to one model, such as "a100". A pilot whose host lacks that
+	// model exits.
 	GPUModel string `json:"gpu_model,omitempty"`
 
 	// HubCPU and HubBandwidth limit a hub's use of its host. 0 means no limit. They throttle only bulk

@@ -36,15 +36,16 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
-// A Spec describes what a program enters before it starts. The zero Spec enters nothing.
+// A Spec describes the namespaces, mounts, system call filter and CPU priority with which a program
+// starts. The zero Spec changes none of them.
 type Spec struct {
 	// Namespaces are the existing namespaces to join, or nil.
 	Namespaces *Namespaces
 	// Binds are mounted in this order, in a new mount namespace. The program keeps its user ID.
 	// Setuid programs do not work there.
 	Binds []mountns.Bind
-	// NetworkFilter is the socket at which the pilot accepts the seccomp filter of a job's
-	// network, or empty.
+	// NetworkFilter is the path of the socket to which the helper passes the seccomp filter of a job's
+	// private network, for the pilot to serve. Empty means no filter.
 	NetworkFilter string
 	// Shielded must be set if the helper starts with SIGUSR1 and SIGUSR2 ignored. The Go runtime
 	// replaces that setting, so the helper has to restore it for the program.
@@ -62,19 +63,20 @@ type Namespaces struct {
 // Subcommand is the first argument with which the pilot's binary must call [Main].
 const Subcommand = "enter"
 
-// The helper's options.
+// The command-line options of the helper process; see [Main].
 const (
 	optionBind        = "--bind"
 	optionFilter      = "--network-filter"
 	optionShielded    = "--shielded"
 	optionLowPriority = "--low-priority"
-	optionCloned      = "--cloned" // the helper is the child that step 2 has created
+	optionCloned      = "--cloned" // the helper is the child process that runs in the new user and mount namespaces
 )
 
-// Empty reports whether there is nothing to enter.
+// Empty reports whether s changes nothing, so that a program can start without the helper process.
 func (s Spec) Empty() bool { return s.Namespaces == nil && len(s.options()) == 0 }
 
-// options encodes the part of s that the helper applies.
+// options returns the command-line options for the helper process. They encode all of s except Namespaces,
+// which nsenter(1) joins.
 func (s Spec) options() []string {
 	var options []string
 	for _, b := range s.Binds {
@@ -92,8 +94,8 @@ func (s Spec) options() []string {
 	return options
 }
 
-// Command returns a command line that enters s and then runs argv. It returns argv itself if s is
-// empty. The command must be started by this process, or by a descendant that has entered nothing.
+// Command returns a command line that applies s and then runs argv. It returns argv itself if s is empty.
+// The command must be started by this process, or by a descendant to which no Spec has been applied.
 func (s Spec) Command(argv []string) []string {
 	if options := s.options(); len(options) > 0 {
 		argv = slices.Concat([]string{s.Program(), Subcommand}, options, []string{"--"}, argv)
@@ -106,8 +108,8 @@ func (s Spec) Command(argv []string) []string {
 	return argv
 }
 
-// Program returns a path of this binary that is valid in s.Namespaces, even if the binary's file
-// has been removed. The path is not valid after step 2.
+// Program returns a path of this binary that is valid in s.Namespaces, even if the binary's file has been
+// removed. The path is not valid in the new user and mount namespaces that are created for s.Binds.
 func (s Spec) Program() string {
 	if s.Namespaces != nil {
 		return s.Namespaces.Proc + "/exe"
@@ -122,8 +124,8 @@ func IsProgram(argv0 string) bool {
 	return ok && err == nil
 }
 
-// Try runs argv inside s and waits for it to exit. Use it to find out whether this host permits s. If the
-// command fails, the error contains the command's output.
+// Try applies s, runs argv and waits for it to exit. Use it to find out whether this host permits the
+// namespaces, mounts and filter of s. If the command fails, the error contains the command's output.
 func (s Spec) Try(ctx context.Context, argv ...string) error {
 	if !supported {
 		return errUnsupported
@@ -149,8 +151,9 @@ const ErrorPrefix = "zorilla-pilot: "
 // exitFailed is the helper's exit status if the program could not be started.
 const exitFailed = 127
 
-// Main is the helper. Args are the arguments after [Subcommand]. Main returns an exit status,
-// unless it replaces this process by the program.
+// Main is the entry point of the helper process, which applies a [Spec] and then executes a program. Args
+// are the arguments after [Subcommand]. Main returns an exit status, unless it replaces this process by
+// the program.
 func Main(args []string) int {
 	status, err := run(args)
 	if err != nil {

@@ -23,7 +23,8 @@ const supported = true
 // lowestPriority is the highest nice value.
 const lowestPriority = 19
 
-// run performs steps 2 to 5 of the package comment.
+// run applies the bind mounts, seccomp filter and CPU priority that args request, and then executes the
+// program. These are steps 2 to 5 of the package comment.
 func run(args []string) (status int, err error) {
 	r, err := parse(args)
 	if err != nil {
@@ -118,8 +119,8 @@ func runInNewNamespaces(args []string) (status int, err error) {
 func dieOf(sig syscall.Signal) {
 	const sigsetBytes = 8
 	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
-	// Package signal cannot restore the default action. The call fails for SIGKILL, whose action cannot be
-	// changed anyway.
+	// Restore the signal's default action with a raw system call, because package signal cannot. The call
+	// fails for SIGKILL, whose action cannot be changed anyway.
 	var action [4]uint64 // a struct sigaction with SIG_DFL
 	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, sigsetBytes, 0, 0)
 	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), sig)

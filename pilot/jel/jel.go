@@ -28,20 +28,20 @@ type Kind string
 const (
 	Joined     Kind = "joined"
 	Left       Kind = "left"       // the member called [Pool.Leave], or its program exited with status 0
-	Died       Kind = "died"       // final; a worker that replaces the member is a new member
-	MaybeDead  Kind = "maybe-dead" // followed by Alive, Left or Died
+	Died       Kind = "died"       // the member is permanently dead; a worker that replaces it is a new member
+	MaybeDead  Kind = "maybe-dead" // the member is suspected to be dead; followed by Alive, Left or Died
 	Alive      Kind = "alive"
 	Elected    Kind = "elected"
 	Signal     Kind = "signal"
-	Closed     Kind = "closed"     // all workers of a closed world have joined
-	Terminated Kind = "terminated" // the last event
+	Closed     Kind = "closed"     // all workers have joined with [Pool.JoinClosed], and no more members are accepted
+	Terminated Kind = "terminated" // a member called [Pool.Terminate]; always the last event
 )
 
 // Event is an entry in the pool's ordered history.
 type Event struct {
-	Seq    int    `json:"seq"` // starts at 1; signals for other members leave gaps
+	Seq    int    `json:"seq"` // event number, from 1; signals for other members leave gaps
 	Kind   Kind   `json:"event"`
-	Member string `json:"member"` // RANK.ATTEMPT
+	Member string `json:"member"` // the member that the event is about, as RANK.ATTEMPT
 	Site   string `json:"site"`   // site of a member that has joined
 	Host   string `json:"host"`   // name or address at which that member can be reached
 	Name   string `json:"name"`   // name of an election or a signal
@@ -65,8 +65,8 @@ func (r *Refusal) Error() string { return r.Reason }
 // Is reports whether err is [ErrTerminated] and the request was refused because the pool has terminated.
 func (r *Refusal) Is(err error) bool { return err == ErrTerminated && r.Status == http.StatusGone }
 
-// A Pool is one worker's connection to its pool. It is safe for concurrent use. Its methods block while
-// the node that manages the job is unreachable.
+// A Pool is one worker's connection to its pool, the membership service of its job. It is safe for
+// concurrent use. Its methods block while the node that manages the job is unreachable.
 type Pool struct {
 	url, token string
 	transport  http.Transport // uses no proxy
@@ -97,8 +97,9 @@ func (p *Pool) Join(ctx context.Context, data string) (Event, error) {
 	return p.call(ctx, "join", request{Data: data})
 }
 
-// JoinClosed is like [Pool.Join], but for a closed world: once all workers of the job are members, the
-// pool emits [Closed] and accepts no further members. Either all members or none must use JoinClosed.
+// JoinClosed is like [Pool.Join], but for a fixed set of members (a closed world): once all workers of the
+// job are members, the pool emits [Closed] and accepts no further members. Either all members or none must
+// use JoinClosed.
 func (p *Pool) JoinClosed(ctx context.Context, data string) (Event, error) {
 	return p.call(ctx, "join", request{Data: data, Closed: true})
 }
@@ -106,8 +107,8 @@ func (p *Pool) JoinClosed(ctx context.Context, data string) (Event, error) {
 // Leave ends the membership permanently.
 func (p *Pool) Leave(ctx context.Context) (Event, error) { return p.call(ctx, "leave", request{}) }
 
-// Elect makes this member a candidate, and returns the event that names the winner. When the winner
-// leaves or dies, another candidate is [Elected].
+// Elect makes this member a candidate in the election with the given name, and returns the event that
+// names the winner. When the winner leaves or dies, another candidate is [Elected].
 func (p *Pool) Elect(ctx context.Context, name string) (Event, error) {
 	return p.call(ctx, "elect", request{Name: name})
 }

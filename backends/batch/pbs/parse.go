@@ -23,7 +23,7 @@ func states(out string) (*batch.Listing, error) {
 	for _, id := range s["ids"] {
 		m := idForm.FindStringSubmatch(strings.TrimSpace(id))
 		if m == nil || listed[m[1]] || id == "" {
-			continue // wrappers may print arbitrary lines
+			continue // skip jobs that qstat listed, and lines that are not job IDs, which a site's wrapper script may print
 		}
 		if !strings.Contains(gone, m[1]) {
 			return nil, fmt.Errorf("qstat did not report job %s", id)

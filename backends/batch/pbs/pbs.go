@@ -36,7 +36,8 @@ const (
 	maxName  = 230  // maximum bytes in a job name; 15 before PBS 13
 )
 
-// present distinguishes PBS from Grid Engine and Torque, which also have a qsub.
+// present is shell code that succeeds if PBS is configured on the host. It fails for Grid Engine and
+// Torque, which also have a qsub.
 const present = `[ -r "${PBS_CONF_FILE:-/etc/pbs.conf}" ] || exit 1
 case $(qstat --version 2>&1) in *pbs_version*) ;; *) exit 1;; esac`
 
@@ -158,7 +159,7 @@ func submit(j *batch.Job) ([]string, error) {
 	return append(argv, native...), err
 }
 
-// before13 reports whether a site is known to have a version before 13.
+// before13 reports whether the site is known to run a PBS version before 13.
 func before13(f *batch.Facts) bool {
 	if f == nil {
 		return false

@@ -11,7 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Shell code that starts, lists and cancels monitors, and that sets a job's variables.
+// Shell code that starts, lists and cancels the background processes that run prun, and that sets a job's
+// environment variables.
 var (
 	//go:embed submit.sh
 	submitText string
@@ -51,7 +52,7 @@ func Dialect() *batch.Dialect {
 	}
 }
 
-// refuse returns an error if spec uses a key that prun has no flag for.
+// refuse returns an error if spec requests an account, a constraint or GPUs, for which prun has no flags.
 func refuse(spec gat.JobSpec) error {
 	r := spec.Resources
 	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0} {

@@ -15,7 +15,7 @@ import (
 type siteFacts struct {
 	environments []environment
 	resources    []resource
-	known        bool // if false, placeholder names are used
+	known        bool // the site was queried; if false, the job is only displayed and placeholder names are used
 }
 
 // environment is a parallel environment.
@@ -31,7 +31,8 @@ type resource struct {
 	name, kind, relation, requestable, consumable string
 }
 
-// siteFactsOf returns the siteFacts in f, which may be empty. f is nil if the job is only rendered.
+// siteFactsOf returns the Grid Engine details in f, which may be empty. f is nil if the job is only
+// displayed, not submitted.
 func siteFactsOf(f *batch.Facts) siteFacts {
 	if f == nil {
 		return siteFacts{}
@@ -49,7 +50,7 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 	if cores == 1 && !multi && !r.Inside {
 		return "", 1, nil
 	}
-	if !o.known { // the job is only rendered
+	if !o.known { // the job is only displayed, not submitted, so use a placeholder name
 		return "PE", cores * nodes, nil
 	}
 	for _, e := range o.environments {
@@ -94,7 +95,7 @@ func (o siteFacts) memory() resource {
 			i += 20
 		}
 		if r.name == "h_vmem" && r.consumable == "NO" && r.requestable != "FORCED" {
-			continue // limits only the address space
+			continue // skip h_vmem here: it would only limit the address space, not reserve memory
 		}
 		if i > rank {
 			best, rank = r, i
@@ -160,7 +161,7 @@ func facts(out string) (*batch.Facts, error) {
 		if d, ok := batch.ParseWalltime(limit, time.Second); ok {
 			f.Info.Queues[i].MaxWalltime = d
 		}
-		// Such as "8,[host1=16],[host2=32]".
+		// Find the largest slot count in a value such as "8,[host1=16],[host2=32]".
 		for _, word := range strings.FieldsFunc(q["slots"], func(r rune) bool { return strings.ContainsRune(" ,[]=", r) }) {
 			if n, ok := batch.Number(word); ok {
 				f.Info.Queues[i].NodeCores = max(f.Info.Queues[i].NodeCores, n)

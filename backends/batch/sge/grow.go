@@ -6,7 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 )
 
-// Shell code with which other programs on the login host list and cancel jobs.
+// Shell code with which a hub on the login host lists and cancels batch jobs.
 var (
 	//go:embed growstatus.sh
 	growStatus string

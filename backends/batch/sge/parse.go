@@ -26,13 +26,13 @@ type jobInfo struct {
 type jobList struct {
 	Number string `xml:"JB_job_number"`
 	Name   string `xml:"JB_name"`
-	State  string `xml:"state"` // the element; the attribute of that name is a translation
+	State  string `xml:"state"` // the XML element with the state letters, not the attribute of the same name
 	Tasks  string `xml:"tasks"`
 }
 
 func states(out string) (*batch.Listing, error) {
 	if i := strings.Index(out, "<?xml"); i > 0 {
-		out = out[i:] // skip a wrapper's output
+		out = out[i:] // skip text that a site's wrapper script printed before the XML
 	}
 	var info jobInfo
 	if err := xml.Unmarshal([]byte(xmlText(out)), &info); err != nil {
@@ -195,7 +195,8 @@ func accounts(out string) (*batch.Listing, error) {
 	}
 	flush()
 	for id, ends := range found {
-		// A job that is in error now has a record for each attempt.
+		// A job that is now in an error state has an accounting record for each failed attempt. Those
+		// records must not replace its Held state.
 		if st, ok := finalStatus(ends); ok && l.Jobs[id].State != gat.Held {
 			l.Add(st)
 		}

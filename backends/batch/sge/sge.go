@@ -31,7 +31,8 @@ var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(?:\.([1-9][0-9]{0,8}))?$`)
 // maxTasks is the maximum size of an array. The default of max_aj_tasks is 75000.
 const maxTasks = 10_000
 
-// present distinguishes Grid Engine from PBS, and from installed tools without a cluster.
+// present is shell code that succeeds if Grid Engine is configured on the host. It fails for PBS, and if
+// the tools are installed without a cluster.
 const present = `command -v qconf >/dev/null || exit 1
 limit=; command -v timeout >/dev/null && limit="timeout 5"
 case $($limit qconf -sss 2>&1) in *"unable to read qmaster name"*|*"environment variable SGE_ROOT"*) exit 1;; esac`
@@ -207,7 +208,7 @@ func cancel(ids []gat.JobID) []string {
 		m := idForm.FindStringSubmatch(string(id))
 		switch {
 		case m == nil:
-			argv = append(argv, string(id)) // a placeholder from Render
+			argv = append(argv, string(id)) // not a real job ID, but the placeholder with which the command is displayed
 		case m[2] == "":
 			argv = append(argv, m[1])
 		default:

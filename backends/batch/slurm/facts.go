@@ -152,7 +152,8 @@ var partitionTerms = []string{
 	"Hidden", "MinNodes", "PreemptMode", "OverSubscribe", "ExclusiveUser", "TRESBillingWeights",
 }
 
-// markGeneral marks the partitions that have the same terms as the default partition.
+// markGeneral sets General on the partitions whose access, price and preemption settings equal those of
+// the default partition.
 func markGeneral(queues []gat.QueueState, limits []string) {
 	byName := make(map[string]map[string]string)
 	for _, line := range limits {

@@ -31,7 +31,7 @@ func status(ids []gat.JobID) string {
 // states parses the output of the code that status returns.
 func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
-	columns, cluster := 0, "" // headed is the number of fields in the heading
+	columns, cluster := 0, "" // columns is the number of fields in squeue's heading, or 0 before the heading
 	var offset time.Duration  // converts the host's local time, parsed as UTC, to real time
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
@@ -83,7 +83,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 	m := ranged.FindStringSubmatch(id)
 	if m == nil {
 		if strings.ContainsAny(id, "+[") {
-			return nil // heterogeneous jobs and truncated lists are never this package's jobs
+			return nil // ignore heterogeneous jobs and truncated task lists, which never belong to jobs that this package submitted
 		}
 		return fmt.Errorf("squeue printed the invalid job ID %.80q", id)
 	}
@@ -129,7 +129,7 @@ func clock(text string) time.Time {
 
 // state parses a state and its reason as squeue, sacct and scontrol print them.
 func state(text, reason string) gat.JobStatus {
-	word, _, _ := strings.Cut(text, " ") // CANCELLED by 1000
+	word, _, _ := strings.Cut(text, " ") // drop the suffix of a state such as "CANCELLED by 1000"
 	word = strings.TrimSuffix(word, "+")
 	st := gat.JobStatus{Exit: -1, Reason: reason}
 	if reason == "None" || reason == "(null)" {

@@ -26,7 +26,7 @@ var (
 	probeText string
 )
 
-// Slurm's own defaults.
+// Slurm's default limits for one submission.
 const (
 	maxScript = 4 << 20 // max_script_size, in bytes
 	maxTasks  = 1000    // MaxArraySize minus one
@@ -169,7 +169,7 @@ func ids(out string, j *batch.Job) []gat.JobID {
 // includes the cluster's name.
 func env(j *batch.Job) string {
 	text := envText
-	if j.Count > 1 { // a job outside an array may have inherited these variables
+	if j.Count > 1 { // use Slurm's array variables only in an array, because another job may have inherited them
 		text += "GAT_JOB=${SLURM_ARRAY_JOB_ID}_$SLURM_ARRAY_TASK_ID\n"
 	}
 	text += cancelledText
@@ -213,7 +213,7 @@ func cancel(ids []gat.JobID) []string {
 	if len(clusters) == 1 && clusters[0] == "" {
 		return append([]string{"scancel"}, jobs[""]...)
 	}
-	if len(clusters) == 0 { // a placeholder from Render
+	if len(clusters) == 0 { // there are no real job IDs, because the command is only displayed
 		return []string{"scancel", "ID"}
 	}
 	var b strings.Builder

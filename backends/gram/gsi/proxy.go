@@ -26,10 +26,10 @@ import (
 	"time"
 )
 
-// The validity period of the proxies that this package creates.
+// The validity period of the proxy certificates that this package creates.
 const (
 	Lifetime = 12 * time.Hour
-	Backdate = 5 * time.Minute // clocks may differ by this much
+	Backdate = 5 * time.Minute // validity starts this long before creation, because clocks may differ
 )
 
 var (
@@ -68,7 +68,8 @@ func Limited(chain []*x509.Certificate) bool {
 	})
 }
 
-// Proxy returns a full proxy with the given key. It does not outlive c.
+// Proxy returns a credential with a new full (not limited) proxy certificate for key. It expires no later
+// than c.
 func (c *Credential) Proxy(key crypto.Signer, from, to time.Time) (*Credential, error) {
 	cert, err := c.sign(key.Public(), oidFull, from, to)
 	if err != nil {
@@ -135,7 +136,7 @@ func (c *Credential) sign(key crypto.PublicKey, language asn1.ObjectIdentifier, 
 	return x509.ParseCertificate(der)
 }
 
-// nameParts splits the subject of a parsed certificate.
+// nameParts splits the subject name of a parsed certificate into its components, such as O and CN.
 func nameParts(c *x509.Certificate) (parts []asn1.RawValue) {
 	asn1.Unmarshal(c.RawSubject, &parts) //nolint:errcheck // it was parsed before
 	return parts

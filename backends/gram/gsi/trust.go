@@ -100,7 +100,8 @@ func (t *Trust) VerifyHost(chain []*x509.Certificate, host string, now time.Time
 		"if the certificate names the right host, use that name in the URL")
 }
 
-// VerifySame verifies that chain acts for the subject of the certificate as.
+// VerifySame verifies chain, which may begin with proxy certificates, and checks that its owner has the
+// same subject name as the certificate in the parameter as.
 func (t *Trust) VerifySame(chain []*x509.Certificate, as *x509.Certificate, now time.Time) error {
 	c, err := t.Owner(chain, now)
 	if err == nil && !bytes.Equal(c.RawSubject, as.RawSubject) {

@@ -15,7 +15,7 @@ import (
 
 // Paths holds the locations of a user's credential files.
 type Paths struct {
-	Proxy       string // if set, Cert and Key are not used
+	Proxy       string // path of a proxy certificate file; if set, Cert and Key are not used
 	Cert, Key   string
 	Authorities string // the CA directory
 }
@@ -43,10 +43,11 @@ func Locate(getenv func(string) string, home string, now time.Time) Paths {
 	return p
 }
 
-// A User provides full proxies to log in with. It is safe for concurrent use.
+// A User holds a user's grid credential, and provides the proxy certificates to log in with. It is safe
+// for concurrent use.
 type User struct {
 	paths Paths
-	own   *Credential     // nil if the user has a proxy file
+	own   *Credential     // the user's certificate and key; nil if a proxy certificate file is used instead
 	key   *rsa.PrivateKey // key of the proxies that this User creates
 }
 

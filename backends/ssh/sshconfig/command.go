@@ -15,7 +15,7 @@ import (
 // errTooOld is the error for an ssh without -G, which is older than OpenSSH 6.8 or is not OpenSSH.
 var errTooOld = errors.New("this ssh does not support -G")
 
-// isUnknownOption reports whether complaint is ssh's error for an unknown option.
+// isUnknownOption reports whether stderr contains ssh's error for an unknown option.
 func isUnknownOption(stderr string) bool {
 	stderr = strings.ToLower(stderr)
 	for _, s := range []string{"option -- g", "option -- 'g'", "unknown argument", "unknown option", "usage:"} {

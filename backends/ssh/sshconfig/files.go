@@ -15,7 +15,8 @@ import (
 // systemConfig is the machine's configuration.
 const systemConfig = "/etc/ssh/ssh_config"
 
-// The keywords that are read with the library. Those in multiple may occur several times.
+// The ssh_config keywords that are read when ssh -G is not available. Those in multiple may occur several
+// times.
 var (
 	single = [...]string{
 		"hostname", "user", "port", "addressfamily", "hostkeyalias", "proxyjump", "proxycommand", "identitiesonly", "identityagent",

@@ -53,7 +53,8 @@ func newTokens(h *Host, home, jump string) tokens {
 	}}
 }
 
-// percent expands the tokens named in only.
+// percent expands the %-tokens in s, such as %h. It returns an error for a token whose letter is not
+// listed in the parameter only.
 func (t tokens) percent(s, only string) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {

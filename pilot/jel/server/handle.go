@@ -27,7 +27,8 @@ func (w *Worker) serve(c net.Conn) {
 	c.SetDeadline(time.Now().Add(ioTimeout))
 	r, refused := readRequest(c)
 	if refused != nil {
-		// Closing with unread bytes would reset the connection before the client has read the response.
+		// Send the refusal, then discard the rest of the request. Closing with unread bytes would reset
+		// the connection before the client has read the response.
 		refused.write(c)
 		if tcp, ok := c.(*net.TCPConn); ok {
 			tcp.CloseWrite()
@@ -54,7 +55,8 @@ func (w *Worker) serve(c net.Conn) {
 	}
 }
 
-// route returns the response, or nil when it has written a stream.
+// route handles a request and returns its response. It returns nil if it has already written an event
+// stream to c.
 func (w *Worker) route(c net.Conn, r *request) *response {
 	switch r.method + " " + strings.Trim(r.url.Path, "/") {
 	case "POST join":
@@ -103,7 +105,7 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 		w.joined.Store(true)
 	}
 	entries, _ := w.server.read(w.history)
-	if a.Event > uint64(len(entries)) { // the pilot has dropped the job and received it again
+	if a.Event > uint64(len(entries)) { // the event is not in the stored history, because the pilot has dropped the job and received it again
 		return refused(wire.RefusedEnded)
 	}
 	return &response{statusOK, entries[a.Event-1].line}
@@ -120,7 +122,7 @@ func (w *Worker) stream(c net.Conn, after int) {
 	out := bufio.NewWriter(c)
 	writeHead(out, statusOK, "Content-Type: application/jsonl")
 	me := w.member()
-	for next := 0; ; { // scan from the start, because the final event may precede after
+	for next := 0; ; { // scan from the first event, because the event that ends the stream may have a number below the parameter after
 		entries, grown := w.server.read(w.history)
 		for ; next < len(entries); next++ {
 			e := &entries[next]
@@ -143,7 +145,8 @@ func (w *Worker) stream(c net.Conn, after int) {
 	}
 }
 
-// refusalTexts has the error message that a worker gets for each of the primary's refusals.
+// refusalTexts has the error message that a worker gets for each reason why the node that manages the job
+// refuses a request.
 var refusalTexts = map[wire.MembershipRefusal]string{
 	wire.RefusedNotJoined:    "this worker has not joined the pool",
 	wire.RefusedEnded:        "this worker has left the pool, or was declared dead",
@@ -155,7 +158,7 @@ var refusalTexts = map[wire.MembershipRefusal]string{
 	wire.RefusedNotRequest:   "members cannot request this kind of event",
 }
 
-// refused returns the response to a request that the primary has refused.
+// refused returns the HTTP response to a membership request that was refused for the given reason.
 func refused(why wire.MembershipRefusal) *response {
 	status := statusConflict
 	if why == wire.RefusedTerminated {

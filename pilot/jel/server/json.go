@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// eventLine encodes an event as the JSON line that programs read.
+// eventLine encodes a membership event as the JSON line that a worker's program reads.
 func eventLine(seq int, e *wire.MembershipEvent) []byte {
 	member := ""
 	if e.Kind != wire.MembershipClosed {
@@ -38,7 +38,7 @@ func jsonLine(v any) []byte {
 }
 
 // parseRequest parses the body of a request, which may be empty. The returned event has been validated for
-// sending to the primary.
+// sending to the node that manages the job.
 func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, error) {
 	var in struct {
 		Name, Data, Member string

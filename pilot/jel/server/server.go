@@ -17,7 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// A Server serves the pools of one pilot. It is safe for concurrent use.
+// A Server gives the workers of one pilot access to the membership services (pools) of their jobs. It is
+// safe for concurrent use.
 type Server struct {
 	ask func(wire.JobID, membership.Request)
 
@@ -27,7 +28,7 @@ type Server struct {
 	waiting map[uint64]chan wire.MembershipAnswer
 }
 
-// history holds the events of one pool. It is guarded by Server.mu.
+// history holds the membership events of one job. It is guarded by Server.mu.
 type history struct {
 	entries []entry       // append-only
 	grown   chan struct{} // closed and replaced when entries grows

@@ -20,14 +20,14 @@ import (
 const (
 	// maxRequests limits the concurrent authenticated requests. Further requests are refused.
 	maxRequests = 64
-	// maxIdle limits all other connections. At the limit the oldest one is closed, so that another user of
-	// the host cannot lock the worker out by holding connections open.
+	// maxIdle limits the connections that have no authenticated request. At the limit the oldest one is
+	// closed, so that another user of the host cannot lock the worker out by holding connections open.
 	maxIdle = 128
 
 	acceptPause = 100 * time.Millisecond // retry delay when the process has run out of descriptors
 )
 
-// A Worker is one worker's access to its pool.
+// A Worker is one worker's HTTP endpoint for the membership service (pool) of its job.
 type Worker struct {
 	server    *Server
 	history   *history
@@ -39,7 +39,7 @@ type Worker struct {
 	ctx           context.Context // ends with the worker
 	cancel        context.CancelFunc
 	running       sync.WaitGroup
-	requests      chan struct{} // a semaphore
+	requests      chan struct{} // a semaphore that limits the concurrent authenticated requests
 	asked, joined atomic.Bool
 
 	mu   sync.Mutex
