@@ -151,6 +151,8 @@ func TestLoginFails(t *testing.T) {
 				}}
 		},
 		"the name of an inner host does not resolve": func(b *e2e.Bench) e2e.BadSite {
+			// The testbed has no DNS server, and asking one would be a temporary failure.
+			e2e.OnHost(b.T, farm.Bastion, "sed -i 's/^hosts:.*/hosts: files/' /etc/nsswitch.conf")
 			return e2e.BadSite{Site: e2e.BadURL(b.URL(farm.Bastion)) + "hosts = [\"inner9\"]\n", Class: gat.NotFound, Mentions: []string{"inner9"}}
 		},
 	} {
