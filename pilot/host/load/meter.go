@@ -58,6 +58,7 @@ func used(a, b Sample) float64 {
 	if b.At <= a.At {
 		return 0
 	}
-	ignored := max((b.Ours-a.Ours)+(b.Low-a.Low), b.Niced-a.Niced)
+	low := max(0, b.Low-a.Low) // Low decreases when a process exits
+	ignored := max(b.Ours-a.Ours+low, b.Niced-a.Niced)
 	return max(0, float64(b.All-a.All-ignored)/float64(b.At-a.At))
 }

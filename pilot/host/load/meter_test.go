@@ -61,3 +61,12 @@ func TestLowPriorityLoad(t *testing.T) {
 		}
 	}
 }
+
+func TestExitOfLowPriorityProcess(t *testing.T) {
+	t.Parallel()
+	before := load.Sample{Low: time.Hour}
+	after := load.Sample{At: time.Second, All: 4 * time.Second, Ours: 4 * time.Second}
+	if got := new(load.Meter).Start(before, after, 100); got != 0 {
+		t.Errorf("%d cores of our own workers count as load, want 0", got)
+	}
+}
