@@ -78,7 +78,8 @@ func isGeneral(attributes map[string]string) bool {
 		restricted := value == "True" && (strings.HasPrefix(name, "acl_") || name == "from_route_only")
 		special := strings.HasPrefix(name, "default_chunk.") ||
 			strings.HasPrefix(name, "resources_min.") && name != "resources_min.walltime"
-		if restricted || special {
+		hasGPUs := strings.HasSuffix(name, ".ngpus") && value != "0" // the queue's nodes are not known
+		if restricted || special || hasGPUs {
 			return false
 		}
 	}
