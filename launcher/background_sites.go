@@ -159,6 +159,8 @@ func onlySites(info Info, names []string) Info {
 		return info
 	}
 	info.Sites = slices.DeleteFunc(info.Sites, func(s record.SiteChanged) bool { return !slices.Contains(names, s.Site) })
+	info.RemoteSites = slices.DeleteFunc(info.RemoteSites, func(name string) bool { return !slices.Contains(names, name) })
+	info.Remote = len(info.RemoteSites) > 0
 	info.Pilots = slices.DeleteFunc(info.Pilots, func(p wire.Peer) bool { return !slices.Contains(names, p.Site) })
 	return info
 }

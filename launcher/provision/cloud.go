@@ -120,7 +120,7 @@ func (d *cloudDriver) capacity(fit func(cores int) int) (workers int, known bool
 
 // Demand implements [cloud.Hosts].
 func (d *cloudDriver) Demand(ctx context.Context) (budget.Demand, error) {
-	demand := d.deps.Demand.Unpaid()
+	demand := d.deps.Demand.Unpaid(d.Name())
 	err := d.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) {
 		demand.Want, demand.Busy = core.HostsOf(n, d.Name()).Load()
 	})

@@ -97,12 +97,13 @@ type Demand interface {
 	// site's running pilots end too soon for that work.
 	Wants(now time.Time, site string) (wanted bool, ending int)
 
-	// Short reports whether more workers are wanted than fit on the running pilots. The channel
-	// is closed when the answer may have changed.
-	Short() (bool, <-chan struct{})
+	// Short reports whether more workers are wanted than fit on the running pilots, by the jobs that may
+	// run at a site. The channel is closed when the answer may have changed.
+	Short(site string) (bool, <-chan struct{})
 
-	// Unpaid returns the capacity that the jobs get from sites that cost nothing.
-	Unpaid() budget.Demand
+	// Unpaid returns the capacity that the jobs which may run at a cloud site get from sites that cost
+	// nothing.
+	Unpaid(site string) budget.Demand
 }
 
 // A Workload summarizes the jobs that pilots are needed for.

@@ -134,6 +134,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	d.fitNodes(info())
 	d.info = info()
 	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.resources, d.request.Count()).Resources)
+	d.publishLimits()
 	d.UpdateLimit()
 	if d.earlier != nil && !d.adoptJobs(ctx) {
 		return ctx.Err()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
@@ -86,18 +87,59 @@ func (d *queueDriver) explainRefusal(err error, n int) error {
 	if r.Queue == "" {
 		r.Queue = d.chosenQueue(d.info).Name
 	}
-	advice := queueHint(d.Name(), d.info, r)
+	advice := queueHint("--set", d.Name(), d.info, r)
 	if advice == "" {
 		return d.request.Located(err)
 	}
 	return refusal.WithKeyHint(advice)
 }
 
+// queueLimits describes the queues of a site, for [Site.WalltimeLimit].
+type queueLimits struct {
+	info    gat.QueueInfo
+	pilot   gat.Resources  // the request for each pilot
+	longest gat.QueueState // the queue with the longest time limit that pilots may use
+}
+
+// publishLimits makes the description of the queues available to other goroutines.
+func (d *queueDriver) publishLimits() {
+	limits := &queueLimits{info: d.info, pilot: d.resources, longest: d.chosenQueue(d.info)}
+	if n := len(d.longer); n > 0 {
+		limits.longest = d.longer[n-1]
+	}
+	d.queues.Store(limits)
+}
+
+// WalltimeLimit explains to the user of a session which queue is too short for a worker that needs the
+// given time, with a hint that names the queues that fit. It returns "" if no queue sets the limit.
+func (s *Site) WalltimeLimit(needed time.Duration) string {
+	limits := s.queues.Load()
+	if limits == nil || s.config.Walltime > 0 {
+		return ""
+	}
+	return limits.explain(s.Name(), needed)
+}
+
+func (l *queueLimits) explain(site string, needed time.Duration) string {
+	if l.longest.MaxWalltime == 0 || !plainQueueName.MatchString(l.longest.Name) {
+		return ""
+	}
+	r := l.pilot
+	r.Queue, r.Walltime = l.longest.Name, needed
+	text := fmt.Sprintf("the queue %s allows only %s", r.Queue, format.FormatDuration(l.longest.MaxWalltime))
+	advice := queueHint("--new --set", site, l.info, r)
+	if advice == "" {
+		return hint.Add(text+", and no other queue fits the job", "request less time with --walltime")
+	}
+	return hint.Add(text, advice)
+}
+
 // maxHintQueues is the maximum number of queues that a hint lists.
 const maxHintQueues = 5
 
 // queueHint names the queues other than r.Queue that allow a job's wall time. It returns "" if there are none.
-func queueHint(site string, info gat.QueueInfo, r gat.Resources) string {
+// The hint puts the given flags before the setting of the queue.
+func queueHint(flags, site string, info gat.QueueInfo, r gat.Resources) string {
 	list := slices.DeleteFunc(info.Fitting(r), func(q gat.QueueState) bool {
 		return q.Name == r.Queue || !plainQueueName.MatchString(q.Name)
 	})
@@ -113,5 +155,5 @@ func queueHint(site string, info gat.QueueInfo, r gat.Resources) string {
 		limits = append(limits, fmt.Sprintf("%s (%s)", q.Name, limit))
 	}
 	best := max(0, slices.IndexFunc(list, func(q gat.QueueState) bool { return q.General }))
-	return fmt.Sprintf("add --set %s.queue=%s; queues that fit: %s", site, list[best].Name, strings.Join(limits, ", "))
+	return fmt.Sprintf("add %s %s.queue=%s; queues that fit: %s", flags, site, list[best].Name, strings.Join(limits, ", "))
 }

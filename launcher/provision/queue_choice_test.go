@@ -42,7 +42,36 @@ func TestQueueChoice(t *testing.T) {
 			t.Errorf("%s: got queue %q, %v, want %q", tt.name, got.Name, ok, tt.want)
 		}
 	}
-	golden.Check(t, "hint", queueHint("das", info, gat.Resources{Walltime: 5 * h, Queue: "debug"}))
+	golden.Check(t, "hint", queueHint("--set", "das", info, gat.Resources{Walltime: 5 * h, Queue: "debug"}))
+
+	limits := queueLimits{info: info, longest: info.Queues[1]}
+	golden.Check(t, "session, a special queue fits", limits.explain("das", 200*h))
+	limits.info.Queues = info.Queues[:2]
+	golden.Check(t, "session, no queue fits", limits.explain("das", 200*h))
+}
+
+type fixedWorkload struct {
+	Demand
+	load Workload
+}
+
+func (f fixedWorkload) Workload() Workload { return f.load }
+
+// A session asks for no particular wall time while a program of unknown duration is running. A long job
+// must still get pilots in a queue that fits.
+func TestLongJobBesideJobOfUnknownDuration(t *testing.T) {
+	t.Parallel()
+	site := &sites.Site{}
+	demand := fixedWorkload{load: Workload{Jobs: 2, SoftWalltime: true, Required: 5 * time.Hour}}
+	d := &queueDriver{
+		Site:        &Site{cfg: &Config{}, deps: &Deps{Demand: demand}, config: site, request: site.Request()},
+		maxWalltime: time.Hour,
+		longer:      []gat.QueueState{{Name: "day", MaxWalltime: 24 * time.Hour}},
+	}
+	got := d.job(1).Resources
+	if got.Queue != "day" || got.Walltime < 5*time.Hour {
+		t.Errorf("got %v in queue %q, want at least 5h in queue day", got.Walltime, got.Queue)
+	}
 }
 
 func TestPilotsForRemainingTasks(t *testing.T) {

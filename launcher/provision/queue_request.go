@@ -56,10 +56,11 @@ func (d *queueDriver) job(n int) gat.JobSpec {
 	wanted, limit := load.Walltime, d.maxWalltime
 	required := wanted
 	if load.SoftWalltime {
-		required = min(wanted, load.Required, cmp.Or(d.longestWalltime(), wanted))
+		required = min(load.Required, cmp.Or(d.longestWalltime(), load.Required))
 	}
 	if q, ok := queueFor(d.longer, limit, cmp.Or(d.config.Walltime, required)); ok {
 		spec.Resources.Queue, limit = q.Name, q.MaxWalltime
+		wanted = cmp.Or(wanted, required) // zero while a program of unknown duration is running
 	}
 	if load.SoftWalltime && limit > 0 {
 		wanted = min(wanted, limit) // stay within the queue's limit, because a rejected submission would make the site fail for all jobs

@@ -49,6 +49,7 @@ type Site struct {
 
 	wg         sync.WaitGroup // goroutines that monitor the site's hub and pilots
 	maxWorkers atomic.Int64
+	queues     atomic.Pointer[queueLimits] // nil until the site's scheduler has described its queues
 
 	// mu guards the following fields, and the mutable fields of the site's [siteHost] values and of a
 	// [hostsDriver].
@@ -191,7 +192,7 @@ func (s *Site) deploy(ctx context.Context) error {
 		return gat.SiteErrorf(s.Name(), "no more instances are rented, because the spending cap applied only to the previous launcher")
 	}
 	if s.traits.Deferred && s.earlier == nil {
-		if err := awaitShortage(ctx, s.deps.Demand, s.request.After); err != nil {
+		if err := awaitShortage(ctx, s.deps.Demand, s.Name(), s.request.After); err != nil {
 			return err
 		}
 	}
@@ -202,14 +203,14 @@ func (s *Site) deploy(ctx context.Context) error {
 	return s.driver.deploy(ctx)
 }
 
-// awaitShortage waits for the given time, and then until the jobs want more workers than fit on the
-// running pilots.
-func awaitShortage(ctx context.Context, demand Demand, after time.Duration) error {
+// awaitShortage waits for the given time, and then until the jobs that may run at a site want more workers
+// than fit on the running pilots.
+func awaitShortage(ctx context.Context, demand Demand, site string, after time.Duration) error {
 	if !backoff.Sleep(ctx, after) {
 		return ctx.Err()
 	}
 	for {
-		short, changed := demand.Short()
+		short, changed := demand.Short(site)
 		if short {
 			return nil
 		}

@@ -83,12 +83,14 @@ func countUp(c *record.SiteChanged, p wire.Peer) {
 	c.State = record.SiteUp
 	c.Up++
 	c.Slots += int(p.Offer.Slots)
+	c.Busy += int(p.Offer.Busy)
 }
 
 // countDown subtracts a pilot that has left, and its slots, from a site's status.
 func countDown(c *record.SiteChanged, p wire.Peer) {
 	c.Up = max(0, c.Up-1)
 	c.Slots = max(0, c.Slots-int(p.Offer.Slots))
+	c.Busy = max(0, c.Busy-int(p.Offer.Busy))
 }
 
 func (r *reporter) warn(text string) { r.events.Emit(record.Warned{Site: r.site, Text: text}) }

@@ -450,8 +450,8 @@ func (w *world) admits(rec *boot.Record) (ok bool) {
 
 type demand struct{ *world }
 
-func (demand) Over() bool            { return false }
-func (demand) Unpaid() budget.Demand { return budget.Demand{} }
+func (demand) Over() bool                  { return false }
+func (demand) Unpaid(string) budget.Demand { return budget.Demand{} }
 
 // Workload also checks the lock order. The session calls MayGrow with its own lock held, so a
 // site that asks for the workload while it holds its lock can deadlock. Here it always does.
@@ -468,7 +468,7 @@ func (d demand) Wants(time.Time, string) (wanted bool, ending int) {
 	return wanted, 0
 }
 
-func (d demand) Short() (short bool, changed <-chan struct{}) {
+func (d demand) Short(string) (short bool, changed <-chan struct{}) {
 	d.locked(func() { short, changed = d.wanted, d.changed })
 	return short, changed
 }

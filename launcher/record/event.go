@@ -46,6 +46,7 @@ type SiteChanged struct {
 	Submitted int       `json:"submitted"`           // number of pilots submitted
 	Up        int       `json:"up"`                  // number of pilots that are running and connected
 	Slots     int       `json:"slots"`               // total slots of the connected pilots
+	Busy      int       `json:"busy,omitempty"`      // number of those slots that other users occupied when the pilots joined
 	Error     string    `json:"error,omitempty"`     // why the site failed, as a message for people
 	Platform  string    `json:"platform,omitempty"`  // operating system and architecture, such as "linux/amd64"
 	Leftovers int       `json:"leftovers,omitempty"` // number of resources that the cleanup could not remove

@@ -181,7 +181,7 @@ func (r *Runner) Overlay(ctx context.Context) (record.Overlay, error) { return r
 // Exhausted returns an error if no pilot is up and no site can provide one. The channel is closed
 // when the answer may have changed.
 func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
-	_, changed = r.supply.Short()
+	changed = r.supply.NextChange()
 	return changed, r.supply.Exhausted()
 }
 
@@ -222,8 +222,9 @@ func (r *Runner) forgetSweep(run string) {
 // Info is the state of a session: its sites, pilots and jobs.
 type Info struct {
 	Name, Run   string
-	Cores, GPUs int  // resources per worker that the session was started with
-	Remote      bool // some site is another machine
+	Cores, GPUs int      // resources per worker that the session was started with
+	Remote      bool     // some site is another machine
+	RemoteSites []string // the names of the sites that are other machines
 	Sites       []record.SiteChanged
 	Addresses   map[string]string // the [sites.Site.Address] of each site, by name
 	Pilots      []wire.Peer       // the pilots that are up
@@ -261,6 +262,7 @@ func (r *Runner) Info() Info {
 		Pilots: r.supply.Pilots(),
 	}
 	info.Addresses = sites.Addresses(list)
+	info.RemoteSites = sites.NamesOf(list, provision.IsRemote)
 	var jobs []*jobRun
 	jobs, info.Ended, info.Sites = r.jobs.state(list)
 	for _, j := range jobs {

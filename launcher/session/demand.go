@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -207,7 +208,7 @@ func (d *Demand) shortfall(p wire.Peer) string {
 	case len(needs.Platforms) > 0 && !slices.Contains(needs.Platforms, p.Platform):
 		return text + fmt.Sprintf("the pilots run on %s, but the program needs %s", p.Platform, strings.Join(needs.Platforms, ", "))
 	case d.outlasts(p.Site):
-		return text + hint.Add(fmt.Sprintf("the pilots run for at most %v", d.u.seen[p.Site].longest), "request less time with --walltime")
+		return text + d.walltimeLimit(p.Site)
 	case needs.GPUs > has.GPUs && has.GPUs == 0:
 		return text + hint.Add(fmt.Sprintf("no GPU was found, but a worker needs %d", needs.GPUs), "to run without GPUs, add --gpus 0")
 	case needs.GPUs > has.GPUs:
@@ -224,6 +225,16 @@ func (d *Demand) shortfall(p wire.Peer) string {
 			"request less with --disk")
 	}
 	return ""
+}
+
+// walltimeLimit explains what limits the wall time of a site's pilots.
+func (d *Demand) walltimeLimit(site string) string {
+	text := hint.Add(fmt.Sprintf("the pilots run for at most %v", d.u.seen[site].longest), "request less time with --walltime")
+	r := named(d.u.sites, site)
+	if r == nil {
+		return text
+	}
+	return cmp.Or(r.WalltimeLimit(d.job.Walltime), text)
 }
 
 // Cause returns the cause of a job's end if the supply ended the job for lack of pilots. Otherwise it

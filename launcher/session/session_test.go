@@ -323,7 +323,7 @@ func TestAddSiteWhileAJobWaits(t *testing.T) {
 		w.join("second", 1)
 		refuseSecond()
 		w.wantOutcome(d, "")
-		if short, _ := s.Supply.Short(); short {
+		if short, _ := s.Supply.Short("second"); short {
 			t.Error("the job lacks slots, although both sites have a pilot")
 		}
 

@@ -35,7 +35,7 @@ type Supply struct {
 }
 
 // A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
-// Paid, MaxWorkers and Failure, so these must not wait or call the supply.
+// Paid, MaxWorkers, Failure and WalltimeLimit, so these must not wait or call the supply.
 type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
@@ -45,6 +45,8 @@ type source interface {
 	MaxWorkers() int // the limit on the number of workers at the site; 0 if none is known
 	Failure() error  // returns why the site provided fewer pilots than requested, or nil
 	Nudge()          // makes the site check soon whether more pilots are needed
+
+	WalltimeLimit(needed time.Duration) string // see [provision.Site.WalltimeLimit]
 }
 
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
@@ -152,43 +154,84 @@ func (u *Supply) full() bool {
 	return len(u.demands) > 0
 }
 
-// Short reports whether the running pilots have room for fewer workers than the jobs want. It also returns
-// a channel that is closed when the answer may have changed.
-func (u *Supply) Short() (bool, <-chan struct{}) {
+// NextChange returns a channel that is closed when the pilots, the sites or the jobs next change.
+func (u *Supply) NextChange() <-chan struct{} {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.changed
+}
+
+// Short reports whether the running pilots have room for fewer workers than the jobs want. It omits jobs
+// that may not run at the given site. It also returns a channel that is closed when the answer may have
+// changed.
+func (u *Supply) Short(site string) (bool, <-chan struct{}) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	part := 0.0 // the fraction of all pilots' capacity that the jobs need
 	for _, d := range u.demands {
-		if !d.over {
+		if !d.over && d.needs.AllowsSite(site) {
 			part += float64(d.job.Workers) / float64(d.room())
 		}
 	}
 	return part > 1, u.changed
 }
 
-// Unpaid returns the room that the sites which cost nothing have for the jobs, whether those sites may
-// provide more, and how many workers the jobs need to start.
-func (u *Supply) Unpaid() (b budget.Demand) {
+// Unpaid returns, for the jobs that may run at a cloud site, the room that the sites which cost nothing
+// have, whether those sites may provide more, and how many workers the jobs need to start.
+func (u *Supply) Unpaid(site string) (b budget.Demand) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	b.More = u.undetected > 0 || slices.ContainsFunc(u.sites, func(r source) bool { return !r.Paid() && r.MayGrow() })
+	b.More = u.undetected > 0
+	var (
+		unpaidWork int  // workers of the jobs that have room at sites which cost nothing
+		stranded   bool // a job is restricted to sites without such room
+		shared     bool // a job may also run at another cloud site
+	)
 	for _, d := range u.demands {
 		if d.over {
 			continue
 		}
+		room := d.unpaidRoom()
 		b.Min = max(b.Min, 1)
+		b.More = b.More || d.allowsAny(func(r source) bool { return !r.Paid() && r.MayGrow() })
+		if !d.needs.AllowsSite(site) {
+			b.Elsewhere = b.Elsewhere || room > 0
+			continue
+		}
 		if !d.began {
 			b.Min = max(b.Min, d.job.Min)
 		}
-		room := 0
-		for id, p := range u.peers {
-			if r := named(u.sites, p.Site); r != nil && !r.Paid() && d.excluded[id] == "" && p.Offer.Slots > p.Offer.Busy {
-				room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
-			}
-		}
 		b.Others = max(b.Others, room)
+		if room > 0 {
+			unpaidWork += min(d.work(), d.job.Workers)
+		}
+		restricted := len(d.needs.Sites) > 0
+		stranded = stranded || restricted && room == 0
+		shared = shared || !restricted || d.allowsAny(func(r source) bool { return r.Paid() && r.Name() != site })
+		b.Sole = !shared
+	}
+	if stranded { // that job cannot use the room that the other jobs leave free
+		b.Others = min(b.Others, unpaidWork)
 	}
 	return b
+}
+
+// allowsAny reports whether the job may run at a site for which match returns true. The caller must hold
+// the supply's mutex.
+func (d *Demand) allowsAny(match func(source) bool) bool {
+	return slices.ContainsFunc(d.u.sites, func(r source) bool { return d.needs.AllowsSite(r.Name()) && match(r) })
+}
+
+// unpaidRoom returns the number of workers that fit on the pilots that cost nothing, without the slots that
+// other users occupy. The caller must hold the supply's mutex.
+func (d *Demand) unpaidRoom() (room int) {
+	for id, p := range d.u.peers {
+		r := named(d.u.sites, p.Site)
+		if r != nil && !r.Paid() && d.excluded[id] == "" && p.Offer.Slots > p.Offer.Busy {
+			room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
+		}
+	}
+	return room
 }
 
 // minCores returns the number of cores that the smallest worker needs, where 0 means one slot. The

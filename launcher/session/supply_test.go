@@ -1,9 +1,13 @@
 package session
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -57,4 +61,68 @@ func (r *slowSource) Failure() error  { return nil }
 func (r *slowSource) PilotUp(wire.Peer) {
 	<-r.counting
 	r.more = false
+}
+
+// plainSource is a site that may always start more pilots.
+type plainSource struct {
+	source
+	name string
+	paid bool
+}
+
+func (r plainSource) Name() string                       { return r.name }
+func (r plainSource) Paid() bool                         { return r.paid }
+func (plainSource) MayGrow() bool                        { return true }
+func (plainSource) MaxWorkers() int                      { return 0 }
+func (plainSource) PilotUp(wire.Peer)                    {}
+func (plainSource) WalltimeLimit(d time.Duration) string { return "limit for " + d.String() }
+
+// The site lab has room for 8 workers. Each job has 2 workers, unless it is restricted to lab.
+func TestRestrictedJobsAtCloud(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name  string
+		jobs  [][]string // the sites of each job
+		want  budget.Demand
+		short bool
+	}{
+		{"any site", [][]string{nil}, budget.Demand{Min: 2, Others: 8, More: true}, false},
+		{"only lab", [][]string{{"lab"}}, budget.Demand{Min: 1, More: true, Elsewhere: true}, false},
+		{"only the cloud", [][]string{{"cloud"}}, budget.Demand{Min: 2, Sole: true}, true},
+		{"both clouds", [][]string{{"cloud", "cheap"}}, budget.Demand{Min: 2}, true},
+		{"one job at each", [][]string{{"lab"}, {"cloud"}}, budget.Demand{Min: 2, More: true, Elsewhere: true, Sole: true}, true},
+		{"cloud and any site", [][]string{{"cloud"}, nil}, budget.Demand{Min: 2, Others: 2, More: true}, true},
+	}
+	for _, tt := range tests {
+		u := newSupply(Pilots{}, func(wire.JobID) {})
+		u.add(plainSource{name: "lab"})
+		u.add(plainSource{name: "cloud", paid: true})
+		u.add(plainSource{name: "cheap", paid: true})
+		u.peerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "lab", Offer: wire.Offer{Slots: 8, Cores: 8}})
+		for i, names := range tt.jobs {
+			wanted := sites.Wanted{Workers: 2, Min: 2}
+			if len(names) > 0 && names[0] == "lab" {
+				wanted = sites.Wanted{Workers: 20, Min: 20}
+			}
+			u.Demand(wire.JobID{byte(i)}, wanted, wire.Requirements{Sites: names})
+		}
+		if diff := cmp.Diff(tt.want, u.Unpaid("cloud")); diff != "" {
+			t.Errorf("%s: %s", tt.name, diff)
+		}
+		if short, _ := u.Short("cloud"); short != tt.short {
+			t.Errorf("%s: short is %v, want %v", tt.name, short, tt.short)
+		}
+	}
+}
+
+func TestSiteExplainsItsWalltimeLimit(t *testing.T) {
+	t.Parallel()
+	u := newSupply(Pilots{Idle: time.Minute}, func(wire.JobID) {})
+	u.add(plainSource{name: "das"})
+	p := wire.Peer{ID: wire.NodeID{1}, Site: "das", Offer: wire.Offer{Slots: 1}}
+	u.Lasts(time.Now(), p, time.Hour, time.Hour)
+	d := u.Demand(wire.JobID{1}, sites.Wanted{Walltime: 5 * time.Hour}, wire.Requirements{Walltime: 5 * time.Hour})
+	if got := d.shortfall(p); !strings.Contains(got, "limit for 5h") {
+		t.Errorf("got %q, want the site's explanation", got)
+	}
 }

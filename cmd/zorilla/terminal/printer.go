@@ -282,6 +282,9 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		return fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
 	case record.SiteUp:
 		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), format.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, format.Plural(d.Slots, "slot"))
+		if d.Busy > 0 {
+			text += fmt.Sprintf(" (%d busy at the start)", d.Busy)
+		}
 		if d.Queued > 0 && d.Held > 0 {
 			text = Waiting(d)
 		} else if live || p.o.Quiet || d.Up == 0 {

@@ -83,3 +83,11 @@ func TestSteps(t *testing.T) {
 		t.Errorf("a finished step is still shown")
 	}
 }
+
+func TestSiteLineShowsBusySlots(t *testing.T) {
+	p := &Printer{lastLine: make(map[string]string), lastReason: make(map[string]string)}
+	line := p.siteLine(record.SiteChanged{Site: "lab", State: record.SiteUp, Up: 1, Slots: 8, Busy: 7}, false)
+	if !strings.Contains(line, "7") {
+		t.Errorf("got %q, want the number of busy slots", line)
+	}
+}

@@ -303,3 +303,16 @@ func TestSizeOfInstances(t *testing.T) {
 		}
 	}
 }
+
+// A job that is restricted to one site cannot use the instances of a cheaper site.
+func TestRestrictedToExpensiveSite(t *testing.T) {
+	spending, other := five(), config()
+	other.Types = other.Types[:1]
+	expensive, cheap := newBench(spending, other, 2), newBench(spending, config(), 2)
+	expensive.demand.Sole = true
+	for range 20 {
+		cheap.pass(time.Second)
+		expensive.pass(time.Second)
+	}
+	expensive.want(t, "1 dear", 1)
+}

@@ -69,7 +69,7 @@ func (s *Planner) grow(now time.Time, d Demand) {
 	}
 	cheaper := false
 	for _, other := range s.budget.sites {
-		if other != s && !forHub {
+		if other != s && !forHub && !d.Sole {
 			least -= other.orderable
 			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
 		}

@@ -58,6 +58,9 @@ type Demand struct {
 	Others int  // workers that fit on pilots that cost nothing
 	More   bool // more pilots may still start at sites that cost nothing
 
+	Elsewhere bool // a job that may not run at this site has pilots that cost nothing, which may need a public hub
+	Sole      bool // no other cloud site may run the jobs that may run at this site
+
 	Busy map[string]bool // IDs of the instances that have workers or undelivered results
 }
 
@@ -121,7 +124,7 @@ func (b *Budget) Add(cfg Config) *Planner {
 // Tick returns the actions to perform now. Call it about once a second, and after reporting the result of
 // an action.
 func (s *Planner) Tick(now time.Time, d Demand) Effects {
-	if s.cfg.PublicHub && d.Min > 0 && (d.More || d.Others > 0) {
+	if s.cfg.PublicHub && d.Min > 0 && (d.More || d.Others > 0 || d.Elsewhere) {
 		s.hubNeededAt = now
 	}
 	s.public = now.Sub(s.hubNeededAt) < s.cfg.Idle
@@ -223,8 +226,10 @@ func (s *Planner) capacity() (instances, workers int) {
 // room returns the number of workers that fit on all pilots and instances that the run has or has ordered.
 func (s *Planner) room(d Demand) int {
 	for _, site := range s.budget.sites {
-		_, workers := site.capacity()
-		d.Others += workers
+		if site == s || !d.Sole {
+			_, workers := site.capacity()
+			d.Others += workers
+		}
 	}
 	return d.Others
 }
