@@ -74,7 +74,7 @@ func Prepare(cfg Config, spec Spec) (*Submission, error) {
 func (s *Submission) Run(ctx context.Context, hooks Hooks) Result {
 	defer s.closeStdin()
 	job := *s.job
-	job.Unseen = hooks.HideTaskOutput
+	job.HideTaskOutput = hooks.HideTaskOutput
 	opts := runner.Options{Version: s.version, Events: hooks.Events, Notes: hooks.Notes}
 	return s.run(ctx, job, opts, hooks.Stop)
 }

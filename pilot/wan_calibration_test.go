@@ -320,7 +320,7 @@ func runReal(t *testing.T, script *scenario) outcome {
 	for i, s := range w.net.Sites {
 		heads = append(heads, s.Head)
 		named[s.Name] = s
-		w.net.SetRTT(w.net.Home, s, script.sites[i].home)
+		w.net.SetRTT(w.net.Local, s, script.sites[i].home)
 	}
 	for pair, rtt := range script.wan {
 		w.net.SetRTT(named[pair[0]], named[pair[1]], rtt)

@@ -181,8 +181,8 @@ func (m *world) exchange(size int) (time.Duration, error) {
 // own cluster.
 func TestWANTwoHubs(t *testing.T) {
 	w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1})
-	w.net.SetRTT(w.net.Home, w.net.Sites[0], 20*time.Millisecond)
-	w.net.SetRTT(w.net.Home, w.net.Sites[1], 30*time.Millisecond)
+	w.net.SetRTT(w.net.Local, w.net.Sites[0], 20*time.Millisecond)
+	w.net.SetRTT(w.net.Local, w.net.Sites[1], 30*time.Millisecond)
 	w.net.SetRTT(w.net.Sites[0], w.net.Sites[1], 20*time.Millisecond)
 	sites, agents := w.startSites(1)
 	m := w.member(sites[0], w.net.Sites[0].Inner[0])
@@ -243,8 +243,8 @@ func TestWANSimultaneousOpen(t *testing.T) {
 			w := newWANWorld(t, nil, testbed.Place{Name: "east", Inner: 1, Outbound: testbed.Masquerade, HeadOutside: true},
 				testbed.Place{Name: "west", Inner: 1, Outbound: test.far, HeadOutside: true})
 			east, west := w.net.Sites[0], w.net.Sites[1]
-			w.net.SetRTT(w.net.Home, east, 30*time.Millisecond)
-			w.net.SetRTT(w.net.Home, west, 30*time.Millisecond)
+			w.net.SetRTT(w.net.Local, east, 30*time.Millisecond)
+			w.net.SetRTT(w.net.Local, west, 30*time.Millisecond)
 			w.net.SetRTT(east, west, 10*time.Millisecond)
 			sites, agents := w.startSites(1)
 			m := w.member(sites[0], east.Inner[0])

@@ -63,8 +63,8 @@ const (
 // All sites use the same private addresses, as real sites often do.
 type WAN struct {
 	*Net
-	// Home is the client's site. Its border router is a NAT that allows no incoming connections.
-	Home *Site
+	// Local is the client's site. Its border router is a NAT that allows no incoming connections.
+	Local *Site
 	// Sites are the other sites, in the order of their Places.
 	Sites []*Site
 
@@ -155,7 +155,7 @@ func (w *WAN) Close() error {
 	return err
 }
 
-func (w *WAN) all() []*Site { return append([]*Site{w.Home}, w.Sites...) }
+func (w *WAN) all() []*Site { return append([]*Site{w.Local}, w.Sites...) }
 
 // The last byte of each address. Public addresses are from the block for benchmarks (RFC 2544), which
 // programs do not treat as private.
@@ -185,10 +185,10 @@ func (w *WAN) layOut(places []Place) error {
 	if len(places) > maxPlaces {
 		return fmt.Errorf("%d sites requested, and the limit is %d", len(places), maxPlaces)
 	}
-	w.Home = &Site{Name: "home", place: Place{Name: "home", Outbound: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
+	w.Local = &Site{Name: "home", place: Place{Name: "home", Outbound: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
 	w.clientPort = port{device: "eth0", peer: "client", bridge: "br1", addr: netip.PrefixFrom(privateAddr(clientNumber), 24)}
 	w.clusters = &Grid{Net: w.Net}
-	names := []string{w.Home.Name}
+	names := []string{w.Local.Name}
 	var inner []*Host
 	for i, p := range places {
 		p.number = i + 1

@@ -262,7 +262,7 @@ func TestWANBorders(t *testing.T) {
 		testbed.Place{Name: "strict", Inner: 1, Outbound: testbed.Masquerade, Inbound: testbed.Nothing, NoUDP: true, HeadOutside: true},
 	)
 	for _, s := range w.Sites {
-		w.SetRTT(w.Home, s, 10*time.Millisecond)
+		w.SetRTT(w.Local, s, 10*time.Millisecond)
 		for _, h := range append([]*testbed.Host{s.Head}, s.Inner...) {
 			serveOn(t, h, 7000)
 		}

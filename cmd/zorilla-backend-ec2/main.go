@@ -5,7 +5,7 @@
 //
 //	zorilla-backend-ec2 prices REGION...
 //
-// prints the table of prices that is built into zorilla.
+// fetches current prices from Amazon, to update the table that is built into zorilla.
 package main
 
 import (

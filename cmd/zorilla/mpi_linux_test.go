@@ -63,7 +63,7 @@ func TestMPIOverSites(t *testing.T) {
 	}
 	p.Cmds["traffic"] = func(ts *testscript.TestScript, _ bool, _ []string) {
 		c, sum := wan.Sites[1], router.Traffic{}
-		for _, other := range []*testbed.Site{wan.Home, wan.Sites[0]} {
+		for _, other := range []*testbed.Site{wan.Local, wan.Sites[0]} {
 			out, in := wan.Traffic(c, other), wan.Traffic(other, c)
 			sum.Bytes += out.Bytes + in.Bytes
 			sum.Packets += out.Packets + in.Packets

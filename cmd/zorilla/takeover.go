@@ -50,7 +50,9 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 				return err
 			}
 		}
-		if waits == 1 { // print the message only after the first wait, because the other process may be taking over this same sweep
+		// Wait once before reporting that another sweep is running. The launcher that has locked the
+		// session may be taking over this same sweep, and then the loop ends.
+		if waits == 1 {
 			fmt.Fprintf(stderr, "zorilla: waiting for another sweep of the same session to finish; run %s continues at its sites\n", info.Header.Run)
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher

@@ -52,10 +52,10 @@ func New(number, stretch int) (*Experiment, error) {
 		return nil, fmt.Errorf("invalid experiment %d: must be 1 or 2", number)
 	}
 	if stretch < 1 || stretch > 10_000_000 {
-		return nil, fmt.Errorf("invalid stretch %d: must be between 1 and 10000000", stretch)
+		return nil, fmt.Errorf("invalid stretch %d: the factor that multiplies task durations must be between 1 and 10000000", stretch)
 	}
-	// A busy testbed adds a few milliseconds to each round trip. The times are far enough apart that VU is
-	// still the nearest cluster.
+	// A busy testbed adds a few milliseconds to each round trip. The round-trip times below differ
+	// enough that the cluster [Nearest] is still the nearest one.
 	const ms = time.Millisecond
 	x := &Experiment{Number: number, Stretch: stretch, Tasks: trace.Tasks(stretch), Workers: 83, Paper: 0.87, Goal: 0.95, Sites: []Site{
 		{Nearest, "sge", 16, 4, ms / 2},

@@ -307,7 +307,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	}
 	c.URL, c.By = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
-	if site.Look {
+	if site.MayHaveScheduler {
 		if site, err = site.DetectScheduler(ctx, g); err != nil {
 			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
 			return c

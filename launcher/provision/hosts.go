@@ -26,7 +26,7 @@ func (hostsKind) traits(site *sites.Site) Traits {
 	return Traits{
 		Remote:          true,
 		Shell:           true,
-		MayQueue:        site.Look,
+		MayQueue:        site.MayHaveScheduler,
 		Hub:             !site.NoHub,
 		HubFromStart:    !site.NoHub && site.After == 0,
 		LoginRunsPilots: len(site.Hosts) == 0,
@@ -40,7 +40,7 @@ func (hostsKind) traits(site *sites.Site) Traits {
 // hostsPollEvery returns how often a host is asked for the states of its hub and pilot processes. It
 // returns 0, for the backend's slower default, if the login may still find a scheduler.
 func hostsPollEvery(site *sites.Site) time.Duration {
-	if site.Look {
+	if site.MayHaveScheduler {
 		return 0
 	}
 	return 5 * time.Second

@@ -160,7 +160,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 
 // announce reports a site to the observer, and returns the function that deploys it.
 func (p *Provisioner) announce(pending *pendingSite) (start func()) {
-	if !pending.request.Site.Look {
+	if !pending.request.Site.MayHaveScheduler {
 		s := p.publish(pending)
 		return func() { s.run(p.work, nil) }
 	}

@@ -118,7 +118,7 @@ func TestHostsWithoutAPathAreLeftOut(t *testing.T) {
 func TestDetectedHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, h := w.hostSite("lab")
-		site.Look = true
+		site.MayHaveScheduler = true
 		w.start(site)
 		pass(time.Second)
 		w.want("lab", record.SiteUp, 1)

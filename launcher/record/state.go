@@ -156,7 +156,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 	// Use a hidden name, so that no other process sees the run before it is locked.
 	hidden := filepath.Join(s.dir, ".new-"+b.Run)
 	if err := os.Mkdir(hidden, 0o700); err != nil {
-		return nil, fmt.Errorf("state of run %s: %w", b.Run, err)
+		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
 	}
 	r, err := openRun(b.Run, hidden)
 	if err == nil {
@@ -169,7 +169,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 	}
 	if err != nil {
 		_ = disk.Remove(hidden) // best effort: the error that caused the removal is the one to report
-		return nil, fmt.Errorf("state of run %s: %w", b.Run, err)
+		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
 	}
 	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
 	r.Operations.file.path = filepath.Join(path, operationsName)

@@ -23,8 +23,8 @@ import (
 // --on-end command, and moving the results into place for "--out .".
 func (j *jobRun) prepareEnd() (err error) {
 	earlier := ""
-	if j.job.Again != "" {
-		earlier = filepath.Join(filepath.Dir(j.dir), j.job.Again)
+	if j.job.EarlierRun != "" {
+		earlier = filepath.Join(filepath.Dir(j.dir), j.job.EarlierRun)
 		err = record.InheritOnEnd(j.dir, earlier)
 	}
 	if err == nil && j.job.OnEnd != "" {

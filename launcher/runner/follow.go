@@ -125,7 +125,7 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 	} else {
 		cfg.Tasks = j.job.Sweep.Count()
 	}
-	if j.job.Again != "" {
+	if j.job.EarlierRun != "" {
 		cfg.Earlier = &checkpoints.Earlier{TakenOver: j.job.Resume, Index: j.job.Sweep.Index, Done: j.sweep.isDone}
 	}
 	return checkpoints.New(j.work, cfg), nil
@@ -225,7 +225,7 @@ func (j *jobRun) endFollowing() {
 	if dirs := j.live.Close(); len(dirs) > 0 {
 		j.events.Emit(record.Warned{Text: "these directories have only --live files, and no final result: " + format.Shortened(strings.Join(dirs, ", "), maxEventText)})
 	}
-	if j.job.Again != "" {
+	if j.job.EarlierRun != "" {
 		if err := results.TidyMirrors(j.out.Root, j.sweep.isDoneDir); err != nil {
 			j.log.Warn("cannot remove the live files of an earlier launcher", "error", err)
 		}

@@ -134,10 +134,10 @@ func (j *jobRun) digests() *staging.DigestCache {
 // original's path to the copy's path. It returns nil if no script needs fixing. The file set is served
 // from the copy, which exists for the duration of the run.
 func (j *jobRun) fixedScripts() (map[string]string, error) {
-	if j.job.Mend == "" {
+	if j.job.ScriptToFix == "" {
 		return nil, nil
 	}
-	script, err := staging.RealPath(j.job.Mend)
+	script, err := staging.RealPath(j.job.ScriptToFix)
 	if err != nil {
 		return nil, &usageError{err}
 	}

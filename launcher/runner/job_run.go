@@ -242,7 +242,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 // openOut creates the job's output directory. A rerun opens the directory of its sweep instead, or creates
 // that again if the sweep never started.
 func (j *jobRun) openOut() (*record.Out, error) {
-	if j.job.Again == "" {
+	if j.job.EarlierRun == "" {
 		return record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
 	}
 	out, err := record.OpenOut(j.job.Out, j.job.Umask)
@@ -254,7 +254,7 @@ func (j *jobRun) openOut() (*record.Out, error) {
 	if stateErr != nil {
 		return nil, stateErr
 	}
-	earlier, stateErr := state.Run(j.job.Again)
+	earlier, stateErr := state.Run(j.job.EarlierRun)
 	if stateErr != nil || !earlier.Status.Discarded() {
 		return nil, hint.Errorf(err, "start the sweep again with zorilla run")
 	}
@@ -354,7 +354,7 @@ func (j *jobRun) countTasks() {
 	}
 	dir := j.sweep.dir
 	left := dir.Count(tasks.Waiting)
-	if j.job.Again != "" { // in a rerun, also count the tasks that the task table still lists as failed, because they will run again
+	if j.job.EarlierRun != "" { // in a rerun, also count the tasks that the task table still lists as failed, because they will run again
 		left += dir.Count(tasks.Failed)
 	}
 	j.demand.Tasks(left)

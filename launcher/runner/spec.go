@@ -123,7 +123,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	p.Network = network(want, len(j.cfg.Sites))
 	if want.Resume && len(want.Checkpoint) > 0 { // look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks
 		p.ResumeBelow = uint32(want.Sweep.Count())
-	} else if want.Again != "" {
+	} else if want.EarlierRun != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
 	}
 	if want.Packages != nil {

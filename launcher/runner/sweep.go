@@ -76,7 +76,7 @@ func (j *jobRun) checkSweep() (err error) {
 			want.Workers = min(want.Workers, s.tasks.MaxConcurrent)
 		}
 	}
-	if want.Again != "" {
+	if want.EarlierRun != "" {
 		remaining, err := results.Remaining(want.Out, s.tasks)
 		if err != nil {
 			return err
@@ -114,7 +114,7 @@ func (s *sweepRun) open() (err error) {
 		return err
 	}
 	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()
-	if len(s.run) == 0 && s.j.job.Again != "" {
+	if len(s.run) == 0 && s.j.job.EarlierRun != "" {
 		tidyFinished(s.j.out)
 	}
 	if len(s.run) == 0 && s.j.job.Resume {
@@ -140,7 +140,7 @@ func (s *sweepRun) first(index int) string {
 
 // started returns the summary of the sweep for the run's first event.
 func (s *sweepRun) started() *record.SweepStarted {
-	started := &record.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, EarlierRun: s.j.job.Again, Resumed: s.j.job.Resume}
+	started := &record.SweepStarted{Tasks: s.tasks.Count(), Done: s.before, EarlierRun: s.j.job.EarlierRun, Resumed: s.j.job.Resume}
 	if len(s.run) > 0 {
 		started.First = s.first(int(s.run[0].First))
 	}
@@ -292,7 +292,7 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 			}
 		}
 		s.j.events.Emit(events[i])
-		if !s.j.job.Unseen && bundles[i].undelivered == nil {
+		if !s.j.job.HideTaskOutput && bundles[i].undelivered == nil {
 			s.print(e.Bundle.Ended, bundles[i])
 		}
 	}

@@ -53,18 +53,18 @@ func contents(set *staging.Set) map[string]string {
 func (s *sweepRun) compare(set *staging.Set) error {
 	now := contents(set)
 	if !s.j.job.Resume { // a resumed run wrote the list when it first started
-		if err := s.writeContents(now); err != nil || s.j.job.Again == "" {
+		if err := s.writeContents(now); err != nil || s.j.job.EarlierRun == "" {
 			return err
 		}
 	}
-	before, err := readContents(filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again, listName))
+	before, err := readContents(filepath.Join(filepath.Dir(s.j.dir), s.j.job.EarlierRun, listName))
 	if errors.Is(err, fs.ErrNotExist) { // the earlier run ended before it read its inputs
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	event := record.FilesChanged{Since: s.j.job.Again}
+	event := record.FilesChanged{Since: s.j.job.EarlierRun}
 	for path, digest := range now {
 		if before[path] != digest {
 			event.Files = append(event.Files, path)

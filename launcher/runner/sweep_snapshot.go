@@ -52,13 +52,13 @@ func (s *sweepRun) openSnapshot() (*staging.InputSnapshot, error) {
 		j.events.Emit(record.Warned{Text: "the run has no copy of its inputs, so the remaining tasks get the current files"})
 		os.Remove(data)
 	case j.job.Same:
-		earlier := filepath.Join(filepath.Dir(j.dir), j.job.Again)
+		earlier := filepath.Join(filepath.Dir(j.dir), j.job.EarlierRun)
 		var err error
 		if s.earlier, err = readSnapshotIndex(filepath.Join(earlier, snapshotIndexName)); err == nil {
 			err = linkOrMove(filepath.Join(earlier, snapshotDataName), data)
 		}
 		if err != nil {
-			return nil, &usageError{hint.Errorf(fmt.Errorf("--same: run %s has no saved copy of its input files", j.job.Again),
+			return nil, &usageError{hint.Errorf(fmt.Errorf("--same: run %s has no saved copy of its input files", j.job.EarlierRun),
 				"remove --same to use the current files")}
 		}
 	}
@@ -181,8 +181,8 @@ func (s *sweepRun) removeSnapshot() {
 	if _, err := os.Stat(filepath.Join(s.j.dir, snapshotIndexName)); err != nil || s.allDone() {
 		dirs = append(dirs, s.j.dir)
 	}
-	if s.j.job.Again != "" && s.allDone() {
-		dirs = append(dirs, filepath.Join(filepath.Dir(s.j.dir), s.j.job.Again))
+	if s.j.job.EarlierRun != "" && s.allDone() {
+		dirs = append(dirs, filepath.Join(filepath.Dir(s.j.dir), s.j.job.EarlierRun))
 	}
 	for _, dir := range dirs {
 		for _, name := range []string{snapshotIndexName, snapshotDataName} {

@@ -72,7 +72,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 // takeOver is [Run] for a sweep whose launcher was killed. It reopens the sweep's session, whose
 // hubs and pilots may still be running. When ctx ends, it leaves them running again.
 func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, stop Stopper) Result {
-	j := newJobRun(&cfg, cmp.Or(cfg.Killed, job.Again), job.Again, job, opts)
+	j := newJobRun(&cfg, cmp.Or(cfg.Killed, job.EarlierRun), job.EarlierRun, job, opts)
 	if err := j.checkWithLimits(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}

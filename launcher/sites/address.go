@@ -9,10 +9,10 @@ func (s *Site) Address() string {
 }
 
 // HasAddress reports whether the site describes the same machines as another site with the given
-// [Site.Address]. A host that has not been probed yet matches with any scheduler; see [Site.Look].
+// [Site.Address]. A host that has not been probed yet matches with any scheduler; see [Site.MayHaveScheduler].
 func (s *Site) HasAddress(address string) bool {
 	own := s.Address()
-	if s.Look {
+	if s.MayHaveScheduler {
 		scheduler, login, ok := strings.Cut(address, "+")
 		if ok && !strings.Contains(scheduler, ":") {
 			address = login

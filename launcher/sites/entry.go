@@ -36,7 +36,7 @@ type Entry struct {
 	Path     string   // the sites file, which need not exist yet
 	Name     string   // the name of the site
 	URL      string   // the value of the key url
-	Detect   bool     // the host may have a scheduler that URL does not name yet; see [Site.Look]
+	Detect   bool     // the host may have a scheduler that URL does not name yet; see [Site.MayHaveScheduler]
 	Settings []string // the site's keys other than url, each as KEY=VALUE
 	Comments []string // facts about the site, which may contain untrusted text
 }
@@ -60,7 +60,7 @@ func NewEntry(path, name, address string) (*Entry, error) {
 		err := fmt.Errorf("invalid site name %q: a name has at most %d lower-case letters, digits and hyphens", name, maxSiteName)
 		return nil, hint.Errorf(err, "use the name %s", siteName(strings.ToLower(name)))
 	}
-	return &Entry{Path: path, Name: name, URL: site.URLs[0].String(), Detect: site.Look}, nil
+	return &Entry{Path: path, Name: name, URL: site.URLs[0].String(), Detect: site.MayHaveScheduler}, nil
 }
 
 // Site returns the site that the entry will be once it is in its file, with that file's [defaults]. The
@@ -111,7 +111,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 		return nil, err
 	}
 	site := f.List[len(f.List)-1]
-	site.Look = e.Detect
+	site.MayHaveScheduler = e.Detect
 	list, err := applySettings([]*Site{site}, settings, f.defined, rules)
 	if err != nil {
 		return nil, err

@@ -344,8 +344,8 @@ func applyToSite(site *Site, settings []*setting, d *definition) (*Site, []*sett
 	if site.Unnamed && changed.Slots == 0 && changed.Cores == 0 {
 		changed.Unnamed, changed.Slots, changed.Cores = true, site.Slots, site.Cores
 	}
-	if site.Look {
-		changed.Look = true
+	if site.MayHaveScheduler {
+		changed.MayHaveScheduler = true
 		changed.deferred = &deferredSettings{definition: d, settings: settings}
 		skipped = slices.DeleteFunc(skipped, func(s *setting) bool { return s.key.For&ForCluster != 0 })
 	}

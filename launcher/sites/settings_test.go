@@ -173,7 +173,7 @@ func TestDeferredSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	site, err := alone[0].deferred.apply(cluster)
-	if err != nil || site.Queue != "long" || site.Cores != 2 || site.Name != "a" || site.Look {
+	if err != nil || site.Queue != "long" || site.Cores != 2 || site.Name != "a" || site.MayHaveScheduler {
 		t.Errorf("with a scheduler: got %+v, %v", site, err)
 	}
 	if _, err := alone[0].deferred.apply(plain); !errors.Is(err, ErrNotApplicable) {

@@ -33,9 +33,9 @@ type Site struct {
 	// Kind is the kind of site, as reported by the backend of the URLs.
 	Kind gat.Kind
 
-	// Look means that the host is first probed for a queueing system. If it has one, the pilots are
+	// MayHaveScheduler means that the host is first probed for a queueing system. If it has one, the pilots are
 	// submitted to it. Until the probe, Kind and URLs describe the plain host.
-	Look bool
+	MayHaveScheduler bool
 
 	// Hosts are the hosts on which the pilots run, reached through the site's own host. Each has the form
 	// "[user@]name[:port]" or "[user@][address][:port]". If Hosts is empty, the pilots run on the host of

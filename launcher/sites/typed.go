@@ -44,7 +44,7 @@ func FromURL(text string, rules Rules) (*Site, error) {
 }
 
 // FromHost returns the site for a host in ssh's form, "[user@]name[:port]". The host will be probed for a
-// queueing system; see [Site.Look].
+// queueing system; see [Site.MayHaveScheduler].
 func FromHost(text string, rules Rules) (*Site, error) {
 	host, err := parseHost(text)
 	if err != nil {
@@ -56,18 +56,18 @@ func FromHost(text string, rules Rules) (*Site, error) {
 	}
 	s, err := FromURL(u.String(), rules)
 	if err == nil {
-		s.Look = true
+		s.MayHaveScheduler = true
 	}
 	return s, err
 }
 
-// DetectScheduler probes the host of a site for a queueing system (see [Site.Look]), and returns a copy of the site
+// DetectScheduler probes the host of a site for a queueing system (see [Site.MayHaveScheduler]), and returns a copy of the site
 // with the URLs and kind that it found. The argument g must be logged in to the host. If there is a
 // queueing system, g uses it from then on. The error matches [ErrNotApplicable] if a setting turns out to
 // apply to no site.
 func (s *Site) DetectScheduler(ctx context.Context, g *gat.Site) (*Site, error) {
 	found := *s
-	found.Look = false
+	found.MayHaveScheduler = false
 	name, err := g.FindQueue(ctx)
 	if err == nil && name != "" {
 		found.URLs, found.Kind, err = g.UseQueue(name)

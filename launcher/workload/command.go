@@ -62,7 +62,7 @@ func (r *resolver) readCommand() (err error) {
 		j.Runtime = "command"
 	}
 	if c.NeedsFix {
-		j.Mend = c.Script
+		j.ScriptToFix = c.Script
 	}
 	return nil
 }

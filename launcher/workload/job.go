@@ -33,9 +33,9 @@ type Job struct {
 	Args    []string // arguments of the program
 	Name    string   // name shown to the user; empty means App
 	Runtime string   // "auto" or the name of a runtime; empty means "auto"
-	// Mend is the local path of a script that must be fixed for the workers: they get a copy without
+	// ScriptToFix is the local path of a script that must be fixed for the workers: they get a copy without
 	// Windows line endings and byte order mark. It is empty if no script needs that.
-	Mend string
+	ScriptToFix string
 	// Script holds the directives if the program is a job script, and is nil otherwise. The resources that
 	// the script requests are already copied to the job's other fields.
 	Script *jobscript.Script
@@ -45,10 +45,10 @@ type Job struct {
 	// Sweep lists the tasks. If it is nil, each worker runs the program once. App and Args
 	// contain the placeholders for the values of a task.
 	Sweep *tasks.Sweep
-	// Again is the ID of an earlier run whose unfinished tasks this job runs, in the same output
+	// EarlierRun is the ID of an earlier run whose unfinished tasks this job runs, in the same output
 	// directory.
-	Again string
-	// Same makes the tasks use the input files that were saved with the earlier run (see Again), instead
+	EarlierRun string
+	// Same makes the tasks use the input files that were saved with the earlier run (see EarlierRun), instead
 	// of the current files.
 	Same bool
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
@@ -109,9 +109,9 @@ type Job struct {
 	// Unlisted marks a job that is not a run of its own. The ps and logs commands do not show it, and it
 	// has no report.
 	Unlisted bool
-	// Unseen suppresses the events that carry the stdout and stderr of a sweep's tasks. That output is
+	// HideTaskOutput suppresses the events that carry the stdout and stderr of a sweep's tasks. That output is
 	// still written to the output directory.
-	Unseen bool
+	HideTaskOutput bool
 
 	CommandLine []string // the command line that ps and the report show
 	Remarks     []string // informational messages, printed when the job starts
@@ -170,7 +170,7 @@ func (j *Job) Locate() {
 		j.App = j.Path(j.App)
 	}
 	j.Stdin = j.Path(j.Stdin)
-	j.Mend = j.Path(j.Mend)
+	j.ScriptToFix = j.Path(j.ScriptToFix)
 	j.Inputs = slices.Clone(j.Inputs)
 	for i, in := range j.Inputs {
 		if !in.IsRemote() {

@@ -169,8 +169,8 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 		if got, want := job.Sweep.Params[0].Values, []string{"data/a.csv", "data/b.csv"}; !slices.Equal(got, want) {
 			t.Errorf("%s: values %q, want %q", name, got, want)
 		}
-		if job != first && (job.Again != "run" || job.Out != "/out") {
-			t.Errorf("%s: Again = %q, Out = %q; want run and /out", name, job.Again, job.Out)
+		if job != first && (job.EarlierRun != "run" || job.Out != "/out") {
+			t.Errorf("%s: Again = %q, Out = %q; want run and /out", name, job.EarlierRun, job.Out)
 		}
 	}
 }

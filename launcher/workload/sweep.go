@@ -68,7 +68,7 @@ func (j *Job) continueSweep(spec *Spec) {
 	}
 	j.Sweep = &sweep
 	j.Out = earlier.Out
-	j.Again = earlier.Run
+	j.EarlierRun = earlier.Run
 	j.Same = earlier.Same
 	j.Resume = earlier.Resume
 	if j.Resume { // also apply the umask of the killed launcher whose run is taken over
@@ -157,7 +157,7 @@ func (r *resolver) checkExpansion() error {
 		if strings.ContainsAny(first, "*?[{@") || first == "-" {
 			continue
 		}
-		more := leadingWords(spec.Command, func(word string) bool { return r.likelySameGlob(first, word) && isFile(word) })
+		more := leadingArgs(spec.Command, func(word string) bool { return r.likelySameGlob(first, word) && isFile(word) })
 		if len(more) > 0 && isFile(first) {
 			return hint.Errorf(errors.New("your shell expanded the pattern of --each"), "quote the pattern: --each '%s'", commonPattern(first, more))
 		}
@@ -165,7 +165,7 @@ func (r *resolver) checkExpansion() error {
 	for _, first := range spec.Grid {
 		name, value, _ := strings.Cut(first, "=")
 		values := []string{value}
-		for _, word := range leadingWords(spec.Command, func(word string) bool { return strings.HasPrefix(word, name+"=") }) {
+		for _, word := range leadingArgs(spec.Command, func(word string) bool { return strings.HasPrefix(word, name+"=") }) {
 			values = append(values, strings.TrimPrefix(word, name+"="))
 		}
 		if len(values) > 1 {
@@ -173,7 +173,7 @@ func (r *resolver) checkExpansion() error {
 		}
 	}
 	for _, first := range spec.Array {
-		more := leadingWords(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
+		more := leadingArgs(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
 		if len(more) == 1 {
 			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s,%s", first, more[0])
 		}
@@ -184,9 +184,9 @@ func (r *resolver) checkExpansion() error {
 	return nil
 }
 
-// leadingWords returns the leading arguments of a command for which match is true. The result never
+// leadingArgs returns the leading arguments of a command for which match is true. The result never
 // includes the last argument.
-func leadingWords(words []string, match func(string) bool) []string {
+func leadingArgs(words []string, match func(string) bool) []string {
 	n := 0
 	for n < len(words)-1 && match(words[n]) {
 		n++

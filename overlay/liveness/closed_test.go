@@ -17,7 +17,7 @@ func newUnhealthyHub() (*liveness.Detector, time.Duration) {
 		now = d.Next() + 300*time.Millisecond
 		d.Tick(now)
 		for _, n := range []int{2, 10, 11} {
-			d.Heard(now, id(n))
+			d.NoteContact(now, id(n))
 		}
 	}
 	d.Ready()
@@ -36,8 +36,8 @@ func TestUnhealthyHubDetectsClosedLink(t *testing.T) {
 		for {
 			now = d.Next() + late
 			d.Tick(now)
-			d.Heard(now, id(2))
-			d.Heard(now, id(11))
+			d.NoteContact(now, id(2))
+			d.NoteContact(now, id(11))
 			if fx := d.Ready(); len(fx.Deaths) > 0 || now-from > time.Minute {
 				break
 			}
@@ -62,8 +62,8 @@ func TestStalledHubWaitsForReconnect(t *testing.T) {
 	for end := now + 3*time.Second; now < end; {
 		now = d.Next()
 		d.Tick(now)
-		d.Heard(now, id(2))
-		d.Heard(now, id(11))
+		d.NoteContact(now, id(2))
+		d.NoteContact(now, id(11))
 	}
 	d.LinkUp(now, id(10), wire.RolePilot)
 	if fx := drive(d, &now, now+30*time.Second, id(2), id(10), id(11)); len(fx.Deaths) > 0 || len(d.Ready().Deaths) > 0 {

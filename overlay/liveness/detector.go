@@ -343,8 +343,8 @@ func (d *Detector) LinkDown(now time.Duration, id wire.NodeID) {
 	d.finishCall()
 }
 
-// Heard records that a message has arrived over the link to a node, which proves that the node is alive.
-func (d *Detector) Heard(now time.Duration, id wire.NodeID) {
+// NoteContact records that a message has arrived over the link to a node, which proves that the node is alive.
+func (d *Detector) NoteContact(now time.Duration, id wire.NodeID) {
 	d.advanceClock(now)
 	if m := d.member(id); m != nil && m.linked {
 		d.markSeen(m)

@@ -41,7 +41,7 @@ func drive(d *liveness.Detector, now *time.Duration, until time.Duration, heard 
 		*now = next
 		d.Tick(next)
 		for _, h := range heard {
-			d.Heard(next, h)
+			d.NoteContact(next, h)
 		}
 		fx := d.Ready()
 		all.Sends = append(all.Sends, fx.Sends...)
@@ -64,7 +64,7 @@ func TestStalledNodeSuspectsNobody(t *testing.T) {
 		for _, pause := range []time.Duration{9 * time.Second, time.Minute, 5 * time.Hour} {
 			now += pause
 			if messagesFirst {
-				d.Heard(now, id(10))
+				d.NoteContact(now, id(10))
 			}
 			d.Tick(now)
 			if fx := d.Ready(); len(fx.Suspected)+len(fx.Deaths) > 0 {
@@ -96,7 +96,7 @@ func TestBadHealthDelaysSuspicion(t *testing.T) {
 			now = d.Next() + 300*time.Millisecond
 			d.Tick(now)
 		}
-		d.Heard(now, id(10))
+		d.NoteContact(now, id(10))
 		from := now
 		for len(drive(d, &now, now+100*time.Millisecond, id(2)).Suspected) == 0 {
 		}
@@ -356,7 +356,7 @@ func TestEarlierSilenceExtendsTimeout(t *testing.T) {
 		var now time.Duration
 		drive(d, &now, 5*time.Second, id(2), id(10), id(11))
 		drive(d, &now, now+pause, id(2), id(11))
-		d.Heard(now, id(10))
+		d.NoteContact(now, id(10))
 		from := now
 		d.LinkDown(now, id(10))
 		for len(drive(d, &now, now+100*time.Millisecond, id(2), id(11)).Deaths) == 0 {

@@ -278,7 +278,7 @@ func (w *world) hop(origin, from *node, hopsLeft []*node, linked bool, m wire.Me
 			case len(hopsLeft) > 1:
 				w.hop(origin, next, hopsLeft[1:], false, m)
 			case linked && next.links[origin.member.ID]:
-				next.d.Heard(w.k.Now(), origin.member.ID)
+				next.d.NoteContact(w.k.Now(), origin.member.ID)
 				next.d.Receive(w.k.Now(), origin.member.ID, m)
 			case !linked:
 				next.d.Receive(w.k.Now(), origin.member.ID, m)

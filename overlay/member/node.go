@@ -258,7 +258,7 @@ func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 		n.revive(now, l)
 	}
 	if !l.Routed {
-		n.watch.detector.Heard(now, l.Peer.ID)
+		n.watch.detector.NoteContact(now, l.Peer.ID)
 	}
 	if l.Peer.Role == wire.RoleLauncher {
 		n.lastContact, n.lastLauncherContact = now, now

@@ -125,8 +125,8 @@ func BenchmarkStart(b *testing.B) {
 func BenchmarkFar(b *testing.B) {
 	wan := testbed.WideArea(b, testbed.Place{Name: "far", Inbound: testbed.Anything})
 	far, line := wan.Sites[0], testbed.Line{Delay: 50 * time.Millisecond, Rate: 200e6}
-	wan.SetPath(wan.Home, far, line)
-	wan.SetPath(far, wan.Home, line)
+	wan.SetPath(wan.Local, far, line)
+	wan.SetPath(far, wan.Local, line)
 	w := newWorld(b, drivers()[0])
 	p, q := w.pilot(), w.pilot()
 	must(0, far.Head.InNetwork(func() error {

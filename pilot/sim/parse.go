@@ -335,7 +335,7 @@ func (p *parser) finish() error {
 	w := newWorld(s.world) // only used to resolve place names
 	for _, j := range s.jobs {
 		if list, err := w.places(j.by); err != nil || len(list) != 1 {
-			return fmt.Errorf("line %d: the job's primary %q must match exactly one place", j.line, j.by)
+			return fmt.Errorf("line %d: %q must name exactly one machine to manage the job", j.line, j.by)
 		}
 	}
 	for _, e := range s.events {

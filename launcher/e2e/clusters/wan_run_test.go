@@ -25,8 +25,8 @@ func TestWANTwoClusters(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2})
 	east, west := w.Sites[0], w.Sites[1]
-	w.SetRTT(w.Home, east, 20*time.Millisecond)
-	w.SetRTT(w.Home, west, 60*time.Millisecond)
+	w.SetRTT(w.Local, east, 20*time.Millisecond)
+	w.SetRTT(w.Local, west, 60*time.Millisecond)
 	w.SetRTT(east, west, 50*time.Millisecond)
 	b := e2e.NewBenchIn(t, w.Net)
 
@@ -72,7 +72,7 @@ func TestWANSiteOutage(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 1})
 	east, west := w.Sites[0], w.Sites[1]
-	w.SetRTT(w.Home, west, 80*time.Millisecond)
+	w.SetRTT(w.Local, west, 80*time.Millisecond)
 	b := e2e.NewBenchIn(t, w.Net)
 	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2},
 		fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))+b.Cluster(west, ""), nil)

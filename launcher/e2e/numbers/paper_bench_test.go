@@ -122,7 +122,7 @@ func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
 		sites: fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", desktop.Name)}
 	for i, s := range remote {
 		at := wan.Sites[i]
-		wan.SetRTT(wan.Home, at, s.RTT)
+		wan.SetRTT(wan.Local, at, s.RTT)
 		for j, other := range remote[:i] {
 			wan.SetRTT(at, wan.Sites[j], s.RTT+other.RTT)
 		}

@@ -103,7 +103,7 @@ for e in p.events():
 func poolFaults(b *testing.B) {
 	w := testbed.WideArea(b, testbed.Place{Name: "near", Inner: 1}, testbed.Place{Name: "far", Inner: 3})
 	h, far := e2e.NewBenchIn(b, w.Net), w.Sites[1]
-	w.SetRTT(w.Home, far, 100*time.Millisecond)
+	w.SetRTT(w.Local, far, 100*time.Millisecond)
 	client, err := filepath.Abs("../../../examples/pool/pool.py")
 	fatalIf(b, err)
 	x := h.Start(workload.Job{App: h.Script(poolListener), Inputs: []workload.Input{{Src: client}}, Workers: 4, OnFailure: job.Ignore},

@@ -108,7 +108,7 @@ func sweepSimulated(b *testing.B) {
 // farAway returns a Bench, and a host that is 100 ms away from it.
 func farAway(b *testing.B) (*e2e.Bench, *testbed.Host) {
 	w := testbed.WideArea(b, testbed.Place{Name: "far"})
-	w.SetRTT(w.Home, w.Sites[0], 100*time.Millisecond)
+	w.SetRTT(w.Local, w.Sites[0], 100*time.Millisecond)
 	return e2e.NewBenchIn(b, w.Net), w.Sites[0].Head
 }
 

@@ -81,7 +81,7 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 	if err := w.RealTime(); err != nil {
 		b.Logf("the links will be slower while the hosts are busy: %v", err)
 	}
-	f := &fanOut{Bench: e2e.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Home}, w.Sites...)}
+	f := &fanOut{Bench: e2e.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Local}, w.Sites...)}
 	f.file = f.File("data", swarmSize)
 	for i, s := range f.all {
 		for _, other := range f.all[:i] {
@@ -122,7 +122,7 @@ func (f *fanOut) carried() (into, fromLauncher float64) {
 	for ends, before := range f.before {
 		n := float64(f.wan.Traffic(ends[0], ends[1]).Bytes - before)
 		got[ends[1]] += n
-		if into = max(into, got[ends[1]]); ends[0] == f.wan.Home {
+		if into = max(into, got[ends[1]]); ends[0] == f.wan.Local {
 			fromLauncher += n
 		}
 	}

@@ -159,7 +159,7 @@ func TestFiftyHostsBehindOne(t *testing.T) {
 	const n = 50
 	w := testbed.WideArea(t, testbed.Place{Name: "big", Inner: n})
 	big := w.Sites[0]
-	w.SetRTT(w.Home, big, 20*time.Millisecond)
+	w.SetRTT(w.Local, big, 20*time.Millisecond)
 	for _, h := range append(slices.Clone(big.Inner), big.Head) {
 		defaultStartups(t, h)
 	}
@@ -211,7 +211,7 @@ func BenchmarkCheckSites(b *testing.B) {
 	x := e2e.NewBenchIn(b, w.Net)
 	var text strings.Builder
 	for _, s := range w.Sites {
-		w.SetRTT(w.Home, s, rtt)
+		w.SetRTT(w.Local, s, rtt)
 		fmt.Fprintf(&text, "[site.%s]\nurl = %q\n", s.Name, x.URL(s.Head))
 	}
 	list := x.Sites(text.String())
@@ -238,12 +238,12 @@ func BenchmarkCheckSites(b *testing.B) {
 		for range 5 {
 			all, one, baseline = min(all, timeCheck(list)), min(one, timeCheck(list[:1])), min(baseline, ssh())
 		}
-		w.SetRTT(w.Home, w.Sites[0], rtt+200*time.Millisecond)
+		w.SetRTT(w.Local, w.Sites[0], rtt+200*time.Millisecond)
 		far, farBaseline := time.Hour, time.Hour
 		for range 3 {
 			far, farBaseline = min(far, timeCheck(list[:1])), min(farBaseline, ssh())
 		}
-		w.SetRTT(w.Home, w.Sites[0], rtt)
+		w.SetRTT(w.Local, w.Sites[0], rtt)
 		b.ReportMetric(all.Seconds(), "s/20-sites")
 		b.ReportMetric(one.Seconds(), "s/1-site")
 		b.ReportMetric(baseline.Seconds(), "s/ssh-true")

@@ -161,7 +161,7 @@ func TestDistantHost(t *testing.T) {
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "far"})
 	far := w.Sites[0]
-	w.SetRTT(w.Home, far, 100*time.Millisecond)
+	w.SetRTT(w.Local, far, 100*time.Millisecond)
 	b := e2e.NewBenchIn(t, w.Net)
 	r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2},
 		fmt.Sprintf("[site.far]\nurl = %q\nslots = 2\n", b.URL(far.Head)), nil)

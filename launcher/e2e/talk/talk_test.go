@@ -158,7 +158,7 @@ func BenchmarkAllreduce(b *testing.B) {
 	const across, headers = 2 * 2 * 7. / 8 * 32e6, 52
 	var ip, payload float64
 	for _, s := range w.wan.Sites {
-		sent := w.wan.Traffic(s, w.wan.Home)
+		sent := w.wan.Traffic(s, w.wan.Local)
 		ip, payload = ip+float64(sent.Bytes), payload+float64(sent.Bytes-headers*sent.Packets)
 	}
 	b.ReportMetric(payload/across, "x-payload")

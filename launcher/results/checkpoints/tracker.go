@@ -223,7 +223,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 	}
 	if u == nil {
 		if k.Ranks > 0 && len(k.depots) > 0 {
-			k.Warn(rank, fmt.Sprintf("start %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
+			k.Warn(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
 		}
 		return reply, nil
 	}
@@ -284,12 +284,12 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	}
 	text := "starting from the beginning, because " + why
 	if p := k.decide(u); p != nil {
-		text = "it goes on from " + describe(p)
+		text = "resuming from " + describe(p)
 		if p.order < orderOf(1, 0) && !k.takenOver() {
 			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(k.Out.Name(), DirName))
 		}
 	}
-	k.Warn(rank, fmt.Sprintf("start %d: %s", u.start.attempt, text))
+	k.Warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
 	return nil
 }
 

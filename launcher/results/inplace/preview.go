@@ -33,7 +33,8 @@ type shown struct {
 	replaced string      // where the replaced file is stored; empty if none was replaced
 }
 
-// Preview starts a preview. It returns nil if r is nil.
+// Preview returns a new [Preview], which copies the files of --live into the project while programs are
+// still writing them. It returns nil if r is nil.
 func (r *Run) Preview() *Preview {
 	if r == nil {
 		return nil
