@@ -10,17 +10,17 @@ import (
 
 // Limits of a Board.
 const (
-	MaxOpen   = 1024 // maximum number of adverts
-	MaxOwn    = 256  // maximum number of adverts from one job-managing node (primary)
+	MaxOpen   = 1024 // maximum number of jobs whose request for slots is stored
+	MaxOwn    = 256  // maximum number of stored requests for slots from one node that manages jobs
 	MaxClosed = 1024 // maximum number of ended jobs that are remembered; the oldest are evicted
 )
 
 // Board holds the newest advert (request for slots) of every job that a node knows to be open, and a
 // record (tombstone) of each job that has ended. The zero Board is empty.
 type Board struct {
-	entries []boardEntry // adverts of the open jobs, oldest job first
+	entries []boardEntry // requests for slots of the running jobs, oldest job first
 	closed  []tombstone  // jobs that have ended; a ring buffer once it is full
-	oldest  int          // index of the oldest entry of closed, once it is full
+	oldest  int          // index of the oldest entry in the closed field, once that ring buffer is full
 	order   uint64       // the highest Advert.Order seen or assigned; it orders jobs by age
 }
 
@@ -54,7 +54,8 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	return true
 }
 
-// IsNew reports whether an advert is newer than the board's state of its job.
+// IsNew reports whether ad, a job's request for slots, is newer than what the board has stored for that
+// job. It returns false if the job has ended.
 func (b *Board) IsNew(ad *wire.Advert) bool {
 	if b.Closed(ad.Job, ad.Primary) {
 		return false
@@ -66,13 +67,14 @@ func (b *Board) IsNew(ad *wire.Advert) bool {
 	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
 
-// compareAge orders adverts by the age of their jobs: negative when a's is older.
+// compareAge orders two requests for slots by the age of their jobs. It returns a negative number if a's
+// job is older.
 func compareAge(a, b *wire.Advert) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), a.Job.Compare(b.Job))
 }
 
-// Close records that a job managed by the node primary has ended, and removes the job's advert. It returns
-// false if the end was already recorded.
+// Close records that a job has ended, and removes its request for slots. The primary argument is the node
+// that managed the job. Close returns false if the end was already recorded.
 func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	if b.Closed(job, primary) {
 		return false
@@ -87,19 +89,21 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	return true
 }
 
-// Withdraw removes a job's advert, if the node primary has posted it.
+// Withdraw removes a job's request for slots, if that request came from the job-managing node given as
+// primary.
 func (b *Board) Withdraw(job wire.JobID, primary wire.NodeID) {
 	if i := b.index(job); i >= 0 && b.entries[i].ad.Primary == primary {
 		b.entries = slices.Delete(b.entries, i, i+1)
 	}
 }
 
-// Closed reports whether the node primary, which manages a job, is known to have ended that job.
+// Closed reports whether a job is known to have ended. The primary argument is the node that managed the
+// job.
 func (b *Board) Closed(job wire.JobID, primary wire.NodeID) bool {
 	return slices.Contains(b.closed, tombstone{job, primary})
 }
 
-// Advert returns a job's newest advert, or nil.
+// Advert returns a job's newest request for slots, or nil.
 func (b *Board) Advert(job wire.JobID) *wire.Advert {
 	if i := b.index(job); i >= 0 {
 		return b.entries[i].ad
@@ -107,7 +111,7 @@ func (b *Board) Advert(job wire.JobID) *wire.Advert {
 	return nil
 }
 
-// All returns every advert, the oldest job's first.
+// All returns the stored requests for slots of all jobs, the oldest job's first.
 func (b *Board) All() []*wire.Advert {
 	list := make([]*wire.Advert, len(b.entries))
 	for i, p := range b.entries {
@@ -116,7 +120,7 @@ func (b *Board) All() []*wire.Advert {
 	return list
 }
 
-// Open returns at most max adverts that want workers, the oldest job's first.
+// Open returns the requests for slots of at most max jobs that still need workers, the oldest job's first.
 func (b *Board) Open(max int) []*wire.Advert {
 	var list []*wire.Advert
 	for _, p := range b.entries {
@@ -127,17 +131,17 @@ func (b *Board) Open(max int) []*wire.Advert {
 	return list
 }
 
-// Len returns how many jobs are known to be open.
+// Len returns the number of jobs whose request for slots is stored.
 func (b *Board) Len() int { return len(b.entries) }
 
-// NextOrder returns the [wire.Advert] Order, which ranks jobs by age, for a newly submitted job. It is
-// higher than every Order that the node has seen.
+// NextOrder returns the value of [wire.Advert.Order], which ranks jobs by age, for a newly submitted job.
+// It is higher than every such value that this node has seen.
 func (b *Board) NextOrder() uint64 {
 	b.order++
 	return b.order
 }
 
-// Expire removes the adverts that were not renewed in time, and returns them.
+// Expire removes the jobs' requests for slots that were not renewed in time, and returns them.
 func (b *Board) Expire(now time.Duration) []*wire.Advert {
 	var expired []*wire.Advert
 	b.entries = slices.DeleteFunc(b.entries, func(p boardEntry) bool {
@@ -150,7 +154,7 @@ func (b *Board) Expire(now time.Duration) []*wire.Advert {
 	return expired
 }
 
-// Next returns when Expire should be called next, or false if the board has no adverts.
+// Next returns when [Board.Expire] should be called next, or false if the board is empty.
 func (b *Board) Next() (time.Duration, bool) {
 	if len(b.entries) == 0 {
 		return 0, false
@@ -162,7 +166,7 @@ func (b *Board) Next() (time.Duration, bool) {
 	return next, true
 }
 
-// countByPrimary counts the adverts of the jobs that the node primary manages.
+// countByPrimary counts the stored requests for slots that come from the given job-managing node.
 func (b *Board) countByPrimary(primary wire.NodeID) int {
 	n := 0
 	for _, p := range b.entries {

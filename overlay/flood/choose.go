@@ -9,15 +9,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits that bound the run time of Choose to tens of milliseconds for 64 workers among thousands of hubs.
+// Limits that keep [Choose], which picks hubs for a job's workers, to tens of milliseconds for 64 workers
+// among thousands of hubs.
 const (
-	maxCentres = 512 // hubs tried as the centre of a placement of workers
-	maxStarts  = 8   // number of initial placements, the best ones, that are then improved
-	maxNearby  = 128 // hubs near the centre to which an improvement may move workers
-	maxSwaps   = 256 // moves of one worker to another hub, for each initial placement
+	maxCentres = 512 // maximum number of hubs that are tried as the hub around which a job's workers are placed
+	maxStarts  = 8   // number of initial assignments of workers to hubs, the best ones, that Choose tries to improve
+	maxNearby  = 128 // number of hubs, nearest to the starting hub, among which Choose may move workers
+	maxSwaps   = 256 // maximum number of times that a worker is moved to another hub to improve one assignment of workers
 )
 
-// unknownRTT is the assumed round-trip time to a hub without a network coordinate.
+// unknownRTT is the round-trip time that is assumed to a hub whose position in the network (Vivaldi
+// coordinate) is unknown.
 const unknownRTT = 500 * time.Millisecond
 
 // A Place is a hub with its pilots. Depending on its use, Workers is the number of workers that fit there
@@ -25,7 +27,7 @@ const unknownRTT = 500 * time.Millisecond
 type Place struct {
 	Hub        wire.NodeID
 	Site       string
-	Coordinate *wire.Coordinate // the hub's network coordinate; nil if unknown
+	Coordinate *wire.Coordinate // the hub's Vivaldi coordinate, for estimating round-trip times; nil if unknown
 	Links      []wire.HubLink   // measured links to other hubs, sorted by ID
 	Workers    int
 }
@@ -41,7 +43,7 @@ func Between(a, b *Place) time.Duration {
 		d = relayed(a, b)
 	}
 	if d > 0 {
-		return d + vivaldi.SiteDistance // add the path to the hubs, so two sites are never closer than one
+		return d + vivaldi.SiteDistance // add the time from the workers to their hubs, so that two sites never seem closer than two workers of one site
 	}
 	if a.Coordinate == nil || b.Coordinate == nil {
 		return unknownRTT
@@ -85,12 +87,12 @@ func (p *Place) measured(hub wire.NodeID) time.Duration {
 	return time.Duration(p.Links[i].RTT) * time.Microsecond
 }
 
-// Choose returns how many workers to put at each place, want in total. It approximately minimises the mean
-// round-trip time between two workers, including the job's workers at the places in existing. It returns
-// nil if the places do not have enough room.
+// Choose returns how many of a job's new workers to put at each hub in places, want in total. It
+// approximately minimises the mean round-trip time between two workers, including those that the job
+// already has at the hubs in existing. It returns nil if the hubs do not have enough free slots.
 //
-// It first builds a greedy solution around each place from the nearest places. It then improves the best
-// of these by moving workers, the move with the largest gain first, until no move helps.
+// It first builds a greedy solution around each hub from the nearest hubs. It then improves the best of
+// these solutions by moving workers, the move with the largest gain first, until no move helps.
 func Choose(places []Place, existing []Place, want int) []int {
 	freeWorkers := 0
 	for i := range places {
@@ -110,8 +112,9 @@ func Choose(places []Place, existing []Place, want int) []int {
 	return best
 }
 
-// centres returns the indexes of up to maxStarts places, best first. A place is better the closer the
-// nearest want workers and the existing workers are to it.
+// centres returns the indexes in places of up to maxStarts hubs around which a job's workers could be
+// placed, best first. A hub is better the closer it is to free slots for want workers and to the job's
+// existing workers.
 func centres(places, existing []Place, want int) []int {
 	type candidate struct {
 		at   int
@@ -144,8 +147,8 @@ func centres(places, existing []Place, want int) []int {
 	return list
 }
 
-// A placeDistance is the index of a [Place] and its distance from the centre of a placement, in
-// milliseconds.
+// A placeDistance is a hub's index in the list of [Place] values, and its round-trip time in milliseconds
+// to the hub around which a job's workers are being placed.
 type placeDistance struct {
 	place    int
 	distance float64
@@ -181,7 +184,7 @@ func nearest(buf []placeDistance, places []Place, centre, limit int) []placeDist
 
 // A placement is a candidate assignment of workers to the hubs (places) around one central hub.
 type placement struct {
-	indexes  []int       // indexes of the hubs that the placement may use, in the list given to Choose
+	indexes  []int       // indexes, in the list given to Choose, of the hubs that may get workers
 	capacity []int       // number of workers that fit at each hub
 	assigned []int       // number of workers assigned to each hub
 	distance [][]float64 // distance between each pair of hubs, in milliseconds
@@ -255,7 +258,8 @@ func (s *placement) improve() {
 	}
 }
 
-// cost returns the sum of the distances of all pairs of workers, each counted twice.
+// cost returns the sum of the round-trip times between all pairs of the job's workers, in milliseconds,
+// with each pair counted twice.
 func (s *placement) cost() float64 {
 	sum := 0.0
 	for i, k := range s.assigned {
@@ -272,8 +276,9 @@ func (s *placement) counts(n int) []int {
 	return out
 }
 
-// Trim returns how many workers to remove at each place so that keep workers remain, close together. It
-// removes the workers that are farthest from all others.
+// Trim returns how many of a job's workers to remove at each hub in places, so that the number given by
+// keep remain and are close together in the network. It removes the workers that are farthest from all
+// others.
 func Trim(places []Place, keep int) []int {
 	drop := make([]int, len(places))
 	total := 0

@@ -8,8 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// PerWorker returns how many slots of an offer one worker with the given requirements needs. It returns
-// false if the worker does not fit at all.
+// PerWorker returns how many of a pilot's slots one worker with the given requirements needs; o lists the
+// pilot's resources. It returns false if the worker does not fit at all.
 func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 	n := int64(o.Slots)
 	if n == 0 {
@@ -29,7 +29,7 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 		per = max(per, ceil(need, have, n))
 		return true
 	}
-	// If the offer does not state its cores, assume one core for each slot. If it does not state its
+	// If the pilot does not report its cores, assume one core for each slot. If it does not report its
 	// memory or disk, assume that there is enough.
 	cores := int64(o.Cores)
 	if cores == 0 {
@@ -41,17 +41,18 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 	return int(per), ok
 }
 
-// ceil returns need/(have/n) rounded up, without overflow: need <= have <= 2^50, n <= 2^12.
+// ceil returns how many of n slots, which share the amount have of a resource, are needed to get the
+// amount need. It does not overflow if need <= have <= 2^50 and n <= 2^12.
 func ceil(need, have, n int64) int64 { return (need*n + have - 1) / have }
 
-// HasTimeFor reports whether slots with the given time left are available for the walltime that a worker needs.
-// A time of 0 means unknown, and passes the check.
+// HasTimeFor reports whether slots that expire after the duration left last long enough for the run time
+// (walltime) that a worker requires. If either time is 0, which means unknown, it returns true.
 func HasTimeFor(needs *wire.Requirements, left time.Duration) bool {
 	return needs.Walltime == 0 || left == 0 || left >= needs.Walltime
 }
 
-// RoundTimeLeft rounds down the remaining time of slots for a hub's table of free slots. It uses two steps
-// for each doubling, so that the table rarely changes.
+// RoundTimeLeft rounds down the time until a pilot's slots expire, for a hub's report of free slots. It
+// keeps the two highest bits of the number of seconds, so that the report rarely changes.
 func RoundTimeLeft(left time.Duration) time.Duration {
 	if left == 0 {
 		return 0
@@ -92,7 +93,7 @@ func RoundOffer(o wire.Offer) wire.Offer {
 	return o
 }
 
-// round keeps the four highest bits.
+// round rounds v down to its four most significant bits.
 func round(v int64) int64 {
 	shift := 0
 	for v>>shift >= 16 {

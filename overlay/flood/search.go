@@ -8,10 +8,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Timeouts and sizes of a Search.
+// Timeouts and sizes of the search for free slots for a job.
 const (
 	RingFirst = 8  // number of nearest hubs that a search asks first; a session with no more hubs is searched all at once
-	fewPilots = 64 // up to this many pilots can all be asked for each job
+	fewPilots = 64 // in a session with at most this many pilots, it is cheap enough to ask every pilot for slots for each job
 
 	maxRounds       = 3                       // rounds of asking hubs with known free slots, before the search also includes other hubs
 	roundTimeout    = 1500 * time.Millisecond // timeout for the hubs asked in one round to supply slots, in addition to the longest round trip
@@ -33,11 +33,11 @@ const (
 type Search struct {
 	rounds   int
 	requests []hubRequest
-	deadline time.Duration // when the search stops waiting for slots from the hubs asked last, or for tables of free slots
+	deadline time.Duration // when the search stops waiting for the hubs asked last to supply slots, or for this node's hub to send the reports of free slots
 
 	found   bool // this node is a pilot, and its hub has sent the requested tables of free slots
 	finding bool
-	opened  []wire.NodeID // hubs that store the job's request for slots (the frontier), in the order reached
+	opened  []wire.NodeID // hubs that store the job's request for slots, in the order in which they were asked
 	claimed int           // number of workers for which pilots have offered slots in this search
 	flooded bool          // the job's request for slots is sent to all nodes
 }
@@ -49,10 +49,10 @@ type hubRequest struct {
 	claimed int
 }
 
-// A View is the input of a search: the node's knowledge of the session and the job.
+// A View is the input of a [Search] for free slots: what this node knows about the hubs and about the job.
 type View struct {
 	Tables          *Tables
-	IgnoreFreeSlots bool // ignore the reported free slots, and search in rings
+	IgnoreFreeSlots bool // ignore the free slots that hubs report, and ask ever more distant hubs instead
 	Stale           bool // other jobs take and free slots faster than the hubs' reports of free slots are updated
 	Needs           *wire.Requirements
 	Existing        []Place                              // hubs at which the job already has workers or reserved slots
@@ -69,13 +69,13 @@ func (v *View) shouldFlood(want int) bool {
 	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
 }
 
-// A Step is the action that a search requests next.
+// A Step is the action that the caller must take next in a [Search] for a job's slots.
 type Step struct {
 	To         []wire.Ask    // send the job's request for slots (advert) to these hubs
-	Flood      bool          // send the job's request for slots to all nodes, and ignore To
+	Flood      bool          // send the job's request for slots to all nodes, and ignore the To field
 	Find       bool          // ask this node's hub for the tables of free slots, and call Search.Found when they arrive
 	Spare      int           // number of extra workers, beyond those the job needs, for which slots may be accepted
-	Until      time.Duration // when to call Next again with a new advert; 0 means when the job changes
+	Until      time.Duration // when to call Search.Next again with a new version of the job's request for slots; 0 means when the job changes
 	Distrusted []wire.NodeID // hubs newly found to supply fewer slots than they report
 }
 
@@ -83,8 +83,8 @@ type Step struct {
 // notified when the request changes.
 func (s *Search) Open() bool { return s.flooded || len(s.opened) > 0 }
 
-// Next returns the next step for a job that needs want more workers. Call it for every new state of the
-// job's advert.
+// Next returns the next step in the search for slots for a job that needs want more workers. Call it for
+// every new version of the job's request for slots.
 func (s *Search) Next(now time.Duration, want int, v View) Step {
 	var step Step
 	if want == 0 {
@@ -171,7 +171,8 @@ func (s *Search) endRound(now time.Duration, v View) []wire.NodeID {
 	return distrusted
 }
 
-// ask requests a set of free slots that are close together. It returns false if there are not enough.
+// ask fills in step with requests to hubs that are close together and report enough free slots for want
+// workers. It returns false if the hubs report too few.
 func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	places := v.Tables.Places(now, v.Needs)
 	freeWorkers := 0
@@ -206,8 +207,8 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	return true
 }
 
-// ring widens the search to the nearest hubs that it has not reached yet. It estimates how many are needed
-// from the slots offered so far, but at most doubles the number of hubs reached.
+// ring widens the search for slots to the nearest hubs that have not been asked yet. It estimates how many
+// hubs are needed from the slots offered so far, but at most doubles the number of hubs asked.
 func (s *Search) ring(now time.Duration, want int, v View) Step {
 	places := v.Tables.Places(now, v.Needs)
 	places = slices.DeleteFunc(places, func(p Place) bool { return slices.Contains(s.opened, p.Hub) })

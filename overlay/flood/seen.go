@@ -8,9 +8,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of a Seen.
+// Limits of [Seen], the duplicate filter for jobs' requests for slots.
 const (
-	MaxSeen = 4096            // maximum number of adverts; the oldest are evicted
+	MaxSeen = 4096            // maximum number of requests for slots that the duplicate filter remembers; the oldest are evicted
 	seenTTL = 2 * time.Minute // how long a job's request for slots is remembered; longer than any is in transit
 )
 
@@ -18,7 +18,7 @@ const (
 // advert have the same Query, whatever route they take.
 type Query [16]byte
 
-// QueryOf returns the Query of an advert.
+// QueryOf returns the identifier by which duplicates of ad, a job's request for slots, are detected.
 func QueryOf(ad *wire.Advert) Query {
 	var b [28]byte
 	copy(b[:], ad.Job[:])
@@ -28,15 +28,17 @@ func QueryOf(ad *wire.Advert) Query {
 	return Query(sum[:16])
 }
 
-// Seen is a duplicate filter. It remembers the latest queries, so that a node handles each once. (The
-// original Zorilla forwarded every copy that it received.) The zero Seen is empty.
+// Seen is a duplicate filter. It remembers the identifiers of the latest requests for slots, so that a
+// node handles each request once. (The original Zorilla forwarded every copy that it received.) The zero
+// Seen is empty.
 type Seen struct {
 	at   map[Query]time.Duration
-	ring []Query // queries in order of arrival
+	ring []Query // identifiers of the remembered requests for slots, in order of arrival
 	next int     // index of the next entry to evict, once the ring is full
 }
 
-// First reports whether a query is seen for the first time, and remembers it.
+// First reports whether the request for slots that q identifies is seen for the first time, and remembers
+// it.
 func (s *Seen) First(now time.Duration, q Query) bool {
 	if s.at == nil {
 		s.at = make(map[Query]time.Duration)
@@ -44,7 +46,7 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 	if t, ok := s.at[q]; ok && now < t+seenTTL {
 		return false
 	} else if ok {
-		s.at[q] = now // the query keeps its old position in the ring, so it is evicted early
+		s.at[q] = now // q keeps its old position in the ring buffer, so it is evicted earlier than a new entry would be
 		return true
 	}
 	s.at[q] = now
@@ -58,5 +60,5 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 	return true
 }
 
-// Len returns how many queries are remembered.
+// Len returns how many requests for slots the duplicate filter remembers.
 func (s *Seen) Len() int { return len(s.at) }

@@ -28,40 +28,42 @@ func (s State) String() string {
 	return names[min(int(s), len(names)-1)]
 }
 
-// Claim is a set of slots on offer to, or held for, a job.
+// A Claim is a reservation of some of a pilot's slots for a job. It lasts until workers start in them, or
+// until it is dropped.
 type Claim struct {
 	Job      wire.JobID
 	Epoch    uint32
 	Order    uint64 // rank of the job by age; lower is older
 	Primary  wire.NodeID
-	Mandate  *wire.Mandate // a launcher's signed permission for Primary to manage the job; set if Primary is not a launcher
+	Mandate  *wire.Mandate // a launcher's signed permission for the node in the Primary field to manage the job; set if that node is not a launcher
 	Seq      uint64
 	State    State // Offered or Held
 	Expires  time.Duration
 	Wounded  bool // the job has been asked to release these slots for an older job
-	Borrowed bool // the claim includes slots that the machine's owner uses; see [Slots.Borrow]
+	Borrowed bool // the reservation includes slots that were set aside for the machine's owner; see [Slots.Borrow]
 	slots    []int
 	per      int
 }
 
-// Workers returns how many workers the claim's slots hold.
+// Workers returns how many workers fit in the reserved slots.
 func (c *Claim) Workers() int { return len(c.slots) / c.per }
 
 // Slots are the slots of one pilot.
 type Slots struct {
 	offer    wire.Offer
 	states   []State
-	claims   []*Claim // reservations of slots for jobs, sorted by Seq
-	last     uint64   // Seq of the latest claim
+	claims   []*Claim // reservations of slots for jobs, sorted by their Seq field
+	last     uint64   // sequence number of the latest reservation of slots
 	withhold int      // number of slots that the machine's owner wants to keep
 }
 
-// NewSlots returns the slots of an offer, all free.
+// NewSlots returns the slots of a pilot that has the resources in offer. All are free.
 func NewSlots(offer wire.Offer) *Slots {
 	return &Slots{offer: offer, states: make([]State, offer.Slots)}
 }
 
-// PerWorker is [PerWorker] of the slots' offer.
+// PerWorker returns how many of this pilot's slots one worker with the given requirements needs, or false
+// if the worker does not fit.
 func (s *Slots) PerWorker(needs *wire.Requirements) (int, bool) { return PerWorker(&s.offer, needs) }
 
 // Count returns how many slots are in a state.
@@ -75,8 +77,9 @@ func (s *Slots) Count(state State) int {
 	return n
 }
 
-// Offer reserves free slots for at most the given number of workers, with per slots for each, and returns
-// the claim. It returns nil if there are not enough slots for one worker.
+// Offer reserves free slots for the job that sent the request ad, and returns the reservation. It covers
+// at most the given number of workers, with per slots for each. Offer returns nil if there are not enough
+// slots for one worker.
 func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Claim {
 	workers = min(workers, s.Count(Free)/per)
 	if workers <= 0 {
@@ -95,9 +98,10 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 	return c
 }
 
-// Borrowable returns how many workers of the advert's job, with per slots for each, [Slots.Borrow] would
-// make room for. Borrowing slots from the machine's owner only lets a job start: it never raises the
-// number of slots that jobs use above what the job's smallest group of workers (gang) needs.
+// Borrowable returns how many workers of the job that sent the request ad, with per slots for each,
+// [Slots.Borrow] would make room for. Borrowing slots from the machine's owner only lets a job start: it
+// never raises the number of slots that jobs use above what the job's smallest group of workers (gang)
+// needs.
 func (s *Slots) Borrowable(ad *wire.Advert, per int) int {
 	free := s.Count(Free)
 	available := free + s.Count(Withheld)
@@ -128,7 +132,7 @@ func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
 	return c
 }
 
-// Contended reports whether jobs have slots that the machine's owner wants.
+// Contended reports whether jobs occupy slots that should be set aside for the machine's owner.
 func (s *Slots) Contended() bool { return s.Count(Withheld) < s.withhold }
 
 // Find returns the job's reservation of slots with the given sequence number, or nil.
@@ -141,14 +145,15 @@ func (s *Slots) Find(job wire.JobID, seq uint64) *Claim {
 	return nil
 }
 
-// Claims returns the claims on offer or held, in the order they were made. The
-// caller must not change the slice.
+// Claims returns the current reservations of slots for jobs, oldest first. The caller must not change the
+// slice.
 func (s *Slots) Claims() []*Claim { return s.claims }
 
-// Last returns the number of the latest claim.
+// Last returns the sequence number of the latest reservation of slots.
 func (s *Slots) Last() uint64 { return s.last }
 
-// Hold reserves a claim's slots for the given number of workers until now+ttl, and frees its other slots.
+// Hold extends the reservation c until now+ttl, keeps only the slots that the given number of workers
+// need, and frees the others. It does not extend a reservation that the job was asked to release.
 func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration) {
 	c.slots = s.shrink(c, workers)
 	for _, i := range c.slots {
@@ -160,15 +165,15 @@ func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration
 	}
 }
 
-// Wound records that the job that has reserved the slots of c was asked to release them for an older job.
-// Without an answer, the claim expires within [OfferTimeout].
+// Wound records that the job that has the reservation c was asked to release those slots for an older job.
+// If the job does not answer, the reservation expires within [OfferTimeout].
 func (s *Slots) Wound(now time.Duration, c *Claim) {
 	c.Wounded = true
 	c.Expires = min(c.Expires, now+OfferTimeout)
 }
 
-// Renew extends the reservations of slots that are held for a job managed by the node primary, except
-// those that the job was asked to release.
+// Renew extends a job's accepted reservations of slots until now+ttl, except those that the job was asked
+// to release. The primary argument is the node that manages the job.
 func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
 	for _, c := range s.claims {
 		if c.Job == job && c.Primary == primary && c.State == Held && !c.Wounded {
@@ -177,8 +182,8 @@ func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, tt
 	}
 }
 
-// Commit ends a claim and assigns its slots to the given number of workers. It returns the slot numbers of
-// each worker, and frees the remaining slots.
+// Commit ends the reservation c and assigns its slots to the given number of workers. It returns the slot
+// numbers of each worker, and frees the remaining slots.
 func (s *Slots) Commit(c *Claim, workers int) [][]int {
 	keep := s.shrink(c, workers)
 	for _, i := range keep {
@@ -189,8 +194,8 @@ func (s *Slots) Commit(c *Claim, workers int) [][]int {
 	return slices.Collect(slices.Chunk(keep, c.per))
 }
 
-// shrink frees the slots of a claim that the given number of workers do not need, and returns the slots
-// that remain reserved.
+// shrink frees the slots of the reservation c that the given number of workers do not need, and returns
+// the slots that remain reserved.
 func (s *Slots) shrink(c *Claim, workers int) []int {
 	n := min(max(workers, 0)*c.per, len(c.slots))
 	for _, i := range c.slots[n:] {
@@ -199,7 +204,7 @@ func (s *Slots) shrink(c *Claim, workers int) []int {
 	return c.slots[:n:n]
 }
 
-// Drop ends a claim and frees its slots.
+// Drop ends the reservation c and frees its slots.
 func (s *Slots) Drop(c *Claim) {
 	for _, i := range c.slots {
 		s.release(i)
@@ -208,7 +213,7 @@ func (s *Slots) Drop(c *Claim) {
 	s.claims = slices.DeleteFunc(s.claims, func(x *Claim) bool { return x == c })
 }
 
-// Free releases a worker's slots. It panics if one of them is not committed.
+// Free releases a worker's slots. It panics if one of them is not assigned to a worker.
 func (s *Slots) Free(slots []int) {
 	for _, i := range slots {
 		if s.states[i] != Committed {
@@ -218,7 +223,7 @@ func (s *Slots) Free(slots []int) {
 	}
 }
 
-// release frees a slot, or withholds it if the machine's owner wants more slots.
+// release frees a slot, or sets it aside for the machine's owner if the owner has fewer slots than wanted.
 func (s *Slots) release(i int) {
 	s.states[i] = Free
 	if s.Count(Withheld) < s.withhold {
@@ -226,8 +231,8 @@ func (s *Slots) release(i int) {
 	}
 }
 
-// Withhold reserves the given number of slots for the machine's owner. It takes free slots at once, and
-// others as they become free. Existing claims and workers are not affected.
+// Withhold sets aside the given number of slots for the machine's owner. It takes free slots at once, and
+// others as they become free. Existing reservations for jobs and running workers are not affected.
 func (s *Slots) Withhold(slots int) {
 	s.withhold = min(max(slots, 0), len(s.states))
 	have := s.Count(Withheld)
@@ -246,7 +251,7 @@ func (s *Slots) Withhold(slots int) {
 // LendGPUs sets the number of GPUs that are available to workers.
 func (s *Slots) LendGPUs(n int) { s.offer.GPUs = uint32(max(n, 0)) }
 
-// Expired returns the claims that have expired.
+// Expired returns the reservations of slots that have expired.
 func (s *Slots) Expired(now time.Duration) []*Claim {
 	var list []*Claim
 	for _, c := range s.claims {
@@ -257,9 +262,10 @@ func (s *Slots) Expired(now time.Duration) []*Claim {
 	return list
 }
 
-// ToWound returns the held claims of younger jobs that must be released so that the advert's job gets up
-// to the given number of workers, with per slots for each. The youngest job's claims come first. Claims
-// that are already wounded count as free. It returns nil if not even one worker would fit.
+// ToWound returns the reservations that younger jobs must release so that the job that sent the request ad
+// gets up to the given number of workers, with per slots for each. The youngest job's reservations come
+// first. Slots whose release was already requested count as free. It returns nil if not even one worker
+// would fit.
 func (s *Slots) ToWound(ad *wire.Advert, per, workers int) []*Claim {
 	free := s.Count(Free)
 	var list []*Claim

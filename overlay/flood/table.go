@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of a Tables.
+// Limits on the stored reports (tables) of the hubs' free slots.
 const (
 	MaxHubs = 4096 // maximum number of hubs whose table of free slots is stored
 
@@ -19,10 +19,11 @@ const (
 // distrustBackoff is how long a hub is not asked for slots after it supplied fewer than it reported.
 var distrustBackoff = backoff.Policy{First: 30 * time.Second, Max: 15 * time.Minute}
 
-// Tables holds a node's copy of every hub's table of free slots. The zero Tables is empty.
+// Tables holds a node's copy of every hub's report (table) of free slots. The zero Tables is empty.
 //
-// The tables are unverified reports from other nodes. A hub that reports slots that it lacks costs a
-// search one round. The hub is then distrusted, for longer each time, and the search continues elsewhere.
+// The reports are not verified. A hub that reports slots that it lacks delays a job's search for slots by
+// one round of requests. That hub is then not asked for a while, longer each time, and the search
+// continues at other hubs.
 type Tables struct {
 	rows []*row // the hubs' tables of free slots, sorted by hub
 }
@@ -58,7 +59,7 @@ func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration)
 	return true
 }
 
-// Expire removes the tables that were not refreshed within [TableTTL].
+// Expire removes the hubs' reports of free slots that were not refreshed within [TableTTL].
 func (t *Tables) Expire(now time.Duration) {
 	t.rows = slices.DeleteFunc(t.rows, func(r *row) bool { return now-r.written >= TableTTL })
 }
@@ -95,7 +96,7 @@ func (t *Tables) Rows(now time.Duration, hubs []wire.NodeID) []wire.Row {
 }
 
 // Places returns every known hub, sorted by ID, with the number of workers that fit in its reported free
-// slots. That number is 0 for a distrusted hub.
+// slots. That number is 0 for a hub that recently supplied fewer slots than it reported.
 func (t *Tables) Places(now time.Duration, needs *wire.Requirements) []Place {
 	list := make([]Place, len(t.rows))
 	for i, r := range t.rows {
@@ -107,7 +108,8 @@ func (t *Tables) Places(now time.Duration, needs *wire.Requirements) []Place {
 	return list
 }
 
-// Place returns the known location of a hub.
+// Place returns a hub's site and network coordinate, from its report of free slots. Without a report, it
+// returns the given site and no coordinate.
 func (t *Tables) Place(hub wire.NodeID, site string) Place {
 	if r := t.Get(hub); r != nil {
 		return Place{Hub: hub, Site: r.Site, Coordinate: r.Coordinate}
@@ -115,8 +117,9 @@ func (t *Tables) Place(hub wire.NodeID, site string) Place {
 	return Place{Hub: hub, Site: site}
 }
 
-// Distrust records that a hub lacked the slots that it advertised. It reports whether this is the first
-// time since the hub was last trusted.
+// Distrust records that a hub supplied fewer slots than it reported as free, so that it is not asked for a
+// while. It reports whether this is the hub's first such failure since it last supplied all requested
+// slots.
 func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 	i, found := t.index(hub)
 	if !found {
@@ -128,7 +131,7 @@ func (t *Tables) Distrust(now time.Duration, hub wire.NodeID) bool {
 	return r.strikes == 1
 }
 
-// trust records that a hub had the slots that it advertised.
+// trust records that a hub supplied all requested slots, and clears its earlier failures to do so.
 func (t *Tables) trust(hub wire.NodeID) {
 	if i, found := t.index(hub); found {
 		t.rows[i].strikes, t.rows[i].trustAt = 0, 0

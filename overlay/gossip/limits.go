@@ -9,19 +9,19 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits against peers that flood or forge.
+// Limits that protect against peers that send too much gossip or forge signatures.
 const (
 	// Gap is the minimum time between two gossip exchanges that one peer may start with this node.
 	Gap = Period / 2
-	// maxAnswers limits the number of incoming exchanges that are answered in a Period.
+	// maxAnswers limits the number of gossip requests from other nodes that are answered in one [Period].
 	maxAnswers = 128
-	// maxAccepted limits the entries of one gossip exchange that may enter the frequently replaced
-	// (moving) half of the [view]. It is a quarter of that half at the default size. Both sides use the
-	// same limit, so the entries that one side evicts are those that the other side has accepted.
+	// maxAccepted limits how many peers from one gossip message may enter the frequently replaced half of
+	// the list of known peers ([view]). It is a quarter of that half at the default size. Both nodes of an
+	// exchange use the same limit, so the entries that one evicts are those that the other has accepted.
 	maxAccepted = 4
-	// floodThreshold is the average number of incoming gossip exchanges in a Period above which a flooding
-	// attack is assumed, since each node starts one on average. During a flood, only one unsolicited entry
-	// in each Period may enter the moving half of the [view].
+	// floodThreshold is the average number of incoming gossip requests in a [Period] above which a
+	// flooding attack is assumed; each node sends one on average. During an attack, only one unsolicited
+	// peer in each Period may enter the frequently replaced half of the list of known peers ([view]).
 	floodThreshold = 2
 	// Budget limits the number of unsolicited node descriptions (cards) whose signatures are verified in a
 	// Period.
@@ -34,13 +34,13 @@ const (
 	maxTombstones = 256
 )
 
-// limits holds the rate limits that a node applies to its peers in the current round.
+// limits holds the rate limits that a node applies to gossip from its peers in the current [Period].
 type limits struct {
 	accepts, verifications int     // how many more unsolicited node descriptions may be accepted and verified in this round
-	served                 int32   // incoming exchanges answered in this round
-	meanServed             float32 // moving average of served over about eight rounds
-	callers                stamps  // peers that started an exchange within Gap
-	banned                 stamps  // peers that are ignored for BanTime
+	served                 int32   // gossip requests from other nodes that were answered in the current Period
+	meanServed             float32 // moving average of the served field over about eight gossip rounds
+	callers                stamps  // peers that sent a gossip request less than the duration Gap ago
+	banned                 stamps  // peers that forwarded a forged signature, and are ignored for BanTime
 	tombstones             stamps  // peers that have left; gossip about them is refused for the duration Expire
 	verified               cardCache
 }
@@ -63,7 +63,7 @@ func (l *stamps) put(now time.Duration, id wire.NodeID, limit int) {
 	*l = append(*l, stamp{id, momentOf(now)})
 }
 
-// has reports whether a peer has a stamp that is younger than length.
+// has reports whether the list has the peer id with a timestamp that is less than the duration length ago.
 func (l stamps) has(now time.Duration, id wire.NodeID, length time.Duration) bool {
 	for i := range l {
 		if l[i].id == id {
@@ -73,8 +73,8 @@ func (l stamps) has(now time.Duration, id wire.NodeID, length time.Duration) boo
 	return false
 }
 
-// expire removes the stamps that have reached the age length. It frees an empty list, which is the usual
-// case on most nodes.
+// expire removes the peers whose timestamp is at least the duration length ago. It frees an empty list,
+// which is the usual case on most nodes.
 func (l *stamps) expire(now, length time.Duration) {
 	*l = slices.DeleteFunc(*l, func(s stamp) bool { return s.at.age(now) >= length })
 	if len(*l) == 0 {
@@ -82,7 +82,8 @@ func (l *stamps) expire(now, length time.Duration) {
 	}
 }
 
-// round resets the quotas for a new round.
+// round resets the rate limits at the start of a gossip round, and removes expired bans and other per-peer
+// records.
 func (g *limits) round(now time.Duration) {
 	g.meanServed += (float32(g.served) - g.meanServed) / 8
 	g.accepts, g.verifications, g.served = maxAccepted, Budget, 0
@@ -94,7 +95,8 @@ func (g *limits) round(now time.Duration) {
 	g.tombstones.expire(now, Expire)
 }
 
-// admit reports whether a peer's exchange should be answered.
+// admit reports whether the rate limits allow answering a gossip request from the peer id, and counts the
+// request if so.
 func (g *limits) admit(now time.Duration, id wire.NodeID) bool {
 	if g.callers.has(now, id, Gap) || len(g.callers) >= maxAnswers {
 		return false
@@ -118,8 +120,8 @@ func (g *limits) hasTombstone(now time.Duration, id wire.NodeID) bool {
 	return g.tombstones.has(now, id, Expire)
 }
 
-// verify checks the signature of a node's description of itself (card), and returns when the card was
-// signed and whether it is authentic. It bans a peer that forwards a forged card.
+// verify checks the signature of the node description in e, and returns when it was signed and whether it
+// is authentic. If it is forged, the peer that forwarded it is banned.
 func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budget *int) (moment, bool) {
 	b := make([]byte, 0, 512)
 	for _, x := range s.view.salt {
@@ -162,9 +164,9 @@ type cachedCard struct {
 	issued moment
 }
 
-// A cardDigest is a truncated digest of this node's secret salt, a card and its signature. An attacker who
-// wants a forged card to match a cached one can only guess. The chance is 1 in 2^62 for each card, and a
-// wrong guess gets the attacker banned.
+// A cardDigest is the cache key of a verified node description: a truncated digest of this node's secret
+// salt, the description and its signature. An attacker who wants a forged description to match a cached
+// one can only guess. The chance is 1 in 2^62 for each guess, and a wrong guess gets the attacker banned.
 type cardDigest [8]byte
 
 func (k *cardCache) set(digest cardDigest) *[4]cachedCard {

@@ -9,7 +9,7 @@ type moment uint32
 
 const momentLength = 10 * time.Millisecond
 
-// split rounds t down to a moment, and also returns the remainder.
+// split rounds t down to hundredths of a second (a [moment]), and also returns the remainder.
 func split(t time.Duration) (moment, time.Duration) {
 	rest := t % momentLength
 	if rest < 0 {

@@ -10,25 +10,25 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Intervals and timeouts of the protocol.
+// Intervals and timeouts of the gossip protocol.
 const (
-	Period       = 5 * time.Second  // interval between a node's exchanges, with 10% jitter
+	Period       = 5 * time.Second  // interval at which a node exchanges gossip with a peer, with 10% jitter
 	ReplyTimeout = Period / 2       // timeout for the answer to a gossip exchange, after which another peer is tried
 	SignInterval = 30 * time.Second // interval at which a node signs its description of itself (card) again
 	Expire       = 3 * time.Minute  // age at which a node's description is removed from the gossip view
 )
 
-// Sizes of the protocol.
+// Sizes of the gossip protocol's lists and messages.
 const (
 	DefaultView     = 32 // number of peers that a node knows through gossip
 	DefaultExchange = 10 // node descriptions in a gossip message, including the sender's own
-	fallbackSize    = 8  // size of the cache of recent partners that answered
+	fallbackSize    = 8  // number of cached peers that recently answered gossip; one is tried when another peer does not answer
 )
 
 // A Path describes how a peer can be reached without a new link.
 type Path uint8
 
-// The paths.
+// The ways in which a peer can be reached.
 const (
 	Nowhere Path = iota // currently unreachable
 	Routed              // through hubs
@@ -37,18 +37,18 @@ const (
 
 // A Verifier authenticates cards, the signed descriptions that nodes publish of themselves.
 type Verifier interface {
-	// Verify reports whether the node that c describes is a member of the session with the card's role and
-	// site, and has signed the given bytes, which are the card's [wire.Card.AppendSigned]. It must not
-	// retain the slice.
+	// Verify reports whether the node that c describes is a member of the session with the role and site
+	// stated in c, and has signed the given bytes, which are the result of [wire.Card.AppendSigned]. It
+	// must not retain the slice.
 	//
-	// It is not called again for a card while that card is cached. It is called at most [Budget] times in
-	// a Period for unsolicited cards.
+	// It is not called again for a description while that is cached. For unsolicited descriptions it is
+	// called at most [Budget] times in a [Period].
 	Verify(c *wire.Card, signed []byte) bool
 }
 
 // Config configures a [Sampler].
 type Config struct {
-	// Card is the node's initial description of itself. The Sampler fills in Seq and Signature.
+	// Card is the node's initial description of itself. The Sampler fills in its Seq and Signature fields.
 	Card wire.Card
 	// Sign signs bytes with the node's key, and returns [wire.SignatureSize] bytes.
 	Sign   func(signed []byte) []byte
@@ -59,8 +59,8 @@ type Config struct {
 	View     int // number of peers to know through gossip; 0 means DefaultView; at least 4
 	Exchange int // node descriptions in a gossip message; 0 means DefaultExchange; from 2 to wire.MaxEntries
 
-	// Seed is the only source of randomness. It must be secret, because it determines which peers stay in
-	// the attack-resistant (steady) half of the gossip view.
+	// Seed is the only source of randomness. It must be secret, because it determines which peers this
+	// node keeps in the attack-resistant half of its list of known peers.
 	Seed uint64
 }
 
@@ -68,25 +68,25 @@ type Config struct {
 type Send struct {
 	To  wire.NodeID
 	Msg wire.Message
-	// Via lists the hubs that relay to the node To, as that node has published them, best first. It is
-	// empty if a link is open, or if the message is a reply that returns along the request's route.
+	// Via lists the hubs that relay to the recipient, as the recipient has published them, best first. It
+	// is empty if a link is open, or if the message is a reply that returns along the request's route.
 	Via []wire.NodeID
 }
 
 // Stats holds counters since the Sampler was created.
 type Stats struct {
-	Begun    uint64 // exchanges that this node started
-	Retried  uint64 // exchanges that this node started with another peer after the first did not answer
-	Answered uint64 // started exchanges that were answered
-	Served   uint64 // incoming exchanges that were answered
-	Limited  uint64 // incoming exchanges that were dropped because of a limit
+	Begun    uint64 // gossip exchanges that this node started
+	Retried  uint64 // gossip exchanges that this node started with another peer after the first did not answer
+	Answered uint64 // gossip exchanges that this node started and the peer answered
+	Served   uint64 // gossip requests from other nodes that this node answered
+	Limited  uint64 // gossip requests from other nodes that were dropped because of a rate limit
 	Verified uint64 // node descriptions (cards) whose signature was checked
 	Forged   uint64 // node descriptions (cards) with an invalid signature
 	Signed   uint64 // times that this node signed its description of itself
 }
 
-// A Sampler holds one node's view of the session and runs its side of the gossip protocol. Its methods
-// must be called by one goroutine at a time, with a now that never decreases.
+// A Sampler holds one node's random sample of the session's nodes, and refreshes it by gossip. Its methods
+// must be called by one goroutine at a time, and their now argument must never decrease.
 type Sampler struct {
 	self     wire.NodeID
 	sign     func(signed []byte) []byte
@@ -101,7 +101,7 @@ type Sampler struct {
 	signed   time.Duration
 	changed  *wire.Card // this node's next description of itself, not signed yet; nil means unchanged
 
-	round    time.Duration // start time of the next round
+	round    time.Duration // when this node starts its next periodic gossip exchange
 	rounds   uint64
 	pending  []exchange
 	fallback []*wire.Card
@@ -109,13 +109,13 @@ type Sampler struct {
 	newLinks []wire.NodeID // linked peers that this node has not gossiped with yet
 }
 
-// An exchange is an exchange that this node has started and that has no answer yet.
+// An exchange is a gossip request that this node has sent and that has no answer yet.
 type exchange struct {
 	to      wire.NodeID
 	seq     uint64
 	started time.Duration
-	retry   bool          // the exchange is a retry with a fallback partner
-	late    bool          // ReplyTimeout has passed
+	retry   bool          // this gossip request is a retry, sent because another peer did not answer
+	late    bool          // the peer has not answered within ReplyTimeout
 	sent    []wire.NodeID // the nodes whose descriptions were sent in this exchange
 }
 
@@ -129,7 +129,7 @@ const (
 // link to. Attackers cannot choose those peers, so a node that at first knows only attackers recovers.
 const linkRound = 8
 
-// New returns a Sampler with an empty view.
+// New returns a Sampler that knows no peers yet.
 func New(cfg Config, now time.Duration) *Sampler {
 	initial := cfg.Card
 	s := &Sampler{self: initial.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &initial,
@@ -141,8 +141,9 @@ func New(cfg Config, now time.Duration) *Sampler {
 	return s
 }
 
-// Describe updates this node's description of itself (card): its hubs, offer, free slots, coordinate and
-// proof. The new card is sent with the next exchange, but at most one card is signed in a Period.
+// Describe updates the description that this node gossips about itself: its hubs, resources, free slots,
+// network coordinate and proof of membership. The new description is sent with the next gossip message,
+// but at most one is signed in a [Period].
 func (s *Sampler) Describe(initial wire.Card) {
 	now := s.About()
 	initial.ID, initial.Role, initial.Site = now.ID, now.Role, now.Site
@@ -195,8 +196,8 @@ func (s *Sampler) Next() time.Duration {
 	return next
 }
 
-// Tick handles timeouts and starts the exchanges that are due. Call it at [Sampler.Next]. Extra calls are
-// harmless.
+// Tick handles timeouts, starts the gossip exchanges that are due, and returns the messages to send. Call
+// it at the time that [Sampler.Next] returns. Extra calls are harmless.
 func (s *Sampler) Tick(now time.Duration) []Send {
 	var sends []Send
 	s.view.expire(now)
@@ -230,7 +231,7 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	return sends
 }
 
-// begin starts an exchange.
+// begin starts a gossip exchange with a peer, and returns the request to send.
 func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, retry bool) Send {
 	entries := s.subset(now, to)
 	x := exchange{to: to, seq: s.rand.Uint64(), started: now, retry: retry}
@@ -276,8 +277,9 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		s.stats.Answered++
 		quota, budget := maxAccepted, len(m.Entries)
 		if slices.Contains(s.links, from) {
-			// Accept entries from a linked peer only into unused space. Many nodes have links to the same
-			// hub, and if all of them copied the hub's view, the peers in it would be overrepresented.
+			// From a peer with an open link, accept new node descriptions only while the list of known
+			// peers has room. Many nodes have links to the same hub, and if all of them copied the hub's
+			// list, the peers in it would be overrepresented.
 			quota = s.view.half - len(s.view.moving)
 		}
 		s.merge(now, from, m.Entries, given, &quota, &budget)
@@ -286,8 +288,8 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 	return nil
 }
 
-// addFallback adds a partner that answered to the fallback cache, replacing a random entry if the cache is
-// full. A partner whose card is not in the view is not cached.
+// addFallback caches a peer that answered gossip, to be tried when another peer does not answer. If the
+// cache is full, a random entry is replaced. A peer that is not in s.view is not cached.
 func (s *Sampler) addFallback(id wire.NodeID) {
 	s.newLinks = slices.DeleteFunc(s.newLinks, func(x wire.NodeID) bool { return x == id })
 	h := s.view.find(id)
@@ -305,9 +307,9 @@ func (s *Sampler) addFallback(id wire.NodeID) {
 	}
 }
 
-// subset returns the node's own card and a random part of the view, to send to a peer. Three quarters of
-// the entries come from the moving half, and the rest from the steady half. Over a link, half come from
-// each, so that a peer whose view is filled by attackers can recover through its links.
+// subset returns the descriptions of this node and of some random known peers, to gossip to peer. Three
+// quarters come from s.view.moving, and the rest from the attack-resistant s.view.steady. Over an open
+// link, half come from each, so that a peer that knows only attackers can recover through its links.
 func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 	list := make([]wire.Entry, 1, s.exchange)
 	list[0] = s.ownCard(now)
@@ -322,8 +324,8 @@ func (s *Sampler) subset(now time.Duration, peer wire.NodeID) []wire.Entry {
 	return s.pick(list, now, s.view.steady, steady, peer)
 }
 
-// pick appends n random entries from one half of the gossip view to list, omitting the entry that
-// describes the recipient, peer.
+// pick appends the descriptions of n random peers from the slice half to list. It omits the description of
+// the recipient, peer.
 func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n int, peer wire.NodeID) []wire.Entry {
 	for _, i := range s.rand.Perm(len(half))[:n] {
 		if h := &half[i]; h.card.ID != peer {
@@ -351,8 +353,8 @@ func (s *Sampler) ownCard(now time.Duration) wire.Entry {
 // Len returns how many peers this node knows through gossip.
 func (s *Sampler) Len() int { return s.view.len() }
 
-// Peers returns the peers that this node knows through gossip, those in the steady half of the [view]
-// first.
+// Peers returns the peers that this node knows through gossip. Those from the attack-resistant half of its
+// list come first.
 func (s *Sampler) Peers(now time.Duration) []wire.Entry {
 	s.view.expire(now)
 	list := make([]wire.Entry, 0, s.view.len())

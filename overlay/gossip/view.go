@@ -13,7 +13,7 @@ import (
 type viewEntry struct {
 	card   *wire.Card
 	issued moment // estimated time at which the peer signed its description (card)
-	tried  moment // when this node last started an exchange with the peer; initially issued
+	tried  moment // when this node last sent the peer a gossip request; initially equal to the issued field
 }
 
 // A view is the set of peers that a node knows through gossip. It has two halves. The steady half has the
@@ -21,14 +21,14 @@ type viewEntry struct {
 // received ones.
 type view struct {
 	salt   [2]uint64
-	half   int // capacity of each half
+	half   int // maximum length of each of the steady and moving fields
 	steady []viewEntry
 	moving []viewEntry
 }
 
 func (v *view) len() int { return len(v.steady) + len(v.moving) }
 
-// at returns an entry by its number, the steady half first.
+// at returns the i-th known peer, counting through v.steady and then v.moving.
 func (v *view) at(i int) *viewEntry {
 	if i < len(v.steady) {
 		return &v.steady[i]
@@ -52,7 +52,7 @@ func (v *view) remove(id wire.NodeID) {
 	v.promote()
 }
 
-// expire removes the entries that have reached the age [Expire].
+// expire removes the peers whose description has reached the age [Expire].
 func (v *view) expire(now time.Duration) {
 	old := func(h viewEntry) bool { return h.issued.age(now) >= Expire }
 	v.steady = slices.DeleteFunc(v.steady, old)
@@ -60,7 +60,7 @@ func (v *view) expire(now time.Duration) {
 	v.promote()
 }
 
-// promote fills vacancies in v.steady with the lowest-ranked entries of v.moving.
+// promote fills vacancies in v.steady with the peers of v.moving that have the lowest hash ([view.rank]).
 func (v *view) promote() {
 	for len(v.steady) < v.half && len(v.moving) > 0 {
 		best := 0
@@ -89,8 +89,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// worst returns the index and rank of the highest-ranked entry in the steady half. If that half is not
-// full, it returns -1 and the maximum rank.
+// worst returns the index and hash of the peer in v.steady that has the highest hash ([view.rank]), which
+// is the next to be evicted. If v.steady is not full, it returns -1 and the maximum hash.
 func (v *view) worst() (worst int, rank uint64) {
 	if len(v.steady) < v.half {
 		return -1, math.MaxUint64
@@ -110,9 +110,10 @@ func swapDelete(list []viewEntry, i int) []viewEntry {
 	return list[:last]
 }
 
-// merge adds the node descriptions that a peer sent to the gossip view. Quota is the number of entries
-// that may still enter the view's moving half, and budget the number of signatures that may still be
-// verified. Given lists the nodes whose descriptions were sent to the peer, which are evicted first.
+// merge adds the node descriptions that a peer sent to the list of known peers. The quota argument is the
+// number of nodes that may still enter s.view.moving, and budget the number of signatures that may still
+// be verified. The given argument lists the nodes whose descriptions were sent to the peer; they are
+// evicted first.
 func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entry, given []wire.NodeID, quota, budget *int) {
 	v := &s.view
 	for _, e := range entries {
@@ -122,12 +123,12 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 		}
 		h := v.find(c.ID)
 		if h != nil && h.card.Seq >= c.Seq {
-			continue // keep the age that was first received for this card
+			continue // this node description is not newer than the stored one, so keep the age that was first received
 		}
 		worst, rank := v.worst()
 		steady := h == nil && v.rank(c.ID) < rank
 		if h == nil && !steady && (*quota <= 0 || slices.Contains(s.links, c.ID)) {
-			continue // a linked peer is already known through its link
+			continue // skip the node: no more may be added now, or it is already known through an open link
 		}
 		issued, ok := s.verify(now, from, e, budget)
 		if s.limits.isBanned(now, from) {
@@ -155,8 +156,8 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 	}
 }
 
-// addMoving puts an entry into the moving half of the [view]. If that half is full, the entry replaces one
-// of the nodes in given, or else a random one.
+// addMoving adds the peer h to s.view.moving. If that list is full, h replaces one of the nodes in the
+// given argument, or else a random one.
 func (s *Sampler) addMoving(h viewEntry, given []wire.NodeID) {
 	v := &s.view
 	if len(v.moving) < v.half {
@@ -176,10 +177,10 @@ func (s *Sampler) addMoving(h viewEntry, given []wire.NodeID) {
 	v.moving[out] = h
 }
 
-// partner chooses the peer for the next exchange. It prefers the peer on a new link, and every linkRound
-// rounds it picks any linked peer. Otherwise it picks the stalest peer of the steady half, to refresh that
-// entry before it expires. If no such peer is reachable, it tries a random peer of the moving half, then
-// an earlier partner, then any linked peer.
+// partner chooses the peer to gossip with next. It prefers the peer on a new link, and every linkRound
+// rounds it picks any linked peer. Otherwise it picks the least recently refreshed peer of s.view.steady,
+// before its description expires. If no such peer is reachable, it tries a random peer of s.view.moving,
+// then a peer that answered earlier, then any linked peer.
 func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) {
 	if len(s.newLinks) > 0 {
 		id := s.newLinks[0]
@@ -209,8 +210,8 @@ func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) 
 	return wire.NodeID{}, nil, false
 }
 
-// stalest returns the reachable entry of the steady half that has gone longest without being refreshed or
-// tried, or nil.
+// stalest returns the reachable peer of s.view.steady that has gone longest without a new description or a
+// gossip request from this node, or nil.
 func (s *Sampler) stalest(now time.Duration) *viewEntry {
 	var best *viewEntry
 	oldest := time.Duration(-1)
@@ -224,7 +225,7 @@ func (s *Sampler) stalest(now time.Duration) *viewEntry {
 	return best
 }
 
-// random returns a random reachable entry of the moving half, or nil.
+// random returns a random reachable peer of s.view.moving, or nil.
 func (s *Sampler) random(now time.Duration) *viewEntry {
 	list := s.view.moving
 	for _, i := range s.rand.Perm(len(list)) {
@@ -240,7 +241,8 @@ func (s *Sampler) isUsable(now time.Duration, c *wire.Card) bool {
 	return s.reach(c) != Nowhere && !s.limits.isBanned(now, c.ID)
 }
 
-// fallbackPartner returns one of the latest partners that answered.
+// fallbackPartner returns a random reachable peer, other than exclude, that has recently answered gossip,
+// and the hubs through which to reach it. It returns false if there is none.
 func (s *Sampler) fallbackPartner(now time.Duration, exclude wire.NodeID) (wire.NodeID, []wire.NodeID, bool) {
 	var best *wire.Card
 	n := 0

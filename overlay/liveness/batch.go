@@ -9,16 +9,16 @@ import (
 
 const maxUndecided = 4096
 
-// batches collects deaths that happen together, so that they are reported as one.
+// batches collects the nodes that die at about the same time, so that they are reported in one event.
 type batches struct {
 	dead      []wire.NodeID
-	reason    wire.Reason // cause of the first death
+	reason    wire.Reason // why the first of the collected nodes was declared dead
 	since     time.Duration
 	undecided map[wire.NodeID]time.Duration // nodes that any hub has announced as suspected of being dead, with the time of announcement
 }
 
-// declareDead declares members dead and announces that. They are either this node's own pilots, or hubs that
-// enough hubs have accused.
+// declareDead declares nodes dead and announces that to all hubs and launchers. The nodes are either this
+// node's own pilots, or hubs that a majority of hubs considers dead.
 func (d *Detector) declareDead(dead, by []wire.NodeID, reason wire.Reason) {
 	for part := range slices.Chunk(dead, wire.MaxSubjects) {
 		d.publish()
@@ -43,7 +43,7 @@ func (d *Detector) applyDeaths(n *wire.Notice) {
 			d.fx.DeclaredDead = true
 		case d.departed.has(id):
 		case m == nil:
-			dead = append(dead, id) // a pilot of another hub
+			dead = append(dead, id) // a pilot of another hub, which this node does not track
 		case m.Role == wire.RoleLauncher || d.decides(m):
 		case m.Role == wire.RoleHub:
 			if d.hubs.isCorroborated(id, n.By) {
@@ -56,7 +56,7 @@ func (d *Detector) applyDeaths(n *wire.Notice) {
 	d.recordDeaths(dead, n.Reason)
 }
 
-// recordDeaths removes dead members and adds them to the current batch of deaths.
+// recordDeaths stops tracking the dead nodes, and adds them to the deaths that will be reported together.
 func (d *Detector) recordDeaths(dead []wire.NodeID, reason wire.Reason) {
 	if len(dead) == 0 {
 		return
@@ -85,7 +85,7 @@ func (d *Detector) reportBatch() {
 	b.dead = nil
 }
 
-// due returns when the batch should be reported, or 0 if it is empty.
+// due returns when the collected deaths of nodes should be reported, or 0 if there are none.
 func (b *batches) due() time.Duration {
 	switch {
 	case len(b.dead) == 0:
@@ -96,7 +96,7 @@ func (b *batches) due() time.Duration {
 	return b.since + mergeWait
 }
 
-// addUndecided records that a suspicion of a node was announced.
+// addUndecided records that a hub has announced that it suspects the node id of being dead.
 func (b *batches) addUndecided(id wire.NodeID, now time.Duration) {
 	if b.undecided == nil {
 		b.undecided = make(map[wire.NodeID]time.Duration)
@@ -106,10 +106,11 @@ func (b *batches) addUndecided(id wire.NodeID, now time.Duration) {
 	}
 }
 
-// removeUndecided records that a suspect has been cleared or declared dead.
+// removeUndecided records that a node that was suspected of being dead has been found alive or declared
+// dead.
 func (b *batches) removeUndecided(id wire.NodeID) { delete(b.undecided, id) }
 
-// expireUndecided drops the suspects that were last announced before the given time.
+// expireUndecided forgets the nodes that were last announced as possibly dead before the given time.
 func (b *batches) expireUndecided(before time.Duration) {
 	for id, at := range b.undecided {
 		if at < before {

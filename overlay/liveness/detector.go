@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Defaults of a Config.
+// Defaults for the fields of [Config].
 const (
 	defaultPeriod    = 400 * time.Millisecond
 	defaultPause     = 8 * time.Second
@@ -18,9 +18,9 @@ const (
 	defaultLease     = 10 * time.Minute
 )
 
-// observerCount is the number of nodes that are asked about a suspected pilot, and the number of hubs that
-// watch a hub. It is K in the Rapid paper. highWatermark is the paper's threshold H, out of every 8
-// observers.
+// observerCount is the number of pilots that are asked to probe a pilot that may be dead, and the number
+// of hubs that monitor a hub (K in the paper on the Rapid membership protocol). Other hubs agree that a
+// hub is dead once highWatermark out of every 8 of its monitors consider it dead (H in that paper).
 const (
 	observerCount = 8
 	highWatermark = 6
@@ -29,28 +29,28 @@ const (
 // Limits of a Detector.
 const (
 	maxMembers     = 64 << 10
-	maxDeparted    = 1024 // departed nodes that are remembered
+	maxDeparted    = 1024 // maximum number of dead or departed nodes that are remembered
 	maxClosedLinks = 64   // closed links that are remembered
 )
 
-// Timing constants of the protocol that do not depend on the Config.
+// Timing constants of failure detection that do not depend on the [Config].
 const (
-	timerTolerance       = 50 * time.Millisecond  // timer lateness that is tolerated
-	lateThreshold        = 250 * time.Millisecond // timer lateness that worsens this node's health score by one point
-	stallThreshold       = time.Second            // timer lateness that worsens this node's health score by a second point
-	recoveryInterval     = 2 * time.Second        // time after which this node's health score improves by one point
+	timerTolerance       = 50 * time.Millisecond  // how late this node's timer may fire before the delay counts as a stall of this node
+	lateThreshold        = 250 * time.Millisecond // a timer that fires later than this adds one point to this node's overload score (Detector.health)
+	stallThreshold       = time.Second            // a timer that fires later than this adds a second point to this node's overload score (Detector.health)
+	recoveryInterval     = 2 * time.Second        // time after which this node's overload score (Detector.health) drops by one point
 	slowBeatInterval     = 2 * time.Second        // interval of heartbeats from a hub to a pilot, and from a pilot to a hub other than its own
-	routedProbeInterval  = 2 * time.Second        // interval of probes to a hub without a link
-	suspectProbeInterval = time.Second            // interval of probes to a suspect
-	beatsAfterStall      = 3                      // number of heartbeats sent in quick succession after this node has stalled
+	routedProbeInterval  = 2 * time.Second        // interval of liveness probes, sent through other hubs, to a hub that this node has no link to
+	suspectProbeInterval = time.Second            // interval of probes to a node that is suspected of being dead
+	beatsAfterStall      = 3                      // number of heartbeats sent in quick succession after this node was suspended or overloaded
 	fastScanInterval     = 100 * time.Millisecond // interval at which monitored nodes are checked while any is suspected of being dead
 	gapDecay             = 16                     // the recorded longest silence of a node shrinks by the time since then divided by this number
-	maxIndirectTime      = time.Minute            // how long reports from other pilots can keep a pilot alive
+	maxIndirectTime      = time.Minute            // how long a pilot that its hub does not hear counts as alive because other pilots report hearing it
 	closedLinkTTL        = 30 * time.Second       // how long a closed link counts as evidence that the peer is dead
 	maxClosedTimeout     = 8 * time.Second        // longest timeout to which overload of this node can extend the wait for a peer whose link has closed
-	maxCountedStall      = time.Second            // how much of one stall of this node counts towards maxClosedTimeout
+	maxCountedStall      = time.Second            // how much of one period in which this node did not run counts towards maxClosedTimeout
 	batchWait            = 500 * time.Millisecond // how long declaring a node dead waits for other suspected nodes that are about to time out
-	mergeWait            = time.Second            // how long the report of a death waits for other hubs' decisions
+	mergeWait            = time.Second            // longest delay in reporting dead nodes while other nodes are still suspected, so that all deaths are reported together
 )
 
 // Config configures a [Detector].
@@ -63,11 +63,12 @@ type Config struct {
 	// defaultPeriod.
 	Period time.Duration
 	// Pause is how long a live node may be completely silent. A node that is silent for Pause plus three
-	// Periods is dead. 0 means defaultPause.
+	// heartbeat intervals is declared dead. 0 means defaultPause.
 	Pause time.Duration
-	// Redial is how long a node whose connection has closed has to reconnect. Confirmed replaces Redial
-	// when other nodes have lost their connections too. Both are extended for a node that has recovered
-	// from a long silence before. 0 means defaultRedial and defaultConfirmed.
+	// Redial is how long a node whose connection has closed has to reconnect before it is declared dead.
+	// Confirmed is the shorter time that applies when other nodes have also lost their connections to it.
+	// Both are extended for a node that has recovered from a long silence before. 0 means defaultRedial
+	// and defaultConfirmed.
 	Redial, Confirmed time.Duration
 	// Lease is how long a pilot without a hub is considered alive. See [Detector.Join]. 0 means
 	// defaultLease.
@@ -86,8 +87,8 @@ type Member struct {
 	Hub wire.NodeID
 }
 
-// A Send is a message for the transport. It goes over the link to the node if there is one. Otherwise it
-// goes through hubs, by way of Relay if that is not zero.
+// A Send is a message for the transport. It goes over the link to the recipient if there is one. Otherwise
+// it goes through hubs, starting with the hub in the Relay field if that is not zero.
 type Send struct {
 	To    wire.NodeID
 	Relay wire.NodeID
@@ -97,17 +98,18 @@ type Send struct {
 // A Batch is a group of nodes whose deaths are reported as one change.
 type Batch struct {
 	Nodes  []wire.NodeID // sorted
-	Reason wire.Reason   // cause of the first death
+	Reason wire.Reason   // why the first of the nodes was declared dead
 }
 
 // Effects are the messages to send and the events that a Detector reports.
 type Effects struct {
 	Sends []Send
-	// Suspected lists watched members that have become silent or whose link has closed. Refuted lists
-	// suspects that have been heard again.
+	// Suspected lists monitored nodes that may be dead, because they have become silent or their link has
+	// closed. Refuted lists such nodes that have been heard again.
 	Suspected []wire.NodeID
 	Refuted   []wire.NodeID
-	// Deaths are final. They are not reported on pilots, only on their hubs and on launchers.
+	// Deaths lists groups of nodes that have been declared dead, which is final. Only the Detectors of
+	// hubs and launchers report deaths.
 	Deaths []Batch
 	// DeclaredDead reports that other nodes have declared this node dead.
 	DeclaredDead bool
@@ -115,16 +117,16 @@ type Effects struct {
 
 // Stats holds counters since the Detector was created.
 type Stats struct {
-	Suspicions uint64 // suspicions of nodes that this node watches
+	Suspicions uint64 // times that this node suspected a monitored node of being dead
 	Refuted    uint64
 	Late       uint64 // times that this node's timer fired late
 	Inquiries  uint64 // requests sent to other nodes to probe a suspected node
-	Notices    uint64 // announcements of suspicions and deaths that this node originated
+	Notices    uint64 // announcements of suspected and dead nodes that this node originated
 	Batches    uint64
 }
 
-// A Detector is one node's failure detector. Its methods must be called by one goroutine at a time, with a
-// now that never decreases.
+// A Detector is one node's failure detector. Its methods must be called by one goroutine at a time, and
+// their now argument must never decrease.
 type Detector struct {
 	cfg   Config
 	fx    Effects
@@ -133,12 +135,12 @@ type Detector struct {
 	// time is the Detector's own clock. It follows the caller's clock, but omits the periods in which this
 	// node was stalled.
 	time time.Duration
-	real time.Duration // like time, but includes up to maxCountedStall of each stall; see maxClosedTimeout
-	last time.Duration // the caller's time at the last call
-	due  time.Duration // the caller's time at which Tick is due
+	real time.Duration // like the time field, but includes up to maxCountedStall of each period in which this node did not run; see maxClosedTimeout
+	last time.Duration // the now argument of the latest call to the Detector
+	due  time.Duration // when Tick should be called next, by the caller's clock
 
 	scanAt          time.Duration
-	healthChangedAt time.Duration // when health was last changed
+	healthChangedAt time.Duration // when the health field, this node's overload score, last changed
 	health          int32
 	urgent          int32 // heartbeats still to send in quick succession, because this node was stalled
 	inc             uint32
@@ -155,7 +157,7 @@ type Detector struct {
 	checks    []check
 	inquiries []inquiry
 	hubs      hubSet
-	flood     *flood // state for forwarding announcements of suspicions and deaths; nil for a pilot
+	flood     *flood // state for forwarding announcements of suspected and dead nodes; nil for a pilot
 	batch     batches
 }
 
@@ -169,20 +171,21 @@ type member struct {
 	lastSeen         time.Duration // when the member was last heard, or when it joined
 	lastSeenDirect   time.Duration // when the member was last heard over a link, not through other nodes
 	beatAt           time.Duration
-	lastBeatReceived time.Duration // on a pilot: when the last Beat came from this hub; 0 means never
+	lastBeatReceived time.Duration // on a pilot: when the last heartbeat came from this hub; 0 means never
 	downAt           time.Duration // when the member's link closed; 0 if it has not
-	orphanDeadline   time.Duration // when the member is declared dead for lack of a hub; 0 if it has one
+	orphanDeadline   time.Duration // when this pilot, which has lost its hub, is declared dead unless it finds another; 0 if it has a hub
 	gap              *gap          // the longest silence that the member has recovered from; nil if it was never silent for long
 	suspect          *suspicion
 }
 
-// A gap is the longest silence that a member has recovered from, and the time of the recovery.
+// A gap is the longest time that a node was silent before it was heard again, and when that silence ended.
 type gap struct {
 	silence time.Duration
 	at      time.Duration
 }
 
-// decayed returns the length of the silence, reduced according to its age.
+// decayed returns the length of a node's longest past silence, reduced by 1/gapDecay of the time since it
+// ended.
 func (g *gap) decayed(now time.Duration) time.Duration {
 	if g == nil {
 		return 0
@@ -190,7 +193,7 @@ func (g *gap) decayed(now time.Duration) time.Duration {
 	return max(g.silence-(now-g.at)/gapDecay, 0)
 }
 
-// A suspicion is the state of a suspected member.
+// A suspicion is the state of a node that is suspected of being dead.
 type suspicion struct {
 	probeAt    time.Duration
 	probeSeq   uint64
@@ -198,8 +201,8 @@ type suspicion struct {
 	announced  bool
 	accused    bool
 	confirmed  []wire.NodeID
-	closedAt   time.Duration // when the closed link was noticed, by Detector.real; 0 if it has not closed
-	timedOutAt time.Duration // when the suspicion timed out; 0 if it has not
+	closedAt   time.Duration // when this node noticed that the suspected node's link had closed, by the clock Detector.real; 0 if it has not closed
+	timedOutAt time.Duration // when the suspected node's time to prove that it is alive ran out; 0 if it has not
 }
 
 type closedLink struct {
@@ -253,17 +256,19 @@ func (d *Detector) advanceClock(now time.Duration) {
 // deadTimeout returns the length of silence after which a node is dead.
 func (d *Detector) deadTimeout() time.Duration { return d.cfg.Pause + 3*d.cfg.Period }
 
-// suspectTimeout returns the length of silence after which a healthy observer suspects a node.
+// suspectTimeout returns the length of silence after which another node is suspected of being dead, if
+// this node is not overloaded.
 func (d *Detector) suspectTimeout() time.Duration { return 6 * d.cfg.Period }
 
-// worsenHealth raises this node's health score. Higher is worse.
+// worsenHealth raises this node's overload score, d.health. A higher score makes this node wait longer
+// before it considers other nodes dead.
 func (d *Detector) worsenHealth(points int32) {
 	d.health = min(d.health+points, wire.MaxHealth)
 	d.healthChangedAt = d.time
 }
 
-// finishCall runs at the end of every call. It reports deaths, sends the notices that are due, and schedules
-// the next Tick.
+// finishCall runs at the end of every call to the Detector. It reports dead nodes, sends the announcements
+// of suspected and dead nodes that are due, and schedules the next Tick.
 func (d *Detector) finishCall() {
 	d.reportBatch()
 	d.flush()
@@ -293,7 +298,7 @@ func (d *Detector) Tick(now time.Duration) {
 // Next returns the time at which Tick should be called. It may change with every call to the Detector.
 func (d *Detector) Next() time.Duration { return d.due }
 
-// Ready returns the effects that have accumulated since the last call of Ready.
+// Ready returns the messages to send and the events that have accumulated since the last call of Ready.
 func (d *Detector) Ready() Effects {
 	fx := d.fx
 	d.fx = Effects{}
@@ -351,8 +356,8 @@ func (d *Detector) NoteContact(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Receive handles a message from a node. The message arrives over the link to that node, or through hubs
-// if it is a Beat. Receive returns false if the message does not belong to this protocol.
+// Receive handles a failure-detection message from a node. The message arrives over the link to that node;
+// a heartbeat may also arrive through hubs. Receive returns false for any other kind of message.
 func (d *Detector) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Beat:
@@ -378,7 +383,7 @@ func (d *Detector) send(to wire.NodeID, m wire.Message) {
 	d.fx.Sends = append(d.fx.Sends, Send{To: to, Msg: m})
 }
 
-// mix hashes an identity, which is a digest already, with a number.
+// mix hashes a node ID, which is already a digest, together with seed.
 func mix(id wire.NodeID, seed uint64) uint64 {
 	x := binary.LittleEndian.Uint64(id[:8]) ^ binary.LittleEndian.Uint64(id[8:])*0x9e3779b97f4a7c15 ^ seed
 	x ^= x >> 32

@@ -7,14 +7,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A hubSet is the set of all hubs. Each hub watches some others and is watched by some. These are its
-// neighbours on K rings, each of which orders the hubs by a different hash.
+// A hubSet is the set of all hubs. Each hub monitors some others for failure, and is monitored by some:
+// its neighbours on [observerCount] hash rings, each of which orders the hubs by a different hash.
 type hubSet struct {
 	ids   []wire.NodeID // sorted; includes this node if it is a hub
 	rings [][]wire.NodeID
 
 	accusers   map[wire.NodeID][]wire.NodeID // for each accused hub, the hubs that consider it dead
-	suspecters map[wire.NodeID][]wire.NodeID // for each suspected hub, the hubs that have announced their suspicion
+	suspecters map[wire.NodeID][]wire.NodeID // for each hub that may be dead, the hubs that have announced that they suspect it
 }
 
 func (c *hubSet) join(id wire.NodeID, role wire.Role) bool {
@@ -43,11 +43,12 @@ func (c *hubSet) leave(id wire.NodeID) bool {
 	return found
 }
 
-// majority returns the number of hubs needed for a decision: more than half of them.
+// majority returns how many hubs must consider a hub dead before it is declared dead: more than half of
+// all hubs.
 func (c *hubSet) majority() int { return len(c.ids)/2 + 1 }
 
-// observers returns the hubs that monitor the hub subject, at most [observerCount]. If there are no more
-// other hubs than that, all of them monitor it. The order of the list has no meaning.
+// observers returns the hubs that monitor the given hub for failure, at most [observerCount]. If there are
+// no more other hubs than that, all of them monitor it. The order of the list has no meaning.
 func (c *hubSet) observers(subject wire.NodeID) []wire.NodeID {
 	if len(c.ids) <= observerCount+1 {
 		return slices.DeleteFunc(slices.Clone(c.ids), func(id wire.NodeID) bool { return id == subject })
@@ -78,13 +79,13 @@ func compareOnRing(ring uint64, a, b wire.NodeID) int {
 	return cmp.Or(cmp.Compare(mix(a, ring), mix(b, ring)), a.Compare(b))
 }
 
-// observes reports whether a hub is one of those that watch another.
+// observes reports whether the first hub is one of those that monitor the second for failure.
 func (c *hubSet) observes(observer, subject wire.NodeID) bool {
 	i, found := slices.BinarySearchFunc(c.ids, observer, wire.NodeID.Compare)
 	return found && observer != subject && c.ids[i] == observer && slices.Contains(c.observers(subject), observer)
 }
 
-// addSuspicion records that the hub by suspects that the hub subject is dead, and returns the number of
+// addSuspicion records that the first hub suspects the second of being dead, and returns the number of
 // hubs that suspect this.
 func (c *hubSet) addSuspicion(by, subject wire.NodeID) int {
 	if c.suspecters == nil {
@@ -96,7 +97,7 @@ func (c *hubSet) addSuspicion(by, subject wire.NodeID) int {
 	return len(c.suspecters[subject])
 }
 
-// addAccusation records that the hub by considers the hub subject dead.
+// addAccusation records that the first hub considers the second dead.
 func (c *hubSet) addAccusation(by, subject wire.NodeID) {
 	if c.accusers == nil {
 		c.accusers = make(map[wire.NodeID][]wire.NodeID)
@@ -106,8 +107,9 @@ func (c *hubSet) addAccusation(by, subject wire.NodeID) {
 	}
 }
 
-// isCorroborated reports whether this node has itself received, from at least two of the hubs in by, the
-// accusation that the hub subject is dead. Two are required so that no hub can declare another dead alone.
+// isCorroborated reports whether at least two of the hubs in the list have themselves announced to this
+// node that they consider the given hub dead. Two are required so that no hub can declare another dead
+// alone.
 func (c *hubSet) isCorroborated(subject wire.NodeID, by []wire.NodeID) bool {
 	count := 0
 	for _, id := range c.accusers[subject] {
@@ -130,8 +132,8 @@ func (d *Detector) accuse(subjects []wire.NodeID) {
 	d.countAccusations(subjects)
 }
 
-// withdrawAccusation announces that this hub no longer considers the hub subject dead, because it was
-// heard again. It does not undo a decision that has already counted the accusation.
+// withdrawAccusation announces that this hub no longer considers the given hub dead, because it was heard
+// again. If that hub has already been declared dead, it stays dead.
 func (d *Detector) withdrawAccusation(subject wire.NodeID) {
 	d.hubs.removeAccusation(d.cfg.ID, subject)
 	d.announce(func(n *wire.Notice) { n.Recants = append(n.Recants, subject) })
@@ -143,9 +145,9 @@ func (c *hubSet) removeAccusation(by, subject wire.NodeID) {
 	}
 }
 
-// countAccusations evaluates the accusations that the given hubs are dead. A hub that a majority accuses
-// is declared dead. Otherwise this hub adds its own accusation, if enough of the accused hub's monitors
-// have accused it and this hub has not heard it recently.
+// countAccusations counts, for each of the given hubs, the votes (accusations) of other hubs that it is
+// dead. A hub is declared dead if a majority votes so. Otherwise this hub adds its own vote, if enough of
+// the hubs that monitor that hub have voted and this hub has not heard it recently.
 func (d *Detector) countAccusations(subjects []wire.NodeID) {
 	var join, dead, by []wire.NodeID
 	for _, id := range subjects {
@@ -169,9 +171,9 @@ func (d *Detector) countAccusations(subjects []wire.NodeID) {
 					accusing++
 				}
 			}
-			// A hub that monitors another without a link probes it rarely. It therefore joins the
-			// accusation as soon as two other hubs have made it, provided that it has itself heard nothing
-			// for Config.Pause.
+			// A hub that monitors another without a link probes it rarely. It therefore votes that the
+			// other hub is dead as soon as two hubs have done so, provided that it has itself heard
+			// nothing from that hub for Config.Pause.
 			follows := len(list) >= 2 && slices.Contains(watching, d.cfg.ID) && d.time-m.lastSeen >= d.cfg.Pause
 			if accusing*observerCount >= highWatermark*len(watching) || follows {
 				join = append(join, id)

@@ -9,11 +9,11 @@ import (
 
 // Limits of indirect probing, in which one node probes a suspected node for another (SWIM, section 3.1).
 const (
-	maxInquiries         = 256             // unanswered requests from this node to probe a suspected node
-	maxChecks            = 256             // probes in progress on behalf of other nodes
-	checkTimeout         = time.Second     // timeout after which a node that does not answer counts as silent
-	inquiryTimeout       = 3 * time.Second // timeout after which an unanswered request to probe a node counts against this node's health score
-	missingFindingsLimit = 3               // number of probe requests timing out at once that worsens this node's health score by one point
+	maxInquiries         = 256             // maximum number of this node's unanswered requests to other nodes to probe a node that may be dead
+	maxChecks            = 256             // maximum number of liveness probes in progress on behalf of other nodes
+	checkTimeout         = time.Second     // how long this node waits for the answer to a liveness probe that it sent on behalf of another node
+	inquiryTimeout       = 3 * time.Second // timeout for another node to report on a probe that this node requested; missing reports suggest that this node is overloaded
+	missingFindingsLimit = 3               // if this many requests to probe a node time out at once, this node's overload score (Detector.health) rises by one point
 )
 
 // An inquiry is a request that this node has sent to another node (the observer) to probe a suspected
@@ -24,7 +24,8 @@ type inquiry struct {
 	at       time.Duration
 }
 
-// A check is a probe that this node performs for another node.
+// A check is a probe that this node sends, at another node's request, to find out whether a third node is
+// alive.
 type check struct {
 	client   wire.NodeID
 	seq      uint64
@@ -44,8 +45,8 @@ const (
 	noRoute
 )
 
-// sendInquiries asks up to observerCount other pilots of this hub to probe the suspected pilot m. For the
-// same set of pilots it always picks the same ones.
+// sendInquiries asks up to observerCount other pilots of this hub to probe the pilot m, which may be dead.
+// For the same set of pilots it always picks the same ones.
 func (d *Detector) sendInquiries(m *member) {
 	var candidates []*member
 	for _, o := range d.watched {
@@ -72,7 +73,7 @@ func (d *Detector) sendInquiries(m *member) {
 	}
 }
 
-// handleInquiry starts probing the suspected nodes that another node asks about.
+// handleInquiry handles another node's request to probe nodes that it suspects of being dead.
 func (d *Detector) handleInquiry(from wire.NodeID, m *wire.Inquiry) {
 	if l := d.links.role(from); l == 0 || l == wire.RolePilot {
 		return
@@ -163,7 +164,7 @@ func (d *Detector) answerInquiries() {
 		return true
 	})
 	if missing >= missingFindingsLimit {
-		d.worsenHealth(1) // healthy nodes do not answer, so the fault may be local
+		d.worsenHealth(1) // several nodes that seem alive did not answer, so this node itself may be overloaded
 	}
 }
 
@@ -196,7 +197,7 @@ func (d *Detector) handleFinding(from wire.NodeID, f *wire.Finding) {
 	for _, s := range f.Alive {
 		m := d.member(s.ID)
 		if m == nil || m.suspect == nil || !d.decides(m) || d.time-m.lastSeenDirect > maxIndirectTime {
-			continue // after maxIndirectTime, a live pilot should have reconnected
+			continue // ignore the report that the pilot is alive: it is not needed, or the pilot should have reconnected within maxIndirectTime
 		}
 		if !m.linked {
 			d.markSeenIndirectly(m, s.Incarnation)

@@ -9,7 +9,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Join adds a member, or updates its Hub. If the node was declared dead, it is considered alive again.
+// Join starts tracking the node x, or updates which hub serves it. If the node was declared dead, it is
+// considered alive again.
 //
 // On a hub or launcher, the caller must add all hubs and launchers, and the pilots that the node serves.
 // On a launcher it may also add other pilots. On a pilot it must add the nodes that serve the pilot.
@@ -94,8 +95,8 @@ func (d *Detector) Leave(now time.Duration, ids ...wire.NodeID) {
 	d.finishCall()
 }
 
-// remove deletes a node that has left permanently. If it was a hub, its pilots have until their lease
-// expires to reconnect.
+// remove deletes a node that has left permanently. If it was a hub, its pilots must find another hub
+// within Config.Lease, or they are declared dead.
 func (d *Detector) remove(id wire.NodeID) {
 	d.departed.add(id)
 	d.batch.removeUndecided(id)
@@ -116,7 +117,7 @@ func (d *Detector) remove(id wire.NodeID) {
 }
 
 // Reachable records whether there is a route to a hub. A hub is initially reachable. While it is
-// unreachable, its pilots have until their lease expires to reconnect.
+// unreachable, its pilots must reconnect within Config.Lease, or they are declared dead.
 func (d *Detector) Reachable(now time.Duration, hub wire.NodeID, reachable bool) {
 	d.advanceClock(now)
 	if m := d.member(hub); m != nil && m.unreachable == reachable {
@@ -154,8 +155,9 @@ func (d *Detector) setOrphanDeadline(m *member, deadline time.Duration) {
 	}
 }
 
-// RestartLeases records that this node itself is cut off. It restarts the timeout of each pilot whose hub is
-// gone. That timeout is the lease, or the time given to [Detector.Expect].
+// RestartLeases restarts the timeout within which each pilot that has lost its hub must reconnect. Call it
+// when this node itself is cut off from the network. The timeout is Config.Lease, or the time given to
+// [Detector.Expect].
 func (d *Detector) RestartLeases(now time.Duration) {
 	d.advanceClock(now)
 	for _, m := range d.members {
@@ -167,8 +169,8 @@ func (d *Detector) RestartLeases(now time.Duration) {
 	d.finishCall()
 }
 
-// Expect shortens the timeout of a site's pilots whose hub is gone. The caller knows that they will
-// reconnect within the given time if they are alive.
+// Expect shortens the time after which a site's pilots that have lost their hub are declared dead. The
+// caller knows that they will reconnect within the given time if they are alive.
 func (d *Detector) Expect(now time.Duration, site string, within time.Duration) {
 	d.advanceClock(now)
 	for _, m := range d.members {

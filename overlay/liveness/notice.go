@@ -9,29 +9,30 @@ import (
 
 // Limits of the flooding of notices, in which hubs announce suspected and dead nodes.
 const (
-	gatherDelay   = 200 * time.Millisecond // delay to combine suspicions, because links to nodes that die together do not close at the same instant
-	resendTimeout = time.Second            // timeout after which an unacknowledged notice is sent again
+	gatherDelay   = 200 * time.Millisecond // delay to announce several suspected nodes in one message, because links to nodes that die together do not close at the same instant
+	resendTimeout = time.Second            // timeout after which an unacknowledged announcement of suspected or dead nodes is sent again
 	maxResends    = 10
-	maxPending    = 256              // notices queued for one neighbour
-	maxLogged     = 128              // announcements of deaths that are stored to send to new neighbours
-	logTTL        = 30 * time.Minute // how long a death notice is stored
-	maxOrigins    = 2048             // authors of notices that are tracked for duplicate detection
+	maxPending    = 256              // maximum number of announcements of suspected or dead nodes that are queued for one neighbour
+	maxLogged     = 128              // maximum number of announcements of dead nodes that are stored to send to new neighbours
+	logTTL        = 30 * time.Minute // how long an announcement of dead nodes is stored to send to new neighbours
+	maxOrigins    = 2048             // maximum number of nodes whose announcements are tracked for duplicate detection
 	maxVouches    = 256
-	window        = 1024 // number of one author's latest notices that are tracked for duplicate detection
+	window        = 1024 // number of one node's latest announcements that are tracked for duplicate detection
 )
 
 // Signer signs a node's announcements of suspected and dead nodes (notices), and verifies those of other
 // nodes.
 type Signer interface {
-	// Sign fills in the Author of a notice that this node originates.
+	// Sign fills in the Author field, with the signature, of this node's own announcement of suspected or
+	// dead nodes.
 	Sign(*wire.Notice)
-	// Verify reports whether a notice that a neighbour has forwarded was signed by the node that it names
-	// as its Origin.
+	// Verify reports whether m, an announcement of suspected or dead nodes that a neighbour has forwarded,
+	// was signed by the node in its Origin field.
 	Verify(from wire.NodeID, m *wire.Notice) bool
 }
 
-// SetSigner sets the Signer that signs and verifies notices from now on. Without one, all notices are
-// accepted. SetSigner does nothing on a pilot, which handles no notices.
+// SetSigner sets the Signer that signs and verifies announcements of suspected and dead nodes from now on.
+// Without one, all announcements are accepted. SetSigner does nothing on a pilot, which handles none.
 func (d *Detector) SetSigner(n Signer) {
 	if d.flood != nil {
 		d.flood.signer = n
@@ -41,17 +42,17 @@ func (d *Detector) SetSigner(n Signer) {
 // flood is the state for forwarding announcements of suspected and dead nodes (notices) between hubs and
 // launchers.
 type flood struct {
-	signer Signer // nil if notices are not signed
+	signer Signer // signs and verifies announcements of suspected and dead nodes; nil if they are not signed
 	seq    uint64
-	draft  *wire.Notice  // this node's next announcement, which collects suspicions and deaths until it is sent
-	since  time.Duration // when the first item was added to the unsent notice in draft
+	draft  *wire.Notice  // this node's next announcement, which collects suspected and dead nodes until it is sent
+	since  time.Duration // when the first node was added to the unsent announcement in the draft field
 	peers  []*floodPeer  // sorted by ID
 	seen   map[wire.NodeID]*seen
 	log    []logged
-	wakeAt time.Duration // time of the next resend; 0 if nothing is pending
-	unsent bool          // some notice or acknowledgement has not been sent yet
-	// vouches holds the linked nodes that other nodes suspect, each with the incarnation that it must
-	// exceed to be cleared.
+	wakeAt time.Duration // when an unacknowledged announcement is next sent again; 0 if there is none
+	unsent bool          // an announcement or an acknowledgement is queued and has not been sent yet
+	// vouches holds the linked nodes that other nodes suspect of being dead, each with its suspected
+	// incarnation number. A node proves that it is alive by answering with a higher number.
 	vouches map[wire.NodeID]uint32
 }
 
@@ -63,7 +64,7 @@ type floodPeer struct {
 
 type pending struct {
 	n     *wire.Notice
-	at    time.Duration // when the notice is to be sent, or sent again
+	at    time.Duration // when the announcement is to be sent to the neighbour, or sent again
 	tries int
 }
 
@@ -72,7 +73,8 @@ type logged struct {
 	at time.Duration
 }
 
-// seen records the sequence numbers of the notices that have arrived from one author.
+// seen records the sequence numbers of the announcements that have arrived from one node, to detect
+// duplicates.
 type seen struct {
 	top  uint64
 	bits [window / 64]uint64
@@ -101,7 +103,8 @@ func (s *seen) mark(seq uint64) bool {
 	return true
 }
 
-// announce calls add on the draft of this node's next notice to all hubs and launchers.
+// announce calls add to modify this node's next announcement of suspected and dead nodes, which goes to
+// all hubs and launchers.
 func (d *Detector) announce(add func(*wire.Notice)) {
 	if d.flood == nil {
 		return
@@ -116,7 +119,7 @@ func (d *Detector) announce(add func(*wire.Notice)) {
 	}
 }
 
-// publish signs this node's pending announcement of suspicions and deaths, and queues it for all
+// publish signs this node's pending announcement of suspected and dead nodes, and queues it for all
 // neighbours.
 func (d *Detector) publish() {
 	if d.flood == nil {
@@ -136,7 +139,8 @@ func (d *Detector) publish() {
 	d.forward(n, wire.NodeID{})
 }
 
-// forward queues a notice for all neighbours other than exclude and the notice's author.
+// forward queues an announcement of suspected or dead nodes for all neighbours except its author and the
+// node given as exclude.
 func (d *Detector) forward(n *wire.Notice, exclude wire.NodeID) {
 	if len(n.Dead) > 0 {
 		d.flood.log = slices.DeleteFunc(d.flood.log, func(l logged) bool { return d.time-l.at > logTTL })
@@ -153,8 +157,8 @@ func (d *Detector) forward(n *wire.Notice, exclude wire.NodeID) {
 	}
 }
 
-// add queues a notice for a neighbour. If the queue is full, it drops the oldest notice, preferring one
-// without deaths.
+// add queues an announcement of suspected or dead nodes for a neighbour. If the queue is full, it drops
+// the oldest announcement, preferring one that lists no dead nodes.
 func (p *floodPeer) add(n *wire.Notice, now time.Duration) {
 	if len(p.pending) >= maxPending {
 		i := max(slices.IndexFunc(p.pending, func(x pending) bool { return len(x.n.Dead) == 0 }), 0)
@@ -163,9 +167,9 @@ func (p *floodPeer) add(n *wire.Notice, now time.Duration) {
 	p.pending = append(p.pending, pending{n, now, 0})
 }
 
-// dropPending removes a notice from a neighbour's queue, because the neighbour already has it. It reports
-// whether the notice had been sent already. In that case the two copies crossed, and no acknowledgement is
-// needed.
+// dropPending removes the announcement n from a neighbour's queue, because the neighbour already has it.
+// It reports whether n had been sent already. In that case both nodes sent it to each other at the same
+// time, and no acknowledgement is needed.
 func (p *floodPeer) dropPending(n *wire.Notice) bool {
 	i := slices.IndexFunc(p.pending, func(x pending) bool { return x.n.Origin == n.Origin && x.n.Seq == n.Seq })
 	if i < 0 {
@@ -176,7 +180,8 @@ func (p *floodPeer) dropPending(n *wire.Notice) bool {
 	return sent
 }
 
-// addFloodPeer starts forwarding notices to a neighbour, beginning with the deaths that it may have missed.
+// addFloodPeer starts forwarding announcements of suspected and dead nodes to a neighbour. It first queues
+// the stored announcements of dead nodes, which the neighbour may have missed.
 func (d *Detector) addFloodPeer(id wire.NodeID) {
 	d.removeFloodPeer(id)
 	p := &floodPeer{id: id}
@@ -188,7 +193,7 @@ func (d *Detector) addFloodPeer(id wire.NodeID) {
 	d.flood.unsent = true
 }
 
-// removeFloodPeer stops forwarding notices to a neighbour.
+// removeFloodPeer stops forwarding announcements of suspected and dead nodes to a neighbour.
 func (d *Detector) removeFloodPeer(id wire.NodeID) {
 	if d.flood == nil {
 		return
@@ -196,7 +201,8 @@ func (d *Detector) removeFloodPeer(id wire.NodeID) {
 	d.flood.peers = slices.DeleteFunc(d.flood.peers, func(p *floodPeer) bool { return p.id == id })
 }
 
-// flush sends the notices and acknowledgements that are due.
+// flush sends the announcements of suspected and dead nodes, and the acknowledgements of received ones,
+// that are due.
 func (d *Detector) flush() {
 	if d.flood == nil {
 		return
@@ -243,7 +249,8 @@ func (d *Detector) flush() {
 	}
 }
 
-// handleNotices handles the notices and acknowledgements from a neighbour.
+// handleNotices handles a neighbour's message with announcements of suspected and dead nodes, and with
+// acknowledgements of those that this node sent.
 func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 	if d.flood == nil {
 		return
@@ -260,7 +267,7 @@ func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 	}
 	for _, n := range m.List {
 		if n.Origin != d.cfg.ID && !d.knowsOrigin(n.Origin) {
-			continue // do not acknowledge the notice, so that it is resent and accepted once its author is known
+			continue // do not acknowledge the announcement, so that it is resent and accepted once its author is known
 		}
 		if !p.dropPending(n) {
 			d.flood.unsent = true
@@ -271,14 +278,14 @@ func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 		}
 		s := d.flood.seen[n.Origin]
 		if s.has(n.Seq) || d.flood.signer != nil && !d.flood.signer.Verify(from, n) {
-			continue // a forgery is not marked as seen, so the authentic notice can still arrive
+			continue // skip a duplicate or forged announcement; a forged one is not marked as seen, so the authentic one can still arrive
 		}
 		if s == nil {
 			if d.flood.seen == nil {
 				d.flood.seen = make(map[wire.NodeID]*seen)
 			}
 			if len(d.flood.seen) >= maxOrigins {
-				clear(d.flood.seen) // duplicates of earlier notices are then processed again
+				clear(d.flood.seen) // duplicates of earlier announcements are then processed again
 			}
 			s = new(seen)
 			d.flood.seen[n.Origin] = s
@@ -301,9 +308,9 @@ func (d *Detector) knowsHub(id wire.NodeID) bool {
 	return m != nil && m.Role == wire.RoleHub
 }
 
-// adoptSuspicion records that the hub origin suspects the hub m of being dead. Two such suspicions count
-// as if this node's own link to m had closed. A monitoring hub without a link then probes at once, and
-// waits no longer than those that had a link.
+// adoptSuspicion records that the hub given as origin suspects the hub m of being dead. If two hubs do,
+// this node acts as if its own link to m had closed. A monitoring hub without a link to m then probes it
+// at once, and waits no longer than the hubs that had a link.
 func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	if d.hubs.addSuspicion(origin, m.ID) >= 2 && !m.linked && m.downAt == 0 && d.watches(m) {
 		m.downAt = d.time
@@ -311,7 +318,8 @@ func (d *Detector) adoptSuspicion(m *member, origin wire.NodeID) {
 	}
 }
 
-// applyNotice applies the suspicions, accusations and deaths that another hub or launcher has announced.
+// applyNotice applies another hub's or launcher's announcement of which nodes it suspects, has heard
+// again, or considers dead.
 func (d *Detector) applyNotice(n *wire.Notice) {
 	for _, s := range n.Suspects {
 		d.batch.addUndecided(s.ID, d.time)
@@ -354,8 +362,9 @@ func (d *Detector) applyNotice(n *wire.Notice) {
 	d.applyDeaths(n)
 }
 
-// vouch announces that a linked node, which other nodes suspect of being dead, is alive. The node must
-// have answered with a higher incarnation number than the suspected one.
+// vouch announces that a linked node, which other nodes suspect of being dead, is alive. It does so only
+// if inc, the incarnation number in the node's heartbeat, is higher than the suspected one; a node raises
+// that number to refute a suspicion.
 func (d *Detector) vouch(id wire.NodeID, inc uint32) {
 	if d.flood == nil {
 		return

@@ -28,13 +28,14 @@ func (d *Detector) decides(m *member) bool {
 	return m.Role == wire.RolePilot && m.Hub == d.cfg.ID
 }
 
-// rewatch adds a member to the watched list or removes it, according to [Detector.watches].
+// rewatch adds the node m to d.watched, the nodes monitored for failure, or removes it, according to
+// [Detector.watches].
 func (d *Detector) rewatch(m *member) {
 	i, found := slices.BinarySearchFunc(d.watched, m.ID, func(m *member, id wire.NodeID) int { return m.ID.Compare(id) })
 	switch watching := d.watches(m); {
 	case watching && !found:
 		d.watched = slices.Insert(d.watched, i, m)
-		m.lastSeen = d.time // silence is counted from now
+		m.lastSeen = d.time // count the node's silence from now, when monitoring starts
 	case !watching && found:
 		d.clearSuspicion(m)
 		d.watched = slices.Delete(d.watched, i, i+1)
@@ -45,7 +46,7 @@ func (d *Detector) unwatch(m *member) {
 	d.watched = slices.DeleteFunc(d.watched, func(o *member) bool { return o == m })
 }
 
-// rewatchHubs calls rewatch for all hubs, after a hub has been added or removed.
+// rewatchHubs recomputes which hubs this node monitors for failure, after a hub has been added or removed.
 func (d *Detector) rewatchHubs() {
 	for _, id := range d.hubs.ids {
 		if m := d.member(id); m != nil {
@@ -65,7 +66,7 @@ func (d *Detector) markSeen(m *member) {
 	}
 }
 
-// markSeenIndirectly records a suspect's answer that arrived through other nodes.
+// markSeenIndirectly records that a node suspected of being dead has answered through other nodes.
 func (d *Detector) markSeenIndirectly(m *member, inc uint32) {
 	m.inc = max(m.inc, inc)
 	m.lastSeen = d.time
@@ -73,8 +74,8 @@ func (d *Detector) markSeenIndirectly(m *member, inc uint32) {
 		return
 	}
 	if m.downAt != 0 && !m.linked && d.decides(m) {
-		// The pilot is alive, but remains a suspect: without a link to it, the only evidence comes from
-		// other nodes.
+		// The pilot is alive, but is still suspected of being dead: without a link to it, the only
+		// evidence comes from other nodes.
 		m.downAt = d.time
 		d.batch.removeUndecided(m.ID)
 		*m.suspect = suspicion{probeAt: d.time + suspectProbeInterval}
@@ -119,13 +120,13 @@ func (d *Detector) startSuspicion(m *member) {
 	d.fx.Suspected = append(d.fx.Suspected, m.ID)
 }
 
-// silent reports whether a member has been silent for too long. A pilot expects messages only from the
-// nodes that are responsible for it.
+// silent reports whether the node m has been silent long enough to be suspected of being dead. A pilot
+// suspects only nodes that have sent it a heartbeat before.
 func (d *Detector) silent(m *member) bool {
 	return d.time-m.lastSeen >= d.suspectAfter(m) && (d.cfg.Role != wire.RolePilot || m.lastBeatReceived != 0)
 }
 
-// suspectAfter returns how long a member may be silent before it is suspected.
+// suspectAfter returns how long the node m may be silent before it is suspected of being dead.
 func (d *Detector) suspectAfter(m *member) time.Duration {
 	switch {
 	case d.cfg.Role == wire.RolePilot:
@@ -136,13 +137,14 @@ func (d *Detector) suspectAfter(m *member) time.Duration {
 	return d.scaleByHealth(d.suspectTimeout())
 }
 
-// scaleByHealth extends a silence timeout according to this node's health score. On a healthy node it
-// returns the timeout unchanged.
+// scaleByHealth extends a timeout for another node's silence in proportion to this node's overload score,
+// d.health. If the score is 0, it returns the timeout unchanged.
 func (d *Detector) scaleByHealth(after time.Duration) time.Duration {
 	return after + time.Duration(d.health)*d.suspectTimeout()
 }
 
-// suspicionDeadline returns when the suspicion of a member times out.
+// suspicionDeadline returns the time by which the suspected node m must be heard, or else be considered
+// dead.
 func (d *Detector) suspicionDeadline(m *member) time.Duration {
 	at := m.lastSeen + d.scaleByHealth(d.deadTimeout())
 	if !m.linked && m.Role == wire.RoleHub {
@@ -151,17 +153,17 @@ func (d *Detector) suspicionDeadline(m *member) time.Duration {
 	if m.downAt == 0 || m.linked {
 		return at
 	}
-	// Allow a quarter more than the longest silence that the member has recovered from, but no more than
-	// the limit for silent nodes.
+	// Give the node at least 25% more time to reconnect than the longest silence that it has recovered
+	// from, but raise the timeout to no more than d.deadTimeout.
 	minTimeout := min(m.gap.decayed(d.time)*5/4, d.deadTimeout())
 	slow, fast := max(d.cfg.Redial, minTimeout), max(d.cfg.Confirmed, minTimeout)
-	const all = 3 // confirmations that give the shortest timeout
+	const all = 3 // the timeout is shortest once this many other nodes confirm that they cannot reach the suspected node
 	c := min(len(m.suspect.confirmed), all)
 	wait := slow - (slow-fast)*time.Duration(log2(c+1))/time.Duration(log2(all+1))
 	at = min(at, m.downAt+d.scaleByHealth(wait))
 	if m.suspect.closedAt != 0 {
-		// A closed link is stronger evidence than silence, so this node's bad health extends the timeout
-		// only up to maxClosedTimeout.
+		// A closed link is stronger evidence of a node's death than silence, so overload of this node
+		// extends the timeout only up to maxClosedTimeout.
 		left := m.suspect.closedAt + max(wait, maxClosedTimeout) - d.real
 		at = min(at, d.time+max(left, 0))
 	}
@@ -217,7 +219,7 @@ func (d *Detector) sendBeat(m *member, beat *wire.Beat) {
 	switch {
 	case m.linked:
 		if m.Role == wire.RolePilot || d.cfg.Role == wire.RolePilot && d.time-m.lastBeatReceived > 3*slowBeatInterval {
-			every = slowBeatInterval // the member is a pilot, or a hub that is not responsible for this pilot
+			every = slowBeatInterval // send heartbeats less often to a pilot, and from a pilot to a hub other than its own
 		}
 		d.send(m.ID, beat)
 	case m.Role == wire.RoleHub && d.cfg.Role == wire.RoleHub && !m.unreachable && m.suspect == nil:
@@ -235,8 +237,8 @@ func (d *Detector) nextProbeSeq() uint64 {
 	return d.probeSeq
 }
 
-// advanceSuspicion performs the steps that are due for a suspect: it probes the suspect, asks other nodes
-// about it, and announces the suspicion.
+// advanceSuspicion performs the steps that are due for a node that is suspected of being dead: it probes
+// the node, asks other nodes to probe it, and announces the suspicion to all hubs.
 func (d *Detector) advanceSuspicion(m *member) {
 	s := m.suspect
 	if d.time >= s.probeAt {
@@ -265,7 +267,7 @@ func (d *Detector) advanceSuspicion(m *member) {
 	}
 }
 
-// probe probes a suspect, over its link or through other hubs.
+// probe asks a node that is suspected of being dead to answer, over its link or through other hubs.
 func (d *Detector) probe(m *member) {
 	b := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health), Ask: m.suspect.probeSeq, Suspected: m.inc + 1}
 	if m.linked {
@@ -305,7 +307,8 @@ func (d *Detector) handleBeat(from wire.NodeID, b *wire.Beat) {
 		d.fx.DeclaredDead = true
 	}
 	if b.Suspected > d.inc && fromRelay {
-		// Limit the increase, so that a peer cannot exhaust the incarnation numbers by naming a huge one.
+		// A node refutes a suspicion that it is dead by raising its incarnation number. Limit the
+		// increase, so that a peer cannot exhaust these numbers by naming a huge one.
 		d.inc = min(b.Suspected, d.inc+1000)
 		d.worsenHealth(1)
 	}
@@ -333,8 +336,9 @@ func (d *Detector) handleBeat(from wire.NodeID, b *wire.Beat) {
 		d.markSeen(m)
 		return
 	}
-	// A relayed heartbeat proves that a suspect is alive only if it answers the probe that was sent to
-	// that suspect alone, or carries a higher incarnation.
+	// A relayed heartbeat may be old. It proves that a suspected node is alive only if it answers the
+	// probe that was sent to that node alone, or if the node has raised its incarnation number since it
+	// was suspected.
 	switch s := m.suspect; {
 	case s != nil && (b.Answer == s.probeSeq && b.Answer != 0 || b.Incarnation > m.inc):
 		d.markSeenIndirectly(m, b.Incarnation)
@@ -344,8 +348,9 @@ func (d *Detector) handleBeat(from wire.NodeID, b *wire.Beat) {
 	}
 }
 
-// decideTimedOut declares dead or accuses the suspects that have timed out. It waits briefly for suspects
-// that are about to time out, so that nodes that died together are reported as one change.
+// decideTimedOut handles the suspected nodes that have not answered in time: it declares this node's own
+// pilots dead, and votes that hubs are dead. It waits briefly for nodes that are about to time out, so
+// that nodes that died together are reported as one change.
 func (d *Detector) decideTimedOut() {
 	var timedOut []*member
 	var oldest time.Duration
@@ -392,7 +397,7 @@ func (d *Detector) deathReason(m *member) wire.Reason {
 	return wire.Reason{Code: wire.ReasonSilent, Time: (d.time - m.lastSeen).Round(100 * time.Millisecond)}
 }
 
-// expireOrphans declares dead the orphaned pilots that no hub has adopted within their lease.
+// expireOrphans declares dead the pilots that have lost their hub and have not found another in time.
 func (d *Detector) expireOrphans() {
 	if d.orphanAt == 0 || d.time < d.orphanAt {
 		return

@@ -15,8 +15,9 @@ type Peer struct {
 	ID         wire.NodeID
 	Site       string // empty if the node has no site
 	Coordinate wire.Coordinate
-	// At, if not nil, gives the peer's site (overriding Site) and its hubs. The Node stores the pointer
-	// without copying the value, and passes it on when it reports the peer's coordinate to other nodes.
+	// At, if not nil, gives the peer's site (overriding the Site field) and its hubs. The [Node] stores
+	// the pointer without copying the value, and passes it on when it reports the peer's coordinate to
+	// other nodes.
 	At *wire.Locality
 }
 

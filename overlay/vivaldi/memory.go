@@ -11,9 +11,9 @@ import (
 // each remember a hundred peers. The rounding does not matter: a node publishes its position only to
 // within [settledLimit], and measurements of one path always vary.
 
-// packedCoordinate is a compact coordinate. It stores the position in units of 1/16 ms, the height in units
-// of 1/64 ms, and the error in units of 1/40000. Forwarding one and storing it again loses no further
-// precision.
+// A packedCoordinate is a compact form of a Vivaldi network coordinate. It stores the position in units of
+// 1/16 ms, the height (the node's access latency) in units of 1/64 ms, and the relative error in units of
+// 1/40000. Unpacking one and packing it again loses no further precision.
 type packedCoordinate struct {
 	position      [wire.Dimensions]int16
 	height, error uint16
@@ -53,7 +53,7 @@ type packedRTT uint16
 const (
 	rttShift     = 23 - 11          // fraction bits of a float32 that a packedRTT drops
 	rttBase      = (127 - 16) << 11 // upper bits of the float32 that maps to the packedRTT 0
-	maxPackedRTT = math.MaxUint16   // longer than any round trip
+	maxPackedRTT = math.MaxUint16   // largest packedRTT value; longer than any real round-trip time
 )
 
 // packRTT converts a non-negative number of milliseconds to the nearest packedRTT.
@@ -81,9 +81,9 @@ func (l localities) get(number uint16) *wire.Locality {
 	return l[number-1]
 }
 
-// localityNumber returns the number under which the site and hubs in at are stored, adding them if
-// necessary. The caller must store the number in a peer's [sample] or [candidate], or it may be reused for
-// another locality.
+// localityNumber returns the number (index plus one) under which n.localities stores the given site and
+// hubs, adding them if necessary. The caller must store the number in a peer's [sample] or [candidate], or
+// it may be reused for another site and hubs.
 func (n *Node) localityNumber(at *wire.Locality) uint16 {
 	if at == nil {
 		return 0

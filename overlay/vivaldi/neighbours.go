@@ -10,31 +10,32 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Neighbour is a measured peer.
+// A Neighbour is a peer to which this node has measured the round-trip time.
 type Neighbour struct {
 	ID  wire.NodeID
-	RTT time.Duration // measured round-trip time, after filtering
+	RTT time.Duration // median of the last three round-trip times measured to the peer
 }
 
-// A Hint is the coordinate of a third node, which one node sends to another so that it can find near
-// peers. It contains durations rather than absolute times.
+// A Hint is the network coordinate of a third node, which one node sends to another so that the recipient
+// can find near peers. It contains durations rather than absolute times.
 type Hint struct {
 	Peer Peer
-	Age  time.Duration // age of the coordinate
-	RTT  time.Duration // round-trip time from the sender; 0 if not measured
+	Age  time.Duration // time since the peer's network coordinate was known to be current
+	RTT  time.Duration // round-trip time from the hint's sender to the peer; 0 if not measured
 }
 
-// A candidate is a peer whose coordinate another node has reported, but that this node has not measured.
+// A candidate is a peer whose network coordinate another node has reported, but to which this node has not
+// measured the round-trip time yet.
 type candidate struct {
 	id      wire.NodeID
 	packed  packedCoordinate
-	bound   packedRTT // upper bound of the round-trip time: the time via a peer that has measured both nodes
+	bound   packedRTT // upper bound of the round-trip time to this peer: the time via a third node whose round-trip times to both are known
 	at      uint16    // number of the peer's site and hubs in Node.localities
-	updated tick      // time at which the coordinate in packed was current
+	updated tick      // time at which the peer's coordinate in the packed field was current
 }
 
-// Best returns up to limit of the nearest measured peers, nearest first. It omits the peers of the node's
-// own site, which count as nearer than all others.
+// Best returns up to limit peers with the lowest measured round-trip times, nearest first. It omits the
+// peers of the node's own site, which count as nearer than all others.
 func (n *Node) Best(limit int) []Neighbour {
 	order := n.nearest()
 	best := make([]Neighbour, 0, max(0, min(limit, len(order))))
@@ -66,12 +67,13 @@ func (n *Node) neighbourLimit() packedRTT {
 	return all[min(nearestCount, len(all))-1]
 }
 
-// Next returns the next peer to probe. Occasionally that is a neighbour whose measurement is old.
-// Otherwise it is either a random peer from view, which keeps the coordinate accurate, or the candidate
-// that is estimated to be nearest. view lists the peers that the caller knows, such as its gossip view,
-// and may be empty. Next returns false if the next probe is not due yet or there is no peer to probe.
+// Next returns the next peer whose round-trip time should be measured with a probe. Occasionally that is a
+// near peer whose measurement is old. Otherwise it is either a random peer from view, which keeps this
+// node's coordinate accurate, or the unmeasured peer that is estimated to be nearest. The view argument
+// lists the peers that the caller knows, for example through gossip, and may be empty. Next returns false
+// if the next probe is not due yet or there is no peer to probe.
 //
-// The caller then calls Observe, or [Node.Failed] if there is no answer.
+// The caller then calls [Node.Observe], or [Node.Failed] if there is no answer.
 func (n *Node) Next(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 	if n.tick(now) < n.next {
 		return wire.NodeID{}, false
@@ -133,9 +135,9 @@ func (n *Node) oldNeighbour(now time.Time) (id wire.NodeID, ok bool) {
 	return id, ok
 }
 
-// nearestCandidate returns the candidate with the lowest estimated distance, if it may be nearer than a
-// current neighbour. Otherwise it is better to probe a random peer, which gives the most information about
-// the node's position.
+// nearestCandidate returns the unmeasured peer with the lowest estimated round-trip time, if it may be
+// nearer than one of the nearestCount nearest measured peers. Otherwise it returns false: probing a random
+// peer then gives more information about this node's position.
 func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	best := math.Inf(1)
 	if len(n.samples) >= nearestCount {
@@ -151,17 +153,17 @@ func (n *Node) nearestCandidate() (id wire.NodeID, ok bool) {
 	return id, ok
 }
 
-// distance returns an optimistic estimate of the distance to the candidate, in milliseconds. It ignores
-// heights, because the heights of two nodes at one position do not predict the path between them. An
-// estimate that is too low costs only one probe.
+// distance returns an optimistic estimate of the round-trip time to the unmeasured peer c, in
+// milliseconds. It ignores the Height fields (access latencies) of the coordinates, because they do not
+// predict the path between two nodes at one position. An estimate that is too low costs only one probe.
 func (c *candidate) distance(own *wire.Coordinate) float64 {
 	theirs := c.packed.coordinate()
 	flat := distance(own, &theirs) - float64(own.Height) - float64(theirs.Height)
 	return math.Min(flat, c.bound.milliseconds())
 }
 
-// ReceiveHints processes, in order, the coordinates that the peer from has sent of other nodes or of
-// itself. It ignores invalid entries and all but the first [MaxHints].
+// ReceiveHints stores, in order, the network coordinates that a peer has sent of other nodes or of itself.
+// It ignores invalid entries and all but the first [MaxHints].
 func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 	n.tick(now)
 	via := 0.0 // round-trip time to the sender
@@ -188,8 +190,8 @@ func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 	}
 }
 
-// consider adds or updates a peer that has not been measured yet. If n.candidates is full, c replaces the
-// farthest of three random entries, so near peers tend to remain.
+// consider adds or updates a peer whose round-trip time has not been measured yet. If n.candidates is
+// full, c replaces the farthest of three random entries, so near peers tend to remain.
 func (n *Node) consider(c candidate, at *wire.Locality) {
 	if i := slices.IndexFunc(n.candidates, func(o candidate) bool { return o.id == c.id }); i >= 0 {
 		o := &n.candidates[i]
@@ -219,9 +221,9 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 	n.candidates[victim] = c
 }
 
-// Hints returns the coordinates of up to [MaxHints] other nodes, to send to the peer to. A quarter are the
-// nodes nearest to that peer's coordinate, a quarter are this node's nearest neighbours, and the rest are
-// random.
+// Hints returns the network coordinates of up to [MaxHints] other nodes, to send to the given peer. A
+// quarter are the nodes nearest to that peer's coordinate, a quarter are this node's nearest neighbours,
+// and the rest are random.
 func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	all := make([]Hint, 0, len(n.samples)+len(n.candidates))
 	for i := range n.samples {
@@ -239,7 +241,8 @@ func (n *Node) Hints(now time.Time, to Peer) []Hint {
 	if len(all) <= MaxHints {
 		return all
 	}
-	// Move the hints to send to the front of the list.
+	// Move the peers whose coordinates will be sent to the front of the list: first those nearest to the
+	// recipient, then those nearest to this node.
 	moveToFront(all, MaxHints/4, func(h *Hint) float64 { return distance(&to.Coordinate, &h.Peer.Coordinate) })
 	moveToFront(all[MaxHints/4:], MaxHints/4, func(h *Hint) float64 {
 		if h.RTT == 0 {
@@ -268,8 +271,9 @@ func moveToFront(all []Hint, k int, key func(*Hint) float64) {
 	}
 }
 
-// Failed records that a peer did not answer a probe, and removes it from the candidates. A measured peer
-// remains until [Node.Forget] is called or another peer replaces it.
+// Failed records that a peer did not answer a probe, and removes it from the peers that wait for a first
+// measurement. If its round-trip time was measured earlier, that measurement is kept until [Node.Forget]
+// is called or another peer's replaces it.
 func (n *Node) Failed(id wire.NodeID) {
 	n.dropCandidate(id)
 	n.markTried(id)
@@ -283,9 +287,9 @@ func (n *Node) dropCandidate(id wire.NodeID) {
 	}
 }
 
-// mark returns the 16-bit hash of id that is stored in the ring of tried peers. The hash is salted, so
-// that a peer cannot choose an identity that collides with another. About one candidate in 200 is mistaken
-// for a tried one, until the ring has wrapped around once.
+// mark returns the 16-bit hash of id that is stored in n.tried, the ring buffer of recently probed peers.
+// The hash is salted, so that a peer cannot choose an ID that collides with another. About one unprobed
+// peer in 200 is mistaken for a probed one, until the buffer has wrapped around once.
 func (n *Node) mark(id wire.NodeID) uint16 {
 	x := n.salt ^ binary.BigEndian.Uint64(id[:]) ^ binary.BigEndian.Uint64(id[8:])
 	return uint16(x * 0x9e3779b97f4a7c15 >> 48)

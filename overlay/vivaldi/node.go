@@ -14,25 +14,26 @@ import (
 
 // Limits on the state of a node, which takes about 6 KiB when all are reached.
 const (
-	MaxSamples    = 72  // peers whose round-trip time was measured
-	maxCandidates = 32  // peers that other nodes have reported but this node has not measured
-	nearestCount  = 8   // nearest measured peers, which are not evicted
-	MaxHints      = 16  // coordinates of other nodes in one message
-	maxTried      = 256 // recently probed peers, which are not proposed again as candidates
+	MaxSamples    = 72  // maximum number of peers whose measured round-trip time is stored
+	maxCandidates = 32  // maximum number of stored peers that other nodes have reported but whose round-trip time is not measured yet
+	nearestCount  = 8   // the measurements of this many nearest peers are not evicted
+	MaxHints      = 16  // maximum number of other nodes' network coordinates in one message
+	maxTried      = 256 // number of recently probed peers that are remembered, so that they are not chosen again as possibly near peers
 )
 
 // DefaultInterval is the default of Options.Interval.
 const DefaultInterval = 5 * time.Second
 
-// ErrRefused matches the errors for invalid observations.
+// ErrRefused matches the errors that [Node.Observe] returns for an invalid round-trip time, peer or
+// coordinate.
 var ErrRefused = errors.New("measurement rejected")
 
 // Options holds the identity and initial position of a node.
 type Options struct {
 	ID   wire.NodeID
 	Site string // empty if the node has no site
-	// Start is the coordinate of a nearby node, such as the hub. The zero value means the origin. In both
-	// cases the node starts with the maximum error.
+	// Start is the node's initial network coordinate, usually that of a nearby node such as its hub. The
+	// zero value means the origin. In both cases the coordinate's error estimate starts at its maximum.
 	Start wire.Coordinate
 	// Interval is the minimum interval between the probes that Next proposes. 0 means [DefaultInterval].
 	Interval time.Duration
@@ -46,17 +47,17 @@ type Node struct {
 	site     string
 	interval time.Duration
 	rand     *rand.Rand
-	began    time.Time // time of tick 0
+	began    time.Time // the time from which values of type tick are counted
 
-	salt       uint64 // salt for the hashes of peer IDs in tried
+	salt       uint64 // salt for the hashes of peer IDs in the tried field
 	self       position
-	published  wire.Coordinate // published coordinate; updated when self has changed enough
+	published  wire.Coordinate // the coordinate that this node reports to others; updated when the self field has changed enough
 	samples    []sample
 	candidates []candidate
 	localities
 	tried   []uint16 // ring buffer of hashes of the IDs of recently probed peers
-	turn    uint8    // next index to overwrite in tried
-	probes  uint8    // number of probes proposed, modulo 256
+	turn    uint8    // next index to overwrite in the tried field, a ring buffer
+	probes  uint8    // number of peers that Next has returned for probing, modulo 256
 	version uint16   // incremented when the published coordinate changes
 	next    tick     // earliest time of the next probe
 }
@@ -67,14 +68,14 @@ type position struct {
 	height, error float64
 }
 
-// sample is a peer that was measured.
+// A sample holds the round-trip times measured to one peer, and that peer's network coordinate.
 type sample struct {
 	id          wire.NodeID
 	packed      packedCoordinate
 	window      [3]packedRTT // last round-trip times measured to the peer, newest first
 	sentVersion uint16       // version of our coordinate last sent to the peer
 	at          uint16       // number of the peer's site and hubs in Node.localities
-	updated     tick         // time at which the peer's coordinate in packed was current
+	updated     tick         // time at which the peer's coordinate in the packed field was current
 	measured    tick         // when the node last measured the peer
 }
 
@@ -84,7 +85,7 @@ type tick uint32
 
 const tickLength = 10 * time.Millisecond
 
-// tick converts t to a tick. Times before n.began map to 0.
+// tick converts t to hundredths of a second since n.began. Earlier times map to 0.
 func (n *Node) tick(t time.Time) tick {
 	if n.began.IsZero() {
 		n.began = t
@@ -165,7 +166,7 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 		return fmt.Errorf("%w: %s: %w", ErrRefused, p.ID.Short(), err)
 	}
 	if n.site != "" && n.site == p.site() {
-		n.Failed(p.ID) // drop the candidate: a peer of this site needs no measurement
+		n.Failed(p.ID) // remove the peer from those waiting for a probe: the round-trip time within a site need not be measured
 		return nil
 	}
 	s := n.sampleFor(p.ID)
@@ -191,7 +192,7 @@ func (n *Node) sampleFor(id wire.NodeID) *sample {
 		n.samples = append(growByOne(n.samples, MaxSamples), fresh)
 		return &n.samples[len(n.samples)-1]
 	}
-	// Evict the older of two random samples, but not a nearest neighbour.
+	// Of two random peers, evict the one that was measured longer ago, but not one of the nearest peers.
 	limit := n.neighbourLimit()
 	victim := -1
 	for range 16 {
@@ -207,7 +208,7 @@ func (n *Node) sampleFor(id wire.NodeID) *sample {
 		}
 		victim = i
 	}
-	if victim < 0 { // all tried peers are among the nearest, so evict any
+	if victim < 0 { // every peer drawn was among the nearest, so evict a random one
 		victim = n.rand.IntN(len(n.samples))
 	}
 	n.samples[victim] = fresh
@@ -239,9 +240,9 @@ func (n *Node) Forget(id wire.NodeID) {
 	n.dropCandidate(id)
 }
 
-// TakeOutdated returns up to limit peers that have an outdated coordinate of this node, most outdated
-// first, and marks them as up to date. The caller must send them the coordinate. Once the position is
-// stable, TakeOutdated returns few peers.
+// TakeOutdated returns up to limit peers that have an outdated copy of this node's network coordinate,
+// most outdated first, and marks them as up to date. The caller must send them the coordinate. Once the
+// position is stable, TakeOutdated returns few peers.
 func (n *Node) TakeOutdated(limit int) []wire.NodeID {
 	var behind []int
 	for i := range n.samples {
@@ -261,7 +262,7 @@ func (n *Node) TakeOutdated(limit int) []wire.NodeID {
 	return ids
 }
 
-// add puts a measurement into the latency filter.
+// add records a round-trip time measured to the peer. The last three are kept.
 func (s *sample) add(rtt packedRTT) {
 	copy(s.window[1:], s.window[:2])
 	s.window[0] = rtt

@@ -8,31 +8,32 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Parameters of the position solver.
+// Parameters of the solver that computes this node's network coordinate from measured round-trip times.
 const (
-	steps        = 8                    // Gauss-Newton steps per observation
-	stepFraction = 0.5                  // fraction of each step that is applied, because peers move too
-	damping      = 1.0                  // weight of the current position, relative to the total sample weight
-	errorFloor   = 0.05                 // added to the claimed errors of peers
-	outlier      = 0.05                 // lower bound of the outlier threshold: the relative residual above which a sample is down-weighted
-	maxMove      = 250.0                // maximum move of the coordinate per observation when the node's relative error is 1, in milliseconds
-	halfLife     = 90 * DefaultInterval // half-life of a sample's weight
-	minHeight    = 0.01                 // lower bound of the height of a coordinate, in milliseconds
-	minRTT       = 1.0                  // milliseconds added to round trips in weights, to damp noise from near peers
-	minError     = 0.02                 // lower bound of the node's own error
-	unknowns     = wire.Dimensions + 1  // number of variables that the solver fits: the position and the height
+	steps        = 8                    // number of Gauss-Newton steps that refine the coordinate after each round-trip measurement
+	stepFraction = 0.5                  // fraction of each Gauss-Newton step that is applied, because the peers' coordinates move at the same time
+	damping      = 1.0                  // how strongly the solver resists moving the coordinate, relative to the total weight of the measurements
+	errorFloor   = 0.05                 // added to the error that a peer claims for its coordinate, so that no peer's measurement gets unlimited weight
+	outlier      = 0.05                 // a measurement is down-weighted as an outlier if it differs from the estimated round-trip time by more than a threshold; this is that relative threshold's minimum
+	maxMove      = 250.0                // how far one measurement may move the node's coordinate when its relative error is 1, in milliseconds
+	halfLife     = 90 * DefaultInterval // age at which a round-trip measurement counts half as much in computing the coordinate
+	minHeight    = 0.01                 // lower bound of a coordinate's height (the node's access latency), in milliseconds
+	minRTT       = 1.0                  // milliseconds added to each round-trip time when computing its weight, so that noise from very near peers does not dominate
+	minError     = 0.02                 // lower bound of the estimated relative error of this node's coordinate
+	unknowns     = wire.Dimensions + 1  // number of variables that the solver fits: the coordinate's dimensions and its height (access latency)
 )
 
-// constraint is a sample in the form that the solver uses.
+// A constraint is one peer's coordinate and measured round-trip time, in the form that the solver for this
+// node's coordinate uses.
 type constraint struct {
 	x           [wire.Dimensions]float64 // the peer's position, in milliseconds
-	height, rtt float64                  // the peer's height and the measured round-trip time, in milliseconds
-	weight      float64                  // weight before outliers are down-weighted
+	height, rtt float64                  // the height (access latency) in the peer's coordinate, and the measured round-trip time, in milliseconds
+	weight      float64                  // weight of this measurement in the fit, before outliers are down-weighted
 }
 
-// fit moves the node to the position that best fits its samples. It takes damped Gauss-Newton steps on
-// the relative residuals. Cauchy weights reduce the influence of dishonest peers and of paths that do not
-// fit the space.
+// fit moves the node's network coordinate to the position that best predicts its measured round-trip
+// times. It takes damped Gauss-Newton steps on the relative prediction errors. Cauchy weights reduce the
+// influence of outliers, such as dishonest peers and paths with detours.
 func (n *Node) fit(now time.Time) {
 	before := n.self
 	var buf [MaxSamples]constraint
@@ -59,7 +60,8 @@ func (n *Node) fit(now time.Time) {
 	n.self.error = clamp(e, minError, wire.MaxError)
 }
 
-// limitMove limits how far one observation moves the node, and keeps the position within the valid range.
+// limitMove limits how far one round-trip measurement moves the node's coordinate, and keeps the
+// coordinate within the valid range.
 func (n *Node) limitMove(before *position) {
 	moved := 0.0
 	for k := range n.self.x {
@@ -85,7 +87,8 @@ func (n *Node) limitMove(before *position) {
 	}
 }
 
-// residual is the median of the samples' relative residuals.
+// residual returns the median relative difference between the round-trip times that pos predicts and the
+// measured ones.
 func (pos *position) residual(constraints []constraint) float64 {
 	var buf [MaxSamples]float64
 	all := buf[:len(constraints)]
@@ -104,7 +107,8 @@ func (pos *position) residual(constraints []constraint) float64 {
 	return math.Min(all[len(all)/2], wire.MaxError)
 }
 
-// step takes one Gauss-Newton step. sigma is the scale of the Cauchy weights.
+// step moves the node's coordinate by one Gauss-Newton step towards the best fit of the measured
+// round-trip times. Measurements whose relative error exceeds sigma get a much lower (Cauchy) weight.
 func (n *Node) step(constraints []constraint, sigma float64) {
 	var a [unknowns][unknowns]float64
 	var b [unknowns]float64
@@ -139,8 +143,9 @@ func (n *Node) step(constraints []constraint, sigma float64) {
 	n.self.height = clamp(n.self.height+stepFraction*move[wire.Dimensions], minHeight, wire.MaxHeight)
 }
 
-// direction returns the gradient u of the distance to p with respect to the unknowns, and the distance d
-// without heights. If p is at the node's own position, the direction is random.
+// direction returns the gradient u of the estimated round-trip time to the peer p with respect to this
+// node's position and height (access latency), and the distance d between the two positions. If p is at
+// the node's own position, the direction is random.
 func (n *Node) direction(p *constraint) (u [unknowns]float64, d float64) {
 	u[wire.Dimensions] = 1
 	sum := 0.0
