@@ -92,12 +92,19 @@ func TestBurst(t *testing.T) {
 	u.running(2)
 	u.open(cluster.Nodes...)
 	run.end(0)
-	problems := countEvents(u, func(record.Warned) bool { return true }) +
-		countEvents(u, func(record.TasksAgain) bool { return true }) +
-		countEvents(u, func(w record.WorkerChanged) bool { return w.State == record.WorkerLost })
+	for _, e := range u.events() {
+		switch d := e.Data.(type) {
+		case record.Warned, record.TasksAgain:
+			t.Errorf("unexpected event %+v", d)
+		case record.WorkerChanged:
+			if d.State == record.WorkerLost && d.Code != wire.ReasonNotNeeded {
+				t.Errorf("a worker was lost: %+v", d)
+			}
+		}
+	}
 	table, _ := os.ReadFile(filepath.Join(u.dir, "zorilla-last/tasks.csv"))
-	if !strings.Contains(string(table), "tulip") || bytes.Count(table, []byte("\n")) != 1+400 || problems > 0 {
-		t.Errorf("want 400 tasks, some of them at the cluster, and no warning or repeated task:\n%.500s", table)
+	if !strings.Contains(string(table), "tulip") || bytes.Count(table, []byte("\n")) != 1+400 {
+		t.Errorf("want 400 tasks, some of them at the cluster:\n%.500s", table)
 	}
 	u.clean(4)
 }
