@@ -32,7 +32,7 @@ type Authority struct {
 	session wire.SessionID
 }
 
-// issuer signs certificates with the key of a CA or of a site's intermediate.
+// An issuer signs certificates, with the key of the session's CA or of a hub's intermediate CA.
 type issuer struct {
 	cert    *x509.Certificate
 	key     ed25519.PrivateKey
@@ -137,7 +137,7 @@ func (a *Authority) MarshalPEM() ([]byte, error) {
 	return append(b, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...), nil
 }
 
-// Pin returns the digest by which nodes recognise the session's CA.
+// Pin returns the digest of the CA's public key, by which nodes recognise the session's CA.
 func (a *Authority) Pin() Pin { return pinOf(a.issuer.cert) }
 
 // Identity generates a key in this process and certifies it. The launcher gets its own identity this way.

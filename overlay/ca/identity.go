@@ -27,7 +27,7 @@ type Pin [sha256.Size]byte
 func ParsePin(s string) (Pin, error) {
 	b, err := hex.DecodeString(s)
 	if err != nil || len(b) != len(Pin{}) {
-		return Pin{}, fmt.Errorf("invalid pin %q", s)
+		return Pin{}, fmt.Errorf("invalid CA key digest %q: want 64 hexadecimal digits", s)
 	}
 	return Pin(b), nil
 }

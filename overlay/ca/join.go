@@ -15,28 +15,30 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Protocols of the TLS connection of a join (ALPN).
+// TLS protocol names (ALPN) of the connection on which a new node requests its certificate.
 const (
-	JoinProtocol     = "zorilla-join/1"          // served by any node that admits others: a launcher or a hub
+	JoinProtocol     = "zorilla-join/1"          // served by any node that issues certificates: a launcher or a hub
 	LauncherProtocol = "zorilla-join-launcher/1" // served only by the session's launcher
 )
 
-// JoinRequest holds the parameters of a join, which a process reads from its boot file.
+// JoinRequest holds the parameters with which a new node requests its certificate. A process reads them
+// from its boot file.
 type JoinRequest struct {
 	Pin        Pin    // digest of the public key of the session's CA
 	Token      string // the token's name
 	Secret     []byte // the token's secret
 	WantSigner bool   // request a certificate with which the node can admit pilots of its own site; for hubs only
-	ByLauncher bool   // only the launcher may admit this node: it joins at a public hub
+	ByLauncher bool   // only the launcher may issue this node's certificate, because the node connects to a hub's public address
 	// Renew, if not nil, is an identity whose key is reused, so that the node keeps its ID. It is used to
-	// get a new certificate before the old one expires. A renewal uses up one of the token's joins only at
-	// a signer that has not admitted the node before.
+	// get a new certificate before the old one expires. A renewal counts against the token's limit on
+	// nodes only at a launcher or hub that has not admitted the node before.
 	Renew *Identity
 }
 
-// Join obtains an identity from the signer at the other end of raw, which must be a new connection. It
-// closes raw, and times out after 10 seconds. If the signer refuses, the error matches [ErrRefused]. The
-// returned signer is nil unless req.WantSigner is set.
+// Join obtains a certificate from the launcher or hub at the other end of raw, which must be a new
+// connection. It closes raw, and times out after 10 seconds. If the other end refuses, the error matches
+// [ErrRefused]. The returned [Signer], with which a hub issues certificates to its pilots, is nil unless
+// req.WantSigner is set.
 func Join(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Signer, error) {
 	defer raw.Close()
 	ctx, cancel := context.WithTimeout(ctx, JoinTimeout)
@@ -97,26 +99,27 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	}
 	a, err := wire.ReadAs[*wire.Admitted](c, wire.MaxJoin)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the signer's answer: %w", err)
+		return nil, nil, fmt.Errorf("read the answer to the certificate request: %w", err)
 	}
-	_, _ = io.Copy(io.Discard, c) // wait for the signer to close its side first
+	_, _ = io.Copy(io.Discard, c) // wait for the node that issued the certificate to close its side first
 	_ = c.CloseWrite()
 	if a.Error != "" {
-		return nil, nil, fmt.Errorf("%w by the signer: %s", ErrRefused, a.Error)
+		return nil, nil, fmt.Errorf("%w by the node that issues certificates: %s", ErrRefused, a.Error)
 	}
 	return admitted(a, req.Pin, key, hubKey)
 }
 
-// verifySigner accepts a peer that the pinned CA has certified as a launcher, or as a hub if the protocol
-// allows that. It ignores the current date, because the node does not know the CA's time yet.
+// verifySigner checks that the TLS peer may issue certificates: the CA whose key has the digest pin must
+// have certified it as a launcher, or as a hub if the protocol allows that. It ignores the current date,
+// because the node does not know the CA's time yet.
 func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	certs := cs.PeerCertificates
 	if cs.NegotiatedProtocol != protocol || len(certs) < 2 {
-		return fmt.Errorf("%w: the peer does not admit nodes", ErrUntrusted)
+		return fmt.Errorf("%w: the peer does not issue certificates to new nodes", ErrUntrusted)
 	}
 	ca := certs[len(certs)-1]
 	if pinOf(ca) != pin {
-		return fmt.Errorf("%w: the signer belongs to another session: its CA has the pin %s, not %s", ErrUntrusted, pinOf(ca), pin)
+		return fmt.Errorf("%w: the peer belongs to another session: its CA key has the digest %s, not %s", ErrUntrusted, pinOf(ca), pin)
 	}
 	if err := ca.CheckSignatureFrom(ca); err != nil {
 		return fmt.Errorf("%w: %w", ErrUntrusted, err)
@@ -141,17 +144,17 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	return nil
 }
 
-// admitted verifies a signer's answer and builds an identity from it.
+// admitted verifies the answer to this node's certificate request, and builds an identity from it.
 func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Identity, *Signer, error) {
 	if len(a.Chain) < 2 {
-		return nil, nil, fmt.Errorf("%w: the signer's chain has only %d certificates", wire.ErrInvalid, len(a.Chain))
+		return nil, nil, fmt.Errorf("%w: the issued certificate chain has only %d certificates", wire.ErrInvalid, len(a.Chain))
 	}
 	ca, err := parseCA(a.Chain[len(a.Chain)-1])
 	if err != nil {
 		return nil, nil, err
 	}
 	if pinOf(ca) != pin {
-		return nil, nil, fmt.Errorf("%w: the signer issued a certificate for another session", ErrUntrusted)
+		return nil, nil, fmt.Errorf("%w: the issued certificate is for another session", ErrUntrusted)
 	}
 	var chain []*x509.Certificate
 	for _, der := range a.Chain[:len(a.Chain)-1] {

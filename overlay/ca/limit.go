@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-var errJoinTooLarge = errors.New("the join exceeded its size limit")
+var errJoinTooLarge = errors.New("the handshake for joining the session exceeded its size limit")
 
 // LimitJoin returns a connection that fails after [wire.MaxJoin] bytes in either direction.
 func LimitJoin(c net.Conn) net.Conn {

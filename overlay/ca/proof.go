@@ -41,15 +41,14 @@ func nodeIDOfKey(pub []byte) wire.NodeID {
 	return wire.NodeIDOf(b[:])
 }
 
-// memberBytes returns the bytes that are signed in a member's proof.
+// memberBytes returns the bytes that are signed in a node's proof of membership, a compact certificate.
 func memberBytes(session wire.SessionID, role wire.Role, site string, expires uint64, key []byte) []byte {
 	b := append(make([]byte, 0, 160), memberDomain...)
 	b = append(b, byte(role))
 	return appendSignedFields(b, session, site, expires, key)
 }
 
-// warrantBytes returns the bytes that are signed in a warrant, which allows a hub to admit pilots to its
-// site.
+// warrantBytes returns the bytes that the CA signs to permit a hub to admit pilots to its site.
 func warrantBytes(session wire.SessionID, site string, expires uint64, key []byte) []byte {
 	return appendSignedFields(append(make([]byte, 0, 160), warrantDomain...), session, site, expires, key)
 }
@@ -63,7 +62,7 @@ func appendSignedFields(b []byte, session wire.SessionID, site string, expires u
 	return append(b, key...)
 }
 
-// prove creates the proof of membership for a node that the issuer certifies.
+// prove creates a compact certificate (proof of membership) for the node with the key pub.
 func (i issuer) prove(pub ed25519.PublicKey, role wire.Role, site string, session wire.SessionID) []byte {
 	end := uint64(i.cert.NotAfter.Unix())
 	p := appendProof(nil, pub, end, ed25519.Sign(i.key, memberBytes(session, role, site, end, pub)))
@@ -89,13 +88,14 @@ func (id *Identity) Proof() []byte { return id.proof }
 
 func verifySigned(key ed25519.PublicKey, c *wire.Card, signed []byte) error {
 	if !ed25519.Verify(key, signed, c.Signature) {
-		return fmt.Errorf("%w: the card of node %s has an invalid signature", ErrUntrusted, c.ID.Short())
+		return fmt.Errorf("%w: the self-description of node %s has an invalid signature", ErrUntrusted, c.ID.Short())
 	}
 	return nil
 }
 
-// verifyProof verifies the proof of membership in a node's card. It returns the public key that the proof
-// certifies for the card's ID, role and site, and the expiry time of the proof.
+// verifyProof verifies the compact certificate (proof of membership) in c, a node's signed description of
+// itself. It returns the public key that is certified for c.ID, c.Role and c.Site, and the expiry time of
+// the proof.
 func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error) {
 	refuse := func(why string) (ed25519.PublicKey, uint64, error) {
 		return nil, 0, fmt.Errorf("%w: membership proof of node %s: %s", ErrUntrusted, c.ID.Short(), why)
@@ -117,7 +117,7 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 		}
 		key, end, signature := splitProof(c.Proof[memberSize:])
 		if end < now {
-			return refuse("the warrant of the admitting hub has expired")
+			return refuse("the hub that admitted the node has an expired permission to admit pilots")
 		}
 		if !ed25519.Verify(authority, warrantBytes(id.Session, c.Site, end, key), signature) {
 			return refuse("the admitting hub is not authorized for the node's site")
@@ -133,7 +133,7 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	case end < now:
 		return refuse("the proof has expired")
 	case !ed25519.Verify(by, memberBytes(id.Session, c.Role, c.Site, end, key), signature):
-		return refuse("the proof was not signed by this session")
+		return refuse("the proof was not signed by the session's CA or by one of its hubs")
 	}
 	return key, min(end, until), nil
 }
@@ -161,13 +161,13 @@ type Verifier struct {
 	current, old map[proofDigest]cachedProof
 }
 
-// A proofDigest is the cache key of a proof: a digest of the proof and the ID, role and site that it
-// certifies.
+// A proofDigest is the cache key of a node's compact certificate (proof of membership): a digest of the
+// proof and of the ID, role and site that it certifies.
 type proofDigest [sha256.Size]byte
 
 type cachedProof struct {
 	key [ed25519.PublicKeySize]byte
-	end uint64 // expiry, in seconds of the CA's time
+	end uint64 // expiry of the proof, in Unix seconds by the CA's clock
 }
 
 // Verifier returns a [Verifier] for the signatures of nodes in the identity's session.
@@ -175,10 +175,10 @@ func (id *Identity) Verifier() *Verifier {
 	return &Verifier{id: id, current: make(map[proofDigest]cachedProof)}
 }
 
-// Verify reports whether the node that card c describes has signed the bytes, which are the card's
-// [wire.Card.AppendSigned], and is a member of the session in the card's role and site at the CA's current
-// time. A pilot may have been admitted by a hub of its own site, other nodes only by the CA. Verify checks
-// at most three signatures.
+// Verify checks c, a node's signed description of itself. It reports whether c.Signature is that node's
+// signature of the bytes in signed (see [wire.Card.AppendSigned]), and whether the node is a member of the
+// session with c.Role and c.Site at the CA's current time. A pilot may have been admitted by a hub of its
+// own site, other nodes only by the CA. Verify checks at most three signatures.
 func (v *Verifier) Verify(c *wire.Card, signed []byte) bool {
 	name := proofName(c)
 	known, ok := v.current[name]
@@ -220,11 +220,11 @@ func proofName(c *wire.Card) proofDigest {
 func (id *Identity) checkWarrant(warrant []byte, pub ed25519.PublicKey) error {
 	authority, _ := id.ca.PublicKey.(ed25519.PublicKey)
 	if len(warrant) != warrantSize || len(authority) != ed25519.PublicKeySize {
-		return fmt.Errorf("%w: the hub's warrant has an invalid size of %d bytes", ErrUntrusted, len(warrant))
+		return fmt.Errorf("%w: the hub's permission to admit pilots has an invalid size of %d bytes", ErrUntrusted, len(warrant))
 	}
 	key, end, signature := splitProof(warrant)
 	if !bytes.Equal(key, pub) || !ed25519.Verify(authority, warrantBytes(id.Session, id.Site, end, key), signature) {
-		return fmt.Errorf("%w: the warrant is not for this hub's signer", ErrUntrusted)
+		return fmt.Errorf("%w: the hub's permission to admit pilots is for another key or has no valid signature of the CA", ErrUntrusted)
 	}
 	return nil
 }

@@ -18,18 +18,18 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// ErrRefused is wrapped by the error returned when a signer refuses a node. The error's text gives the
-// reason.
+// ErrRefused is wrapped by the error returned when a launcher or hub refuses to issue a certificate to a
+// node. The error's text gives the reason.
 var ErrRefused = errors.New("refused")
 
 // Limits of joins, the handshakes in which new nodes get their certificates.
 const (
-	JoinTimeout = 10 * time.Second // timeout for a whole join
-	MaxJoins    = 64               // concurrent joins per signer, and per hub that relays them
+	JoinTimeout = 10 * time.Second // timeout for the whole handshake in which a new node gets its certificate
+	MaxJoins    = 64               // concurrent certificate requests that one node serves or relays
 )
 
-// Signer admits nodes: the CA of a session, or a hub for pilots of its own
-// site. It is safe for concurrent use.
+// A Signer issues certificates to nodes that join the session. It is either the session's CA, or a hub's
+// intermediate CA for the pilots of its own site. It is safe for concurrent use.
 type Signer struct {
 	semaphore chan struct{}
 
@@ -38,21 +38,23 @@ type Signer struct {
 	tokens  map[string]*Token
 }
 
-// credentials are the key and certificates of a signer. They are immutable.
+// credentials are the key and certificates with which a [Signer] issues certificates to new nodes. They
+// are immutable.
 type credentials struct {
-	id           *Identity // the identity with which the signer authenticates itself to joining nodes
+	id           *Identity // the identity that this node presents to nodes that request a certificate
 	issuer       issuer
-	intermediate *x509.Certificate // a hub's intermediate CA certificate; nil if the signer is the session's CA
+	intermediate *x509.Certificate // a hub's intermediate CA certificate; nil if the session's CA itself issues the certificates
 }
 
 func newSigner(id *Identity, by issuer, own *x509.Certificate) *Signer {
 	return &Signer{current: credentials{id, by, own}, semaphore: make(chan struct{}, MaxJoins), tokens: make(map[string]*Token)}
 }
 
-// Launcher reports whether the signer has the CA's own key. Only a launcher has that key.
+// Launcher reports whether s issues certificates with the key of the session's CA. Only a launcher has
+// that key.
 func (s *Signer) Launcher() bool { return s.credentials().intermediate == nil }
 
-// Expires returns the time at which the signer can no longer admit nodes, in the CA's time.
+// Expires returns the time from which s can no longer issue certificates, by the CA's clock.
 func (s *Signer) Expires() time.Time { return s.credentials().issuer.cert.NotAfter }
 
 func (s *Signer) credentials() credentials {
@@ -61,8 +63,8 @@ func (s *Signer) credentials() credentials {
 	return s.current
 }
 
-// Renew replaces the signer's key and certificates with those of a newer signer. The join tokens that it
-// accepts do not change.
+// Renew replaces the key and certificates of s with those of newer. The join tokens that s accepts do not
+// change.
 func (s *Signer) Renew(newer *Signer) {
 	creds := newer.credentials()
 	s.mu.Lock()
@@ -70,23 +72,24 @@ func (s *Signer) Renew(newer *Signer) {
 	s.current = creds
 }
 
-// ServeJoin runs the signer's side of one join on a new connection, closes the connection, and returns the
-// admitted member. A join is limited to 10 seconds and 16 KiB in each direction. Joins beyond [MaxJoins]
-// at once are refused. The error matches [ErrRefused] if the node was refused.
+// ServeJoin answers one node's request to join the session on a new connection. It issues the certificate,
+// closes the connection, and returns the new member. The exchange is limited to 10 seconds and 16 KiB in
+// each direction. Requests beyond [MaxJoins] at once are refused. The error matches [ErrRefused] if the
+// node was refused.
 func (s *Signer) ServeJoin(ctx context.Context, conn net.Conn) (Member, error) {
 	defer conn.Close()
 	select {
 	case s.semaphore <- struct{}{}:
 		defer func() { <-s.semaphore }()
 	default:
-		return Member{}, fmt.Errorf("%w: too many concurrent joins (limit %d)", ErrRefused, MaxJoins)
+		return Member{}, fmt.Errorf("%w: too many concurrent requests to join the session (limit %d)", ErrRefused, MaxJoins)
 	}
 	ctx, cancel := context.WithTimeout(ctx, JoinTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	m, err := s.serveJoin(ctx, LimitJoin(conn))
 	if err != nil {
-		return Member{}, fmt.Errorf("serve a join: %w", err)
+		return Member{}, fmt.Errorf("serve a request to join the session: %w", err)
 	}
 	return m, nil
 }
@@ -120,10 +123,10 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 		err = fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	if werr := wire.WriteFrame(c, answer); err == nil && werr != nil {
-		return Member{}, fmt.Errorf("send the answer: %w", werr)
+		return Member{}, fmt.Errorf("send the answer to a join request: %w", werr)
 	}
 	if cerr := c.CloseWrite(); err == nil && cerr != nil {
-		return Member{}, fmt.Errorf("send the answer: %w", cerr)
+		return Member{}, fmt.Errorf("send the answer to a join request: %w", cerr)
 	}
 	// Wait for the peer to close, which it does after reading the answer. On some paths, closing first
 	// could discard the answer.

@@ -8,17 +8,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Token is a named secret with which up to Joins nodes can join the session. The token alone determines
-// their role and site.
+// A Token is a named secret with which a limited number of nodes (the Joins field) can join the session.
+// The token alone determines their role and site.
 type Token struct {
-	Name    string // public; 1 to 64 bytes
+	Name    string // the token's name, which is not secret; 1 to 64 bytes
 	Secret  []byte // 16 to 64 bytes
 	Role    wire.Role
 	Site    string
 	Joins   int       // number of nodes that the token may admit; joining again with the same key does not count
-	Expires time.Time // when the token expires, in the CA's time; zero means valid as long as the signer
+	Expires time.Time // when the token expires, by the CA's clock; zero means that it has no expiry of its own
 
-	admitted map[wire.NodeID]struct{} // nodes admitted so far; at most the initial value of Joins
+	admitted map[wire.NodeID]struct{} // nodes that have joined with this token; their number is at most the initial value of the Joins field
 }
 
 func (t *Token) validate() error {
@@ -35,16 +35,16 @@ func (t *Token) validate() error {
 		return fmt.Errorf("token %s: %w", t.Name, err)
 	}
 	if t.Joins < 1 {
-		return fmt.Errorf("token %s: the number of joins must be at least 1", t.Name)
+		return fmt.Errorf("token %s: the number of nodes that it admits must be at least 1", t.Name)
 	}
 	return nil
 }
 
-// maxTokens bounds the tokens of one signer.
+// maxTokens limits the join tokens that one launcher or hub accepts.
 const maxTokens = 4096
 
-// AddToken makes the signer accept a token, replacing any token with the same name. A hub's signer accepts
-// only tokens for pilots of its own site.
+// AddToken makes s issue certificates to nodes that present the join token t. It replaces any token with
+// the same name. On a hub, only tokens for pilots of the hub's own site can be added.
 func (s *Signer) AddToken(t Token) error {
 	if err := t.validate(); err != nil {
 		return err
@@ -55,7 +55,7 @@ func (s *Signer) AddToken(t Token) error {
 		return fmt.Errorf("token %s: a hub of site %s cannot admit a %s of site %s", t.Name, s.current.id.Site, t.Role, t.Site)
 	}
 	if _, ok := s.tokens[t.Name]; !ok && len(s.tokens) >= maxTokens {
-		return fmt.Errorf("token %s: the signer has reached its limit of %d tokens", t.Name, maxTokens)
+		return fmt.Errorf("token %s: this node has reached its limit of %d join tokens", t.Name, maxTokens)
 	}
 	t.Secret = append([]byte(nil), t.Secret...)
 	t.admitted = make(map[wire.NodeID]struct{})
@@ -63,7 +63,7 @@ func (s *Signer) AddToken(t Token) error {
 	return nil
 }
 
-// Revoke removes a token from the signer. Nodes that it has admitted remain members.
+// Revoke makes s reject the named join token. Nodes that have joined with the token remain members.
 func (s *Signer) Revoke(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,19 +82,19 @@ func (s *Signer) Withdraw(name string) {
 	}
 }
 
-// Reasons for which a signer refuses a join. The joining node receives only their text, in an error that
-// matches [ErrRefused].
+// Reasons for which a launcher or hub refuses to issue a certificate. The joining node receives only their
+// text, in an error that matches [ErrRefused].
 var (
 	ErrUnknownToken  = errors.New("the join token is unknown or revoked")
 	errExpiredToken  = errors.New("the join token has expired")
 	ErrUsedUpToken   = errors.New("the join token is used up")
 	errWrongProof    = errors.New("wrong token secret, or a replayed join request")
 	errNoHub         = errors.New("the join token does not authorize a hub")
-	errSignerExpired = errors.New("the signer's certificate has expired")
+	errSignerExpired = errors.New("the certificate for admitting new nodes has expired")
 )
 
-// redeem uses up one join of the named token for a node, if matches accepts the token's secret. A node
-// that the token has admitted before does not use up another join.
+// redeem counts a node against the named token's limit on nodes, if the function matches accepts the
+// token's secret. A node that the token has admitted before is not counted again.
 func (s *Signer) redeem(name string, node wire.NodeID, matches func(secret []byte) bool) (Token, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

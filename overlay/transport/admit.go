@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A new hub cannot dial the launcher. The launcher therefore dials the hub, and opens a stream on which
-// the hub takes the joining side.
+// A new hub cannot dial the launcher to request its certificate. The launcher therefore dials the hub, and
+// opens a stream on which the hub sends that request.
 
 // OfferAdmission offers a hub new certificates over an existing connection, as [Options].Admit does for a
 // new connection. A hub's certificate for admitting pilots is valid for one day. To keep admitting pilots,
@@ -22,7 +22,7 @@ import (
 func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	id, signer := e.self()
 	if id == nil || signer == nil {
-		return errors.New("offer admission: this node has no signer")
+		return errors.New("offer new certificates to a hub: this node cannot issue certificates")
 	}
 	e.mu.Lock()
 	var c *carrier
@@ -31,24 +31,24 @@ func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
 	}
 	e.mu.Unlock()
 	if c == nil {
-		return fmt.Errorf("offer admission to %s: %w", hub.Short(), ErrNoRoute)
+		return fmt.Errorf("offer new certificates to hub %s: %w", hub.Short(), ErrNoRoute)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
 	defer cancel()
 	return c.offerAdmission(ctx, id, signer)
 }
 
-// offerAdmission lets the peer join, if it needs to.
+// offerAdmission offers the peer a certificate for the session, and issues it if the peer needs one.
 func (c *carrier) offerAdmission(ctx context.Context, id *ca.Identity, signer *ca.Signer) error {
 	st, err := c.mux.OpenStream()
 	if err != nil {
-		return fmt.Errorf("offer admission: %w", err)
+		return fmt.Errorf("offer the peer a certificate: %w", err)
 	}
 	defer context.AfterFunc(ctx, st.Reset)()
 	switch err := offerStream(st, &wire.Open{Src: id.ID, Stream: wire.StreamAdmit}); {
 	case errors.Is(err, ErrRefused):
 		st.Reset()
-		return nil // the peer has an identity, which the link will verify
+		return nil // the peer already has a certificate, which is verified when the control link is opened
 	case err != nil:
 		st.Reset()
 		return err
@@ -56,7 +56,7 @@ func (c *carrier) offerAdmission(ctx context.Context, id *ca.Identity, signer *c
 	return c.e.admit(ctx, signer, st)
 }
 
-// admit serves one join on conn. The caller logs the error.
+// admit answers one request to join the session on conn. The caller logs the error.
 func (e *Endpoint) admit(ctx context.Context, signer *ca.Signer, conn net.Conn) error {
 	m, err := signer.ServeJoin(ctx, conn)
 	if err != nil {
@@ -84,22 +84,22 @@ func (c *carrier) serveAdmission(st *mux.Stream) error {
 	old, signer := e.self()
 	switch {
 	case e.config.Join == nil:
-		refuse(st, errors.New("this node is not waiting for admission"))
+		refuse(st, errors.New("this node is not waiting to join a session"))
 		return nil
 	case old != nil && (signer == nil || signer.Expires().Sub(old.Now()) > renewBefore):
-		refuse(st, errors.New("this node is already admitted"))
+		refuse(st, errors.New("this node has already joined the session"))
 		return nil
 	}
 	if err := accept(st); err != nil {
 		st.Reset()
-		return fmt.Errorf("accept an offer of admission: %w", err)
+		return fmt.Errorf("accept an offer to join the session: %w", err)
 	}
 	_ = st.SetDeadline(time.Time{})
 	request := *e.config.Join
 	request.Renew = old
 	id, newer, err := ca.Join(e.ctx, st, request)
 	if err != nil {
-		return fmt.Errorf("accept an offer of admission: %w", err)
+		return fmt.Errorf("accept an offer to join the session: %w", err)
 	}
 	if signer != nil && newer != nil {
 		signer.Renew(newer)
@@ -116,8 +116,9 @@ func (c *carrier) serveAdmission(st *mux.Stream) error {
 	return nil
 }
 
-// afterAdmission waits for any admission of this node that is in progress, and returns the node's identity
-// and signer. The wait is needed because the admitting node finishes first, and may already open streams.
+// afterAdmission waits until this node has received its certificate, if it is receiving one now. It
+// returns the node's identity, and its [ca.Signer] if it can issue certificates itself. The wait is needed
+// because the issuing node finishes first, and may already open streams.
 func (e *Endpoint) afterAdmission() (*ca.Identity, *ca.Signer) {
 	select {
 	case e.admitting <- struct{}{}:
@@ -139,7 +140,7 @@ func (c *carrier) serveJoin(st *mux.Stream, o *wire.Open, signer *ca.Signer) err
 	if signer != nil {
 		if err := accept(st); err != nil {
 			st.Reset()
-			return fmt.Errorf("serve a join: %w", err)
+			return fmt.Errorf("serve a request to join the session: %w", err)
 		}
 		return c.e.admit(c.e.ctx, signer, st)
 	}

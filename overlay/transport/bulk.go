@@ -20,7 +20,7 @@ import (
 const (
 	maxLanes        = 256              // separate data connections that one multiplexed connection may authorise at a time
 	laneTimeout     = 10 * time.Second // timeout for negotiating and connecting a separate data connection
-	laneDialTimeout = 5 * time.Second  // timeout for dialling the connection
+	laneDialTimeout = 5 * time.Second  // timeout for dialling a separate data connection
 	laneRetry       = time.Minute      // how long no separate data connection to a peer is requested after a failure
 )
 
@@ -30,9 +30,10 @@ const laneMagic = "Zlane/1\n"
 
 type ticket [wire.TicketSize]byte
 
-// bulk is an endpoint's state for streams that carry much data; see [lane] and [flow].
+// bulk is an endpoint's state for streams that carry much data: their reorder buffers, and the separate
+// data connections that they wait for.
 type bulk struct {
-	held atomic.Int64 // bytes buffered for reordering, in all flows
+	held atomic.Int64 // bytes buffered for reordering, in all bulk data streams
 
 	pieces sync.Pool // reusable frame buffers, of type *piece
 
@@ -78,16 +79,16 @@ func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	defer b.mu.Unlock()
 	w := b.tickets[t]
 	if w == nil || w.c.kind != kind {
-		return errors.New("unknown or expired lane ticket")
+		return errors.New("the one-time secret of the data connection is unknown or has expired")
 	}
 	delete(b.tickets, t)
 	w.conn <- conn
 	return nil
 }
 
-// classifyConn classifies an accepted connection by its first byte. It passes a separate data connection
-// (a [lane]) to redeem and returns nil. It returns any other connection with the first byte still
-// readable.
+// classifyConn classifies an accepted connection by its first byte. If it is a separate data connection
+// for one stream, classifyConn passes it to the goroutine that waits for it and returns nil. It returns
+// any other connection with the first byte still readable.
 func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout))
 	var first [1]byte
@@ -100,7 +101,7 @@ func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, erro
 	}
 	var rest [len(laneMagic) - 1 + wire.TicketSize]byte
 	if _, err := io.ReadFull(conn, rest[:]); err != nil {
-		return nil, fmt.Errorf("read the lane ticket: %w", err)
+		return nil, fmt.Errorf("read the one-time secret that authorises the data connection: %w", err)
 	}
 	if string(rest[:len(laneMagic)-1]) != laneMagic[1:] {
 		return nil, errors.New("the connection uses an unknown protocol")
@@ -113,7 +114,7 @@ func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, erro
 type firstConn struct {
 	net.Conn
 	first   []byte
-	protect func() // keeps the connection from being closed to make room for others; set for [Config].Request
+	protect func() // keeps the connection from being closed to make room for other unauthenticated connections; set if it is passed to [Config].Request
 }
 
 func (c *firstConn) Read(p []byte) (int, error) {
@@ -148,7 +149,7 @@ func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 	}
 }
 
-// setDialer sets the function that opens further connections to the carrier's peer.
+// setDialer sets the function that opens further connections to the peer of the multiplexed connection c.
 func (c *carrier) setDialer(dial func(context.Context) (io.ReadWriteCloser, error)) {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
@@ -253,7 +254,7 @@ func connectLane(ctx context.Context, dial func(context.Context) (io.ReadWriteCl
 func sendTicket(conn net.Conn, t ticket) error {
 	if _, err := conn.Write(append([]byte(laneMagic), t[:]...)); err != nil {
 		conn.Close()
-		return fmt.Errorf("send the lane ticket: %w", err)
+		return fmt.Errorf("send the one-time secret that authorises the data connection: %w", err)
 	}
 	return nil
 }
@@ -269,7 +270,7 @@ func readLane(st io.Reader) error {
 	case *wire.Accepted:
 		return fmt.Errorf("%w: %s", ErrRefused, m.Error)
 	}
-	return fmt.Errorf("%w: got %T in answer to a lane request", wire.ErrInvalid, m)
+	return fmt.Errorf("%w: got %T in answer to a request for a separate data connection", wire.ErrInvalid, m)
 }
 
 // acceptLane sets up the separate data connection (a [lane]) that an incoming stream requests.

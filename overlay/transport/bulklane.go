@@ -35,7 +35,8 @@ type lane struct {
 	read, write *time.Timer // the emulated deadlines, if noDeadlines is set
 }
 
-// addLane registers a negotiated data connection as a [lane], so that it is closed when c ends.
+// addLane registers a separate data connection for one stream, so that it is closed when the multiplexed
+// connection c ends.
 func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	tuneLane(conn)
 	l := &lane{Conn: conn, c: c}
@@ -66,7 +67,7 @@ func (c *carrier) endLanes() {
 	}
 }
 
-// Close closes the lane gracefully. Data already written is still delivered.
+// Close closes the data connection gracefully. Data already written is still delivered.
 func (l *lane) Close() error {
 	var err error
 	l.once.Do(func() {
@@ -126,7 +127,7 @@ func (l *lane) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// arm emulates a deadline by resetting the lane at the given time. The zero time means never.
+// arm emulates a deadline by resetting the connection at the given time. The zero time means never.
 func (l *lane) arm(timer **time.Timer, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,15 +144,15 @@ func stop(t *time.Timer) {
 	}
 }
 
-// laneInfo holds the kernel's statistics for a lane's TCP connection.
+// laneInfo holds the kernel's TCP statistics for one data connection.
 type laneInfo struct {
 	rtt, minRTT time.Duration // current and minimum round-trip time
 	lost        uint64        // retransmitted segments
 }
 
-// A recordConn is the connection that TLS uses on a lane. It reads many records at once. While it is
-// corked, it buffers writes until flush, so that the records of a frame are written together. As with a
-// strictConn, an end of file is an error.
+// A recordConn is the buffered layer between TLS and a separate data connection. It reads many TLS records
+// at once. While its corked field is set, it buffers writes until flush is called, so that the records of
+// a frame are written together. An end of file is an error.
 type recordConn struct {
 	*lane
 	r      *bufio.Reader
@@ -159,7 +160,7 @@ type recordConn struct {
 	held   []byte
 }
 
-// maxHeld limits the bytes that a corked recordConn buffers to two full records. With more, sender and
+// maxHeld limits the writes that a [recordConn] buffers to two full TLS records. With more, sender and
 // receiver would alternate instead of working in parallel.
 const maxHeld = 34 << 10
 

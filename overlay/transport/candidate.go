@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxLocal       = 8               // interface addresses sent to the peer
+	maxLocal       = 8               // maximum number of local interface addresses sent to the peer for NAT hole punching
 	maxObservers   = 3               // number of peers that are asked at which address they see this node
 	observeTimeout = 2 * time.Second // timeout for asking peers at which address they see this node
 	observeHold    = punchTimeout    // how long a connection is held to keep a NAT's port mapping alive
@@ -101,7 +101,8 @@ func endpointOf(conn net.Conn) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap(), p.Port())
 }
 
-// observe asks an acceptor for the address at which it sees a local port.
+// observe dials the listener at the address by from a local port, and asks it which external address it
+// sees. It also returns the open connection.
 func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
 	id, _ := r.e.self()
 	conn, err := r.e.config.Network.Dial(ctx, port, by)
@@ -121,8 +122,9 @@ func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (
 	return seen.Endpoint, conn, nil
 }
 
-// serveObserve sends a member of the session its observed address, and holds the connection for as long as
-// a punch may take. It calls authenticated once the member has authenticated.
+// serveObserve sends a member of the session the address from which it connects. It then holds the
+// connection for as long as NAT hole punching may take, to keep the NAT's port mapping alive. It calls the
+// function authenticated once the member has authenticated.
 func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, authenticated func()) error {
 	defer conn.Close()
 	defer context.AfterFunc(r.e.ctx, func() { conn.Close() })()
@@ -162,7 +164,8 @@ func dialable(a netip.Addr) bool {
 	return a.IsValid() && a.IsGlobalUnicast() && a.Zone() == "" && !a.Is4In6()
 }
 
-// endOf returns a peer's description without the addresses that must not be dialled.
+// endOf returns the addresses that a peer offers for NAT hole punching, without those that must not be
+// dialled.
 func endOf(m *wire.Reach) routing.End {
 	end := routing.End{Port: m.Port, Listens: m.Listens && m.Port >= firstPort}
 	for _, p := range m.Local {

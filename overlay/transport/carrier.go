@@ -26,14 +26,14 @@ var (
 	errNoHandler       = errors.New("the node does not serve streams of kind")
 )
 
-// carrier is one multiplexed byte pipe to another process.
+// A carrier is one multiplexed connection to another process.
 type carrier struct {
 	e             *Endpoint
 	kind          CarrierKind
 	conn          net.Conn
 	mux           *mux.Mux
 	authenticated chan struct{} // closed when the peer has authenticated
-	gone          chan struct{} // closed when the carrier has ended
+	gone          chan struct{} // closed when the connection has ended
 
 	// Guarded by the endpoint's mutex.
 	peer        Peer
@@ -81,7 +81,7 @@ func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, wi
 	return c, nil
 }
 
-// close ends the carrier and everything on it. It does not wait.
+// close ends the multiplexed connection and all streams on it. It does not wait.
 func (c *carrier) close(reason error) {
 	c.once.Do(func() {
 		c.reason = reason
@@ -95,10 +95,11 @@ func (c *carrier) close(reason error) {
 	})
 }
 
-// cause returns why the carrier has ended. It is valid after gone is closed.
+// cause returns why the connection has ended. It is valid after the channel c.gone is closed.
 func (c *carrier) cause() error { return c.reason }
 
-// currentPeer returns the carrier's peer, or the zero Peer if it has not been authenticated yet.
+// currentPeer returns the node at the other end of the connection, or the zero Peer if it has not been
+// authenticated yet.
 func (c *carrier) currentPeer() Peer {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
@@ -141,7 +142,7 @@ func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 	return nil
 }
 
-// removeCarrier removes a carrier that has ended.
+// removeCarrier removes a multiplexed connection that has ended from the endpoint.
 func (e *Endpoint) removeCarrier(c *carrier) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -157,8 +158,8 @@ func (e *Endpoint) removeCarrier(c *carrier) {
 	}
 }
 
-// watch keeps the carrier alive with pings. It closes the carrier if it is silent for too long, or if the
-// peer does not authenticate in time.
+// watch keeps the connection alive with pings. It closes the connection if nothing arrives for too long,
+// or if the peer does not authenticate in time.
 func (c *carrier) watch() {
 	var pings sync.WaitGroup
 	defer pings.Wait()
@@ -185,7 +186,7 @@ func (c *carrier) watch() {
 			authenticated = nil
 			ask()
 		case <-late.C:
-			c.e.once.warn("carrier refused", c.conn, errors.New("the peer did not authenticate in time"))
+			c.e.once.warn("unauthenticated connection closed", c.conn, errors.New("the peer did not authenticate in time"))
 			c.close(errors.New("the peer did not authenticate in time"))
 		case <-tick.C:
 			switch silence := c.mux.Pipe.Silence(); {
@@ -228,7 +229,7 @@ func (c *carrier) acceptLoop() {
 	}
 }
 
-// open opens a stream on this carrier.
+// open opens a stream on the multiplexed connection c.
 func (c *carrier) open(ctx context.Context, id *ca.Identity, o *wire.Open) (*Stream, error) {
 	st, err := c.mux.OpenStream()
 	if err != nil {
@@ -274,9 +275,9 @@ func (c *carrier) openOn(ctx context.Context, st *mux.Stream, id *ca.Identity, o
 }
 
 // authenticate authenticates the two ends of a stream that runs on p. If they are the two ends of the
-// connection c, and c's protection covers p, nothing more is needed. Otherwise it runs TLS on p. A
-// separate data connection (a [lane]) shares the protection of a local connection, but not the TLS of a
-// TCP connection.
+// multiplexed connection c, and c's protection covers p, nothing more is needed. Otherwise it runs TLS on
+// p. If p is a separate data connection, it is covered when c is local (a Unix socket or SSH), but not by
+// the TLS of a TCP connection.
 func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca.Identity, client bool) (channel, error) {
 	_, isLane := p.(*lane)
 	peer := c.currentPeer()
@@ -399,7 +400,7 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	case o.Stream == wire.StreamStripe:
 		if err := c.serveStripe(p, o, id, release); err != nil {
 			p.Reset()
-			return fmt.Errorf("accept a stripe: %w", err)
+			return fmt.Errorf("accept an additional data connection for a stream: %w", err)
 		}
 		return nil
 	}
@@ -464,8 +465,8 @@ func (c *carrier) acceptPipe(p pipe, o *wire.Open, id *ca.Identity) (channel, er
 	return c.authenticate(ctx, p, o, id, false)
 }
 
-// serveLink accepts a control link, or the stream that reserves the connection c for bulk data. A link
-// without a destination comes from the peer of c, and authenticates that peer.
+// serveLink accepts a stream for control messages (a link), or the stream that reserves the connection c
+// for bulk data. A link without a destination comes from the peer of c, and authenticates that peer.
 func (c *carrier) serveLink(st *mux.Stream, o *wire.Open, id *ca.Identity) error {
 	s, err := c.acceptOn(st, o, id)
 	if err != nil {

@@ -22,14 +22,14 @@ type connPool struct {
 	grace time.Duration
 
 	mu       sync.Mutex
-	active   []*poolEntry         // oldest first
-	waiting  []*poolEntry         // oldest first
-	count    map[netip.Prefix]int // number of active connections, by source
+	active   []*poolEntry         // connections in the pool, oldest first
+	waiting  []*poolEntry         // connections that wait for room in the pool, oldest first
+	count    map[netip.Prefix]int // number of connections in the pool, by source address
 	evicting bool                 // an evicted connection was closed and has not left the pool yet
 	timer    *time.Timer
 }
 
-// A poolEntry is a connection in a pool, or one that waits for a place in it.
+// A poolEntry is an unauthenticated connection that is in a [connPool] or waits for room in it.
 type poolEntry struct {
 	source   netip.Prefix
 	admitted chan struct{}
@@ -50,9 +50,10 @@ func sourceOf(conn net.Conn) netip.Prefix {
 	return source
 }
 
-// enter waits for a place, until ctx ends. If the pool evicts the connection later, it closes the
-// connection and cancels the returned context, which otherwise ends with parent. The caller must call
-// leave, and may do so more than once. Leave cancels the context too, but does not close the connection.
+// enter waits for room for conn in the pool, until ctx ends. If the pool evicts the connection later, it
+// closes the connection and cancels the returned context, which otherwise ends with parent. The caller
+// must call the returned function leave, and may do so more than once. That function also cancels the
+// context, but does not close the connection.
 func (r *connPool) enter(ctx, parent context.Context, conn net.Conn) (inPool context.Context, leave func(), err error) {
 	inPool, cancel := context.WithCancelCause(parent)
 	c := &poolEntry{source: sourceOf(conn), admitted: make(chan struct{})}
@@ -96,8 +97,8 @@ func (r *connPool) remove(c *poolEntry) {
 	r.dispatch()
 }
 
-// dispatch assigns the free places, and evicts one connection if others still wait. The caller holds the
-// lock.
+// dispatch moves waiting connections into the pool while it has room, and evicts one connection if others
+// still wait. The caller holds the lock.
 func (r *connPool) dispatch() {
 	// MinFunc and MaxFunc return the first of equal elements, which is the oldest.
 	byCount := func(a, b *poolEntry) int { return cmp.Compare(r.count[a.source], r.count[b.source]) }

@@ -26,12 +26,13 @@ const (
 	TCP CarrierKind = 1
 	// Local connections rely on the protection of the underlying transport, such as the user's own Unix
 	// socket or SSH. They have no TLS of their own, so bulk data is not encrypted twice. The nodes
-	// authenticate on the stream of their control link. Until then, only requests to join the session are
-	// served.
+	// authenticate each other on the stream for their control messages. Until then, only requests to join
+	// the session are served.
 	Local CarrierKind = 2
-	// Public is for listeners only, and accepts TCP carriers from anywhere. It accepts only nodes that the
-	// launcher itself has admitted, and only the launcher serves joins on it. Its connections wait in a
-	// separate queue, so that strangers cannot lock out the site's nodes.
+	// Public is for listeners only, and accepts TCP connections from anywhere. It accepts only nodes whose
+	// certificate the launcher itself has issued, and forwards requests to join the session only to the
+	// launcher. Its connections wait in a separate queue, so that strangers cannot lock out the site's
+	// nodes.
 	Public CarrierKind = 3
 )
 
@@ -42,16 +43,16 @@ const (
 // Most handlers are made by [Handle] or [HandleStream].
 type Handler func(ctx context.Context, s *Stream)
 
-// Config configures an [Endpoint]. With the zero value, the endpoint waits to be admitted and refuses
-// everything else.
+// Config configures an [Endpoint]. With the zero value, the endpoint has no certificate yet and refuses
+// all streams.
 type Config struct {
 	// Identity is the node's identity, or nil if it has not joined yet.
 	Identity *ca.Identity
 	// Signer issues certificates to nodes that ask to join the session. If it is nil, their requests are
 	// forwarded towards the launcher.
 	Signer *ca.Signer
-	// Join is the request that a node without an identity, such as a new hub, sends to a signer that
-	// connects to it. See [Options].Admit.
+	// Join is the certificate request that a node without an identity, such as a new hub, sends when a
+	// launcher connects to it and offers a certificate. See [Options].Admit.
 	Join *ca.JoinRequest
 	// Handlers serve incoming streams by kind. Streams of other kinds are refused.
 	Handlers map[wire.StreamKind]Handler
@@ -67,16 +68,18 @@ type Config struct {
 	// DeadAfter is how long a connection may receive no bytes at all before it is closed. Zero means 20
 	// seconds.
 	DeadAfter time.Duration
-	// Network makes direct connections. If it is nil, the node neither requests nor accepts them.
+	// Network is used for direct connections to other nodes by NAT hole punching. If it is nil, the node
+	// neither requests nor accepts them.
 	Network Network
 	// NoListen prevents the node from listening for a direct connection, even for a few seconds. It can
 	// still dial. It is meant for launchers, and for hubs on login nodes.
 	NoListen bool
-	// MaxStreams limits the incoming and relayed streams that are open at a time, including relayed links.
-	// Zero means 4096. The private networks of jobs have a separate limit, which is four times as high.
+	// MaxStreams limits the incoming and relayed streams that are open at a time, including relayed
+	// control links. Zero means 4096. The private networks of jobs have a separate limit, which is four
+	// times as high.
 	//
-	// A stream whose reader stalls buffers at most its carrier's window: 1 MiB on short paths, 2 MiB on
-	// local carriers, and up to 16 MiB on long paths.
+	// A stream whose reader stalls buffers at most one flow-control window: 1 MiB on short paths, 2 MiB on
+	// local connections, and up to 16 MiB on long paths.
 	MaxStreams int
 	// Limits bound the bulk data that the node transfers, especially the data that it relays for others.
 	Limits throttle.Limits
@@ -84,15 +87,15 @@ type Config struct {
 
 // Limits of an endpoint.
 const (
-	maxEvents    = 256  // buffered events; when the buffer is full, links are not read
+	maxEvents    = 256  // buffered events; when the buffer is full, no more messages are read from peers
 	maxPending   = 1000 // unauthenticated connections in each phase of their setup, see [listenerLimits]
 	acceptRate   = 500  // sustained handshakes per second
-	maxPublic    = 64   // maxPublic and publicRate replace maxPending and acceptRate for a public listener
+	maxPublic    = 64   // maxPublic and publicRate limit the unauthenticated connections and the handshakes per second of a public listener
 	publicRate   = 50
 	publicJoins  = 16  // requests to join the session that are forwarded to the launcher at a time
 	maxSetups    = 128 // streams of one multiplexed connection that are being set up
 	maxCarriers  = 16  // multiplexed connections to one peer
-	maxLinks     = 8   // links to one peer, of which one is in use
+	maxLinks     = 8   // control streams to one peer, of which one is in use
 	closeTimeout = 2 * time.Second
 )
 
@@ -111,7 +114,7 @@ type Endpoint struct {
 	siteLimits     *listenerLimits // unauthenticated connections on the session's own listeners
 	publicLimits   *listenerLimits // unauthenticated connections on public listeners
 	streams        chan struct{}
-	programStreams chan struct{} // semaphore that limits the open streams of the users' programs; see quota
+	programStreams chan struct{} // semaphore that limits the open streams of the users' programs; see [Endpoint.quota]
 	joins          chan struct{}
 	siteJoins      *connPool // limits concurrent requests to join the session that a hub of the site may serve
 	launcherJoins  *connPool // limits concurrent requests to join the session that only the launcher may serve
@@ -126,7 +129,7 @@ type Endpoint struct {
 	signer   *ca.Signer
 	carriers map[*carrier]struct{}
 	nodes    map[wire.NodeID]*node
-	fallback wire.NodeID                   // the default route; zero if there is none
+	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
 	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
 }
@@ -134,7 +137,7 @@ type Endpoint struct {
 // New creates an endpoint. The caller must close it.
 func New(c Config) (*Endpoint, error) {
 	if c.Signer != nil && c.Identity == nil {
-		return nil, errors.New("an endpoint with a signer needs an identity")
+		return nil, errors.New("an endpoint that issues certificates (Config.Signer) needs Config.Identity")
 	}
 	for kind := range c.Handlers {
 		if len(streamRules[kind].callers) == 0 {
@@ -180,8 +183,8 @@ func New(c Config) (*Endpoint, error) {
 	return e, nil
 }
 
-// Admit sets the identity that an endpoint has joined with, or a renewed one (see [ca.JoinRequest].Renew).
-// The signer may be nil.
+// Admit sets the identity that the endpoint received when it joined the session, or a renewed one (see
+// [ca.JoinRequest].Renew). The endpoint uses s to issue certificates to other nodes; s may be nil.
 func (e *Endpoint) Admit(id *ca.Identity, s *ca.Signer) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -260,13 +263,13 @@ func (e *Endpoint) Peers() []Peer {
 	return peers
 }
 
-// Options configure the carrier that [Endpoint.Connect] creates.
+// Options configure the multiplexed connection that [Endpoint.Connect] creates.
 type Options struct {
 	// Bulk makes the connection an additional one, reserved for streams that carry much data. No control
 	// link is opened over it.
 	Bulk bool
-	// Admit first offers admission to the other end, using Config.Signer. A node that already has an
-	// identity declines, which is not an error.
+	// Admit makes Connect first offer the other end a certificate for the session, issued with
+	// Config.Signer. A node that already has one declines, which is not an error.
 	Admit bool
 	// More opens another connection to the peer process, for the bytes of one bulk stream. It must return
 	// soon after ctx ends. The endpoint owns the returned connection.
@@ -274,19 +277,19 @@ type Options struct {
 	// If More is nil, a TCP connection is redialled at the same address, and other connections cannot be
 	// repeated. If this end cannot dial, the peer dials instead.
 	More func(ctx context.Context) (io.ReadWriteCloser, error)
-	// OnClose, if not nil, is called once when the carrier ends, in a goroutine
-	// of its own, unless Connect itself failed. Close waits for it.
+	// OnClose, if not nil, is called once when the connection ends, in a goroutine of its own, unless
+	// Connect itself failed. [Endpoint.Close] waits for it.
 	OnClose func(error)
-	// Path records how the connection was made, for information only. Zero means a direct dial, or a
-	// socket for local carriers.
+	// Path records how the connection was made, for information only. Zero means a direct dial, or a Unix
+	// socket if the connection is of kind [Local].
 	Path wire.Path
 
 	want wire.NodeID // the expected peer of a connection made by NAT hole punching; otherwise zero
 }
 
-// Connect turns a connection that this end has dialled into a carrier, opens a link over it, and returns
-// the peer. It closes the connection on error, or if ctx ends first. After a success the endpoint owns the
-// connection. Closing the connection must unblock its Reads and Writes.
+// Connect starts multiplexing a connection that this end has dialled, opens a stream for control messages
+// on it, and returns the peer. It closes the connection on error, or if ctx ends first. After a success
+// the endpoint owns the connection. Closing the connection must unblock its Reads and Writes.
 func (e *Endpoint) Connect(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, o Options) (Peer, error) {
 	p, err := e.connect(ctx, conn, kind, o)
 	if err != nil {
@@ -349,10 +352,10 @@ func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, s
 	var refused error
 	if o.Admit {
 		if signer == nil {
-			return Peer{}, errors.New("cannot offer admission: this node has no signer")
+			return Peer{}, errors.New("cannot admit the peer to the session: this node cannot issue certificates")
 		}
-		// A failed offer is not fatal: a link is still possible to a hub that could not renew its
-		// certificates.
+		// A failed offer of certificates is not fatal: this node can still exchange messages with a hub
+		// that could not renew its certificates.
 		refused = c.offerAdmission(ctx, id, signer)
 	}
 	kind := wire.StreamLink
@@ -411,9 +414,9 @@ func (e *Endpoint) openTo(ctx context.Context, dst wire.NodeID, kind wire.Stream
 	return w.carrier.open(ctx, id, w.open(dst, id.ID, kind))
 }
 
-// Close closes all links gracefully, waiting at most two seconds. It then closes all carriers and streams,
-// waits for the endpoint's goroutines, and closes the Events channel. Handlers must return when their
-// context ends or their stream fails.
+// Close closes all control links gracefully, waiting at most two seconds. It then closes all connections
+// and streams, waits for the endpoint's goroutines, and closes the Events channel. Handlers must return
+// when their context ends or their stream fails.
 func (e *Endpoint) Close() error {
 	e.mu.Lock()
 	if e.closed {

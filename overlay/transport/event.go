@@ -11,7 +11,7 @@ import (
 var (
 	// ErrNoRoute means that there is no direct connection to a node, and no route to it through hubs.
 	ErrNoRoute = errors.New("no route")
-	// ErrOverflow means that a link's queue was full. The link is closed.
+	// ErrOverflow means that the queue of messages for a peer was full. The link to that peer is closed.
 	ErrOverflow = errors.New("the send queue is full")
 	// ErrRefused is wrapped by the error for a refusal by the peer or by a hub on the route. The error's
 	// text gives the reason.
@@ -23,7 +23,7 @@ var (
 	// ErrSilent means that a connection received no bytes for [Config].DeadAfter.
 	ErrSilent = errors.New("the peer has sent no data")
 	// ErrNotAdmitted means that this node has no identity yet.
-	ErrNotAdmitted = errors.New("the node is not admitted yet")
+	ErrNotAdmitted = errors.New("the node has not joined the session yet")
 )
 
 // Peer is a node at the other end of a link or stream, as its certificate
@@ -60,7 +60,7 @@ type Received struct {
 	Message wire.Message
 }
 
-// Joined reports that a node that was waiting for admission now has an identity.
+// Joined reports that this node, which was waiting for a certificate, has received one.
 type Joined struct {
 	Identity *ca.Identity
 	Signer   *ca.Signer // admits other nodes to the session; nil unless this node asked for that right

@@ -47,7 +47,7 @@ type flow struct {
 	self   *ca.Identity
 	name   flowName
 	opener bool
-	ctx    context.Context // ends with the flow
+	ctx    context.Context // ends when the stream is closed or reset
 	cancel context.CancelFunc
 
 	mu            sync.Mutex
@@ -102,7 +102,7 @@ func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bo
 	key := flowKey{f.peer, name}
 	if e.bulk.flows[key] != nil {
 		f.cancel()
-		return nil, fmt.Errorf("%w: the flow ID is already in use", ErrRefused)
+		return nil, fmt.Errorf("%w: the ID of the bulk stream is already in use", ErrRefused)
 	}
 	e.bulk.flows[key] = f
 	return f, nil
@@ -123,7 +123,7 @@ func (f *flow) end() []*stripe {
 	return f.stripes
 }
 
-// Close closes the flow gracefully. Call it after both ends have finished sending.
+// Close closes all connections of the stream gracefully. Call it after both ends have finished sending.
 func (f *flow) Close() error {
 	for _, s := range f.end() {
 		_ = s.pipe.Close()
@@ -137,7 +137,7 @@ func (f *flow) Reset() {
 	}
 }
 
-// join adds a data connection (a [stripe]) that both ends have agreed on to the flow.
+// join adds a data connection that both ends have agreed on to the bulk stream f.
 func (f *flow) join(s *stripe) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,7 +145,7 @@ func (f *flow) join(s *stripe) error {
 		return ErrClosed
 	}
 	if f.stripeLocked(s.number) != nil {
-		return fmt.Errorf("%w: stripe %d already exists", ErrRefused, s.number)
+		return fmt.Errorf("%w: data connection %d of the stream already exists", ErrRefused, s.number)
 	}
 	if f.gather == nil {
 		_ = s.pipe.SetReadDeadline(f.readDeadline)
@@ -168,7 +168,7 @@ func (f *flow) stripeLocked(number uint8) *stripe {
 	return nil
 }
 
-// await returns the flow's data connection with the given number, and waits for it to be set up if
+// await returns the stream's data connection with the given number, and waits for it to be set up if
 // necessary.
 func (f *flow) await(number uint8) (*stripe, error) {
 	timer := time.NewTimer(stripeJoinTimeout)
@@ -185,12 +185,13 @@ func (f *flow) await(number uint8) (*stripe, error) {
 		case <-f.ctx.Done():
 			return nil, ErrClosed
 		case <-timer.C:
-			return nil, fmt.Errorf("%w: the peer uses stripe %d, which was not opened", wire.ErrInvalid, number)
+			return nil, fmt.Errorf("%w: the peer uses data connection %d of the stream, which was not opened", wire.ErrInvalid, number)
 		}
 	}
 }
 
-// lanes returns the flow's additional data connections, without the original stream.
+// lanes returns the additional data connections of the bulk stream f, without the stream on which it
+// started.
 func (f *flow) lanes() []*stripe {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -282,7 +283,7 @@ func (f *flow) maybeAddStripes(begin time.Time) error {
 	return f.out.send(frame{frameMore, want, f.sent}, nil)
 }
 
-// Write writes raw bytes, outside any frame of the flow.
+// Write writes bytes to the connection without a frame header.
 func (s *stripe) Write(p []byte) (int, error) {
 	n, err := s.w.Write(p)
 	if err == nil && s.record != nil {
@@ -307,7 +308,7 @@ func (f *flow) CloseWrite() error {
 	return f.out.send(frame{frameEnd, 0, f.sent}, nil)
 }
 
-// Read reads the flow's data in order.
+// Read reads the stream's data in order.
 func (f *flow) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -356,7 +357,7 @@ func (f *flow) handleFrame(h frame) error {
 		f.eof = true
 	case frameSwitch:
 		if h.length == 0 || h.length > wire.MaxStripes {
-			return fmt.Errorf("%w: stripe number %d is out of range", errFrame, h.length)
+			return fmt.Errorf("%w: data connection number %d is out of range", errFrame, h.length)
 		}
 		s, err := f.await(uint8(h.length))
 		if err != nil {
@@ -375,7 +376,7 @@ func (f *flow) handleFrame(h frame) error {
 // opened the stream can do that, because only it knows the route.
 func (f *flow) handleStripeRequest(h frame) error {
 	if !f.opener || h.length == 0 || h.length > wire.MaxStripes {
-		return fmt.Errorf("%w: invalid request for %d stripes", errFrame, h.length)
+		return fmt.Errorf("%w: invalid request for %d parallel connections", errFrame, h.length)
 	}
 	f.requestStripes(h.length)
 	return nil

@@ -11,28 +11,28 @@ import (
 
 // Limits on frames that are buffered for reordering.
 const (
-	maxGather    = 16 << 20         // bytes in one flow
-	maxGatherAll = 128 << 20        // bytes in all flows of an endpoint
+	maxGather    = 16 << 20         // bytes buffered for reordering in one stream
+	maxGatherAll = 128 << 20        // bytes buffered for reordering in all streams of an endpoint
 	gapTimeout   = 10 * time.Second // timeout for a missing frame that none of the stream's connections can deliver any more
 )
 
-// A gatherer reorders the frames of a stream that arrive over several parallel connections (stripes). It
-// always accepts the next frame in order. Later frames are buffered up to a limit. Beyond that they stay
-// unread on their stripe, which applies back pressure.
+// A gatherer reorders the frames of a stream that arrive over several parallel connections. It always
+// accepts the next frame in order. Later frames are buffered up to a limit. Beyond that they stay unread
+// on their connection, which applies back pressure.
 type gatherer struct {
 	ready chan struct{} // capacity 1; signals that the reader may be able to proceed
 
 	mu         sync.Mutex
 	room       *sync.Cond
 	held       map[uint64]*piece // frames buffered for reordering, by offset
-	current    *piece            // the frame being read, removed from held
+	current    *piece            // the frame being read, which is no longer in the map held
 	bytes      int               // total size of the buffered frames
 	nextOffset uint64            // offset of the next frame for the reader
-	end        uint64            // final offset of the flow; valid if ended is set
+	end        uint64            // total length of the stream's data; valid if the ended field is set
 	ended      bool
 	readers    int  // number of connections being read
 	waiting    int  // number of connections whose reader waits for buffer space
-	closed     bool // the flow has ended
+	closed     bool // the stream has been closed or reset
 	err        error
 }
 
@@ -150,7 +150,7 @@ func (g *gatherer) wake() {
 	}
 }
 
-// finishAt records the final offset of the flow.
+// finishAt records the offset at which the stream's data ends.
 func (g *gatherer) finishAt(end uint64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -162,8 +162,8 @@ func (g *gatherer) finishAt(end uint64) error {
 	return nil
 }
 
-// finish records that one of the stream's connections has ended. A clean end is not an error while others
-// remain, because they close one by one after all data is sent.
+// finish records that one of the stream's parallel connections has ended. A clean end is not an error
+// while other connections remain, because they close one by one after all data is sent.
 func (g *gatherer) finish(f *flow, s *stripe, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -199,7 +199,7 @@ func (g *gatherer) failLocked(err error) {
 	g.wake()
 }
 
-// Read reads the flow's data in order. Only the flow's reader may call it.
+// Read reads the stream's data in order. Only one goroutine may call it.
 func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 	var gap *time.Timer // runs while no connection can deliver the next frame
 	defer func() { stop(gap) }()
@@ -229,8 +229,8 @@ func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 	}
 }
 
-// next returns the frame to read from, if it is available, or else any error. Stuck means that all of the
-// stream's connections are waiting for buffer space and none has delivered that frame.
+// next returns the frame to read from, if it is available, or else any error. The result stuck is true if
+// all of the stream's connections are waiting for buffer space and none has delivered that frame.
 func (g *gatherer) next() (p *piece, stuck bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

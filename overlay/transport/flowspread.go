@@ -4,8 +4,8 @@ import (
 	"sync"
 )
 
-// A spreader sends the frames of a bulk stream over several parallel connections (stripes). Each stripe
-// takes the next frame when it has written the previous one.
+// A spreader sends the frames of a bulk stream over several parallel connections. Each connection takes
+// the next frame when it has written the previous one.
 type spreader struct {
 	f       *flow
 	stripes int
@@ -39,7 +39,7 @@ func newSpreader(f *flow) *spreader {
 	return &spreader{f: f, frames: make(chan *piece), broken: make(chan struct{})}
 }
 
-// addStripes starts a writer for each connection in lanes that does not have one yet.
+// addStripes starts a writing goroutine for each of the given data connections that does not have one yet.
 func (s *spreader) addStripes(lanes []*stripe) {
 	for _, lane := range lanes[s.stripes:] {
 		limitSendQueue(lane.pipe)

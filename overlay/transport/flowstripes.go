@@ -116,13 +116,13 @@ func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release fun
 	s := newStripe(ch, 0)
 	hello, err := wire.ReadAs[*wire.Stripe](s.r, maxAccepted)
 	if err != nil {
-		return fmt.Errorf("read the first frame of a stripe: %w", err)
+		return fmt.Errorf("read the first frame of an additional data connection: %w", err)
 	}
 	c.e.bulk.mu.Lock()
 	f := c.e.bulk.flows[flowKey{ch.peer.ID, flowName(hello.Flow)}]
 	c.e.bulk.mu.Unlock()
 	if f == nil {
-		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stripe's stream does not exist"})
+		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stream that the data connection belongs to does not exist"})
 		_ = p.Close()
 		return nil // not an error, because the stream may just have ended
 	}

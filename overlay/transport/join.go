@@ -10,9 +10,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Join obtains an identity from the hub or launcher at the other end of a new connection of the given
-// kind. A hub that is not a signer forwards the request. Join closes the connection, and times out after
-// 10 seconds. A refusal matches [ErrRefused]. The returned signer is nil unless req.WantSigner is set.
+// Join obtains a certificate from the hub or launcher at the other end of a new connection of the given
+// kind. A hub that cannot issue certificates forwards the request. Join closes the connection, and times
+// out after 10 seconds. A refusal matches [ErrRefused]. The returned [ca.Signer], with which a hub issues
+// certificates to its pilots, is nil unless req.WantSigner is set.
 func Join(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, req ca.JoinRequest) (*ca.Identity, *ca.Signer, error) {
 	c := mux.Conn(conn)
 	defer c.Close()

@@ -15,7 +15,7 @@ import (
 const (
 	maxQueue     = 1 << 20          // bytes queued for one peer
 	maxBatch     = 32 << 10         // bytes written at once
-	drainTimeout = 30 * time.Second // time for the peer to finish a link that is no longer in use
+	drainTimeout = 30 * time.Second // how long to wait for the peer to close its side of a control stream that is no longer in use
 )
 
 // A node is an endpoint's state for one peer. It exists while there is a connection, a link or a queued
@@ -25,22 +25,23 @@ type node struct {
 	carriers []*carrier
 	next     int // round-robin counter that selects the connection for the next bulk stream
 	links    []*link
-	pending  int   // links being set up, which the peer may already be using
-	link     *link // the link in use
+	pending  int   // number of control streams being set up, which the peer may already be using
+	link     *link // the control stream to which messages are written
 	queue    [][]byte
 	queued   int // total bytes in queue
 	dialling bool
-	changed  chan struct{} // closed and replaced at each change of link or dialling
+	changed  chan struct{} // closed and replaced whenever the link or dialling field changes
 	epoch    *epoch
 }
 
-// An epoch is the period from LinkUp to LinkDown. Its events are emitted in order.
+// An epoch is the period in which this node can send messages to a peer, from a [LinkUp] event to the next
+// [LinkDown]. Its events are emitted in order.
 type epoch struct {
 	before  *epoch
 	ended   bool
 	up      chan struct{} // closed after LinkUp is emitted; nil if there was never a link
 	down    chan struct{} // closed after LinkDown is emitted
-	failure error         // cause of the end; overrides the link's own error
+	failure error         // why the connection to the peer was lost; reported in place of the stream's own error
 }
 
 // A link is one authenticated control stream.
@@ -48,9 +49,9 @@ type link struct {
 	*Stream
 	n         *node
 	epoch     *epoch
-	first     bool          // this link emits LinkUp
-	opener    bool          // opened by this end
-	wake      chan struct{} // wakes the writer
+	first     bool          // this is the first control stream to the peer, so its reader emits the [LinkUp] event
+	opener    bool          // this node opened the control stream
+	wake      chan struct{} // wakes the goroutine that writes queued messages to the peer
 	writeDone chan struct{} // closed when the writer is done
 	closing   bool          // write the queued messages, then close gracefully
 	readDone  chan struct{} // closed when the reader is done
@@ -65,7 +66,8 @@ func (e *Endpoint) nodeLocked(id wire.NodeID) *node {
 	return n
 }
 
-// pruneLocked deletes a node that has no remaining state.
+// pruneLocked forgets the peer n if there is no connection or control stream to it, and none is being
+// opened.
 func (e *Endpoint) pruneLocked(n *node) {
 	if len(n.carriers) == 0 && len(n.links) == 0 && n.pending == 0 && !n.dialling && (n.epoch == nil || isClosed(n.epoch.down)) {
 		delete(e.nodes, n.id)
@@ -111,7 +113,7 @@ func (n *node) change() {
 	n.changed = make(chan struct{})
 }
 
-// use selects the link to which messages are written.
+// use selects the control stream to which messages for the peer are written.
 func (n *node) use(l *link) {
 	n.link = l
 	n.change()
@@ -134,9 +136,9 @@ func (l *link) wakeWriter() {
 	}
 }
 
-// attach starts using a new link. Both ends write to the newest direct link, or else to the newest link.
-// Only the end with the smaller ID closes the other links, and its peer follows. The two ends therefore
-// agree on one link eventually, and no queued or written message is lost.
+// attach starts using a new control stream (a link) to a peer. Both ends write to the newest direct link,
+// or else to the newest link. Only the end with the smaller ID closes the other links, and its peer
+// follows. The two ends therefore agree on one link eventually, and no queued or written message is lost.
 func (e *Endpoint) attach(s *Stream, opener bool) error {
 	err := e.attachLink(s, opener)
 	if err != nil {
@@ -233,9 +235,10 @@ func (e *Endpoint) endLink(l *link, err error) {
 	down()
 }
 
-// endEpochLocked ends the period in which a node counts as linked (an [epoch]), if no link exists or is
-// being set up. It returns a function that emits LinkDown, which the caller must call without the lock.
-// Messages queued for a link that failed to open get their own epoch: a LinkDown without a LinkUp.
+// endEpochLocked ends the period in which messages can be sent to the peer n, if no control stream to it
+// exists or is being set up. It returns a function that emits the [LinkDown] event, which the caller must
+// call without the lock. If messages were queued for a stream that failed to open, a LinkDown is emitted
+// without a preceding [LinkUp].
 func (e *Endpoint) endEpochLocked(n *node, err error) (down func()) {
 	if len(n.links) > 0 || n.pending > 0 {
 		return func() {}
@@ -270,8 +273,8 @@ func (e *Endpoint) endEpochLocked(n *node, err error) (down func()) {
 	}
 }
 
-// failLocked starts an [epoch] without a LinkUp, so that a link that failed to open is reported by a
-// LinkDown.
+// failLocked prepares a [LinkDown] event without a preceding [LinkUp], to report that a control stream to
+// the peer could not be opened.
 func (n *node) failLocked() {
 	n.epoch = &epoch{before: n.epoch, down: make(chan struct{})}
 }
@@ -349,7 +352,8 @@ func (e *Endpoint) writeLink(l *link) {
 	}
 }
 
-// take moves frames from the queue to a batch.
+// take moves queued messages for the peer to batch, until it has at least maxBatch bytes or the queue is
+// empty, and returns batch.
 func (n *node) take(batch []byte) []byte {
 	var i int
 	for i < len(n.queue) && len(batch) < maxBatch {

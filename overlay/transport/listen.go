@@ -78,8 +78,8 @@ func isTemporary(err error) bool {
 
 // listenerLimits bounds the unauthenticated connections of one kind of listener. Each connection passes
 // through up to three pools: one until its TLS hello has arrived, one for the handshake, and one for a
-// join. Silent connections, which are cheap to make, therefore never compete with a handshake. The rate
-// limit bounds the processor time that unauthenticated clients can use.
+// request to join the session. Silent connections, which are cheap to make, therefore never compete with a
+// handshake. The rate limit bounds the processor time that unauthenticated clients can use.
 type listenerLimits struct {
 	silent, handshakes *connPool
 	rate               rateLimit
@@ -89,7 +89,8 @@ const (
 	// evictionRate is how many silent connections a full pool closes per second. The kernel's queue of a
 	// listener holds 4,096 connections, so a member waits there for about 2 seconds at most.
 	evictionRate = 2000
-	// handshakeGrace is how long a handshake or a join is safe from eviction.
+	// handshakeGrace is how long a connection in a TLS handshake, or one that asks to join the session,
+	// cannot be closed to make room for other connections.
 	handshakeGrace = 3 * time.Second
 )
 
@@ -101,12 +102,13 @@ func newListenerLimits(size int, rate float64) *listenerLimits {
 	}
 }
 
-// An incoming is an accepted connection that moves through the pools until it has authenticated.
+// An incoming is an accepted connection that has not authenticated yet. In each phase of its setup it
+// counts against the limit of one [connPool].
 type incoming struct {
 	conn   net.Conn
 	parent context.Context // ends when the endpoint closes
-	ctx    context.Context // ends when the connection is evicted from its pool, or leaves it
-	leave  func()          // leaves the current pool
+	ctx    context.Context // ends when the connection is closed to make room for others, or completes its current setup phase
+	leave  func()          // releases the connection's entry in its current [connPool]
 }
 
 func newIncoming(parent context.Context, conn net.Conn) *incoming {
@@ -232,7 +234,7 @@ func (e *Endpoint) serveIncoming(v *incoming, kind CarrierKind, from *listenerLi
 			return fmt.Errorf("%w: only the launcher admits nodes on a hub's public address", ca.ErrRefused)
 		}
 		if err := v.move(v.ctx, joins); err != nil {
-			return fmt.Errorf("too many concurrent joins (limit %d): %w", joins.size, err)
+			return fmt.Errorf("too many concurrent requests to join the session (limit %d): %w", joins.size, err)
 		}
 		_ = conn.SetDeadline(time.Time{})
 		if signer != nil && (!byLauncher || signer.Launcher()) {

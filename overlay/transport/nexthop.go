@@ -80,11 +80,11 @@ func (e *Endpoint) HubsOf(id wire.NodeID) []wire.NodeID {
 // A nextHop is the connection and route by which a stream leaves this node.
 type nextHop struct {
 	carrier *carrier
-	hubs    []wire.NodeID // hubs of the destination
+	hubs    []wire.NodeID // hubs that relay to the stream's destination
 	route   []wire.NodeID // hubs to cross after the next hop
 }
 
-// open returns the first frame of a stream that this node opens along w.
+// open returns the first frame of a stream that this node opens over the route w.
 func (w *nextHop) open(dst, src wire.NodeID, kind wire.StreamKind) *wire.Open {
 	return &wire.Open{Dst: dst, Src: src, Stream: kind, Hops: wire.MaxHops, Hubs: w.hubs, Route: w.route}
 }
@@ -95,7 +95,7 @@ type search struct {
 	kind     wire.StreamKind
 	self     wire.NodeID
 	previous wire.NodeID // the neighbour that the stream came from, which must not be used
-	src      wire.NodeID // the stream's origin, which no route may cross
+	src      wire.NodeID // the node that opened the stream, which no route may cross
 	hubs     []wire.NodeID
 	route    []wire.NodeID // hubs to cross, as chosen by an earlier node
 	hops     int           // number of hubs that may still be crossed
@@ -131,7 +131,7 @@ func (e *Endpoint) nextHopLocked(s search) (nextHop, bool) {
 	if w, ok := e.routeLocked(s); ok {
 		return w, true
 	}
-	// Route towards the default route's node, which should have a route to the destination.
+	// No route is known, so send the stream towards the default gateway node, which should have one.
 	via := e.fallback
 	if via.IsZero() || via == s.dst {
 		return nextHop{}, false

@@ -12,7 +12,7 @@ import (
 type onceLog struct {
 	log  *slog.Logger
 	mu   sync.Mutex
-	seen map[string]int // logged texts, and the number of texts for each kind
+	seen map[string]int // the warning texts already logged, and the number of texts logged for each kind of warning and remote host
 }
 
 // Limits of an onceLog. At maxSeen entries, it forgets all of them.
@@ -41,7 +41,8 @@ func (o *onceLog) warn(what string, c net.Conn, err error) {
 	}
 }
 
-// first reports whether a text of a kind is to be logged.
+// first reports whether a warning should be logged: its text must be new for its kind, and that kind must
+// have fewer than maxTexts logged texts.
 func (o *onceLog) first(kind, text string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

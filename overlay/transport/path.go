@@ -50,8 +50,8 @@ func (c *carrier) recordRTT(rtt time.Duration) {
 	c.rtt += (rtt - c.rtt) / 8
 }
 
-// A pathConn is a connection annotated with how it was made. If it comes from a hole punch, want is the
-// only peer allowed on it.
+// A pathConn is a connection annotated with how it was made. If it was made by NAT hole punching, the
+// field want holds the only peer allowed on it.
 type pathConn struct {
 	net.Conn
 	want wire.NodeID

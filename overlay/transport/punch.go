@@ -21,8 +21,8 @@ import (
 
 const (
 	maxCallers    = 16              // accepted connections during NAT hole punching that have not sent the agreed secret yet
-	secretTimeout = 2 * time.Second // timeout for sending the secret
-	minSourcePort = 20000           // start of the source port range for an end that does not listen
+	secretTimeout = 2 * time.Second // how long an accepted connection may take to present the secret agreed for NAT hole punching
+	minSourcePort = 20000           // start of the range of source ports for NAT hole punching by a node that does not listen
 	maxSourcePort = 60000
 	redialDelay   = 150 * time.Millisecond // delay before retrying a refused simultaneous dial
 )
@@ -114,9 +114,9 @@ func (f punchedConn) path() wire.Path {
 	return wire.PathDirect
 }
 
-// run makes the given dial attempts and accepts the peer's connections, which must use the method in the
-// parameter accepted or be simultaneous. It yields the established connections until ctx ends, and closes
-// those that it does not yield.
+// run dials the peer as listed in calls, and accepts the peer's connections for NAT hole punching. An
+// incoming connection must name the method in the parameter accepted, or a simultaneous open. It yields
+// the established connections until ctx ends, and closes those that it does not yield.
 func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.Method) iter.Seq[punchedConn] {
 	return func(yield func(punchedConn) bool) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -239,7 +239,8 @@ func (a *punch) exchangeSecrets(ctx context.Context, conn net.Conn, by routing.M
 	return err
 }
 
-// readSecret reads the other end's secret and method.
+// readSecret checks the secret that the peer sends on a new hole-punched connection, and returns the
+// dialling method that the peer names.
 func (a *punch) readSecret(conn net.Conn) (routing.Method, error) {
 	var b [wire.ReachSecret + 1]byte
 	if _, err := io.ReadFull(conn, b[:]); err != nil {

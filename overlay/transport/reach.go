@@ -33,9 +33,9 @@ type Network interface {
 const (
 	maxConcurrentPunches = 8                // concurrent attempts at NAT hole punching, both requested and answered
 	punchTimeout         = 20 * time.Second // timeout for a whole hole punch, including the messages before and after dialling
-	punchDialTimeout     = 5 * time.Second  // timeout for dialling
+	punchDialTimeout     = 5 * time.Second  // timeout for dialling the peer during NAT hole punching
 	punchTLSTimeout      = 4 * time.Second  // timeout for TLS on an established connection
-	maxRedials           = 64               // concurrent requests by neighbours for further connections
+	maxRedials           = 64               // concurrent requests by directly connected peers for further connections
 	minAnswerInterval    = 5 * time.Second  // minimum interval between hole punches that one peer may request
 	maxPunchPeers        = 4096             // peers whose history of hole punches is remembered
 	maxDirect            = 128              // direct connections made by hole punching, above which none is made for bulk streams
@@ -56,7 +56,7 @@ type puncher struct {
 
 	semaphore chan struct{} // limits concurrent hole punches
 	redials   chan struct{} // limits concurrent requests for further connections
-	observed  chan struct{} // limits the connections that serveObserve holds
+	observed  chan struct{} // limits the connections held open to keep other nodes' NAT port mappings alive
 	mu        sync.Mutex
 	peers     map[wire.NodeID]*punchHistory
 }
@@ -96,8 +96,9 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	return p
 }
 
-// tryStart reports whether a hole punch to a node may start. If so, the caller must call done. If near is
-// set, the peer is already a neighbour and the backoff does not apply.
+// tryStart reports whether NAT hole punching to a node may start. If so, the caller must call
+// [puncher.done]. If the parameter near is true, the peer is already connected directly and the backoff
+// does not apply.
 func (r *puncher) tryStart(id wire.NodeID, now time.Time, near bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -153,7 +154,8 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 	return func() { <-r.semaphore }, nil
 }
 
-// answerNeighbour is like mayAnswer, for a neighbour that requests a further connection.
+// answerNeighbour returns an error if too many directly connected peers are requesting further
+// connections. Otherwise it returns a function to call when the request is over.
 func (r *puncher) answerNeighbour() (free func(), err error) {
 	select {
 	case r.redials <- struct{}{}:

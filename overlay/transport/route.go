@@ -68,8 +68,8 @@ func (e *Endpoint) openNextHop(ctx context.Context, from *carrier, o *wire.Open)
 	}
 }
 
-// refuseDetour rejects a stream of peer-to-peer file distribution (a swarm) that would pass through the
-// launcher or a third site, because a swarm exists to spare their bandwidth. A hub that rejects a stream
+// refuseDetour rejects a stream of peer-to-peer file distribution that would pass through the launcher or
+// a third site, because that distribution exists to spare their bandwidth. A hub that rejects a stream
 // tries to get a direct path for the next one.
 func (e *Endpoint) refuseDetour(o *wire.Open, from, via Peer) error {
 	self, _ := e.self()
@@ -147,7 +147,7 @@ func (e *Endpoint) pipeJoin(ctx context.Context, in net.Conn, previous wire.Node
 	case e.joins <- struct{}{}:
 		defer func() { <-e.joins }()
 	default:
-		err := fmt.Errorf("%w: too many concurrent joins (limit %d)", ErrRefused, ca.MaxJoins)
+		err := fmt.Errorf("%w: too many concurrent requests to join the session (limit %d)", ErrRefused, ca.MaxJoins)
 		answer(err)
 		return err
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	openTimeout = 5 * time.Second  // timeout for a stream's first frame, and for each half of a handshake that others wait on
+	openTimeout = 5 * time.Second  // timeout for a stream's first frame, and for each phase of the handshake of an unauthenticated connection
 	dialTimeout = 20 * time.Second // timeout for opening a stream through all hubs
 	linger      = 2 * time.Minute  // how long a closed stream waits for the end of the other direction
 	maxOpen     = 1 << 10          // maximum bytes in the first frame
@@ -28,7 +28,8 @@ const (
 	tlsPiece    = 16<<10 - 64      // payload whose TLS record fits in one frame
 )
 
-// A rawStream is the layer below a Stream: one [pipe], or a [flow] of bulk data over several.
+// A rawStream is the layer below a [Stream]: one connection or multiplexed stream (a [pipe]), or a bulk
+// transfer over several of them (a [flow]).
 type rawStream interface {
 	Close() error
 	Reset()
@@ -37,7 +38,8 @@ type rawStream interface {
 	SetWriteDeadline(time.Time) error
 }
 
-// tlsStream adapts a TLS connection on one [pipe] to the interface [duplex].
+// tlsStream wraps a TLS connection so that each record fits in one frame of the multiplexer. It implements
+// [duplex].
 type tlsStream struct{ *tls.Conn }
 
 // Write writes records that each fit a frame of the multiplexer.

@@ -22,7 +22,7 @@ type streamRule struct {
 	replyTimeout   time.Duration // how long the caller waits for one reply; zero leaves it to the caller's context
 }
 
-// The groups of callers.
+// The sets of roles that may open a kind of stream.
 var (
 	launchers = []wire.Role{wire.RoleLauncher}
 	hubs      = []wire.Role{wire.RoleHub}
@@ -101,19 +101,19 @@ var streamRules = map[wire.StreamKind]streamRule{
 		maxRequest:     32 << 10,
 		requestTimeout: 30 * time.Second,
 	},
-	// The caller must know the secret (ticket) of the snapshot of a program's files that it requests.
+	// The caller must know the random secret that names the requested snapshot of a program's files.
 	wire.StreamReplica: {
 		callers: members,
 		bulk:    true,
 	},
-	// Only a launcher may order a node to store checkpoints. Other requests need a running attempt, or the
-	// secret (ticket) of a hub's checkpoint store.
+	// Only a launcher may order a node to store checkpoints. For other requests the caller must run the
+	// worker that it names, or know the secret of a hub's checkpoint store.
 	wire.StreamVersions: {
 		callers:        members,
 		maxRequest:     wire.MaxVersionCall,
 		requestTimeout: 30 * time.Second,
 	},
-	// The caller must have been granted workers of the job.
+	// The caller must be a pilot to which workers of the job were assigned.
 	wire.StreamRoster: {
 		callers:        members,
 		maxRequest:     512,

@@ -16,11 +16,11 @@ import (
 // The kinds of frame in a bulk stream (a [flow]). A header has one byte for the kind, three for the length
 // and eight for the offset, all big-endian. In a data frame the payload follows.
 const (
-	frameData   = 1 // length bytes of data at offset
-	frameEnd    = 2 // the data ends at offset
-	frameSwitch = 3 // from offset on, all frames use the data connection whose number is in length
-	frameSpread = 4 // from offset on, frames use all data connections and may arrive in any order
-	frameMore   = 5 // asks the node that opened the stream for more data connections, up to a total of length
+	frameData   = 1 // a data frame; its header gives the number of bytes and their offset in the stream
+	frameEnd    = 2 // the stream's data ends at the header's offset
+	frameSwitch = 3 // from the header's offset on, all frames use the data connection whose number is in the length field
+	frameSpread = 4 // from the header's offset on, frames use all data connections and may arrive in any order
+	frameMore   = 5 // asks the node that opened the stream for more data connections; the length field holds the desired total
 
 	flowHeader  = 12
 	maxPiece    = 256 << 10 // maximum bytes in a data frame
@@ -59,7 +59,7 @@ type channel struct {
 // between them.
 func (c *channel) name(o *wire.Open) (flowName, error) {
 	if len(o.Flow) != wire.FlowSize {
-		return flowName{}, fmt.Errorf("%w: bulk stream has no flow ID", wire.ErrInvalid)
+		return flowName{}, fmt.Errorf("%w: bulk stream has no ID", wire.ErrInvalid)
 	}
 	if c.tls == nil {
 		return flowName(o.Flow), nil
@@ -81,7 +81,7 @@ type stripe struct {
 
 	r    io.Reader
 	head [flowHeader]byte
-	have int // bytes of head received so far
+	have int // bytes of the next frame's header received so far
 
 	w      io.Writer
 	whead  [flowHeader]byte
@@ -107,7 +107,8 @@ func newStripe(c channel, number uint8) *stripe {
 	return s
 }
 
-// local reports whether the stripe shares another connection on its first hop.
+// local reports whether the first hop of s is a multiplexed stream, a Unix socket or an SSH channel, and
+// not a TCP connection of its own.
 func (s *stripe) local() bool {
 	l, ok := s.pipe.(*lane)
 	return !ok || l.c.kind == Local

@@ -34,14 +34,14 @@ type flowSample struct {
 	lost        uint64        // segments retransmitted on the first hop
 }
 
-// A stripePolicy decides how many stripes a flow should have.
+// A stripePolicy decides how many parallel connections a bulk stream should have.
 //
 // One connection that occasionally loses a segment stays far below the path's capacity: it sends 1.2
 // segments per round trip, divided by the square root of the loss rate (Mathis et al., "The macroscopic
 // behavior of the TCP congestion avoidance algorithm", 1997). Several connections share the losses.
 //
-// The policy therefore adds stripes when the sender is waiting for a long, lossy path with little data in
-// flight. If there is no queueing, the losses are not caused by competing traffic, and it requests the
+// The policy therefore adds connections when the sender is waiting for a long, lossy path with little data
+// in flight. If there is no queueing, the losses are not caused by competing traffic, and it requests the
 // maximum at once. If there is queueing, or the losses are on a hop that this end cannot observe, it
 // doubles the number for as long as that raises the rate.
 type stripePolicy struct {

@@ -13,7 +13,7 @@ const MaxReversePorts = 64
 type ReversePorts struct {
 	Ports     []uint16 `cbor:"1,keyasint"`
 	Launcher  NodeID   `cbor:"2,keyasint"`
-	Localhost string   `cbor:"3,keyasint"` // lets a pilot detect that it runs on the launcher's machine
+	Localhost string   `cbor:"3,keyasint"` // identifies the launcher's machine, so that a pilot can detect that it runs there
 }
 
 func (s *ReversePorts) validate() error {

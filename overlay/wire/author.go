@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// Author identifies and authenticates the origin of a relayed message. The receiver verifies it like a
-// [Card], using the identity named in the message. A relay can drop the message, but can change only the
-// fields that are meant for relays.
+// Author identifies and authenticates the node that wrote a relayed message. The receiver verifies the
+// signature for the node ID in the message; see [Author.Card]. A relay can drop the message, but can
+// change only the fields that are meant for relays.
 type Author struct {
 	Role      Role   `cbor:"1,keyasint"`
 	Site      string `cbor:"2,keyasint,omitempty"`
@@ -15,8 +15,8 @@ type Author struct {
 	Signature []byte `cbor:"4,keyasint,omitempty"` // signature of the message's AppendSigned bytes
 }
 
-// Card returns the author in the form of a [Card], so that the verifier of cards can check the author's
-// signature. Only the identity, role, site, proof and signature are set.
+// Card returns the author as a signed node description (a [Card]), the form in which package ca verifies
+// signatures. Only the identity, role, site, proof of membership and signature are set.
 func (a *Author) Card(id NodeID) *Card {
 	return &Card{ID: id, Role: a.Role, Site: a.Site, Proof: a.Proof, Signature: a.Signature}
 }
@@ -29,7 +29,7 @@ func (a *Author) validate() error {
 	case a.Role < RolePilot || a.Role > RoleLauncher:
 		return invalidf("author has unknown role %d", a.Role)
 	case len(a.Proof) > MaxProof || len(a.Signature) != SignatureSize:
-		return invalidf("author's proof (%d bytes) or signature (%d bytes) has an invalid size", len(a.Proof), len(a.Signature))
+		return invalidf("the sender's membership proof (%d bytes) or signature (%d bytes) has an invalid size", len(a.Proof), len(a.Signature))
 	}
 	return checkText("author's site", a.Site, MaxName)
 }
@@ -86,8 +86,8 @@ func (b signed) author(a *Author) []byte {
 	return append(append(b, byte(a.Role)).text(a.Site), a.Proof...)
 }
 
-// AppendSigned appends the bytes that the author of an advert signs. It omits To and Hops, which control
-// forwarding, and the Mandate field, which has its own signature. The advert must be valid.
+// AppendSigned appends the signed bytes of a job's request for slots. It omits the fields To and Hops,
+// which control forwarding, and the Mandate field, which has its own signature. The message must be valid.
 func (m *Advert) AppendSigned(b []byte) []byte {
 	s := signed(append(b, advertDomain...))
 	s = append(append(s, m.Job[:]...), m.Primary[:]...)
@@ -138,8 +138,8 @@ func (t *Table) AppendSigned(b []byte) []byte {
 	return s.author(t.Author)
 }
 
-// AppendSigned appends the bytes that the origin of a notice signs: the whole notice. The notice must be
-// valid.
+// AppendSigned appends the signed bytes of an announcement of suspected and dead nodes: the whole message,
+// which must be valid.
 func (m *Notice) AppendSigned(b []byte) []byte {
 	s := signed(append(b, noticeDomain...))
 	s = append(s, m.Origin[:]...).number(m.Seq).subjects(m.Suspects).subjects(m.Clears)
@@ -150,13 +150,13 @@ func (s signed) reason(r Reason) signed {
 	return s.text(string(r.Code)).text(r.Name).text(r.Detail).number(uint64(r.Number), uint64(r.Total), uint64(r.Time))
 }
 
-// Mandate is a launcher's signed authorization for another node to manage a job. A pilot accepts work only
-// from a launcher or from the node that a mandate names.
+// Mandate is a launcher's signed permission for another node to manage a job. A pilot accepts work only
+// from a launcher or from the node that such a permission names.
 type Mandate struct {
 	Node    NodeID   `cbor:"1,keyasint"` // the node that may manage the job
 	Job     JobID    `cbor:"2,keyasint"`
 	Program [32]byte `cbor:"3,keyasint"` // [Program.Sum] of the only program that the workers may run
-	Size    uint32   `cbor:"4,keyasint"` // maximum number of ranks
+	Size    uint32   `cbor:"4,keyasint"` // maximum number of workers of the job
 	Until   int64    `cbor:"5,keyasint"` // expiry in Unix seconds, by the clock of the session's CA
 	By      NodeID   `cbor:"6,keyasint"` // the launcher that issued the permission
 	Author  *Author  `cbor:"7,keyasint"` // the launcher's signature
@@ -171,7 +171,7 @@ type Mandate struct {
 // ForSite reports whether m is non-nil and authorizes a hub to manage a sweep at its own site only.
 func (m *Mandate) ForSite() bool { return m != nil && m.Site != "" }
 
-// AppendSigned appends the bytes that the launcher signs: the whole mandate.
+// AppendSigned appends the bytes that the launcher signs: the whole permission to manage a job.
 func (m *Mandate) AppendSigned(b []byte) []byte {
 	s := signed(append(b, mandateDomain...))
 	s = append(append(append(append(s, m.Node[:]...), m.Job[:]...), m.Program[:]...), m.By[:]...)
@@ -183,16 +183,16 @@ func (m *Mandate) validate() error {
 	case m == nil:
 		return nil
 	case m.Node.IsZero() || m.By.IsZero() || m.Size == 0 || m.Size > MaxRanks || m.Until < 0:
-		return invalidf("mandate for node %s and %d ranks has a missing or out-of-range field", m.Node.Short(), m.Size)
+		return invalidf("permission for node %s to manage a job of %d workers has a missing or out-of-range field", m.Node.Short(), m.Size)
 	case m.ForSite() != (m.Place > 0) || m.Place > MaxManagers:
-		return invalidf("mandate has invalid position %d for site %.64q", m.Place, m.Site)
+		return invalidf("permission to manage a job has invalid takeover position %d for site %.64q", m.Place, m.Site)
 	}
 	return firstError(checkText("site", m.Site, MaxName), m.Author.validate())
 }
 
 // Sum returns the SHA-256 digest by which a launcher's signed permission (a [Mandate]) identifies the
-// program. It covers the command, the environment, the files and how they are handled. It omits Holders,
-// which changes while a job runs.
+// program. It covers the command, the environment, the files and how they are handled. It omits the
+// Holders field, the nodes that have the files, which changes while a job runs.
 func (p *Program) Sum() [32]byte {
 	fixed := *p
 	fixed.Holders = nil

@@ -21,8 +21,8 @@ const (
 // distance between their positions plus both heights. A Coordinate is sent as part of other messages. The
 // zero value is invalid and means an unknown location.
 type Coordinate struct {
-	Position Position `cbor:"1,keyasint"` // milliseconds
-	Height   float32  `cbor:"2,keyasint"` // milliseconds that every path from the node has in common
+	Position Position `cbor:"1,keyasint"` // the node's point in the space of round-trip times, in milliseconds
+	Height   float32  `cbor:"2,keyasint"` // delay that every path from the node has in common, such as that of its access link, in milliseconds
 	Error    float32  `cbor:"3,keyasint"` // the node's estimate of its own relative error
 }
 
@@ -110,7 +110,8 @@ const (
 // maxHints is the largest number of other nodes' coordinates in one message.
 const maxHints = 16
 
-// Hint gives the location of a third node. The receiver uses it only to decide whether to probe that node.
+// Hint gives the network coordinate of a node other than the sender and receiver. The receiver uses it
+// only to decide whether to measure its round-trip time to that node.
 type Hint struct {
 	ID         NodeID        `cbor:"1,keyasint"`
 	At         *Locality     `cbor:"2,keyasint,omitempty"`
@@ -137,7 +138,7 @@ func (m *Probe) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hint
 // ProbeReply answers a Probe.
 type ProbeReply struct {
 	Seq        uint64     `cbor:"1,keyasint"` // Seq of the Probe
-	PlacedSeq  uint64     `cbor:"2,keyasint"` // number for [Placed] to echo; 0 if the sender wants no measurement
+	PlacedSeq  uint64     `cbor:"2,keyasint"` // number that the receiver echoes in a [Placed] message, so that the sender can also measure the round trip; 0 if it wants no measurement
 	At         *Locality  `cbor:"3,keyasint,omitempty"`
 	Coordinate Coordinate `cbor:"4,keyasint"`
 	Hints      []Hint     `cbor:"5,keyasint,omitempty"`
@@ -149,10 +150,10 @@ func (*ProbeReply) Kind() Kind { return KindProbeReply }
 // Validate implements [Message].
 func (m *ProbeReply) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hints) }
 
-// Placed carries the sender's current coordinate. It is sent to complete a measurement, or after the
-// sender has moved.
+// Placed carries the sender's current network coordinate. It is sent to complete a round-trip measurement,
+// or after the coordinate has changed.
 type Placed struct {
-	Seq        uint64     `cbor:"1,keyasint,omitempty"` // PlacedSeq of the ProbeReply; 0 if this completes no measurement
+	Seq        uint64     `cbor:"1,keyasint,omitempty"` // echoes [ProbeReply].PlacedSeq; 0 if this message completes no round-trip measurement
 	At         *Locality  `cbor:"2,keyasint,omitempty"` // the sender's site and hubs
 	Coordinate Coordinate `cbor:"3,keyasint"`
 }
@@ -165,12 +166,12 @@ func (m *Placed) Validate() error { return checkPlace(m.At, &m.Coordinate, nil) 
 
 func checkPlace(at *Locality, c *Coordinate, hints []Hint) error {
 	if len(hints) > maxHints {
-		return invalidf("too many location hints: %d", len(hints))
+		return invalidf("message has too many coordinates of other nodes: %d", len(hints))
 	}
 	for i := range hints {
 		h := &hints[i]
 		if h.ID.IsZero() {
-			return invalidf("location hint has no node ID")
+			return invalidf("coordinate of another node has no node ID")
 		}
 		if err := firstError(h.At.validate(h.ID), h.Coordinate.Validate(),
 			checkTime("age", h.Age), checkTime("round-trip time", h.RTT)); err != nil {

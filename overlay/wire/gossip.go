@@ -20,8 +20,8 @@ const (
 	SignatureSize = 64  // bytes of a node's signature
 )
 
-// Card is a node's signed description of itself, for nodes that have no link to it. A signed card is
-// immutable and can be shared. A newer card of the same node has a greater Seq.
+// Card is a node's signed description of itself, for nodes that have no link to it. Once signed, it is
+// immutable and can be shared. A newer description of the same node has a greater value in the Seq field.
 type Card struct {
 	ID         NodeID   `cbor:"1,keyasint"`
 	Site       string   `cbor:"3,keyasint,omitempty"`
@@ -35,12 +35,13 @@ type Card struct {
 	Signature  []byte   `cbor:"10,keyasint"`          // signature of the [Card.AppendSigned] bytes
 }
 
-// cardDomain prevents a card's signature from being valid for any other message.
+// cardDomain is a prefix of the signed bytes. It prevents the signature of a node's self-description from
+// being valid for any other message.
 const cardDomain = "zorilla card 1\x00"
 
-// AppendSigned appends the bytes that a card's signature covers: every field except the signature and
-// Offer.Busy. Variable-length fields have a length prefix, so the encoding is unambiguous. The card must
-// be valid.
+// AppendSigned appends the signed bytes of a node's self-description: every field except the signature and
+// Offer.Busy. Variable-length fields have a length prefix, so the encoding is unambiguous. The description
+// must be valid.
 func (c *Card) AppendSigned(b []byte) []byte {
 	b = append(b, cardDomain...)
 	b = append(b, c.ID[:]...)
@@ -65,17 +66,17 @@ func (c *Card) AppendSigned(b []byte) []byte {
 func (c *Card) Validate() error {
 	switch {
 	case c.ID.IsZero():
-		return invalidf("card has no node ID")
+		return invalidf("node description has no node ID")
 	case c.Role < RolePilot || c.Role > RoleLauncher:
-		return invalidf("card has unknown role %d", c.Role)
+		return invalidf("node description has unknown role %d", c.Role)
 	case c.Free > c.Offer.Slots:
-		return invalidf("card has %d free slots but offers only %d", c.Free, c.Offer.Slots)
+		return invalidf("node description has %d free slots but offers only %d", c.Free, c.Offer.Slots)
 	case len(c.Coordinate) > MaxCoordinate || len(c.Proof) > MaxProof:
-		return invalidf("card's coordinate (%d bytes) or proof (%d bytes) is too large", len(c.Coordinate), len(c.Proof))
+		return invalidf("coordinate (%d bytes) or membership proof (%d bytes) in a node description is too large", len(c.Coordinate), len(c.Proof))
 	case c.Seq == 0:
-		return invalidf("card has no sequence number")
+		return invalidf("node description has no sequence number")
 	case len(c.Signature) != SignatureSize:
-		return invalidf("card's signature has the wrong size: %d bytes", len(c.Signature))
+		return invalidf("signature of a node description has the wrong size: %d bytes", len(c.Signature))
 	}
 	return firstError(checkHubs(c.ID, c.Hubs), checkText("site", c.Site, MaxName), c.Offer.Validate())
 }
@@ -121,7 +122,7 @@ func checkEntries(list []Entry) error {
 	for i := range list {
 		c := list[i].Card
 		if c == nil {
-			return invalidf("gossip entry has no card")
+			return invalidf("gossip entry has no node description")
 		}
 		if err := firstError(c.Validate(), checkTime("age", list[i].Age)); err != nil {
 			return err

@@ -28,9 +28,9 @@ const (
 type GrowOrder struct {
 	Seq uint64 `cbor:"1,keyasint,omitempty"`
 
-	Submit string `cbor:"2,keyasint,omitempty"` // submits as many pilots as its argument specifies; prints one job name per line
-	Status string `cbor:"3,keyasint,omitempty"` // prints "NAME STATE" for each known job among its arguments; see [GrowState]
-	Cancel string `cbor:"4,keyasint,omitempty"` // cancels the jobs named by its arguments
+	Submit string `cbor:"2,keyasint,omitempty"` // script that submits as many pilots as its argument specifies, and prints one job name per line
+	Status string `cbor:"3,keyasint,omitempty"` // script that prints "NAME STATE" for each known scheduler job among its arguments; see [GrowState]
+	Cancel string `cbor:"4,keyasint,omitempty"` // script that cancels the scheduler jobs named by its arguments
 
 	Pilots     uint32        `cbor:"5,keyasint,omitempty"` // target number of pilots, queued and running together
 	MaxSubmits uint32        `cbor:"6,keyasint,omitempty"` // maximum number of pilots to submit under this order
@@ -48,14 +48,14 @@ func (*GrowOrder) Kind() Kind { return KindGrowOrder }
 func (m *GrowOrder) Validate() error {
 	for _, text := range []string{m.Submit, m.Status, m.Cancel} {
 		if strings.ContainsRune(text, 0) || m.Seq > 0 && text == "" {
-			return invalidf("grow order has a script that is empty or contains NUL")
+			return invalidf("order to submit pilots has a script that is empty or contains NUL")
 		}
-		if err := checkText("script of a grow order", text, MaxGrowText); err != nil {
+		if err := checkText("script in an order to submit pilots", text, MaxGrowText); err != nil {
 			return err
 		}
 	}
 	if m.Seq > 0 && m.Interval <= 0 || m.Pilots > MaxCounted || m.MaxSubmits > MaxCounted {
-		return invalidf("grow order is out of range: %d pilots, %d submissions, interval %v", m.Pilots, m.MaxSubmits, m.Interval)
+		return invalidf("order to submit pilots is out of range: %d pilots, %d submissions, interval %v", m.Pilots, m.MaxSubmits, m.Interval)
 	}
 	for _, id := range m.Jobs {
 		if err := checkGrowJob(id); err != nil {
@@ -63,9 +63,9 @@ func (m *GrowOrder) Validate() error {
 		}
 	}
 	if len(m.Jobs) > MaxGrowJobs {
-		return invalidf("grow order lists too many jobs: %d", len(m.Jobs))
+		return invalidf("order to submit pilots lists too many scheduler jobs: %d", len(m.Jobs))
 	}
-	return firstError(checkTime("grow order's interval", m.Interval), checkTime("launcher's absence", m.Away), checkTime("grow order's lifetime", m.TTL))
+	return firstError(checkTime("interval between scheduler commands", m.Interval), checkTime("launcher's absence", m.Away), checkTime("lifetime of an order to submit pilots", m.TTL))
 }
 
 // GrowState is the state of a scheduler job as known to a hub.
@@ -103,9 +103,10 @@ type GrowJob struct {
 	Cancelled bool      `cbor:"4,keyasint,omitempty"` // the hub cancelled the job
 }
 
-// Grown reports what a hub has done under a [GrowOrder].
+// Grown reports the pilots that a hub has submitted and cancelled on a launcher's instruction (a
+// [GrowOrder]).
 type Grown struct {
-	Seq       uint64    `cbor:"1,keyasint,omitempty"` // Seq of the latest order; 0 if there was none
+	Seq       uint64    `cbor:"1,keyasint,omitempty"` // sequence number of the latest [GrowOrder] that the hub received; 0 if there was none
 	Jobs      []GrowJob `cbor:"2,keyasint,omitempty"` // jobs listed in the order or submitted since, including ended ones
 	Submitted uint32    `cbor:"3,keyasint,omitempty"` // number of jobs that the hub submitted
 	Cancelled uint32    `cbor:"4,keyasint,omitempty"` // number of jobs that the hub cancelled

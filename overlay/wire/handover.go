@@ -17,7 +17,7 @@ type Handover struct {
 	Worker  Attempt       `cbor:"5,keyasint"`
 	Result  Result        `cbor:"6,keyasint"`
 	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the result files and their manifests, in bytes
-	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // task results; if set, Worker and Result are unused
+	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // results of a sweep's tasks; if set, the Worker and Result fields are unused
 }
 
 // Kind implements [Message].
@@ -26,7 +26,7 @@ func (*Handover) Kind() Kind { return KindHandover }
 // Validate implements [Message].
 func (m *Handover) Validate() error {
 	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
-		return invalidf("handover of %d bytes has no primary, no lease or a negative size", m.Size)
+		return invalidf("transfer of %d bytes of results to a hub has no managing node, no lease or a negative size", m.Size)
 	}
 	if m.Bundle != nil {
 		return firstError(checkTime("lease", m.Lease), m.Bundle.Validate())
@@ -40,11 +40,10 @@ const (
 	KindRetained Kind = 0x1e
 )
 
-// Retain asks the node that holds a result set to retain it: to move it to a directory that
-// outlives the node until a lease ends. The launcher sends it when it cannot store the set, or
-// when some files cannot be sent. A pilot in a queue forwards it to its hub, which fetches the set.
-//
-// The set is either that of one worker, or a [Bundle] of tasks.
+// Retain asks the node that has the result files of a worker, or of some tasks, to move them to a
+// directory that outlives the node until a lease ends. The launcher sends it when it cannot store the
+// files, or when some files cannot be sent. A pilot that runs as a scheduler job forwards it to its hub,
+// which fetches the files.
 type Retain struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Primary NodeID        `cbor:"2,keyasint"`
@@ -55,7 +54,7 @@ type Retain struct {
 
 	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // the worker whose results are retained; nil for the results of tasks
 	Bundle uint64       `cbor:"4,keyasint,omitempty"`
-	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks of the bundle whose results are retained
+	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks whose results are retained
 }
 
 // TaskNumber gives the number by which the user knows a task.

@@ -35,7 +35,7 @@ const (
 	MaxWarnings     = 16        // warnings about one attempt
 	MaxWarningBytes = 2 << 10   // total bytes in the warnings about one attempt
 	MaxPlatform     = 8         // platforms in requirements
-	MaxAsks         = 128       // hubs or pilots that one request for slots is addressed to
+	MaxAsks         = 128       // hubs or pilots that one request for slots can be addressed to
 )
 
 // Requirements lists the resources that each worker of a job needs.
@@ -52,12 +52,12 @@ type Requirements struct {
 	Exclusive bool `cbor:"8,keyasint,omitempty"`
 	// Sites restricts the workers to the pilots of these sites. Empty means any site.
 	Sites []string `cbor:"9,keyasint,omitempty"`
-	// Gang is the number of workers that must have slots before any of them starts. 0 means 1.
+	// Gang is the number of workers that must all have slots before any of them starts. 0 means 1.
 	Gang uint32 `cbor:"10,keyasint,omitempty"`
 }
 
-// Limits of [Requirements.Sites]. They are small because a [Welcome] carries the requirements of many jobs
-// and must fit into one frame.
+// Limits of [Requirements.Sites]. They are small because a [Welcome] message carries the requirements of
+// many jobs and must fit into one frame.
 const (
 	MaxJobSites     = 16  // site names in one job's requirements
 	MaxJobSiteBytes = 176 // bytes of all site names together
@@ -86,15 +86,15 @@ func (r *Requirements) Validate() error {
 		checkTime("wall time", r.Walltime))
 }
 
-// Advert announces that a job needs workers.
+// Advert is a job's request for slots: it announces that the job needs workers.
 //
-// If To is empty, the advert is flooded: a node that sees a newer Seq forwards the advert and stores it
-// for nodes that connect later. Otherwise the advert goes only to the listed hubs, and each node on the
-// way forwards to each next hop the entries for the hubs behind that hop.
+// If the To field is empty, the message is flooded: a node that sees a newer Seq forwards the message and
+// stores it for nodes that connect later. Otherwise the message goes only to the listed hubs, and each
+// node on the way forwards to each next hop the entries for the hubs behind that hop.
 type Advert struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"` // increases when another launcher takes over the job
-	Seq     uint64        `cbor:"3,keyasint"` // increases with every change of the advert
+	Seq     uint64        `cbor:"3,keyasint"` // version of this message; increases with every change
 	Primary NodeID        `cbor:"4,keyasint"`
 	Order   uint64        `cbor:"5,keyasint"` // Lamport time of submission; the job with the lower value has priority
 	Open    uint32        `cbor:"6,keyasint"` // workers needed now; 0 while the job has enough
@@ -103,10 +103,10 @@ type Advert struct {
 
 	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // hubs that relay to the node that manages the job, best first
 	To   []Ask    `cbor:"10,keyasint,omitempty"` // recipients; empty means all nodes
-	Hops uint8    `cbor:"11,keyasint,omitempty"` // remaining forwarding steps; used only with To
+	Hops uint8    `cbor:"11,keyasint,omitempty"` // how many more times the message may be forwarded; used only if the To field lists recipients
 
 	Author  *Author  `cbor:"12,keyasint,omitempty"` // signature of the node that manages the job, see [Advert.AppendSigned]
-	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // a launcher's signed permission for Primary to manage the job; set if Primary is not a launcher
+	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // a launcher's signed permission for the node in the Primary field to manage the job; set if that node is not a launcher
 
 	// Beat is the time within which the sender repeats this message. It is set only for a sweep that hubs
 	// can take over while the launcher is away.
@@ -116,8 +116,8 @@ type Advert struct {
 // Ask names a recipient of a job's request for slots (an [Advert]): a hub or, after the hub, a pilot.
 type Ask struct {
 	Node NodeID `cbor:"1,keyasint"`
-	// Workers is the number of workers requested from Node. The request applies once, regardless of the
-	// advert's Open. 0 makes Node treat the advert as if it had been flooded.
+	// Workers is the number of workers requested from the node. The request applies once, regardless of
+	// [Advert].Open. 0 makes the node treat the request as if it had been sent to all nodes.
 	Workers uint32 `cbor:"2,keyasint,omitempty"`
 }
 
@@ -127,14 +127,14 @@ func (*Advert) Kind() Kind { return KindAdvert }
 // Validate implements [Message].
 func (m *Advert) Validate() error {
 	if m.Primary.IsZero() || m.Open > MaxRanks {
-		return invalidf("advert for %d workers has no primary or too many workers", m.Open)
+		return invalidf("request for slots for %d workers has no managing node or too many workers", m.Open)
 	}
 	if len(m.To) > MaxAsks || m.Hops > MaxHops {
-		return invalidf("advert has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
+		return invalidf("request for slots has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
 	}
 	for i := range m.To {
 		if a := &m.To[i]; a.Node.IsZero() || a.Workers > MaxRanks {
-			return invalidf("advert has an invalid request for %d workers from node %s", a.Workers, a.Node.Short())
+			return invalidf("request for slots has an invalid entry for %d workers from node %s", a.Workers, a.Node.Short())
 		}
 	}
 	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("heartbeat interval", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
@@ -164,14 +164,14 @@ func (*Claim) Kind() Kind { return KindClaim }
 // Validate implements [Message].
 func (m *Claim) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("number of workers in a claim is out of range: %d", m.Workers)
+		return invalidf("number of workers in a pilot's offer of slots is out of range: %d", m.Workers)
 	}
-	return firstError(checkTime("claim's lifetime", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
+	return firstError(checkTime("lifetime of an offer of slots", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
 }
 
 // Hold answers a pilot's offer of slots (a [Claim]) while the job waits for more slots, because its
-// workers must start together. The pilot reserves slots for Workers workers until TTL has passed, and
-// frees the other slots of the claim.
+// workers must start together. The pilot reserves slots for the number of workers in the Workers field
+// until TTL has passed, and frees the other offered slots.
 type Hold struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
@@ -186,9 +186,9 @@ func (*Hold) Kind() Kind { return KindHold }
 // Validate implements [Message].
 func (m *Hold) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("number of workers in a hold is out of range: %d", m.Workers)
+		return invalidf("number of workers in a slot reservation is out of range: %d", m.Workers)
 	}
-	return checkTime("hold's lifetime", m.TTL)
+	return checkTime("lifetime of a slot reservation", m.TTL)
 }
 
 // Attempt is one start of the worker with a rank.
@@ -214,9 +214,9 @@ func (k Key) Compare(o Key) int {
 	return cmp.Or(k.Job.Compare(o.Job), cmp.Compare(k.Rank, o.Rank), cmp.Compare(k.Attempt, o.Attempt))
 }
 
-// Grant assigns workers to the slots that a pilot has offered in a [Claim]. The node that manages the job
-// repeats it until a [Report] lists its workers. The pilot frees any slots of the claim that the grant
-// does not use.
+// Grant assigns workers to the slots that a pilot has offered in a [Claim] message. The node that manages
+// the job repeats it until the pilot lists those workers in a [Report]. The pilot frees any offered slots
+// that are not used.
 type Grant struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
@@ -228,7 +228,7 @@ type Grant struct {
 	From    []From        `cbor:"8,keyasint,omitempty"` // resume state of each worker; empty if all start from scratch
 }
 
-// From is the state from which an attempt resumes after the previous attempt was asked to stop.
+// From is the saved state from which a worker resumes after its previous attempt was asked to stop.
 type From struct {
 	Root  Digest        `cbor:"1,keyasint,omitzero"`  // manifest of the previous attempt's changed files, which overwrite the job's files; zero to start from scratch
 	Times Digest        `cbor:"2,keyasint,omitzero"`  // digest of the modification times of the files in the manifest Root
@@ -244,10 +244,10 @@ func (m *Grant) Validate() error {
 		return invalidf("job has too many workers: %d", m.Size)
 	}
 	if len(m.Workers) == 0 {
-		return invalidf("grant lists no workers")
+		return invalidf("assignment of workers to a pilot lists no workers")
 	}
 	if len(m.From) != 0 && len(m.From) != len(m.Workers) {
-		return invalidf("grant lists %d workers but %d resume states", len(m.Workers), len(m.From))
+		return invalidf("assignment to a pilot lists %d workers but %d resume states", len(m.Workers), len(m.From))
 	}
 	for _, f := range m.From {
 		if err := checkTime("used wall time", f.Used); err != nil {
@@ -272,9 +272,9 @@ func (*Refuse) Kind() Kind { return KindRefuse }
 // Validate implements [Message].
 func (m *Refuse) Validate() error { return checkTime("backoff", m.Backoff) }
 
-// Release withdraws a pilot's offer of slots (a [Claim]) because an older job needs the slots (see Ask),
-// the claim has expired, or the pilot is leaving. It also answers a Hold or Grant for a claim that no
-// longer exists.
+// Release withdraws a pilot's offer of slots (a [Claim]) because an older job needs the slots (see the Ask
+// field), the offer has expired, or the pilot is leaving. It also answers a [Hold] or [Grant] message for
+// an offer that no longer exists.
 type Release struct {
 	Job    JobID  `cbor:"1,keyasint"`
 	Epoch  uint32 `cbor:"2,keyasint"`
@@ -283,8 +283,9 @@ type Release struct {
 	// All reports that none of the pilot's offers of slots to the job, up to number Seq, still exists or
 	// has a worker.
 	All bool `cbor:"5,keyasint,omitempty"`
-	// Ask makes the release a request. The pilot keeps the slots reserved until the node that manages the
-	// job answers with [Refuse], or the request times out. A [Grant] made in the meantime remains valid.
+	// Ask means that the pilot only asks to withdraw its offer of slots. It keeps the slots reserved until
+	// the node that manages the job answers with [Refuse], or the request times out. Workers that are
+	// assigned to the slots in the meantime (see [Grant]) still start.
 	Ask bool `cbor:"6,keyasint,omitempty"`
 }
 
@@ -300,8 +301,8 @@ type Ack struct {
 	Epoch uint32 `cbor:"2,keyasint"`
 	Of    Kind   `cbor:"3,keyasint"` // kind of the acknowledged message
 	Seq   uint64 `cbor:"4,keyasint"` // Seq of the acknowledged message
-	// Before is set when a Renew is acknowledged. None of the pilot's offers of slots ([Claim]) with a
-	// lower number still exists or has a worker.
+	// Before is set only when a heartbeat (a [Renew] message) is acknowledged. None of the pilot's offers
+	// of slots ([Claim]) with a number below this value still exists or has a worker.
 	Before uint64 `cbor:"5,keyasint,omitempty"`
 }
 
@@ -322,8 +323,8 @@ type Stop struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Epoch   uint32    `cbor:"2,keyasint"`
 	Workers []Attempt `cbor:"3,keyasint"`
-	// Keep preserves the attempts' output files until they are collected. If it is false, the job no
-	// longer needs the attempts: their results were collected, or newer attempts replace them.
+	// Keep preserves the stopped workers' output files until they are collected. If it is false, the job
+	// no longer needs these attempts: their results were collected, or newer attempts replace them.
 	Keep   bool   `cbor:"4,keyasint,omitempty"`
 	Now    bool   `cbor:"5,keyasint,omitempty"` // skip the grace period
 	Reason Reason `cbor:"6,keyasint,omitzero"`
@@ -348,7 +349,7 @@ type Closed struct {
 	Epoch   uint32   `cbor:"2,keyasint"`
 	Ack     bool     `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when the node that manages the job sends the message directly
 	Primary NodeID   `cbor:"4,keyasint"`
-	Author  *Author  `cbor:"5,keyasint,omitempty"` // Author and Mandate are as in [Advert]
+	Author  *Author  `cbor:"5,keyasint,omitempty"` // the signature of the node that manages the job; see [Closed.AppendSigned]
 	Mandate *Mandate `cbor:"6,keyasint,omitempty"`
 }
 
@@ -358,7 +359,7 @@ func (*Closed) Kind() Kind { return KindClosed }
 // Validate implements [Message].
 func (m *Closed) Validate() error {
 	if m.Primary.IsZero() {
-		return invalidf("end of a job names no primary")
+		return invalidf("announcement of a job's end names no managing node")
 	}
 	return firstError(m.Author.validate(), m.Mandate.validate())
 }

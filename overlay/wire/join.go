@@ -7,7 +7,7 @@ const (
 	KindAdmitted Kind = 0x31
 )
 
-// MaxJoin bounds the bytes of one join in each direction.
+// MaxJoin limits the bytes, in each direction, of the handshake in which a new node gets its certificate.
 const MaxJoin = 16 << 10
 
 // Join asks a launcher or hub for a certificate that makes the sender a member of the session.
@@ -31,7 +31,7 @@ func (m *Join) Validate() error {
 		return err
 	}
 	if len(m.Proof) != 32 {
-		return invalidf("join proof has the wrong size: %d bytes", len(m.Proof))
+		return invalidf("proof of the join token's secret has the wrong size: %d bytes", len(m.Proof))
 	}
 	if len(m.CSR) == 0 || len(m.CSR) > 2048 || len(m.HubCSR) > 2048 {
 		return invalidf("certificate requests of %d and %d bytes are missing or too large", len(m.CSR), len(m.HubCSR))
@@ -39,7 +39,7 @@ func (m *Join) Validate() error {
 	return nil
 }
 
-// Admitted answers a Join.
+// Admitted answers a [Join] message with the new node's certificate, or with the reason for a refusal.
 type Admitted struct {
 	Error string   `cbor:"1,keyasint,omitempty"` // why the node was rejected; if set, the other fields are empty
 	Chain [][]byte `cbor:"2,keyasint,omitempty"` // DER certificate chain, from the node's to the CA's
@@ -52,7 +52,7 @@ type Admitted struct {
 	// that it signs.
 	Proof []byte `cbor:"5,keyasint,omitempty"`
 	// Warrant is the CA's signed permission for a hub to admit pilots, a compact form of the certificate
-	// in Hub. The hub appends it to the Proof of each node that it admits.
+	// in the Hub field. The hub appends it to the proof of membership of each node that it admits.
 	Warrant []byte `cbor:"6,keyasint,omitempty"`
 }
 
@@ -65,7 +65,7 @@ func (m *Admitted) Validate() error {
 		return err
 	}
 	if len(m.Proof) > MaxProof || len(m.Warrant) > MaxProof {
-		return invalidf("proof (%d bytes) or warrant (%d bytes) is too large", len(m.Proof), len(m.Warrant))
+		return invalidf("membership proof (%d bytes) or the hub's permission to admit pilots (%d bytes) is too large", len(m.Proof), len(m.Warrant))
 	}
 	if len(m.Chain) > 4 || len(m.Hub) > 4096 {
 		return invalidf("chain of %d certificates is too long, or the hub's certificate is too large", len(m.Chain))

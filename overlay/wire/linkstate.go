@@ -18,9 +18,9 @@ const (
 const (
 	MaxLinks    = 256 // links that one node declares
 	MaxStates   = 16  // link states in one LinkStates
-	MaxHeld     = 512 // link states named in one message
-	MaxAdvised  = 8   // alternative hubs in one [Advice]
-	MaxDeputies = 8   // pilots that one [Advice] names to replace the hub
+	MaxHeld     = 512 // link-state announcements that one message can list or acknowledge
+	MaxAdvised  = 8   // alternative hubs that a hub lists for its pilots in one [Advice] message
+	MaxDeputies = 8   // pilots that a hub names as its possible replacements in one [Advice] message
 )
 
 // maxSeq limits sequence numbers, so that a node can always use a greater number than one that was forged
@@ -36,7 +36,7 @@ type LinkState struct {
 	Site      string    `cbor:"3,keyasint,omitempty"`
 	Seq       uint64    `cbor:"4,keyasint"`           // version of the announcement, starting at 1
 	Links     []HubLink `cbor:"5,keyasint,omitempty"` // the node's links to other relaying nodes, sorted by ID
-	Proof     []byte    `cbor:"6,keyasint,omitempty"` // proves that Origin, Role and Site belong to the session; not interpreted here
+	Proof     []byte    `cbor:"6,keyasint,omitempty"` // compact certificate for the fields Origin, Role and Site; not interpreted here
 	Signature []byte    `cbor:"7,keyasint,omitempty"` // signature of the [LinkState.AppendSigned] bytes; empty when link states are not signed
 }
 
@@ -72,7 +72,7 @@ func (m *LinkState) AppendSigned(b []byte) []byte {
 func (m *LinkState) Validate() error {
 	switch {
 	case m.Origin.IsZero():
-		return invalidf("link state has no origin")
+		return invalidf("link state does not name the node that announced it")
 	case m.Role < RolePilot || m.Role > RoleLauncher:
 		return invalidf("link state has unknown role %d", m.Role)
 	case m.Seq == 0 || m.Seq > maxSeq:
@@ -131,8 +131,8 @@ type Held struct {
 // LinksHeld lists the link-state announcements that the sender has, for some or all announcing nodes.
 type LinksHeld struct {
 	Held []Held `cbor:"1,keyasint,omitempty"`
-	// More reports that further parts of the list follow. When two nodes first meet, the part without More
-	// completes the list, and the sender lacks every link state that it has not named.
+	// More reports that further parts of the list follow. When two nodes first meet, the part in which
+	// More is false completes the list, and the sender lacks every link state that it has not named.
 	More bool `cbor:"2,keyasint,omitempty"`
 }
 
@@ -146,7 +146,7 @@ func (m *LinksHeld) Validate() error {
 	}
 	for i := range m.Held {
 		if m.Held[i].Origin.IsZero() || m.Held[i].Seq == 0 || m.Held[i].Seq > maxSeq {
-			return invalidf("invalid sequence number %d or origin %s", m.Held[i].Seq, m.Held[i].Origin.Short())
+			return invalidf("invalid sequence number %d or ID of the announcing node %s", m.Held[i].Seq, m.Held[i].Origin.Short())
 		}
 	}
 	return nil
@@ -173,12 +173,12 @@ func (*Advice) Kind() Kind { return KindAdvice }
 // Validate implements [Message].
 func (m *Advice) Validate() error {
 	if len(m.Hubs) > MaxAdvised || len(m.Deputies) > MaxDeputies {
-		return invalidf("advice lists too many hubs (%d) or deputies (%d)", len(m.Hubs), len(m.Deputies))
+		return invalidf("hub lists too many alternative hubs (%d) or replacement pilots (%d)", len(m.Hubs), len(m.Deputies))
 	}
 	for i := range m.Hubs {
 		h := &m.Hubs[i]
 		if h.ID.IsZero() || len(h.Cuts) > MaxHops {
-			return invalidf("advised hub %s has no ID or depends on too many hubs (%d)", h.ID.Short(), len(h.Cuts))
+			return invalidf("alternative hub %s has no ID or depends on too many hubs (%d)", h.ID.Short(), len(h.Cuts))
 		}
 		if err := firstError(checkText("site", h.Site, MaxName), checkTime("round-trip time", h.RTT)); err != nil {
 			return err
@@ -194,7 +194,7 @@ type Serve struct {
 	Hub    NodeID `cbor:"1,keyasint"`           // the lost hub
 	Term   uint32 `cbor:"2,keyasint"`           // number of the attempt to find a relay; starts at 1 and increases for each pilot that did not answer or refused
 	Answer bool   `cbor:"3,keyasint,omitempty"` // this message answers a request
-	Serves bool   `cbor:"4,keyasint,omitempty"` // in an answer: the sender relays
+	Serves bool   `cbor:"4,keyasint,omitempty"` // in an answer: the sender agrees to relay for the requesting pilot
 }
 
 // Kind implements [Message].
@@ -203,7 +203,7 @@ func (*Serve) Kind() Kind { return KindServe }
 // Validate implements [Message].
 func (m *Serve) Validate() error {
 	if m.Hub.IsZero() || m.Term == 0 || m.Serves && !m.Answer {
-		return invalidf("invalid relay request or answer for term %d and lost hub %s", m.Term, m.Hub.Short())
+		return invalidf("invalid relay request or answer in attempt %d to replace lost hub %s", m.Term, m.Hub.Short())
 	}
 	return nil
 }

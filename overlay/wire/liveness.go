@@ -10,19 +10,19 @@ const (
 
 // Limits of failure detection.
 const (
-	MaxSubjects = 1024 // nodes in each list of a Notice
-	MaxInquired = 64   // nodes in one Inquiry
-	MaxNotices  = 16   // notices in one message
+	MaxSubjects = 1024 // nodes in each list of an announcement of suspected and dead nodes (a [Notice])
+	MaxInquired = 64   // nodes that one [Inquiry] message can ask the receiver to probe
+	MaxNotices  = 16   // announcements of suspected and dead nodes in one message
 	MaxHealth   = 8    // worst value of a node's health score, which rises when the node is overloaded
 )
 
 // Beat is a heartbeat, sent over a link or through hubs.
 type Beat struct {
 	Incarnation uint32 `cbor:"1,keyasint,omitempty"` // the sender's incarnation number, which it increases to refute a suspicion that it is dead
-	Ask         uint64 `cbor:"2,keyasint,omitempty"` // if not zero, asks the receiver to reply with a Beat that has this value in Answer
+	Ask         uint64 `cbor:"2,keyasint,omitempty"` // if not zero, asks the receiver to reply with a heartbeat that has this value in its Answer field
 	Answer      uint64 `cbor:"3,keyasint,omitempty"`
-	// Suspected is 1 plus the incarnation at which the receiver is suspected, or 0 if it is not suspected.
-	// The receiver must increase its incarnation to refute the suspicion.
+	// Suspected is 0 unless the sender suspects that the receiver is dead. It is then 1 plus the
+	// receiver's incarnation number, a counter that the receiver must increase to refute the suspicion.
 	Suspected uint32 `cbor:"4,keyasint,omitempty"`
 	Dead      bool   `cbor:"5,keyasint,omitempty"` // the receiver was declared dead
 	Health    uint8  `cbor:"6,keyasint,omitempty"` // the sender's health score, from 0 (healthy) to MaxHealth (overloaded)
@@ -48,7 +48,7 @@ type Subject struct {
 
 // Inquiry asks the receiver to probe nodes from which the sender gets no heartbeats.
 type Inquiry struct {
-	Seq      uint64    `cbor:"1,keyasint"` // echoed in the Finding
+	Seq      uint64    `cbor:"1,keyasint"` // echoed in the answer, a [Finding]
 	Subjects []Subject `cbor:"2,keyasint"`
 }
 
@@ -58,7 +58,7 @@ func (*Inquiry) Kind() Kind { return KindInquiry }
 // Validate implements [Message].
 func (m *Inquiry) Validate() error {
 	if len(m.Subjects) == 0 {
-		return invalidf("inquiry lists no nodes")
+		return invalidf("request to probe suspected nodes lists no nodes")
 	}
 	return checkSubjects(m.Subjects, MaxInquired)
 }
@@ -84,25 +84,25 @@ func (m *Finding) Validate() error {
 		checkNodes(m.Silent, MaxInquired), checkNodes(m.NoRoute, MaxInquired))
 }
 
-// Notice announces suspected and dead nodes from one node, Origin, to all hubs and launchers. Each node
-// numbers its notices, starting at 1.
+// Notice announces suspected and dead nodes to all hubs and launchers. The Origin field names the
+// announcing node. Each node numbers its announcements, starting at 1.
 type Notice struct {
 	Origin   NodeID    `cbor:"1,keyasint"`
 	Seq      uint64    `cbor:"2,keyasint"`
-	Suspects []Subject `cbor:"3,keyasint,omitempty"`  // suspected nodes; a node that hears from one should report it
+	Suspects []Subject `cbor:"3,keyasint,omitempty"`  // nodes suspected of being dead; a node that hears from one of them should report that
 	Clears   []Subject `cbor:"4,keyasint,omitempty"`  // nodes that have themselves confirmed that they are alive
-	Accuses  []NodeID  `cbor:"5,keyasint,omitempty"`  // hubs that the author of the notice believes to be dead
-	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // hubs that the author of the notice no longer believes to be dead
+	Accuses  []NodeID  `cbor:"5,keyasint,omitempty"`  // hubs that the announcing node believes to be dead
+	Recants  []NodeID  `cbor:"6,keyasint,omitempty"`  // hubs that the announcing node no longer believes to be dead
 	Dead     []NodeID  `cbor:"7,keyasint,omitempty"`  // nodes declared dead
-	By       []NodeID  `cbor:"8,keyasint,omitempty"`  // hubs that accused the nodes in Dead; empty if those are pilots
-	Reason   Reason    `cbor:"9,keyasint,omitzero"`   // why the nodes in Dead are considered dead
-	Author   *Author   `cbor:"10,keyasint,omitempty"` // signature of the node Origin
+	By       []NodeID  `cbor:"8,keyasint,omitempty"`  // hubs that reported the nodes in the Dead field as dead; empty if the dead nodes are pilots
+	Reason   Reason    `cbor:"9,keyasint,omitzero"`   // why the nodes in the Dead field are considered dead
+	Author   *Author   `cbor:"10,keyasint,omitempty"` // signature of the announcing node
 }
 
 // Validate reports the first field that is out of its limits.
 func (m *Notice) Validate() error {
 	if m.Origin.IsZero() || m.Seq == 0 || m.Seq > maxSeq {
-		return invalidf("notice has invalid sequence number %d or origin %s", m.Seq, m.Origin.Short())
+		return invalidf("announcement of failed nodes has invalid sequence number %d or author %s", m.Seq, m.Origin.Short())
 	}
 	return firstError(
 		checkSubjects(m.Suspects, MaxSubjects), checkSubjects(m.Clears, MaxSubjects),
@@ -115,7 +115,7 @@ func (m *Notice) Validate() error {
 // received.
 type Notices struct {
 	List []*Notice `cbor:"1,keyasint,omitempty"`
-	Held []Held    `cbor:"2,keyasint,omitempty"` // notices that the sender acknowledges; an entry does not cover earlier ones
+	Held []Held    `cbor:"2,keyasint,omitempty"` // announcements of failed nodes that the sender acknowledges; an entry does not cover earlier announcements
 }
 
 // Kind implements [Message].
@@ -124,12 +124,12 @@ func (*Notices) Kind() Kind { return KindNotices }
 // Validate implements [Message].
 func (m *Notices) Validate() error {
 	if len(m.List) > MaxNotices || len(m.Held) > MaxHeld || len(m.List)+len(m.Held) == 0 {
-		return invalidf("number of notices (%d) or held notices (%d) is out of range", len(m.List), len(m.Held))
+		return invalidf("number of announcements of failed nodes (%d) or of acknowledgements (%d) is out of range", len(m.List), len(m.Held))
 	}
 	subjects := 0
 	for _, n := range m.List {
 		if n == nil {
-			return invalidf("notice is empty")
+			return invalidf("announcement of failed nodes is empty")
 		}
 		if err := n.Validate(); err != nil {
 			return err
@@ -137,7 +137,7 @@ func (m *Notices) Validate() error {
 		subjects += len(n.Suspects) + len(n.Clears) + len(n.Accuses) + len(n.Recants) + len(n.Dead) + len(n.By)
 	}
 	if subjects > 4*MaxSubjects {
-		return invalidf("notices list too many nodes: %d", subjects)
+		return invalidf("announcements of failed nodes list too many nodes: %d", subjects)
 	}
 	return (&LinksHeld{Held: m.Held}).Validate()
 }

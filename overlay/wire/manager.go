@@ -48,7 +48,7 @@ func (*Appointment) Kind() Kind { return KindAppointment }
 // Validate implements [Message].
 func (m *Appointment) Validate() error {
 	if m.Mandate.Site == "" || m.Beat < MinBeat || m.Tasks == 0 || m.Tasks > MaxTasks {
-		return invalidf("appointment for %d tasks with heartbeat interval %v has no site or is out of range", m.Tasks, m.Beat)
+		return invalidf("request that a hub manage %d tasks with heartbeat interval %v has no site or is out of range", m.Tasks, m.Beat)
 	}
 	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(),
 		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("heartbeat interval", m.Beat))
@@ -59,12 +59,12 @@ func (m *Appointment) Validate() error {
 // the launcher.
 type Rejoin struct {
 	Job       JobID       `cbor:"1,keyasint"`
-	Life      uint64      `cbor:"2,keyasint"`           // a new value of [TaskReport].Life; the numbering of result bundles continues
+	Life      uint64      `cbor:"2,keyasint"`           // the pilot's new restart counter for the job (see [TaskReport].Life); its numbering of task results continues
 	Claim     uint64      `cbor:"3,keyasint,omitempty"` // lowest number of the pilot's offers of slots ([Claim]) that were granted workers
 	Workers   uint32      `cbor:"4,keyasint,omitempty"`
-	Delivered uint64      `cbor:"5,keyasint,omitempty"` // the task results in each [Bundle] up to this number have reached the launcher
+	Delivered uint64      `cbor:"5,keyasint,omitempty"` // all groups of task results ([Bundle]) up to this number have reached the launcher
 	Last      uint64      `cbor:"6,keyasint,omitempty"` // number of the newest [Bundle] of task results
-	Held      []HeldTasks `cbor:"7,keyasint,omitempty"` // running tasks, then waiting tasks
+	Held      []HeldTasks `cbor:"7,keyasint,omitempty"` // the tasks that the pilot is running, followed by those that wait to start
 	Done      TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
 }
 
@@ -80,7 +80,7 @@ func (*Rejoin) Kind() Kind { return KindRejoin }
 // Validate implements [Message].
 func (m *Rejoin) Validate() error {
 	if m.Life == 0 || m.Workers > MaxSlots || m.Delivered > m.Last || len(m.Held) > MaxTaskRanges {
-		return invalidf("rejoin is out of range: life %d, %d workers, %d of %d bundles delivered, %d ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
+		return invalidf("pilot's report to a sweep's new managing node is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
 	}
 	tasks := 0
 	for _, h := range m.Held {
@@ -89,7 +89,7 @@ func (m *Rejoin) Validate() error {
 		}
 		tasks += int(h.Tasks.Count)
 		if tasks > 2*MaxTasks || h.Attempt == 0 {
-			return invalidf("rejoin has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
+			return invalidf("pilot's report to a sweep's new managing node has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
 		}
 	}
 	return m.Done.validate()
@@ -100,7 +100,7 @@ func (m *Rejoin) Validate() error {
 type Rejoined struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Life    uint64    `cbor:"2,keyasint"`
-	Term    uint32    `cbor:"3,keyasint"` // the pilot's new value of [Tasks].Term
+	Term    uint32    `cbor:"3,keyasint"` // the pilot's new generation number for task assignments; see [Tasks].Term
 	Workers []Attempt `cbor:"4,keyasint,omitempty"`
 }
 
@@ -110,7 +110,7 @@ func (*Rejoined) Kind() Kind { return KindRejoined }
 // Validate implements [Message].
 func (m *Rejoined) Validate() error {
 	if m.Life == 0 || m.Term == 0 {
-		return invalidf("answer to a rejoin has invalid life %d or term %d", m.Life, m.Term)
+		return invalidf("answer from a sweep's new managing node has invalid restart counter %d or assignment generation %d", m.Life, m.Term)
 	}
 	return checkAttempts(m.Workers)
 }

@@ -34,8 +34,8 @@ type Manifest struct {
 // A Part refers to one of the manifests into which the list of a large file set is split.
 type Part struct {
 	Digest Digest `cbor:"1,keyasint"`
-	Files  uint32 `cbor:"2,keyasint"` // number of entries in the part
-	Bytes  int64  `cbor:"3,keyasint"` // total size of the part's files
+	Files  uint32 `cbor:"2,keyasint"` // number of files, directories and links that the referenced manifest lists
+	Bytes  int64  `cbor:"3,keyasint"` // total size in bytes of the files that the referenced manifest lists
 }
 
 // File is one entry of a manifest: a regular file, a directory, a symbolic link, or a placeholder for a
@@ -46,7 +46,7 @@ type File struct {
 	Size   int64   `cbor:"3,keyasint,omitempty"` // size of the file in bytes
 	Link   string  `cbor:"4,keyasint,omitempty"` // target of a symbolic link; any bytes except NUL
 	Chunks []Chunk `cbor:"5,keyasint,omitempty"` // the file's content, in order; the sizes add up to Size, unless the file shares a chunk with others
-	Absent Absence `cbor:"6,keyasint,omitempty"` // why the file's content is not in the set; Link has details
+	Absent Absence `cbor:"6,keyasint,omitempty"` // why the file's content could not be included; the Link field then holds details
 	Offset uint32  `cbor:"7,keyasint,omitempty"` // offset of the file in its chunk, if it shares the chunk with other files
 	// Inode is the same for regular files of a set that are hard links to each other, and 0 for a
 	// file with one name. Each entry is complete, so a reader that ignores Inode gets copies.
@@ -89,8 +89,8 @@ func (a Absence) String() string {
 	return absences[a]
 }
 
-// Lost reports whether content that the program wrote is missing. The other absences are for entries
-// without content that could be copied.
+// Lost reports whether content that the program wrote is missing. It is false for entries that have no
+// content to copy, such as sockets and devices.
 func (a Absence) Lost() bool { return a >= AbsentRefused }
 
 // Chunk is a piece of a file. A chunk without a digest is a hole: zeros that take no disk space.

@@ -41,7 +41,8 @@ func (k MembershipKind) String() string {
 	return [...]string{"joined", "left", "died", "maybe-dead", "alive", "elected", "signal", "closed", "terminated"}[k-1]
 }
 
-// MembershipEvent is a change in a job's membership. In a request it is the change that Member asks for.
+// MembershipEvent is a change in the set of a job's workers, an election or a signal. In a request it is
+// the change that the worker in the Member field asks for.
 type MembershipEvent struct {
 	Kind   MembershipKind `cbor:"1,keyasint"`
 	Member Attempt        `cbor:"2,keyasint"`
@@ -102,7 +103,7 @@ const (
 	RefusedClosed                                    // the membership admits no more workers
 	RefusedOtherWorld                                // the joining worker and the members disagree on whether the set of workers is fixed (a closed world)
 	RefusedTerminated                                // the membership has terminated
-	RefusedNoSuchMember                              // the request names an unknown member
+	RefusedNoSuchMember                              // the request names a worker that is not a member
 	RefusedFull                                      // the job has reached its size limit for signals, candidacies and suspicions
 	RefusedNotRequest                                // members cannot request this kind of event
 )
@@ -119,7 +120,7 @@ type MembershipAnswer struct {
 type MembershipEvents struct {
 	Job     JobID              `cbor:"1,keyasint"`
 	Life    uint64             `cbor:"2,keyasint,omitempty"`
-	After   uint64             `cbor:"3,keyasint,omitempty"` // number of the event that precedes Events
+	After   uint64             `cbor:"3,keyasint,omitempty"` // number of the event that precedes the first one in this message
 	Events  []MembershipEvent  `cbor:"4,keyasint,omitempty"`
 	Batch   uint64             `cbor:"5,keyasint,omitempty"`
 	Answers []MembershipAnswer `cbor:"6,keyasint,omitempty"`

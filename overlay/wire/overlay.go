@@ -74,7 +74,7 @@ type Peer struct {
 	// sets them.
 	Path Path   `cbor:"7,keyasint,omitempty"`
 	RTT  uint32 `cbor:"8,keyasint,omitempty"`  // round-trip time of the link in microseconds; 0 means unknown
-	Part uint32 `cbor:"10,keyasint,omitempty"` // index of the node's host, if Job has several hosts
+	Part uint32 `cbor:"10,keyasint,omitempty"` // index of the node's host within its scheduler job, if that job has several hosts
 	// Start is the number that the launcher assigned to a pilot that it started itself, and otherwise 0.
 	// Host names cannot identify pilots: one host may run several, and different hosts may share a name.
 	Start uint32 `cbor:"11,keyasint,omitempty"`
@@ -111,7 +111,7 @@ type Hello struct {
 	// Hubs lists the hubs known to relay to the sender, best first. The first one represents the sender in
 	// the overlay. The sender repeats Hello when the list changes.
 	Hubs  []NodeID `cbor:"5,keyasint,omitempty"`
-	Job   string   `cbor:"6,keyasint,omitempty"` // Job, Part and Start are as in [Peer]
+	Job   string   `cbor:"6,keyasint,omitempty"` // the scheduler job in which the sender runs; this field, Part and Start are as in [Peer]
 	Part  uint32   `cbor:"7,keyasint,omitempty"`
 	Start uint32   `cbor:"8,keyasint,omitempty"`
 }
@@ -148,11 +148,11 @@ func (*Welcome) Kind() Kind { return KindWelcome }
 // Validate implements [Message].
 func (m *Welcome) Validate() error {
 	if len(m.Adverts) > MaxAdverts {
-		return invalidf("too many adverts: %d", len(m.Adverts))
+		return invalidf("message for a new node has too many requests for slots: %d", len(m.Adverts))
 	}
 	for _, a := range m.Adverts {
 		if a == nil || len(a.To) > 0 {
-			return invalidf("welcome contains an advert that is empty or has recipients")
+			return invalidf("message for a new node contains a request for slots that is empty or has recipients")
 		}
 		if err := a.Validate(); err != nil {
 			return err

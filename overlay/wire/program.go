@@ -52,10 +52,10 @@ type Program struct {
 	// ReadOnly lists the manifest paths of which all workers on a host share one read-only copy.
 	ReadOnly []string `cbor:"20,keyasint,omitempty"`
 
-	// Swarm is the size in bytes from which pilots fetch the job's files and packages from each other. 0
-	// means never.
+	// Swarm is the size threshold in bytes from which pilots fetch the job's files and packages from each
+	// other, peer to peer. 0 means never.
 	Swarm int64 `cbor:"30,keyasint,omitempty"`
-	Size  int64 `cbor:"32,keyasint,omitempty"` // total size in bytes of the job's files, which the manifest Root lists
+	Size  int64 `cbor:"32,keyasint,omitempty"` // total size in bytes of the job's files
 
 	// SiteInputs lists further inputs that are stored at sites. Workers get them in the same way as the
 	// ReadOnly paths.
@@ -120,7 +120,7 @@ func (p *Program) Validate() error {
 		return invalidf("unknown network %.64q", n)
 	}
 	if len(p.Holders) > MaxHolders {
-		return invalidf("too many nodes listed as holders of the files: %d", len(p.Holders))
+		return invalidf("too many nodes listed as sources of the job's files: %d", len(p.Holders))
 	}
 	if p.GPUs > MaxCores {
 		return invalidf("too many GPUs: %d", p.GPUs)
@@ -177,7 +177,7 @@ const (
 	KindPackages       Kind = 0x2b
 )
 
-// MaxLacks is the maximum length of PackagesWanted.Lacks.
+// MaxLacks limits the items that a pilot can list as missing on its host, in [PackagesWanted].Lacks.
 const MaxLacks = 8
 
 // PackagesWanted asks the launcher for a job's packages for one platform. It is the first frame of a
@@ -185,7 +185,7 @@ const MaxLacks = 8
 type PackagesWanted struct {
 	Job      JobID    `cbor:"1,keyasint"`
 	Platform string   `cbor:"2,keyasint"`           // wheel platform tag, such as "manylinux_2_36_x86_64"
-	Lacks    []string `cbor:"3,keyasint,omitempty"` // items missing on the host, named as in the installation recipe
+	Lacks    []string `cbor:"3,keyasint,omitempty"` // items that the pilot's host lacks, named as in the packages' installation instructions
 }
 
 // Kind implements [Message].

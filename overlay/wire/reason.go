@@ -125,25 +125,25 @@ const maxReasonCode = 24
 
 // General reasons.
 const (
-	ReasonError ReasonCode = "error" // Detail is the text of an error that has no code of its own
-	ReasonExit  ReasonCode = "exit"  // Name is the [ExitReason]; nothing more is known
+	ReasonError ReasonCode = "error" // an error that has no code of its own; Reason.Detail holds its text
+	ReasonExit  ReasonCode = "exit"  // only the [ExitReason] is known; Reason.Name holds it
 )
 
 // Reasons why a pilot or hub (an agent) cannot start on a host.
 const (
-	ReasonDenied         ReasonCode = "denied"          // the policy of host Name forbids it; Detail is the administrator's message
-	ReasonSetupFailed    ReasonCode = "setup-failed"    // a setup line of the site failed; Detail is its error
-	ReasonMissingProgram ReasonCode = "missing-program" // the program Name is not on the PATH; Detail is a module that provides it, if any
-	ReasonMissingGPU     ReasonCode = "missing-gpu"     // the host has no GPU of model Name; Detail lists the models that it has
-	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted the node to the session within its lease; Detail is the error
+	ReasonDenied         ReasonCode = "denied"          // the host's policy forbids Zorilla; Reason.Name holds the host and Reason.Detail the administrator's message
+	ReasonSetupFailed    ReasonCode = "setup-failed"    // one of the site's setup commands failed; Reason.Detail holds its error
+	ReasonMissingProgram ReasonCode = "missing-program" // a program is not on the PATH; Reason.Name holds the program and Reason.Detail a module that provides it, if any
+	ReasonMissingGPU     ReasonCode = "missing-gpu"     // the host has no GPU of the model in Reason.Name; Reason.Detail lists the models that it has
+	ReasonNotAdmitted    ReasonCode = "not-admitted"    // no hub admitted the node to the session within its lease; Reason.Detail holds the error
 )
 
 // Reasons why a node leaves the session.
 const (
 	ReasonWalltime      ReasonCode = "walltime"       // the wall time of the pilot is nearly over
 	ReasonLifetime      ReasonCode = "policy"         // the host's policy limits how long pilots and hubs may run
-	ReasonSignal        ReasonCode = "signal"         // the node received the signal Name
-	ReasonSecondSignal  ReasonCode = "second-signal"  // the node received the signal Name while it was leaving
+	ReasonSignal        ReasonCode = "signal"         // the node received a signal; Reason.Name holds its name
+	ReasonSecondSignal  ReasonCode = "second-signal"  // the node received a signal while it was already leaving; Reason.Name holds its name
 	ReasonNoWork        ReasonCode = "no-work"        // the node's jobs have ended
 	ReasonLeaseOver     ReasonCode = "lease-over"     // the node was disconnected from the session for a whole lease
 	ReasonRequeued      ReasonCode = "requeued"       // the scheduler has restarted the pilot's batch job
@@ -161,7 +161,7 @@ const (
 	ReasonKilled        ReasonCode = "killed"         // the launcher saw the node's process end
 	ReasonInstanceEnded ReasonCode = "instance-ended" // the node's cloud instance has ended
 	ReasonDisconnected  ReasonCode = "disconnected"   // the node's connection closed, and it did not reconnect
-	ReasonSilent        ReasonCode = "silent"         // the node sent no heartbeat for Time
+	ReasonSilent        ReasonCode = "silent"         // the node sent no heartbeat for the duration in Reason.Time
 	ReasonAccused       ReasonCode = "accused"        // a majority of the hubs get no heartbeat from the node
 	ReasonOrphaned      ReasonCode = "orphaned"       // the node's hub died, and the node found no other
 	ReasonUnreachable   ReasonCode = "unreachable"    // the launcher has no route to the node
@@ -170,52 +170,52 @@ const (
 
 // Reasons why an attempt of a worker or a task ends, or why a pilot gets no more attempts.
 const (
-	ReasonPilotSilent       ReasonCode = "pilot-silent"       // the pilot did not renew the job's lease, which lasts Time
+	ReasonPilotSilent       ReasonCode = "pilot-silent"       // the pilot did not renew the job's lease; Reason.Time holds the lease's duration
 	ReasonGrantIgnored      ReasonCode = "grant-ignored"      // the pilot does not answer the messages that assign workers to it
 	ReasonUnknownAttempt    ReasonCode = "unknown-attempt"    // the pilot reports that it has no such attempt
-	ReasonClaimForgotten    ReasonCode = "claim-forgotten"    // the pilot no longer has the slot reservation (claim) of the attempt
+	ReasonClaimForgotten    ReasonCode = "claim-forgotten"    // the pilot no longer has the slots that it reserved for the attempt
 	ReasonClaimReleased     ReasonCode = "claim-released"     // the pilot withdrew its offer of slots without a reason
-	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no offer of slots (claim) with the given number
+	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no offer of slots with the given number
 	ReasonUnknownJob        ReasonCode = "unknown-job"        // the pilot has no reserved slots or workers for the job
 	ReasonClaimExpired      ReasonCode = "claim-expired"      // the job did not use or renew the offered slots in time
 	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots
 	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced this one
-	ReasonJobEnded          ReasonCode = "job-ended"          // the job ends with the outcome Name
+	ReasonJobEnded          ReasonCode = "job-ended"          // the job is ending; Reason.Name holds its outcome
 	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker
 	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended
 	ReasonGangRestart       ReasonCode = "gang-restart"       // all workers restart together
 	ReasonRankChanged       ReasonCode = "rank-changed"       // a node that took over the job has given the worker another rank
 	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker
 	ReasonOverTime          ReasonCode = "over-time"          // the attempt reached its wall time limit
-	ReasonOverMemory        ReasonCode = "over-memory"        // the attempt used Number bytes of memory, and its limit is Total
+	ReasonOverMemory        ReasonCode = "over-memory"        // the attempt exceeded its memory limit; Reason.Number holds the bytes used and Reason.Total the limit
 	ReasonScriptRequeued    ReasonCode = "script-requeued"    // the job script asked to run again
 	ReasonKilledByOther     ReasonCode = "killed-by-other"    // something other than the pilot killed the process
-	ReasonNoNetwork         ReasonCode = "no-network"         // the host cannot give the job its own network; Detail is the error
-	ReasonCollectFailed     ReasonCode = "collect-failed"     // the worker's output files could not be fetched; Detail is the error
-	ReasonSaveLost          ReasonCode = "save-lost"          // the attempt was stopped for Cause, and its saved files could not be fetched; Detail is the error
-	ReasonResultsNotStored  ReasonCode = "results-not-stored" // the pilot could not store the task's results; Detail is the error
-	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Detail is the error
-	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Detail is the error
+	ReasonNoNetwork         ReasonCode = "no-network"         // the host cannot give the job its own network; Reason.Detail holds the error
+	ReasonCollectFailed     ReasonCode = "collect-failed"     // the worker's output files could not be fetched; Reason.Detail holds the error
+	ReasonSaveLost          ReasonCode = "save-lost"          // the saved files of a stopped attempt could not be fetched; Reason.Cause is why it was stopped, and Reason.Detail holds the error
+	ReasonResultsNotStored  ReasonCode = "results-not-stored" // the pilot could not store the task's results; Reason.Detail holds the error
+	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Reason.Detail holds the error
+	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Reason.Detail holds the error
 	ReasonRetry             ReasonCode = "retry"              // the task failed and has a retry left
 	ReasonHostBroken        ReasonCode = "host-broken"        // tasks have failed on the pilot's host before
-	ReasonFirstTasksFailed  ReasonCode = "first-tasks-failed" // the first Number tasks failed on this host, but not on others
+	ReasonFirstTasksFailed  ReasonCode = "first-tasks-failed" // the first tasks failed on this host, but not on other hosts; Reason.Number counts them
 )
 
 // Reasons why a sweep starts no more tasks.
 const (
 	ReasonAllHostsFailed ReasonCode = "all-hosts-failed" // the first tasks failed on every host
-	ReasonMaxFails       ReasonCode = "max-fails"        // Number tasks have failed, which reaches the limit
+	ReasonMaxFails       ReasonCode = "max-fails"        // the limit on failed tasks is reached; Reason.Number counts them
 )
 
 // Reasons why a job fails.
 const (
-	ReasonAttemptLost      ReasonCode = "attempt-lost"      // the latest attempt to be lost had rank Number, and was lost for Cause
-	ReasonWorkerLost       ReasonCode = "worker-lost"       // worker Number was given up for Cause
-	ReasonOutputIncomplete ReasonCode = "output-incomplete" // some output files of worker Number are missing for Cause
-	ReasonWorkersFailed    ReasonCode = "workers-failed"    // Number of Total workers failed
-	ReasonWorkerOverTime   ReasonCode = "worker-over-time"  // worker Number ran for the job's wall time, Time
-	ReasonNoProgress       ReasonCode = "no-progress"       // worker Number outlived Total pilots, and saved nothing the last time
-	ReasonTooManyMoves     ReasonCode = "too-many-moves"    // worker Number moved to another site Total times, and lost its state each time
+	ReasonAttemptLost      ReasonCode = "attempt-lost"      // a worker's attempt was lost; Reason.Number holds the rank of the latest one and Reason.Cause why it was lost
+	ReasonWorkerLost       ReasonCode = "worker-lost"       // a worker was given up; Reason.Number holds its rank and Reason.Cause the reason
+	ReasonOutputIncomplete ReasonCode = "output-incomplete" // some output files of a worker are missing; Reason.Number holds its rank and Reason.Cause the reason
+	ReasonWorkersFailed    ReasonCode = "workers-failed"    // workers failed; Reason.Number counts them, out of Reason.Total
+	ReasonWorkerOverTime   ReasonCode = "worker-over-time"  // a worker reached the job's wall time; Reason.Number holds its rank and Reason.Time the limit
+	ReasonNoProgress       ReasonCode = "no-progress"       // a worker saved nothing before its latest pilot ended; Reason.Number holds its rank and Reason.Total counts the pilots that it outlived
+	ReasonTooManyMoves     ReasonCode = "too-many-moves"    // a worker lost its state each time it moved to another site; Reason.Number holds its rank and Reason.Total counts the moves
 	ReasonPilotsExpired    ReasonCode = "pilots-expired"    // the wall time of the pilots ended a job that cannot restart
-	ReasonTasksFailed      ReasonCode = "tasks-failed"      // Number of Total tasks failed; Cause stopped the sweep, if set; a task reached the wall time Time, if set
+	ReasonTasksFailed      ReasonCode = "tasks-failed"      // Reason.Number of Reason.Total tasks failed; Reason.Cause, if set, is why the sweep stopped; Reason.Time, if set, is a wall time limit that a task reached
 )

@@ -100,8 +100,8 @@ type Result struct {
 
 	Warnings []string `cbor:"5,keyasint,omitempty"` // warnings for the user, such as a glob that matched nothing
 
-	// Missing counts the output files that are not in the manifest Root because they could not be read or
-	// sent. Warnings names the first of them.
+	// Missing counts the output files that are left out of the results because they could not be read or
+	// sent. The Warnings field names the first of them.
 	Missing uint32 `cbor:"6,keyasint,omitempty"`
 
 	Times Digest `cbor:"7,keyasint,omitzero"` // digest of the output files' modification times; zero means unknown
@@ -147,8 +147,8 @@ type Status struct {
 	PID     int32       `cbor:"3,keyasint,omitempty"` // set while the process runs
 	Result  *Result     `cbor:"4,keyasint,omitempty"` // set if and only if State is WorkerExited
 
-	// Of is the pilot that ran the attempt. It is set when a hub of the pilot's site holds the results and
-	// reports them; see [Handover].
+	// Of is the pilot that ran the attempt. It is set only when a hub has taken over the pilot's results
+	// and reports them in its place; see [Handover].
 	Of NodeID `cbor:"6,keyasint,omitzero"`
 }
 

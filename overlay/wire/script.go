@@ -63,7 +63,7 @@ type Script struct {
 // submitting machine, and the job sees the same paths on the worker.
 type Submitted struct {
 	Number      int `cbor:"1,keyasint"`
-	ArrayNumber int `cbor:"2,keyasint"` // job number of the array that the job belongs to; equal to Number if the job is not an array task
+	ArrayNumber int `cbor:"2,keyasint"` // job number of the job array that the job belongs to; equal to the Number field if the job is not an array task
 
 	Root        string   `cbor:"3,keyasint"`           // path at which the worker's directory appears
 	From        string   `cbor:"4,keyasint"`           // directory in which sbatch was called

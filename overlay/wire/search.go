@@ -69,12 +69,12 @@ type Row struct {
 // Validate reports the first field that is out of its limits.
 func (t *Table) Validate() error {
 	if t.Hub.IsZero() || t.Seq == 0 || t.Pilots > MaxCounted || len(t.Classes) > MaxClasses {
-		return invalidf("invalid slot table of hub %s: %d pilots in %d classes", t.Hub.Short(), t.Pilots, len(t.Classes))
+		return invalidf("invalid summary of the free slots of hub %s: %d pilots in %d groups", t.Hub.Short(), t.Pilots, len(t.Classes))
 	}
 	for i := range t.Classes {
 		c := &t.Classes[i]
 		if c.Pilots == 0 || c.Pilots > t.Pilots || c.Slots < c.Pilots || uint64(c.Slots) > uint64(c.Pilots)*uint64(c.Offer.Slots) {
-			return invalidf("slot table has an inconsistent class: %d pilots with %d free slots", c.Pilots, c.Slots)
+			return invalidf("hub's summary of free slots has an inconsistent group: %d pilots with %d free slots", c.Pilots, c.Slots)
 		}
 		if err := firstError(c.Offer.Validate(), checkText("platform", c.Platform, MaxName), checkTime("time left", c.Left)); err != nil {
 			return err
@@ -134,11 +134,11 @@ func (m *Found) Validate() error { return checkRows(m.Rows) }
 
 func checkRows(rows []Row) error {
 	if len(rows) > MaxRows {
-		return invalidf("too many slot tables: %d", len(rows))
+		return invalidf("too many summaries of hubs' free slots: %d", len(rows))
 	}
 	for i := range rows {
 		if rows[i].Table == nil {
-			return invalidf("slot table is empty")
+			return invalidf("hub's summary of free slots is empty")
 		}
 		if err := firstError(rows[i].Table.Validate(), checkTime("age", rows[i].Age)); err != nil {
 			return err

@@ -119,7 +119,8 @@ func (m *Resume) Validate() error {
 	return nil
 }
 
-// Received reports that the launcher has stored all bytes before Offset. The sender may discard them.
+// Received reports that the launcher has stored a worker's output up to the byte in the Offset field. The
+// pilot may discard that output.
 type Received struct {
 	Offset int64 `cbor:"1,keyasint"`
 }
@@ -177,7 +178,8 @@ func (m *Export) Validate() error {
 	return firstError(checkText("path", m.Src, MaxPath), checkText("path", m.Dst, MaxPath))
 }
 
-// Exported answers an [Export]. If neither Root nor Error is set, the hub is still reading the files.
+// Exported answers a request to a hub to serve files of its host (an [Export]). If neither the Root nor
+// the Error field is set, the hub is still reading the files.
 type Exported struct {
 	Root    Digest     `cbor:"1,keyasint,omitzero"`
 	Times   Digest     `cbor:"2,keyasint,omitzero"`
@@ -210,7 +212,7 @@ func (m *Exported) Validate() error {
 	return checkText("error", m.Error, MaxReason)
 }
 
-// A SiteInput is an input of a job that a hub has exported.
+// A SiteInput is an input of a job that is stored on a hub's host, and that the hub serves to pilots.
 type SiteInput struct {
 	Hub   NodeID `cbor:"1,keyasint"`
 	Key   JobID  `cbor:"2,keyasint"`

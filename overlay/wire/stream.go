@@ -32,14 +32,14 @@ const (
 	StreamSwarm    StreamKind = 16 // peer-to-peer distribution of a file set: its pieces, or lists of nodes that have them; launchers do not relay it
 	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 
-	StreamVersions StreamKind = 18 // one call about live files or checkpoints, to or from a launcher
-	StreamReplica  StreamKind = 19 // chunks of the snapshot of a running program's files that a [Ticket] names
+	StreamVersions StreamKind = 18 // one request about checkpoints, or about files that are sent while the program runs; to or from a launcher
+	StreamReplica  StreamKind = 19 // chunks of a snapshot of a running program's files
 
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
 	StreamChannel StreamKind = 50 // between a worker and a program on the user's machine; opened by the pilot
-	StreamInputs  StreamKind = 51 // asks the launcher for the files of a [Submitted] job: a [Key], answered as for packages
+	StreamInputs  StreamKind = 51 // asks the launcher for the files of a job submitted through Zorilla's own sbatch; the request is a [Key], and the answer is [Packages]
 
 	maxStreamKind StreamKind = 63 // hubs relay all kinds; the destination refuses those that it does not serve
 )
@@ -60,7 +60,7 @@ const MaxHops = 8
 //   - if Route is empty, along its own route to one of Hubs.
 type Open struct {
 	Dst    NodeID     `cbor:"1,keyasint"`           // destination; zero means the other end of the connection
-	Src    NodeID     `cbor:"2,keyasint"`           // claimed origin, used only for routing; the inner TLS session verifies it
+	Src    NodeID     `cbor:"2,keyasint"`           // the node that claims to have opened the stream; used only for routing, because the end-to-end TLS session verifies the opener
 	Stream StreamKind `cbor:"3,keyasint"`           // purpose of the stream
 	Hops   uint8      `cbor:"4,keyasint,omitempty"` // number of hubs that the stream may still cross
 	Hubs   []NodeID   `cbor:"5,keyasint,omitempty"` // hubs of the destination, as far as the opener knows
@@ -69,11 +69,11 @@ type Open struct {
 	// Flow identifies the stream, so that parallel connections (stripes) can be added to it. It is set
 	// only if that is allowed.
 	Flow []byte `cbor:"10,keyasint,omitempty"`
-	// Ticket, a random secret, requests a dedicated connection between the two neighbours for the stream's
-	// bytes. The node that dials presents the ticket. It is valid once, for 10 seconds, and only between
-	// these two neighbours.
+	// Ticket is a random secret. If set, it requests a dedicated connection for the stream's bytes between
+	// the sender and the next hop. The node that dials presents the secret. It is valid once, for 10
+	// seconds, and only between these two nodes.
 	Ticket []byte `cbor:"11,keyasint,omitempty"`
-	// Call asks the acceptor to dial the dedicated connection.
+	// Call asks the receiver to dial the stream's dedicated connection, because the sender cannot.
 	Call bool `cbor:"12,keyasint,omitempty"`
 }
 
@@ -143,8 +143,9 @@ const (
 // original stream.
 const MaxStripes = 8
 
-// Lane answers an [Open] that has a ticket, and precedes Accepted. It reports that the acceptor is ready
-// for the connection or, if Call was set, has connected. The stream continues on the new connection.
+// Lane answers an [Open] message that requests a dedicated connection for the stream, and precedes
+// [Accepted]. It reports that the acceptor is ready for the connection or, if Open.Call was set, has
+// connected. The stream continues on the new connection.
 type Lane struct{}
 
 // Kind implements [Message].
@@ -166,10 +167,10 @@ func (*Stripe) Kind() Kind { return KindStripe }
 // Validate implements [Message].
 func (m *Stripe) Validate() error {
 	if len(m.Flow) != FlowSize {
-		return invalidf("flow ID has the wrong size: %d bytes", len(m.Flow))
+		return invalidf("ID of a bulk stream has the wrong size: %d bytes", len(m.Flow))
 	}
 	if m.Number == 0 || m.Number > MaxStripes {
-		return invalidf("stripe number %d is out of range", m.Number)
+		return invalidf("number %d of a stream's data connection is out of range", m.Number)
 	}
 	return nil
 }
@@ -177,13 +178,13 @@ func (m *Stripe) Validate() error {
 // checkLane validates the fields of an Open that concern dedicated connections.
 func (m *Open) checkLane() error {
 	if n := len(m.Flow); n != 0 && n != FlowSize {
-		return invalidf("flow ID has the wrong size: %d bytes", n)
+		return invalidf("ID of a bulk stream has the wrong size: %d bytes", n)
 	}
 	if n := len(m.Ticket); n != 0 && n != TicketSize {
-		return invalidf("lane ticket has the wrong size: %d bytes", n)
+		return invalidf("one-time secret of a data connection has the wrong size: %d bytes", n)
 	}
 	if m.Call && len(m.Ticket) == 0 {
-		return invalidf("request to dial a lane has no ticket")
+		return invalidf("request to dial a data connection has no one-time secret")
 	}
 	return nil
 }

@@ -16,14 +16,15 @@ const (
 	MaxNeighbours = 64      // peers with which one pilot exchanges pieces
 )
 
-// AnyPiece in a [PieceWanted] lets the original source of the files choose a piece that it has not yet
-// sent to any node. In a [Piece] it means that no such piece remains.
+// AnyPiece is a special piece number. In a request ([PieceWanted]) it lets the original source of the
+// files choose a piece that it has not yet sent to any node. In an answer ([Piece]) it means that no such
+// piece remains.
 const AnyPiece = -1
 
 // Quarters is a bit mask that selects pieces of a set. Piece n is selected if bit n%4 is set.
 type Quarters uint8
 
-// AllQuarters names all pieces.
+// AllQuarters is the bit mask that selects all pieces of a file set.
 const AllQuarters Quarters = 1<<4 - 1
 
 // SwarmJoin is the first frame of a stream in a swarm, the pilots that fetch one file set from each other.
@@ -46,16 +47,17 @@ func (*SwarmJoin) Kind() Kind { return KindSwarmJoin }
 // Validate implements [Message].
 func (*SwarmJoin) Validate() error { return nil }
 
-// A Neighbour is a member of a swarm with which another one exchanges pieces.
+// A Neighbour is a peer with which a pilot exchanges pieces of a file set in peer-to-peer distribution.
 type Neighbour struct {
 	ID      NodeID   `cbor:"1,keyasint"`
 	Hub     NodeID   `cbor:"2,keyasint,omitzero"`
 	Site    string   `cbor:"3,keyasint,omitempty"`
-	Senior  bool     `cbor:"4,keyasint,omitempty"` // the neighbour joined before the receiver
+	Senior  bool     `cbor:"4,keyasint,omitempty"` // this peer joined the file distribution before the pilot that receives the message
 	Imports Quarters `cbor:"5,keyasint,omitempty"` // pieces that the neighbour fetches from outside its site, for the other pilots there
 }
 
-// Roster sends a member of a swarm its list of neighbours. It replaces the previous Roster.
+// Roster sends a pilot the list of peers with which it exchanges pieces of a file set. It replaces the
+// previous list.
 type Roster struct {
 	Neighbours []Neighbour `cbor:"1,keyasint,omitempty"`
 	Feeds      bool        `cbor:"2,keyasint,omitempty"` // the pilot fetches from the original source of the files even if it can reach other sites
@@ -69,7 +71,7 @@ func (*Roster) Kind() Kind { return KindRoster }
 // Validate implements [Message].
 func (m *Roster) Validate() error {
 	if len(m.Neighbours) > MaxNeighbours || m.Rate < 0 {
-		return invalidf("swarm roster is out of range: %d neighbours, %d bytes per second", len(m.Neighbours), m.Rate)
+		return invalidf("list of peers for file distribution is out of range: %d peers, %d bytes per second", len(m.Neighbours), m.Rate)
 	}
 	for _, n := range m.Neighbours {
 		if err := checkText("site", n.Site, MaxName); err != nil {
@@ -99,7 +101,7 @@ func (*SwarmStatus) Kind() Kind { return KindSwarmStatus }
 // Validate implements [Message].
 func (m *SwarmStatus) Validate() error {
 	if m.Missing < 0 || len(m.From) > MaxNeighbours {
-		return invalidf("swarm status is out of range: %d bytes missing, traffic from %d sites", m.Missing, len(m.From))
+		return invalidf("status of a peer-to-peer download is out of range: %d bytes missing, traffic from %d sites", m.Missing, len(m.From))
 	}
 	for _, t := range m.From {
 		if min(t.Content, t.Bytes) < 0 || max(t.Content, t.Bytes) > MaxFileSize {
@@ -112,9 +114,10 @@ func (m *SwarmStatus) Validate() error {
 	return nil
 }
 
-// Have lists the pieces that a source has. An idle source also sends it as a heartbeat.
+// Have lists the pieces of a file set that the sender can serve. An idle sender also uses it as a
+// heartbeat.
 type Have struct {
-	Pieces []uint64 `cbor:"1,keyasint,omitempty"` // piece n is bit n%64 of word n/64
+	Pieces []uint64 `cbor:"1,keyasint,omitempty"` // bitmap of the available pieces: piece n is bit n%64 of word n/64
 }
 
 // Kind implements [Message].
@@ -128,7 +131,7 @@ func (m *Have) Validate() error {
 	return nil
 }
 
-// PieceWanted asks a source for a piece. Requests are answered in order.
+// PieceWanted asks a peer for one piece of a file set. Requests are answered in order.
 type PieceWanted struct {
 	Piece int      `cbor:"1,keyasint"`
 	Among Quarters `cbor:"2,keyasint,omitempty"` // pieces to choose from, if Piece is [AnyPiece]

@@ -13,9 +13,9 @@ const (
 	MaxTasks      = 1 << 20  // tasks of a sweep
 	MaxBatches    = 64       // batches of tasks in one message
 	MaxTaskRanges = 1024     // ranges in all batches of one message
-	MaxBundles    = 32       // bundles of task results in one message
+	MaxBundles    = 32       // groups of task results ([Bundle]) in one message
 	MaxEnded      = 1024     // task results in one [Bundle]
-	MaxEndedAll   = 4096     // task results in all bundles of a message
+	MaxEndedAll   = 4096     // total task results in one message
 	maxEndedText  = 16 << 10 // total bytes of warnings and other text in one [Bundle] of task results
 	maxEndedTexts = 64 << 10 // total bytes of warnings and other text in all task results of a message
 )
@@ -41,14 +41,15 @@ type Batch struct {
 // acknowledged. The node that manages the sweep repeats it until a [TaskReport] acknowledges them.
 type Tasks struct {
 	Job  JobID  `cbor:"1,keyasint"`
-	Life uint64 `cbor:"7,keyasint,omitempty"` // the value of [TaskReport].Life that the pilot last reported; 0 if not yet known
-	// Term increases when the node that manages the sweep starts again with a pilot that it had considered
-	// lost. The pilot discards unstarted tasks from older terms.
+	Life uint64 `cbor:"7,keyasint,omitempty"` // the pilot's restart counter for the job, as it last reported it in [TaskReport].Life; 0 if not yet known
+	// Term is the generation number of the pilot's task assignments. It increases when the node that
+	// manages the sweep starts again with a pilot that it had considered lost. The pilot discards
+	// unstarted tasks from older generations.
 	Term      uint32  `cbor:"2,keyasint"`
-	After     uint64  `cbor:"3,keyasint,omitempty"` // Seq of the batch that precedes Batches, which the pilot has seen
+	After     uint64  `cbor:"3,keyasint,omitempty"` // sequence number of the last batch of tasks that the pilot is known to have received; the batches in this message follow it
 	Batches   []Batch `cbor:"4,keyasint,omitempty"` // the unacknowledged batches of tasks, in order
-	Known     uint64  `cbor:"5,keyasint,omitempty"` // the task results in each [Bundle] up to this number need not be reported again
-	Delivered uint64  `cbor:"6,keyasint,omitempty"` // the files of each [Bundle] of task results up to this number have reached the launcher
+	Known     uint64  `cbor:"5,keyasint,omitempty"` // the pilot need not report again the groups of task results ([Bundle]) up to this number
+	Delivered uint64  `cbor:"6,keyasint,omitempty"` // the files of all groups of task results ([Bundle]) up to this number have reached the launcher
 }
 
 // Kind implements [Message].
@@ -57,7 +58,7 @@ func (*Tasks) Kind() Kind { return KindTasks }
 // Validate implements [Message].
 func (m *Tasks) Validate() error {
 	if m.Term == 0 || m.Delivered > m.Known || len(m.Batches) > MaxBatches {
-		return invalidf("task assignment is out of range: term %d, %d of %d bundles delivered, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
+		return invalidf("task assignment is out of range: generation %d, %d of %d result groups delivered, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
 	}
 	last, ranges := m.After, 0
 	for i := range m.Batches {
@@ -108,18 +109,18 @@ type TaskEnd struct {
 
 // Bundle holds the results of tasks that ended at about the same time.
 type Bundle struct {
-	Seq   uint64    `cbor:"1,keyasint"` // number of the bundle; consecutive from 1, per job and pilot
+	Seq   uint64    `cbor:"1,keyasint"` // number of this group of results; consecutive from 1, per job and pilot
 	Ended []TaskEnd `cbor:"2,keyasint"`
 	Root  Digest    `cbor:"3,keyasint,omitzero"`   // manifest of the tasks' files and output; zero means none
 	Times Digest    `cbor:"4,keyasint,omitzero"`   // digest of the modification times of the files in the manifest Root
 	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // set on a hub: the pilot that ran the tasks; see [Handover]
-	Host  string    `cbor:"20,keyasint,omitempty"` // host name of the pilot in Of
+	Host  string    `cbor:"20,keyasint,omitempty"` // host name of the pilot that the Of field names
 }
 
 // Validate reports the first field that is out of its limits.
 func (b *Bundle) Validate() error {
 	if b.Seq == 0 || len(b.Ended) == 0 || len(b.Ended) > MaxEnded {
-		return invalidf("bundle number %d or its number of tasks (%d) is out of range", b.Seq, len(b.Ended))
+		return invalidf("group %d of task results has an invalid number, or an invalid count of tasks (%d)", b.Seq, len(b.Ended))
 	}
 	for i := range b.Ended {
 		e := &b.Ended[i]
@@ -136,7 +137,7 @@ func (b *Bundle) Validate() error {
 		}
 	}
 	if n := b.texts(); n > maxEndedText {
-		return invalidf("bundle has too much text: %d bytes", n)
+		return invalidf("group of task results has too much text: %d bytes", n)
 	}
 	return checkText("host", b.Host, MaxName)
 }
@@ -155,7 +156,8 @@ func (b *Bundle) texts() int {
 	return n
 }
 
-// Clip shortens or drops texts until the bundle is within its limits. Warnings are dropped first.
+// Clip shortens or drops the warnings and exit reasons of the tasks until b is within its size limits.
+// Warnings are dropped first.
 func (b *Bundle) Clip() {
 	left := maxEndedText - len(b.Host)
 	for i := range b.Ended {
@@ -183,13 +185,14 @@ func (b *Bundle) Clip() {
 // it until a [Tasks] message acknowledges it, and then sends the next report.
 type TaskReport struct {
 	Job  JobID  `cbor:"1,keyasint"`
-	Term uint32 `cbor:"2,keyasint"` // the Term of the latest [Tasks] message received
-	// Life increases when the pilot has forgotten the job and its tasks, and is then granted workers of
-	// the job again. Bundle numbers restart with each life.
+	Term uint32 `cbor:"2,keyasint"` // generation number of the latest task assignment received; see [Tasks].Term
+	// Life is the pilot's restart counter for the job. It increases when the pilot has forgotten the job
+	// and its tasks, and is then assigned workers of the job again. The numbering of results
+	// ([Bundle].Seq) then restarts.
 	Life    uint64        `cbor:"3,keyasint"`
 	Seen    uint64        `cbor:"4,keyasint,omitempty"` // Seq of the newest [Batch] of tasks received
 	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // time since the newest batch of tasks arrived
-	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged task results, as many bundles as fit
+	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged groups of task results, as many as fit
 }
 
 // Kind implements [Message].
@@ -198,7 +201,7 @@ func (*TaskReport) Kind() Kind { return KindTaskReport }
 // Validate implements [Message].
 func (m *TaskReport) Validate() error {
 	if m.Term == 0 || m.Life == 0 || len(m.Bundles) > MaxBundles {
-		return invalidf("task report is out of range: term %d, life %d, %d bundles", m.Term, m.Life, len(m.Bundles))
+		return invalidf("task report is out of range: assignment generation %d, restart counter %d, %d result groups", m.Term, m.Life, len(m.Bundles))
 	}
 	ended, texts := 0, 0
 	for i := range m.Bundles {
@@ -207,7 +210,7 @@ func (m *TaskReport) Validate() error {
 			return err
 		}
 		if i > 0 && b.Seq != m.Bundles[i-1].Seq+1 {
-			return invalidf("bundle %d cannot follow bundle %d", b.Seq, m.Bundles[i-1].Seq)
+			return invalidf("group %d of task results cannot follow group %d", b.Seq, m.Bundles[i-1].Seq)
 		}
 		ended, texts = ended+len(b.Ended), texts+b.texts()
 	}
@@ -217,7 +220,7 @@ func (m *TaskReport) Validate() error {
 	return checkTime("delay", m.Delay)
 }
 
-// Fits returns how many bundles from the start of list fit in one report.
+// Fits returns how many groups of task results from the start of list fit in one report.
 func (*TaskReport) Fits(list []Bundle) int {
 	ended, texts := 0, 0
 	for i := range list {

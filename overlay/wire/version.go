@@ -45,9 +45,9 @@ type NewVersion struct {
 	Version FileVersion `cbor:"3,keyasint,omitzero"`  // the new snapshot; zero if the message carries only a warning
 	Warning string      `cbor:"4,keyasint,omitempty"` // why files could not be included
 
-	Checkpoint uint32 `cbor:"5,keyasint,omitempty"` // number of the checkpoint within the attempt; 0 for live files
+	Checkpoint uint32 `cbor:"5,keyasint,omitempty"` // number of the checkpoint within the attempt; 0 if the snapshot is of output files that are sent while the program runs
 	Step       int64  `cbor:"6,keyasint,omitempty"`
-	Last       bool   `cbor:"7,keyasint,omitempty"` // the program has ended; the pilot waits until this version is stored
+	Last       bool   `cbor:"7,keyasint,omitempty"` // the program has ended; the pilot waits until this snapshot is stored
 
 	// Blobs holds the manifests and new chunks of the snapshot if they are small, so that the receiver
 	// need not fetch them. It is not used for checkpoints.
@@ -78,26 +78,26 @@ func (*CheckpointWanted) Kind() Kind { return KindCheckpointWanted }
 // Validate implements [Message].
 func (*CheckpointWanted) Validate() error { return nil }
 
-// Replicate is a launcher's order to a node that stores snapshots (versions) of programs' files. The node
-// deletes the versions in Drop, and then does one of three things: it fetches and stores a version,
-// encrypts a version that it has, or accepts checkpoints from pilots (see [DepotOrder]).
+// Replicate is a launcher's order to a node that stores snapshots of programs' files. The node deletes the
+// snapshots in the Drop field, and then does one of three things: it fetches and stores a snapshot,
+// encrypts a snapshot that it has, or accepts checkpoints from pilots (see [DepotOrder]).
 type Replicate struct {
 	Drop    []Ticket    `cbor:"1,keyasint,omitempty"`
 	Version FileVersion `cbor:"2,keyasint,omitzero"`
 	From    []Address   `cbor:"3,keyasint,omitempty"`
 
-	EncryptAs Ticket `cbor:"4,keyasint,omitzero"` // ticket for the encrypted version, which the reply describes
+	EncryptAs Ticket `cbor:"4,keyasint,omitzero"` // secret name under which the node stores an encrypted copy of the snapshot, which the reply describes
 	Key       Secret `cbor:"5,keyasint,omitzero"`
 
 	Depot *DepotOrder `cbor:"6,keyasint,omitempty"`
 }
 
-// A DepotOrder makes a hub store checkpoints (see [Deposit]) for any node that knows Ticket, for use while
-// the launcher is away. The reply lists the stored checkpoints.
+// A DepotOrder makes a hub store checkpoints for any node that knows the secret in the Ticket field, for
+// use while the launcher is away. The reply lists the stored checkpoints. See [Deposit].
 type DepotOrder struct {
 	Ticket Ticket        `cbor:"1,keyasint"`
 	Lease  time.Duration `cbor:"2,keyasint,omitempty"` // how long the hub keeps the checkpoints after the last order or new checkpoint; 0 closes the store
-	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the stored checkpoints up to this Seq, and orders their removal itself
+	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the stored checkpoints up to this sequence number, and orders their removal itself
 }
 
 // Kind implements [Message].
@@ -106,10 +106,10 @@ func (*Replicate) Kind() Kind { return KindReplicate }
 // Validate implements [Message].
 func (m *Replicate) Validate() error {
 	if len(m.Drop) > MaxDropped {
-		return invalidf("too many tickets to drop: %d", len(m.Drop))
+		return invalidf("too many snapshots to delete: %d", len(m.Drop))
 	}
 	if m.Depot != nil && (m.Depot.Lease < 0 || m.Depot.Lease > MaxTime) {
-		return invalidf("depot lease %v is out of range", m.Depot.Lease)
+		return invalidf("retention time %v of a hub's checkpoint store is out of range", m.Depot.Lease)
 	}
 	return checkVersionHolders(m.From)
 }
@@ -143,7 +143,7 @@ type Deposit struct {
 	Version FileVersion `cbor:"3,keyasint,omitzero"`  // the checkpoint to fetch; zero to ask only whether the hub would accept one
 	Note    []byte      `cbor:"4,keyasint,omitempty"` // data about the checkpoint that the hub passes on to the launcher
 	Hubs    []NodeID    `cbor:"5,keyasint,omitempty"` // hubs that relay to the pilot
-	Done    bool        `cbor:"6,keyasint,omitempty"` // the worker or task in Rank no longer needs its stored checkpoints
+	Done    bool        `cbor:"6,keyasint,omitempty"` // the worker or task that the Rank field names no longer needs its stored checkpoints
 }
 
 // Kind implements [Message].
@@ -152,7 +152,7 @@ func (*Deposit) Kind() Kind { return KindDeposit }
 // Validate implements [Message].
 func (m *Deposit) Validate() error {
 	if len(m.Note) > MaxNote || len(m.Hubs) > MaxHubs {
-		return invalidf("deposit has too large a note (%d bytes) or too many hubs (%d)", len(m.Note), len(m.Hubs))
+		return invalidf("request to store a checkpoint has too large a note (%d bytes) or too many hubs (%d)", len(m.Note), len(m.Hubs))
 	}
 	return nil
 }
@@ -176,8 +176,9 @@ type EncryptedCopy struct {
 type VersionReply struct {
 	Error string `cbor:"1,keyasint,omitempty"`
 	Wait  bool   `cbor:"2,keyasint,omitempty"` // the caller should retry shortly
-	// Unknown is set with Error if the requesting node is not known to run the attempt. A launcher that
-	// has just taken over may learn of the attempt shortly afterwards.
+	// Unknown is set, together with the Error field, if the requesting node is not known to run the
+	// worker's attempt that it names. A launcher that has just taken over may learn of the attempt shortly
+	// afterwards.
 	Unknown bool `cbor:"9,keyasint,omitempty"`
 
 	// The following fields answer a [CheckpointWanted]. If Version is zero, the attempt starts without a
@@ -206,14 +207,14 @@ func (m *VersionReply) Validate() error {
 		err = firstError(err, checkVersionHolders(m.Depots.Hubs), (&Deposit{Hubs: m.Depots.Own}).Validate())
 	}
 	if len(m.Deposits) > MaxDeposited {
-		return invalidf("too many deposits: %d", len(m.Deposits))
+		return invalidf("reply lists too many stored checkpoints: %d", len(m.Deposits))
 	}
 	return err
 }
 
 func checkVersionHolders(list []Address) error {
 	if len(list) > MaxHolders {
-		return invalidf("too many nodes listed as holders of a version: %d", len(list))
+		return invalidf("too many nodes listed as sources of a snapshot: %d", len(list))
 	}
 	for i := range list {
 		if err := list[i].Validate(); err != nil {

@@ -26,9 +26,10 @@ const (
 )
 
 // A pacer keeps bulk data from filling the queues of a slow path, so that control messages on the same
-// carrier are not delayed. Sending bulk bytes requires credit. Pings sent between them show when the bytes
-// have arrived and how long that took. A delay of more than about a tenth of a second above the path's
-// base delay shrinks the credit, and a smaller delay lets it grow. A pacer is safe for concurrent use.
+// connection are not delayed. It limits the bytes of bulk data in flight. Pings sent between them show
+// when the bytes have arrived and how long that took. A delay of more than about a tenth of a second above
+// the path's minimum shrinks the limit, and a smaller delay lets it grow. A pacer is safe for concurrent
+// use.
 type pacer struct {
 	ping func() (time.Duration, error)
 	done <-chan struct{}
@@ -41,7 +42,7 @@ type pacer struct {
 	credit  int64 // bytes that may be in flight
 	sent    int64
 	arrived int64
-	marked  int64 // value of sent when the last ping started
+	marked  int64 // total bytes sent when the last ping started
 	waited  bool  // a sender had to wait because too many bytes were in flight
 	shrunk  time.Time
 	base    windowedMin
@@ -175,8 +176,8 @@ func (p *pacer) run() {
 	}
 }
 
-// adjust updates the limit on bytes in flight after a ping has shown that the first mark bytes have
-// arrived. The ping's round-trip time was rtt.
+// adjust updates the limit on bytes in flight after a ping has shown that all data up to the byte offset
+// mark has arrived. The ping's round-trip time was rtt.
 func (p *pacer) adjust(at time.Time, mark int64, rtt time.Duration) {
 	moved := max(mark-p.arrived, 0)
 	p.arrived += moved

@@ -24,17 +24,17 @@ type Limits struct {
 const (
 	throttleBurst = 50 * time.Millisecond  // unused allowance accumulates for at most this long
 	throttleDebt  = time.Second            // control traffic delays bulk data by at most this long
-	throttleStep  = 20 * time.Millisecond  // a stream transfers this much time's worth of the rate in one step
+	throttleStep  = 20 * time.Millisecond  // a stream transfers at once the number of bytes that the rate limit allows in this time
 	maxSleep      = 100 * time.Millisecond // longest sleep before the allowance is checked again
 	minStep       = 4 << 10
 	maxStep       = 256 << 10
 	copyBuffer    = 64 << 10
 
 	cpuPeriod     = 100 * time.Millisecond // interval between samples of the processor time
-	cpuDebtWindow = time.Second            // limits the debt of excess processor use to the allowance for this much time
+	cpuDebtWindow = time.Second            // excess processor use is made up for later, but by no more than the allowance for this much time
 	initialCost   = 50e-9                  // initial estimate of the processor seconds per byte
 	minCPURate    = 32 << 10               // bytes per second that the processor limit always allows
-	cpuSample     = 16 << 10               // bytes that a period must transfer to estimate their cost
+	cpuSample     = 16 << 10               // minimum bytes transferred in a sampling period for their processor cost to be estimated
 )
 
 // A Throttle enforces Limits. Callers ask it before they transfer bytes. Streams are served in order of
@@ -90,7 +90,8 @@ func (t *Throttle) Take(n int) error {
 	}
 }
 
-// try takes n bytes, or returns how long to wait.
+// try takes n bytes from the allowance and returns 0, or returns how long to wait if the allowance is used
+// up.
 func (t *Throttle) try(n int) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
