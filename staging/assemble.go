@@ -10,14 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// An Entry describes one entry of an input set, and where its content is on this machine. It is plain data
-// that can be saved. [Assemble] rebuilds a set from entries, in this process or another, without reading
-// any file.
+// An Entry describes one input file, directory or link, and where its content is on this machine. It is
+// plain data that can be saved. [Assemble] rebuilds a file set from entries, in this process or another,
+// without reading any file.
 type Entry struct {
 	File            wire.File
 	Modified        int64   // nanoseconds since 1970
 	SnapshotOffsets []int64 // offset of each of File.Chunks in the [InputSnapshot], or -1
-	Source          string  // the file from which chunks that are not in the snapshot are read
+	Source          string  // path of the local file from which to read the chunks that the [InputSnapshot] has no copy of
 }
 
 // InSnapshot reports whether the [InputSnapshot] has the entry's whole content.
@@ -30,11 +30,11 @@ func (e *Entry) InSnapshot() bool {
 	return true
 }
 
-// Entries returns the entries of a set that [Build] made without [BuildOptions.Group].
+// Entries returns the entries of a file set that [Build] made without [BuildOptions.Group].
 func (b *Built) Entries() ([]Entry, error) {
 	from := b.from.(*builder)
 	entries := make([]Entry, 0, b.Len())
-	first := make([]int, len(b.leaves)) // the index of each manifest's first entry
+	first := make([]int, len(b.leaves)) // for each manifest, the index in the slice entries of its first file
 	for n := range b.leaves {
 		l, err := b.leaf(n)
 		if err != nil {
@@ -60,7 +60,7 @@ func (b *Built) Entries() ([]Entry, error) {
 	return entries, nil
 }
 
-// Assemble builds a set from entries, which may be in any order and must include all their parent
+// Assemble builds a file set from entries, which may be in any order and must include all their parent
 // directories. The set verifies each chunk that it serves. Serving fails with an error that matches
 // [ErrChanged] if a file is not in the snapshot and has changed.
 func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*Set, error) {
@@ -79,11 +79,11 @@ func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*S
 	if err != nil {
 		return nil, err
 	}
-	set.hashed = 0 // verify every chunk that is read from the snapshot, because a power loss may have corrupted it
+	set.hashed = 0 // verify every chunk that is read from the saved copy of the input files, because a power loss may have corrupted it
 	return set, nil
 }
 
-// sourceFiles holds the local path of each entry of a set that [Assemble] built, by the entry's index.
+// sourceFiles holds the local path of each entry of a file set that [Assemble] built, by the entry's index.
 type sourceFiles []string
 
 func (s sourceFiles) open(input uint32, _ string) (*os.File, error) {

@@ -19,8 +19,8 @@ type Baseline struct {
 	Umask disk.Umask
 
 	files map[string]stamp
-	links map[string]string // targets of the symbolic links among files
-	// dirModes holds the permission bits of the directories among files.
+	links map[string]string // target of each symbolic link in the working directory, by path
+	// dirModes holds the permission bits of each subdirectory of the working directory, by path.
 	dirModes map[string]fs.FileMode
 	// inherited is [fs.ModeSetgid] if the working directory passes that bit on to new directories.
 	inherited fs.FileMode

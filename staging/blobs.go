@@ -41,8 +41,8 @@ func (b *Blobs) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wire.
 // Close closes the streams.
 func (b *Blobs) Close() { b.f.close() }
 
-// Walk calls visit for each entry of a set in the store, with the entry's modification time in nanoseconds
-// since 1970.
+// Walk calls visit for each file, directory and link of a file set in the store. It also passes the
+// modification time, in nanoseconds since 1970.
 func (s *Store) Walk(ctx context.Context, set Name, visit func(f *wire.File, mtime int64)) error {
 	l, err := openListing(ctx, set, s.lists)
 	if err != nil {
@@ -59,7 +59,8 @@ func (s *Store) Walk(ctx context.Context, set Name, visit func(f *wire.File, mti
 	}
 }
 
-// ChunkOf returns the digest and size of data. If data is all zeros, the chunk is a hole.
+// ChunkOf returns the digest and size of data. If data is all zeros, the result has no digest and stands
+// for a hole in a sparse file.
 func ChunkOf(data []byte) wire.Chunk {
 	if disk.IsZero(data) {
 		return wire.Chunk{Size: uint32(len(data))}

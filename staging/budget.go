@@ -10,20 +10,20 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Limits of one set of results. They are needed because the sender is not trusted, and each of these
-// quantities costs the receiver memory or time even if the disk has room.
+// Limits on the result files that one download may contain. They are needed because the sender is not
+// trusted, and each of these quantities costs the receiver memory or time even if the disk has room.
 const (
-	maxEntries = 5_000_000        // files, directories and links
+	maxEntries = 5_000_000        // maximum number of files, directories and links in one download of results
 	MaxDepth   = 256              // maximum number of directories above an entry
-	MaxHoles   = wire.MaxFileSize // bytes in the holes of all sparse files
+	MaxHoles   = wire.MaxFileSize // maximum total bytes in the holes of all sparse files
 	maxChunks  = 2 * maxEntries
-	maxNames   = 512 << 20 // bytes in all paths
+	maxNames   = 512 << 20 // maximum total length of all file paths, in bytes
 )
 
-// Space that an entry takes on a typical disk, in bytes.
+// Space that a file, directory or link takes on a typical disk, in bytes.
 const (
-	BlockSize = 4096 // each directory, and the unit of file content
-	entrySize = 256  // an empty file or a link
+	BlockSize = 4096 // bytes that a directory takes; file sizes are rounded up to a multiple of this
+	entrySize = 256  // bytes that an empty file or a link takes
 )
 
 // ErrTooLarge matches the error for results that have too many entries, chunks or holes, or whose paths
@@ -33,13 +33,14 @@ var ErrTooLarge = errors.New("the results exceed a limit")
 // archiveHint is the advice shown to the user for a file set with too many files.
 const archiveHint = "put the files into an archive, for example with tar -cf files.tar DIR"
 
-// A budget counts a set of results against the limits and the free disk space.
+// A budget counts downloaded result files against the limits on their number and size, and against the
+// free disk space.
 type budget struct {
 	room                          int64 // bytes left on the disk; negative if not known
 	entries, chunks, holes, names int64
 }
 
-// open begins or resumes the download of a set in dir, which has room bytes free (0 if not known). It
+// open begins or resumes the download of a file set in dir, which has room bytes free (0 if not known). It
 // rejects a set that has too many entries before any of them is created.
 func (b *budget) open(l *listing, dir string, room int64) error {
 	b.room = -1

@@ -21,7 +21,7 @@ import (
 type Input struct {
 	// Src is a path on this machine. A symbolic link here is followed.
 	Src string
-	// Dst is the slash-separated destination path in the set. Empty means Src's base name. If Dst ends in
+	// Dst is the slash-separated destination path in the file set. Empty means Src's base name. If Dst ends in
 	// "/", the base name is appended. "." puts a directory's contents at the top of the set.
 	Dst string
 	// Part returns how much of an entry below Src is sent, given its slash-separated path relative to Src.
@@ -35,17 +35,17 @@ type Part int
 // The values of [Part].
 const (
 	Whole Part = iota
-	Empty      // a directory is sent without its contents; a file is not sent
+	Empty      // a directory is sent without its contents; a regular file or link is not sent at all
 	None
 )
 
 // BuildOptions are the options of [Build]. The zero value is valid.
 type BuildOptions struct {
-	// Snapshot stores a copy of small files when they are read. If it is nil, all files are served from
-	// their original paths. See [Set.CompleteSnapshot].
+	// Snapshot receives a copy of small input files when they are read, so that later edits do not affect
+	// the job. If it is nil, all files are served from their original paths. See [Set.CompleteSnapshot].
 	Snapshot *InputSnapshot
 	// Group lets small files share chunks if there are many of them, as long as Snapshot has room for
-	// them. Such a set is faster to build and to transfer. It can be used only with [Store.Fetch] and
+	// them. Such a file set is faster to build and to transfer. It can be used only with [Store.Fetch] and
 	// [Materialize], and does not show which of two neighbouring files has changed.
 	Group bool
 	// HardLinks preserves hard links between files at the destination. Otherwise the files arrive as
@@ -69,14 +69,14 @@ type BuildOptions struct {
 // Built is the result of [Build].
 type Built struct {
 	*Set
-	// Outside lists up to maxSkipped symbolic links that point outside the set, as "PATH -> TARGET". They
+	// Outside lists up to maxSkipped symbolic links that point outside the file set, as "PATH -> TARGET". They
 	// have the same absolute target on every host, so the target must exist there.
 	Outside []string
 	// Skipped lists up to maxSkipped sockets and devices in the input directories. They are not sent.
 	Skipped []string
 }
 
-// Sources yields the absolute path on this machine of each entry of the set, with the type bits of its
+// Sources yields the absolute path on this machine of each entry of the file set, with the type bits of its
 // mode. The parent directories in these paths are not symbolic links. A path may be repeated.
 func (b *Built) Sources() iter.Seq2[string, fs.FileMode] {
 	return func(yield func(string, fs.FileMode) bool) {
@@ -166,7 +166,7 @@ type builder struct {
 	ctx          context.Context // context of the call to Build
 	inputs       []resolvedInput
 	exclude      func(string) bool
-	snapshots    bool // files are copied to a snapshot when they are read
+	snapshots    bool // input files are copied to an [InputSnapshot] when they are read
 	replacements map[string]string
 	bySource     map[string][]*resolvedInput // the inputs by their local paths without links; see destinationOf
 	out          *Built
@@ -176,7 +176,7 @@ type builder struct {
 type resolvedInput struct {
 	src  string // local path; symbolic links are resolved if it is a directory
 	name string // path as the user gave it
-	dst  string // path in the set; empty for the set's root
+	dst  string // path in the file set; empty for the set's root
 	info fs.FileInfo
 	part func(string) Part
 }
@@ -196,7 +196,7 @@ func (b *builder) addInput(in *Input) error {
 	}
 	t := resolvedInput{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
 	switch {
-	case fi.IsDir(): // resolve links, so that the directory itself is walked
+	case fi.IsDir(): // resolve symbolic links, so that the walk enters the directory that the input points to
 		if t.src, err = RealPath(in.Src); err != nil {
 			return fmt.Errorf("input %s: %w", in.Src, err)
 		}
@@ -239,7 +239,7 @@ func (b *builder) open(input uint32, at string) (*os.File, error) {
 	return os.OpenFile(b.local(input, at), disk.ReadFlags, 0)
 }
 
-// name returns the subject of an error message about a file of an input.
+// name returns the words by which error messages refer to an input file, such as "input data/a.csv".
 func (b *builder) name(input uint32, at string) string { return "input " + b.userPath(input, at) }
 
 // userPath returns the path of a file of an input, beginning with the path that the user gave.
@@ -252,16 +252,17 @@ func (b *builder) userPath(input uint32, at string) string {
 	return filepath.Join(t.name, filepath.FromSlash(rest))
 }
 
-// A sourceEntry is an entry together with information about its source.
+// A sourceEntry is a file, directory or link to be sent, together with the metadata of the local file that
+// it comes from.
 type sourceEntry struct {
 	entry
-	implied bool // a parent directory created only to hold other entries
+	implied bool // the entry is a parent directory of an input's destination, and has no local counterpart
 	info    fs.FileInfo
 }
 
 func (g *sourceEntry) isDir() bool { return g.file.Mode&wire.ModeDir != 0 }
 
-// entries iterates over the entries of input n.
+// entries iterates over the files, directories and links of the input with index n.
 func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 	t := &b.inputs[n]
 	return func(yield func(*sourceEntry, error) bool) {
@@ -378,7 +379,7 @@ func (b *builder) entry(n uint32, f *walkEntry) (*sourceEntry, error) {
 const changeTries = 3
 
 // handleReadError handles an error in reading an input file, and reports whether to read it again because it has
-// changed. A file that has disappeared from an input directory is dropped from the set.
+// changed. A file that has disappeared from an input directory is dropped from the file set.
 func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 	if gone, ok := errors.AsType[*changedError](e.err); ok && gone.gone && b.inputs[e.input].info.IsDir() {
 		*e = entry{}
@@ -391,7 +392,7 @@ func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 		if !b.snapshots {
 			return false, e.err
 		}
-		e.grows = true // accept a file that keeps changing, such as a log; the snapshot stores the part that was read
+		e.grows = true // accept a file that keeps changing, such as a log; workers get a copy of the part that was read
 	}
 	fi, err := os.Stat(b.local(e.input, e.file.Path))
 	if err != nil || !fi.Mode().IsRegular() {
@@ -401,7 +402,7 @@ func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 	return true, nil
 }
 
-// destination returns the cleaned path of an input in the set, or "" for the set's root.
+// destination returns the cleaned path of an input in the file set, or "" for the set's root.
 func destination(in *Input, isDir bool) (string, error) {
 	if strings.HasPrefix(in.Dst, "/") || filepath.IsAbs(in.Dst) {
 		err := fmt.Errorf("input %s: the destination %s is an absolute path", in.Src, in.Dst)

@@ -17,7 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A stream is the position in one input during a merge.
+// A stream iterates over the files of one input, in path order, while the file lists of all inputs are
+// merged.
 type stream struct {
 	next func() (*sourceEntry, error, bool)
 	head *sourceEntry
@@ -133,8 +134,8 @@ func (b *builder) merge(add func(entry) error) error {
 	return nil
 }
 
-// emit adds g once the next entry is known. It returns an error if next is below g and g is not a
-// directory.
+// emit passes the entry g to the function add, once the following entry, next, is known. It returns an
+// error if the path of next is below that of g, and g is not a directory.
 func (b *builder) emit(g, next *sourceEntry, add func(entry) error) error {
 	if !g.isDir() && isBelow(next.file.Path, g.file.Path) {
 		return b.conflict(g, next, g.file.Path)
@@ -147,11 +148,12 @@ func (b *builder) conflict(x, y *sourceEntry, at string) error {
 	return hint.Errorf(err, "give one of them another destination with --input SRC:DST")
 }
 
-// join merges g into old, which has the same path. It returns an error if they conflict.
+// join merges the entry g into the entry old, which has the same destination path. It returns an error if
+// they conflict.
 func (b *builder) join(old, g *sourceEntry) error {
 	switch {
 	case old.isDir() && g.isDir():
-		if old.implied { // replace a parent directory that was only implied by the real one, which has a mode
+		if old.implied { // replace a placeholder for a parent directory with the real directory, which has its own mode
 			*old = *g
 		}
 		return nil

@@ -48,10 +48,11 @@ type Change struct {
 	Mode fs.FileMode
 }
 
-// specialBits are the bits of a mode beside the permissions, in the order of their octal values 1000, 2000 and 4000.
+// specialBits are the sticky, setgid and setuid bits of a file mode, in the order of their octal values
+// 1000, 2000 and 4000.
 var specialBits = [...]fs.FileMode{fs.ModeSticky, fs.ModeSetgid, fs.ModeSetuid}
 
-// String returns the line, without a newline.
+// String formats the change as a line of the file [ChangesName], without a newline.
 func (c Change) String() string {
 	if c.Removed {
 		return "removed " + strconv.Quote(c.Path)
@@ -139,7 +140,7 @@ func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 	return changes.write(root.Name())
 }
 
-// MaterializeChanges is [Materialize] for a set that [Collect] made after [Baseline.WriteChanges]. The
+// MaterializeChanges is [Materialize] for a file set that [Collect] made after [Baseline.WriteChanges]. The
 // directory root must contain the inputs of that baseline. The inputs that the set lists as removed are
 // removed first.
 func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Root) error {
@@ -170,7 +171,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 		return err
 	}
 	for _, c := range slices.Backward(modes) {
-		root.Chmod(c.Path, c.Mode) //nolint:errcheck // the set may lack the file
+		root.Chmod(c.Path, c.Mode) //nolint:errcheck // the file set may lack the file
 	}
 	return root.Remove(ChangesName)
 }
@@ -191,8 +192,8 @@ func removeBelow(root *os.Root, name string) error {
 // A changeList collects the changes in a working directory during a walk.
 type changeList struct {
 	before     *Baseline
-	taskInputs map[string]stamp // inputs of one task, in addition to those in before
-	present    int              // inputs that the walk has found
+	taskInputs map[string]stamp // input files of the current task only, in addition to the job's input files in the field before
+	present    int              // number of input files and directories that still exist, as found by the walk so far
 	list       []Change
 }
 
@@ -280,7 +281,7 @@ func (c *changeList) write(dir string) error {
 	return err
 }
 
-// isChanges reports whether a path in a set of results names a file [ChangesName]. In a set with
+// isChanges reports whether a path in a set of results names a file [ChangesName]. In a file set with
 // the results of several tasks the file is in the directory of its task.
 func isChanges(path string) bool {
 	_, rest, _ := strings.Cut(path, "/")

@@ -17,9 +17,9 @@ import (
 // Collected is the result of [Collect].
 type Collected struct {
 	// Set contains the collected files, and is empty if nothing matched. It reads them through the root
-	// passed to Collect, which must stay open while the set is served.
+	// passed to Collect, which must stay open while the file set is served.
 	Set *Set
-	// Unmatched are the globs that matched nothing new or changed.
+	// Unmatched are the output globs that matched no new or changed file.
 	Unmatched []string
 	// Skipped lists up to 10,000 entries that matched but cannot be transferred, in name order.
 	// SkippedCount counts all such entries. Lost counts those whose content the launcher will lack: see
@@ -33,7 +33,7 @@ type Collected struct {
 type Skipped struct {
 	Name   string       // path in the directory; arbitrary bytes, so sanitize before display
 	Reason wire.Absence // [wire.Absence.Lost] reports whether content is lost
-	Detail string       // link target or system error; arbitrary bytes
+	Detail string       // the link's target or the text of the system error; may contain arbitrary bytes
 }
 
 // maxSkipped bounds the list of entries that cannot be transferred.
@@ -43,7 +43,7 @@ const maxSkipped = 10_000
 // are globs, it takes only the files that match at least one. If before is nil, all files count as new.
 //
 // If the mode of one of the user's files or directories prevents reading, Collect changes the mode on disk
-// and records the original mode in the set. Hard links are preserved. So are symbolic links that point
+// and records the original mode in the file set. Hard links are preserved. So are symbolic links that point
 // inside the directory, and absolute ones are made relative.
 //
 // Entries that cannot be transferred are listed in the result and are not an error. These are links that
@@ -92,11 +92,11 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 // open those files when they are sent.
 type collector struct {
 	root     *os.Root
-	dirCache *disk.DirCache // recently used directories, kept open while the set is built; nil afterwards
-	names    []string       // absolute paths of the root
+	dirCache *disk.DirCache // recently used directories, kept open while the file set is built; nil afterwards
+	names    []string       // the absolute paths under which the working directory can be reached
 	before   *Baseline
 	outputs  *outputGlobs
-	device   uint64 // the file system of the root
+	device   uint64 // device number of the file system that contains the working directory
 	maker    *maker
 	dirs     []parentDir // the directories that contain the current entry
 	skipped  skippedList
@@ -109,7 +109,7 @@ type parentDir struct {
 	sent bool
 }
 
-// A skippedList stores the first maxSkipped skipped entries, and counts all of them.
+// A skippedList stores the first [maxSkipped] files that cannot be transferred, and counts all such files.
 type skippedList struct {
 	list  []Skipped
 	count int
@@ -227,7 +227,7 @@ func (c *collector) visit(f *walkEntry) error {
 }
 
 // absent records that an entry cannot be transferred. It adds the entry to the list of skipped files, and
-// a placeholder with the reason to the set.
+// a placeholder with the reason to the file set.
 func (c *collector) absent(f *walkEntry, why wire.Absence, detail string) error {
 	c.skipped.add(f.path, why, detail)
 	if err := c.addParentDirs(); err != nil {
@@ -239,7 +239,7 @@ func (c *collector) absent(f *walkEntry, why wire.Absence, detail string) error 
 	return fs.SkipDir
 }
 
-// addParentDirs adds the directories above the current entry to the set, unless they are in it already.
+// addParentDirs adds the directories above the current entry to the file set, unless they are in it already.
 func (c *collector) addParentDirs() error {
 	for i := range c.dirs {
 		if d := &c.dirs[i]; !d.sent {
@@ -259,7 +259,7 @@ func (c *collector) handleReadError(e *entry, tries int) (again bool, err error)
 	fi, err := c.root.Lstat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		*e = entry{} // omit the entry
+		*e = entry{} // the file no longer exists, so leave it out of the results
 		return false, nil
 	case err == nil && fi.Mode().IsRegular() && errors.Is(e.err, ErrChanged) && tries < changeTries:
 		e.file.Size, e.mtime = fi.Size(), nanos(fi.ModTime())

@@ -76,7 +76,7 @@ func OpenDigestCache(dir string, now time.Time) *DigestCache {
 // A digestList holds the cached chunk digests of the files in one input file or directory.
 type digestList struct {
 	path    string
-	settled int64          // files changed after this time are not cached
+	settled int64          // files changed after this time, in nanoseconds since 1970, are too recent to have their digests cached
 	old     map[key][]byte // encoded chunks of each file, as loaded from disk
 	next    []byte
 	read    int64 // total size of the files that were added now and were not cached before
@@ -118,7 +118,8 @@ func (l *digestList) find(name string, s Stamp) (chunks []wire.Chunk) {
 	return chunks
 }
 
-// add caches the chunks of a file. Files that are not added again are dropped when the list is rewritten.
+// add caches the chunk digests of a file. The digests of files that are not added again are dropped when
+// the cache file is rewritten.
 func (l *digestList) add(name string, s Stamp, chunks []wire.Chunk) {
 	if max(s.modified, s.changed) > l.settled || len(l.next) > maxList {
 		return

@@ -18,7 +18,7 @@ import (
 type Request struct {
 	Job     wire.JobID
 	Set     Name
-	Holders []wire.NodeID // nodes that should have the set; the nearest comes first, and the node that built the set last
+	Holders []wire.NodeID // nodes that should have the file set; the nearest comes first, and the node that built the set last
 	// Open opens a stream for downloading from one of the nodes in Holders. It may be called from several
 	// goroutines at once, and must return when its context ends.
 	Open func(context.Context, wire.NodeID) (Stream, error)
@@ -28,41 +28,41 @@ type Request struct {
 	Progress func(done, total int64)
 	Streams  int           // maximum number of concurrent streams; 0 means 2
 	Stall    time.Duration // idle time after which a stream is closed; 0 means 30 s
-	Timeout  time.Duration // time without any blob after which the fetch fails; 0 means 2 min
+	Timeout  time.Duration // the download fails if no chunk or manifest arrives for this long; 0 means 2 min
 	Log      *slog.Logger  // nil disables logging
 }
 
 // FetchOptions are the options of [Store.FetchWith]. The zero value downloads only from the nodes in
 // [Request.Holders], within the size limit of the store.
 type FetchOptions struct {
-	// Swarm, if not nil, is tried before the nodes in [Request.Holders] when the store lacks at least
-	// Large bytes.
+	// Swarm, if not nil, downloads from other pilots that need the same files. It is tried before the
+	// nodes in [Request.Holders] when the number of missing bytes is at least the field Large.
 	Swarm Swarm
 	Large int64
-	Size  int64 // bytes in the set's files, if known in advance
-	// Room, if not 0, is the free disk space in bytes, and subjects the set to the size limits for
+	Size  int64 // bytes in the file set's files, if known in advance
+	// Room, if not 0, is the free disk space in bytes, and subjects the file set to the size limits for
 	// untrusted results: see [ResultRequest.Room].
 	Room int64
 }
 
-// A Swarm represents the other nodes that fetch the same set. It puts the blobs that it gets from them
-// into the store. Its methods are called from one goroutine.
+// A Swarm downloads from the other nodes that fetch the same file set, as BitTorrent does. It puts the
+// chunks and manifests that it gets into the store. Its methods are called from one goroutine.
 type Swarm interface {
-	// Enter starts searching for the other nodes, and does not block. If it was not called, the other
-	// methods start the search.
+	// Enter starts searching for other nodes that download the same files, and does not block. If it was
+	// not called, the other methods start the search.
 	Enter()
 	// Lists downloads the manifests and lists of modification times with the given digests into the store.
 	Lists(ctx context.Context, digests []wire.Digest)
-	// Listed notifies the swarm that the store has the manifests and lists of modification times with the
-	// given digests.
+	// Listed records that the store has the manifests and lists of modification times with the given
+	// digests, so that they can be served to peers.
 	Listed(digests []wire.Digest)
-	// Chunks fetches the content of the set's files, which the store already expects. Their total size is
-	// size bytes.
+	// Chunks downloads the content of the files from peers into the store. They must have been passed to
+	// the store's Expect method. Their total size is size bytes.
 	Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64)
-	// Seed is called instead of Chunks to notify the swarm that the store has all content. It does not
-	// block, and iterates over files later.
+	// Seed is called instead of Chunks when the store already has all the files, and offers them to peers.
+	// It does not block, and iterates over the files later.
 	Seed(files iter.Seq[*wire.File], size int64)
-	// Leave notifies the swarm that the fetch has failed.
+	// Leave ends the exchange of files with peers. It is called when the download has failed.
 	Leave()
 }
 
@@ -89,13 +89,14 @@ func (r *Request) validate() error {
 	return nil
 }
 
-// callKey names a fetch that several workers may wait for.
+// A callKey identifies the download of one file set for one job. Several workers may wait for the same
+// download.
 type callKey struct {
 	job wire.JobID
 	set Name
 }
 
-// A call is a fetch in progress.
+// A call is a download of a file set that is in progress, shared by all callers that wait for it.
 type call struct {
 	done     chan struct{}
 	cancel   context.CancelFunc
@@ -113,7 +114,7 @@ func (c *call) report(done, total int64) {
 	}
 }
 
-// Fetch downloads the manifests of a set and every chunk that the store lacks, and verifies each. If a
+// Fetch downloads the manifests of a file set and every chunk that the store lacks, and verifies each. If a
 // stream breaks, or a node does not respond or lacks the data, Fetch tries the next node in r.Holders. A
 // node that sends corrupt data is not used again. Downloaded data remains in the store, so a later call
 // resumes. Concurrent calls for the same job and set share the first call's download.
@@ -179,13 +180,14 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 	return nil
 }
 
-// internalPrefix begins the names of the files that the launcher adds to a set: arguments, environment
+// internalPrefix begins the names of the files that the launcher adds to a file set: arguments, environment
 // variables, standard input. They may contain secrets, and never outlive their job.
 const internalPrefix = ".zorilla-"
 
 func isInternal(path string) bool { return strings.HasPrefix(path, internalPrefix) }
 
-// fetch downloads the manifests one at a time, each followed by its files.
+// fetch downloads a file set one manifest at a time, each followed by the content of the files that it
+// lists.
 func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
 	f := newFetcher(&r)
 	defer f.close()
@@ -207,7 +209,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	}
 	files := func(yield func(*wire.File) bool) {
 		for f, err := range s.Files(context.WithoutCancel(ctx), r.Set) {
-			if err != nil || !yield(f) { // stop silently on an error, because the next reader of the set gets the same error
+			if err != nil || !yield(f) { // stop silently on an error, because the next reader of the file set gets the same error
 				return
 			}
 		}
@@ -228,7 +230,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 	r, total := f.r, l.bytes()
 	var mu sync.Mutex
 	var done int64
-	var limits *budget // size limits, which apply only to sets of results; otherwise nil
+	var limits *budget // limits on the number and size of the files if they are untrusted results; otherwise nil
 	if room > 0 {
 		limits = new(budget)
 		if err := limits.open(l, "", room); err != nil { // the empty path skips the check for free inodes, because a store does not need one for each entry
@@ -280,7 +282,8 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 	}
 }
 
-// expectAll calls Expect for all files of a listing, and returns the number of bytes that the store lacks.
+// expectAll prepares the store to receive all files that l lists, and returns the number of bytes that the
+// store lacks.
 func (s *Store) expectAll(ctx context.Context, job wire.JobID, l listing) (missing int64, err error) {
 	for {
 		next, err := l.next(ctx)
@@ -311,7 +314,8 @@ func (s *Store) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, er
 	return blobs, nil
 }
 
-// fetchLists is like lists, but first downloads the blobs that the store lacks.
+// fetchLists returns the manifests and lists of modification times with the given digests. It first
+// downloads those that the store lacks.
 func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, digests []wire.Digest) ([][]byte, error) {
 	r, missing := f.r, slices.Clone(digests)
 	lacks := func() bool {
@@ -319,7 +323,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if opts.Swarm != nil && !f.largeManifests && lacks() { // ask a node that has the whole set first, with a size limit, because only it knows whether the manifests are large
+	if opts.Swarm != nil && !f.largeManifests && lacks() { // ask a node that has the whole file set first, with a size limit, because only it knows whether the manifests are large
 		f.maxBlobSize = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
 		f.maxBlobSize = 0

@@ -20,7 +20,7 @@ import (
 
 // Limits on the outstanding requests of one stream.
 const (
-	maxInFlightBlobs = maxOutstanding - wire.MaxWanted // enough for small files to fill a high-latency link
+	maxInFlightBlobs = maxOutstanding - wire.MaxWanted // maximum number of unanswered chunk requests; enough for small files to fill a high-latency link
 	maxInFlightBytes = 8 << 20
 	minParallelBytes = 2 << 20 // a download of fewer bytes than this uses only one stream
 )
@@ -28,16 +28,16 @@ const (
 // A fetcher downloads chunks and manifests from the nodes in [Request.Holders] over a few streams.
 type fetcher struct {
 	r              *Request
-	maxBlobSize    uint32 // if not 0, get skips blobs that are larger or that the asked node lacks
-	largeManifests bool   // the set's manifests are large enough to be downloaded from other pilots
+	maxBlobSize    uint32 // if not 0, downloads skip any chunk or manifest that has more bytes than this, or that the asked node lacks
+	largeManifests bool   // the file set's manifests are large enough to be downloaded from other pilots
 
 	mu      sync.Mutex
 	holders []*holder
 	pending []*item
-	last    time.Time // when the last blob arrived
+	last    time.Time // when the last chunk or manifest arrived
 }
 
-// A holder is a peer from which blobs are requested.
+// A holder is a peer that should have the requested files, with the state of the downloads from it.
 type holder struct {
 	id       wire.NodeID
 	failures int // consecutive failures
@@ -46,7 +46,7 @@ type holder struct {
 	idle     []*fetchStream
 }
 
-// An item is a blob to be fetched.
+// An item is a chunk or manifest that has to be downloaded.
 type item struct {
 	wire.Chunk // a Size of 0 means unknown
 	lacking    map[*holder]string
@@ -128,7 +128,7 @@ type errFatal struct{ error }
 
 func (e errFatal) Unwrap() error { return e.error }
 
-// work downloads blobs over one stream until none is pending.
+// work downloads chunks and manifests over one stream until none is left to request.
 func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte) error) error {
 	for {
 		h, wait, err := f.pick(i)
@@ -194,7 +194,7 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	return h, retry.Delay(h.failures - 1), nil
 }
 
-// useful reports whether the node h may have a blob that still has to be downloaded.
+// useful reports whether the node h may have a chunk or manifest that still has to be downloaded.
 func (f *fetcher) useful(h *holder) bool {
 	for _, it := range f.pending {
 		if _, lacks := it.lacking[h]; !lacks {
@@ -204,7 +204,7 @@ func (f *fetcher) useful(h *holder) bool {
 	return false
 }
 
-// failure returns an error that explains why the pending blobs cannot be fetched.
+// failure returns an error that explains why the remaining chunks or manifests cannot be downloaded.
 func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 	var errs []error
 	if timedOut {
@@ -221,8 +221,8 @@ func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// take removes and returns pending items that h may have, up to the given number of blobs and about the
-// given number of bytes.
+// take removes from the download queue, and returns, the next items that the node h may have. It takes at
+// most the given number of items, and about the given number of bytes.
 func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -245,12 +245,12 @@ func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 	return got
 }
 
-// drain downloads pending blobs from the node h. It returns nil when no pending blob is left that h may
-// have.
+// drain downloads the queued chunks and manifests from the node h. It returns nil when none is left that h
+// may have.
 func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []byte) error) (err error) {
 	var asked []*item
 	var askedBytes int64
-	defer func() { // unanswered requests become pending again
+	defer func() { // put unanswered requests back into the download queue
 		if len(asked) > 0 {
 			f.mu.Lock()
 			f.pending = append(asked, f.pending...)
@@ -356,14 +356,14 @@ func (f *fetcher) release(h *holder, s *fetchStream) {
 	h.idle = append(h.idle, s)
 }
 
-// A fetchStream is the requesting end of a fetch stream.
+// A fetchStream is the client's end of a stream on which chunks and manifests are downloaded.
 type fetchStream struct {
 	*Watchdog
 	r   io.Reader
 	buf []byte
 }
 
-// want sends requests for blobs.
+// want sends the peer requests for the given chunks or manifests.
 func (s *fetchStream) want(job wire.JobID, items []*item, maxSize uint32) error {
 	for part := range slices.Chunk(items, wire.MaxWanted) {
 		m := &wire.Want{Job: job, MaxSize: maxSize}

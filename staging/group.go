@@ -14,17 +14,18 @@ import (
 const (
 	minGroupedEntries = 1000     // fewest entries that a manifest must have for its small files to share chunks
 	maxGroupedFile    = 16 << 10 // size in bytes of the largest file that may share a chunk
-	meanGroupSize     = 32 << 10 // average size of a group, in bytes
+	meanGroupSize     = 32 << 10 // average size in bytes of a chunk that small files share
 )
 
 // A grouper divides the small files of one manifest into groups, each of which shares one chunk.
 type grouper struct {
 	groups [][]*entry
-	room   int64 // bytes left in the last group
+	room   int64 // bytes that still fit into the shared chunk that is being filled
 }
 
-// add puts an entry into a group if it is eligible, and reports whether it did. The files that the
-// launcher adds to a set are not eligible, because they must stay out of caches.
+// add assigns a small file to a chunk that it shares with its neighbours, and reports whether it did. It
+// refuses empty and large files. It also refuses Zorilla's own files, such as the job's environment,
+// because they must stay out of caches.
 func (g *grouper) add(e *entry) bool {
 	size := e.file.Size
 	if size == 0 || size > maxGroupedFile || isInternal(e.file.Path) {
@@ -42,9 +43,9 @@ func (g *grouper) add(e *entry) bool {
 	return true
 }
 
-// hashGroup makes one chunk from the files of a group, and stores it in the snapshot. It returns the files
-// that are not in that chunk, because they have changed or the snapshot has no room. The caller hashes
-// those individually.
+// hashGroup joins the content of several small files into one chunk, and stores that in the
+// [InputSnapshot]. It returns the files that are not in that chunk, because they have changed or there is
+// no room for the copy. The caller hashes those individually.
 func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 	data, read := h.buffer(wire.MaxGroup)[:0], make([]*entry, 0, len(group))
 	for _, e := range group {

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// hashBatch is how many bytes of a file are hashed as one piece of work.
+// hashBatch is how many bytes of a file one goroutine hashes at a time.
 const hashBatch = 16 << 20
 
 // hashers is how many files are read at once.
@@ -33,10 +33,11 @@ func (h *hasher) buffer(size int64) []byte {
 	return h.buf
 }
 
-// A hashJob is one piece of work: a part of a file, or a group of files.
+// A hashJob is the data that one goroutine hashes at a time: a part of one file, or several small files
+// that share a chunk.
 type hashJob struct {
 	entry *entry
-	first int64 // offset of the part in the file
+	first int64 // offset in the file at which hashing begins
 	group []*entry
 }
 
@@ -57,7 +58,7 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 	room := m.set.snapshot.Room()
 	for i := range m.batch {
 		e := &m.batch[i]
-		if e.file.Size <= min(hashBatch, room) { // skip the digest cache, because the file must be read anyway to copy it into the snapshot
+		if e.file.Size <= min(hashBatch, room) { // skip the digest cache, because the file must be read anyway to save a copy of it
 			room -= e.file.Size
 			if m.groups && len(m.batch) >= minGroupedEntries && small.add(e) {
 				continue
@@ -157,7 +158,7 @@ func (m *maker) finishEntry(e *entry) error {
 	return nil
 }
 
-// hashFile fills in all chunks of one entry.
+// hashFile reads one file and computes the digests of all its chunks.
 func (m *maker) hashFile(e *entry, h *hasher) error {
 	pieces, err := m.pieces(e)
 	for i := 0; i < len(pieces) && err == nil; i++ {
@@ -166,8 +167,8 @@ func (m *maker) hashFile(e *entry, h *hasher) error {
 	return err
 }
 
-// pieces initializes all chunks of a file as holes. It returns the offsets of those pieces of hashBatch
-// bytes that may contain data.
+// pieces initializes all chunks of a file as holes. It divides the file into ranges of [hashBatch] bytes,
+// and returns the offsets of the ranges that may contain data.
 func (m *maker) pieces(e *entry) ([]int64, error) {
 	total := e.file.Size
 	e.snapshotOffsets = nil
@@ -204,7 +205,8 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 	return pieces, e.unchanged(f, name)
 }
 
-// hashRange fills in the chunks of one entry for at most hashBatch bytes from the offset first.
+// hashRange computes the chunk digests for at most [hashBatch] bytes of one file. The argument first is
+// the offset at which to begin.
 func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher) error {
 	if m.local != nil && len(e.file.Chunks) == 1 {
 		buf := h.buffer(e.file.Size)

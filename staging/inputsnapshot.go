@@ -24,7 +24,7 @@ import (
 // system copies by sharing blocks does not count.
 const MaxSnapshotBytes = 1 << 30
 
-// An InputSnapshot stores the content that inputs had when their set was built, so that later edits have
+// An InputSnapshot stores the content that inputs had when their file set was built, so that later edits have
 // no effect. Small files are copied while they are hashed, and the others by [Set.CompleteSnapshot].
 //
 // The snapshot is a single file. [NewInputSnapshot] unlinks the file as soon as it is open, if the system
@@ -34,7 +34,7 @@ type InputSnapshot struct {
 	file *os.File
 
 	mu        sync.Mutex
-	buf       []byte // unwritten bytes that directly precede the offset end
+	buf       []byte // the last bytes of the snapshot, which have not been written to its file yet
 	end       int64
 	remaining int64 // bytes that may still be copied
 	remove    bool  // Close has to remove the file
@@ -204,15 +204,15 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 	return at, true
 }
 
-// InPlace summarizes the files that a set reads from their original paths, because they are not in the
-// snapshot.
+// InPlace summarizes the input files that are served from their original paths, because they could not be
+// copied to the [InputSnapshot].
 type InPlace struct {
 	Files int
 	Bytes int64
-	First string // name of the first such file
+	First string // name of the first input file that could not be copied
 }
 
-// awaitIdle waits until the set has served no file for snapshotIdleTime. Peers are waiting for those reads, and a
+// awaitIdle waits until the file set has served no file for snapshotIdleTime. Peers are waiting for those reads, and a
 // copy would compete with them for the disk.
 func (s *Set) awaitIdle(ctx context.Context) error {
 	for {
@@ -226,7 +226,7 @@ func (s *Set) awaitIdle(ctx context.Context) error {
 	}
 }
 
-// CompleteSnapshot copies the files that were not copied while the set was built, preferring the smallest.
+// CompleteSnapshot copies the files that were not copied while the file set was built, preferring the smallest.
 // It returns a summary of the files that could not be copied. The set can be served meanwhile, and serving
 // has priority over copying. CompleteSnapshot does nothing for a set that was built without an
 // [InputSnapshot].
@@ -339,7 +339,8 @@ func (s *Set) inSnapshot(n, i int, f *wire.File) bool {
 	return true
 }
 
-// chunkIn returns the reference to a chunk in one file.
+// chunkIn returns the location record of the chunk with digest d, given the indexes of its manifest, its
+// file and its position in that file. It returns nil if there is none.
 func (s *Set) chunkIn(d wire.Digest, leaf, entry, chunk int) *chunkRef {
 	refs := s.refs(d)
 	for i := range refs {

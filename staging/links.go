@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// inodeNumbers assigns a number to each file of a set that has several hard links. The zero value is ready
+// inodeNumbers assigns a number to each file of a file set that has several hard links. The zero value is ready
 // for use.
 type inodeNumbers map[disk.FileID]uint32
 
@@ -30,7 +30,7 @@ func (n *inodeNumbers) number(info fs.FileInfo) uint32 {
 	return (*n)[id]
 }
 
-// target returns the relative target that a link has in the set. If the link points to a file that is not
+// target returns the relative target that a link has in the file set. If the link points to a file that is not
 // in the set, target returns the local absolute path of that file, and false.
 func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	local := b.local(n, at)
@@ -53,8 +53,9 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 	return filepath.ToSlash(abs), false
 }
 
-// hasDestination reports whether a file or directory of some input gets the path at in the set. An input
-// at the top of the set covers every path, so it counts only if it is input n.
+// hasDestination reports whether some input sends a file or directory to the destination path in the
+// argument at. An input whose destination is the top directory covers every path, so it counts only if its
+// index is n.
 func (b *builder) hasDestination(n uint32, at string) bool {
 	for i := range b.inputs {
 		t := &b.inputs[i]
@@ -66,7 +67,8 @@ func (b *builder) hasDestination(n uint32, at string) bool {
 	return false
 }
 
-// destinationOf returns the path in the set of a local file.
+// destinationOf returns the path that a local file gets in a worker's directory, and whether the file is
+// sent at all.
 func (b *builder) destinationOf(file string) (at string, ok bool) {
 	if b.bySource == nil {
 		b.bySource = make(map[string][]*resolvedInput)
@@ -89,7 +91,8 @@ func (b *builder) destinationOf(file string) (at string, ok bool) {
 	return "", false
 }
 
-// sends reports whether a path below an input is sent.
+// sends reports whether the path rel, relative to the input directory t, is sent to workers instead of
+// being excluded.
 func (b *builder) sends(t *resolvedInput, rel string) bool {
 	for ; rel != "" && rel != "."; rel = parent(rel) {
 		if t.part != nil && t.part(rel) != Whole {
@@ -102,7 +105,7 @@ func (b *builder) sends(t *resolvedInput, rel string) bool {
 	return true
 }
 
-// isSent reports whether a path in the set is at, below or above the destination of an input.
+// isSent reports whether a path in the file set is at, below or above the destination of an input.
 func (b *builder) isSent(at string) bool {
 	for i := range b.inputs {
 		if dst := b.inputs[i].dst; dst == "" || dst == at || isBelow(at, dst) || isBelow(dst, at) {
@@ -112,7 +115,7 @@ func (b *builder) isSent(at string) bool {
 	return false
 }
 
-// relative returns the target of a link that leads from one entry to another.
+// relative returns the relative target for a symbolic link at the path from that points to the path to.
 func relative(from, to string) string {
 	for dir := parent(from); ; dir = parent(dir) {
 		if dir == "" || to == dir || isBelow(to, dir) {

@@ -20,7 +20,7 @@ type Name struct {
 // times.
 type leaf struct {
 	files []wire.File
-	times []int64 // modification time of each entry of files; nil if the times are not known
+	times []int64 // modification time of each element of the field files, in nanoseconds since 1970; nil if the times are not known
 }
 
 func (l *leaf) time(i int) int64 {
@@ -38,17 +38,18 @@ func (l *leaf) bytes() (n int64) {
 	return n
 }
 
-// getBlobs returns verified blobs, one for each digest.
+// A getBlobs function returns the verified manifests or lists of modification times that have the given
+// digests.
 type getBlobs func(ctx context.Context, digests ...wire.Digest) ([][]byte, error)
 
-// A listing reads the manifests of a set one after the other. It checks the rules that span manifests: the
+// A listing reads the manifests of a file set one after the other. It checks the rules that span manifests: the
 // entries are in order, and the parent of each entry is a directory in the set.
 type listing struct {
 	get     getBlobs
 	grouped bool  // the reader supports files that share a chunk
-	first   *leaf // the list of files if the set has only one manifest; otherwise nil
+	first   *leaf // the list of files if the file set has only one manifest; otherwise nil
 	parts   []wire.Part
-	times   []wire.Digest // digest of the modification times for each manifest in parts, or nil
+	times   []wire.Digest // for each manifest, the digest of its list of modification times; nil if the times are not known
 	at      int           // number of file manifests read so far
 	last    string        // path of the last entry
 	dirs    []string      // directories that the last entry is in, and itself if it is one
@@ -78,7 +79,8 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	return l, err
 }
 
-// openInputs is like openListing, but allows small files that share a chunk, as sets of inputs may have.
+// openInputs is like [openListing], but allows small files that share a chunk, which only input files may
+// do.
 func openInputs(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	l, err := openListing(ctx, n, get)
 	if err == nil {
@@ -114,7 +116,7 @@ func (l *listing) bytes() (n int64) {
 	return n
 }
 
-// entries returns the number of all entries.
+// entries returns the total number of files, directories and links in all manifests.
 func (l *listing) entries() (n int64) {
 	if l.first != nil {
 		return int64(len(l.first.files))
@@ -192,7 +194,7 @@ func (l *listing) check(next *leaf) error {
 	return nil
 }
 
-// Files lists the entries of a set whose manifests a store holds, in their order.
+// Files lists the entries of a file set whose manifests a store holds, in their order.
 func (s *Store) Files(ctx context.Context, set Name) iter.Seq2[*wire.File, error] {
 	return func(yield func(*wire.File, error) bool) {
 		l, err := openInputs(ctx, set, s.lists)

@@ -18,22 +18,22 @@ import (
 type lists struct {
 	dir  *os.Root // directory for the temporary file of large manifests; if nil, everything stays in memory
 	held map[wire.Digest]listAt
-	used int64 // total size of all lists, in bytes
+	used int64 // total size in bytes of the encoded manifests and lists of modification times
 	file *os.File
-	end  int64 // size of the file
+	end  int64 // size in bytes of the temporary file of manifests
 }
 
 type listAt struct {
-	data []byte // nil if the list is in the file
+	data []byte // the encoded manifest or list of modification times; nil if it is in the temporary file
 	off  int64
 	size int
 }
 
-// listsInMemory is how many bytes of a set's encoded manifests and modification times stay in memory.
+// listsInMemory is how many bytes of a file set's encoded manifests and modification times stay in memory.
 const listsInMemory = 16 << 20
 
 // put adds an encoded manifest or list of modification times, and returns its digest. It must not be
-// called once the set is in use.
+// called once the file set is in use.
 func (l *lists) put(data []byte) (wire.Digest, error) {
 	if len(data) > wire.MaxManifest {
 		return wire.Digest{}, fmt.Errorf("a manifest has %d bytes, but at most %d are allowed", len(data), wire.MaxManifest)
@@ -53,7 +53,7 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 		if err != nil {
 			return d, disk.Error(err)
 		}
-		l.file = f // closed when the set is garbage collected
+		l.file = f // closed when the file set is garbage collected
 		if err := l.dir.Remove(name); err != nil {
 			return d, err
 		}

@@ -13,34 +13,34 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// These limits decide how the entries of a set are divided among manifests. A manifest ends when it is
+// These limits decide how the entries of a file set are divided among manifests. A manifest ends when it is
 // full. Once it has minLeafEntries entries, it also ends at a name with a certain hash. A change in one place
 // of a set therefore leaves the other manifests unchanged.
 const (
 	minLeafEntries = 8 << 10
 	maxLeafEntries = 32 << 10
 	maxLeafBytes   = 4 << 20
-	leafEvery      = 8 << 10 // average number of entries that a manifest gets beyond minLeafEntries
+	leafEvery      = 8 << 10 // average number of files by which a manifest exceeds its minimum length, minLeafEntries
 )
 
-// entry is an entry of a set that is being made.
+// An entry is a file, directory or link that is being added to a file set.
 type entry struct {
 	file            wire.File
 	mtime           int64
 	input           uint32  // index of the input that the entry comes from; see [origin]
-	snapshotOffsets []int64 // snapshot offset of each of file.Chunks, or -1; nil if none is stored
+	snapshotOffsets []int64 // for each chunk of the file, the offset of its copy in the [InputSnapshot], or -1; nil if no chunk was copied
 	grows           bool    // the file changes constantly, so the content that was read is accepted
 	err             error
 	stamp           Stamp
-	digestList      *digestList // list in which to cache the entry's chunks, or nil
+	digestList      *digestList // cache in which to record the digests of the file's chunks, or nil
 
-	linked fs.FileInfo // set for an input that has several hard links
+	linked fs.FileInfo // the file's metadata if it is an input file with several hard links; otherwise nil
 }
 
-// A maker builds a set from entries that are added in the order of [wire.ComparePaths]. It holds the
+// A maker builds a file set from entries that are added in the order of [wire.ComparePaths]. It holds the
 // entries of one manifest at a time.
 type maker struct {
-	ctx   context.Context // context of the call that builds the set
+	ctx   context.Context // context of the call that builds the file set
 	set   *Set
 	batch []entry
 	bytes int64 // approximate size of the current manifest when encoded
@@ -55,11 +55,11 @@ type maker struct {
 	groups       bool                                   // small files may share chunks
 	hashed       bool                                   // the entries already have their chunk digests, so no file is read
 
-	progress func(done, total int64) // see [BuildOptions]
+	progress func(done, total int64) // receives the number of bytes hashed; see [BuildOptions.Progress]
 }
 
-// newMaker returns a maker for the files that from opens. Large manifests are stored in a temporary file
-// in dir, unless dir is nil.
+// newMaker returns a maker of a file set, which opens its files through the argument from. Large manifests
+// are stored in a temporary file in dir, unless dir is nil.
 func newMaker(ctx context.Context, from origin, dir *os.Root) *maker {
 	return &maker{ctx: ctx, set: &Set{from: from, lists: lists{dir: dir}}, progress: func(int64, int64) {}}
 }
@@ -159,7 +159,7 @@ func (m *maker) flush() error {
 	return nil
 }
 
-// finish encodes the last manifest and the root manifest, and returns the completed set.
+// finish encodes the last manifest and the root manifest, and returns the completed file set.
 func (m *maker) finish() (*Set, error) {
 	if len(m.batch) > 0 {
 		if err := m.flush(); err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// Materialize writes a set that the store holds into a worker's directory. Each file is a copy,
+// Materialize writes a file set that the store holds into a worker's directory. Each file is a copy,
 // because workers may change their inputs; the copy shares the store's blocks if the file system
 // supports that. Hard links, permissions and times are preserved, except that the owner always has
 // full access to a directory. Existing files with the same names are replaced.
@@ -28,7 +28,8 @@ func Materialize(ctx context.Context, set Name, store *Store, root *os.Root) err
 	return store.materialize(ctx, set, root, inputPolicy(), func(*wire.File) bool { return true })
 }
 
-// inputPolicy returns the policy of [Materialize].
+// inputPolicy returns the rules for writing input files: existing files are replaced, and all symbolic and
+// hard links are created.
 func inputPolicy() tree.Policy {
 	return tree.Policy{
 		Conflict:    tree.Replace,
@@ -38,7 +39,7 @@ func inputPolicy() tree.Policy {
 	}
 }
 
-// materialize writes the entries of a set for which wanted returns true.
+// materialize writes the entries of a file set for which wanted returns true.
 func (s *Store) materialize(ctx context.Context, set Name, root *os.Root, policy tree.Policy, wanted func(*wire.File) bool) error {
 	err := s.withRepair(ctx, set, func() error {
 		m := materializer{
@@ -63,7 +64,7 @@ const (
 	batchFiles = 256 // files of one directory that a goroutine takes at a time
 )
 
-// A materializer copies the files of a set from a store to a directory, using a [tree.Writer].
+// A materializer copies the files of a file set from a store to a directory, using a [tree.Writer].
 type materializer struct {
 	store    *Store
 	writer   *tree.Writer
@@ -157,7 +158,7 @@ func (m *materializer) writeFile(e *tree.Entry, small *store.SmallReader, buf []
 	switch {
 	case f.Size == 0:
 		return m.writer.WriteBytes(e, nil)
-	case f.Size <= store.SmallFile && isOneChunk(f): // this case includes all small files that share a chunk
+	case f.Size <= store.SmallFile && isOneChunk(f): // a small file of one chunk; this includes every file that shares its chunk with other files
 		data, err := small.Read(f)
 		if err != nil {
 			return err

@@ -11,13 +11,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// ReadOnlyTree returns a directory with the entries of a job's set that are at or below the given
+// ReadOnlyTree returns a directory with the entries of a job's file set that are at or below the given
 // paths. All workers of a host share the directory, and nothing in it is writable.
 func (s *Store) ReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
 	return s.readOnlyTree(ctx, job, set, paths, tree.AllLinks)
 }
 
-// ConfinedReadOnlyTree is like [Store.ReadOnlyTree] for a set that was built at another site. It omits the
+// ConfinedReadOnlyTree is like [Store.ReadOnlyTree] for a file set that was built at another site. It omits the
 // symbolic links that point outside the set.
 func (s *Store) ConfinedReadOnlyTree(ctx context.Context, job wire.JobID, set Name, paths []string) (string, error) {
 	return s.readOnlyTree(ctx, job, set, paths, tree.InnerLinks)

@@ -33,8 +33,8 @@ type reset struct {
 	outputs    *outputGlobs
 
 	toMove      []string        // paths to move to the results directory
-	toRemove    []string        // paths to remove, in the order of the walk
-	toRestore   map[string]bool // inputs to restore
+	toRemove    []string        // paths that are not results and must be removed from the working directory
+	toRestore   map[string]bool // paths of the input files that the task changed or removed, and that must be restored
 	createdDirs map[string]bool // directories that have been created in the results directory
 	changes     changeList
 }
@@ -159,7 +159,7 @@ func (r *reset) visit(f *walkEntry) error {
 		return fs.SkipDir
 	}
 	switch {
-	case r.movedWithParent(f.path): // moved together with a parent directory
+	case r.movedWithParent(f.path): // nothing to do: the file is moved to the results together with a parent directory
 	case wanted && (len(r.globs) == 0 || !f.info.IsDir()):
 		r.toMove = append(r.toMove, f.path)
 	case wanted: // a directory that matches a glob: recreate it among the results, and match its contents one by one
@@ -260,8 +260,9 @@ func (r *reset) restore(ctx context.Context) error {
 	return nil
 }
 
-// restoreFromBaseline recreates the directories and links among names. The set may not list them,
-// because the pilot adds some of its own to a workspace.
+// restoreFromBaseline recreates those of the given paths that were directories or symbolic links before
+// the first task started. The manifest of the inputs may not list them, because the pilot adds some of its
+// own to the working directory.
 func (r *reset) restoreFromBaseline(names []string) error {
 	w := &tree.Writer{Root: r.root, Policy: inputPolicy()}
 	defer w.Close()

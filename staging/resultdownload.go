@@ -20,13 +20,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// A resultDownload fetches a set of results and feeds it to a [tree.Writer]. It checks the set against
+// A resultDownload fetches a set of results and feeds it to a [tree.Writer]. It checks the file set against
 // the request, and remembers its progress so that it can resume after an error.
 type resultDownload struct {
 	attempt uint32
 	set     Name
-	topName func(string) string // renames entries at the top of the set; see [tree.Policy.TopName]
-	nested  bool                // each directory at the top of the set belongs to a different program; see [Gathered.Nested]
+	topName func(string) string // renames files and directories at the top level of the results; see [tree.Policy.TopName]
+	nested  bool                // each directory at the top of the file set belongs to a different program; see [Gathered.Nested]
 
 	request *ResultRequest // the request of the current call to fetch
 	wanted  glob.List      // the output globs, parsed from request.Wanted
@@ -35,21 +35,21 @@ type resultDownload struct {
 	list    *listing     // nil until the root manifest has been read
 	leaf    *pendingLeaf // the manifest whose files are being downloaded; nil between two manifests
 
-	mu          sync.Mutex // guards the following, and leaf.targets and leaf.remaining, while chunks arrive
+	mu          sync.Mutex // guards the fields out, done and total, and also leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived
 	done, total int64 // bytes of file content received so far, and expected in total
 }
 
-// errNotRequested means that a set contains a file that matches none of the job's output globs.
+// errNotRequested means that a file set contains a file that matches none of the job's output globs.
 var errNotRequested = fmt.Errorf("%w: the file matches no --output pattern", wire.ErrInvalid)
 
 // A pendingLeaf is the manifest whose files are being fetched.
 type pendingLeaf struct {
 	*leaf
-	added     int                           // entries that have been passed to the writer
-	entries   []*tree.Entry                 // by index in files; nil if there is no content to write
-	remaining []int32                       // by index in files: chunks that have not been written
-	targets   map[wire.Digest][]chunkTarget // where each missing chunk belongs
+	added     int                           // number of the manifest's entries that have been passed to the [tree.Writer]
+	entries   []*tree.Entry                 // the file being written for each entry of the manifest; nil if the entry has no content to write
+	remaining []int32                       // for each entry of the manifest, the number of its chunks that have not been written
+	targets   map[wire.Digest][]chunkTarget // the files and offsets to which each missing chunk must be written
 }
 
 type chunkTarget struct {
@@ -58,7 +58,7 @@ type chunkTarget struct {
 	off   int64
 }
 
-// fetch downloads the missing part of the set and writes it below root.
+// fetch downloads the missing part of the file set and writes it below root.
 func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.Root) error {
 	f := newFetcher(&r.Request)
 	defer f.close()
@@ -88,8 +88,8 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 	return nil
 }
 
-// resume applies a new request. It reads the root manifest if necessary, and reserves room for the
-// chunks that an earlier call did not get.
+// resume starts or continues the download with the request r. It reads the root manifest if necessary, and
+// reserves disk space for the chunks that an earlier call did not get.
 func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.Root, f *fetcher) (err error) {
 	a.request = r
 	a.writer.Root = root
@@ -127,7 +127,7 @@ func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.
 	return nil
 }
 
-// begin makes next the current manifest.
+// begin prepares the download of the files that the manifest next lists.
 func (a *resultDownload) begin(next *leaf) {
 	a.leaf = &pendingLeaf{
 		leaf:      next,
@@ -136,7 +136,7 @@ func (a *resultDownload) begin(next *leaf) {
 		targets:   make(map[wire.Digest][]chunkTarget),
 	}
 	for i := range next.files {
-		a.total -= next.files[i].Size - storedBytes(&next.files[i]) // holes are not sent
+		a.total -= next.files[i].Size - storedBytes(&next.files[i]) // subtract the holes of sparse files from the expected total, because they are not sent
 	}
 }
 
@@ -222,14 +222,14 @@ func (a *resultDownload) isOutput(f *wire.File) bool {
 	return a.nested && (name == "stdout" || name == "stderr")
 }
 
-// isLinkInsideTask reports whether a symbolic link, in a set with the results of several tasks, points
+// isLinkInsideTask reports whether a symbolic link, in a file set with the results of several tasks, points
 // inside the directory of its own task.
 func (a *resultDownload) isLinkInsideTask(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
 	return name != "" && !a.isOutput(f) && tree.IsInnerLink(name, f.Link)
 }
 
-// expect records where the chunks of entry i belong.
+// expect records the offsets to which the chunks of the manifest's file with index i must be written.
 func (l *pendingLeaf) expect(i int, e *tree.Entry) {
 	l.entries[i] = e
 	var off int64
@@ -270,8 +270,8 @@ func (a *resultDownload) prepare(e *tree.Entry, chunks int32) error {
 	return a.writer.Allocate(e)
 }
 
-// storeChunk verifies a chunk and writes it to all its targets. It is called from several goroutines,
-// but only once for each chunk.
+// storeChunk verifies a chunk and writes it to every file and offset where it occurs. It is called from
+// several goroutines, but only once for each chunk.
 func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 	if wire.Digest(blake3.Sum256(data)) != c.Digest {
 		return fmt.Errorf("chunk %s: %w", c.Digest, ErrWrongBytes)
@@ -305,7 +305,8 @@ func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 	return nil
 }
 
-// write writes a chunk to one target, and completes the file if that was its last chunk.
+// write writes a chunk to one offset in a result file, and sets the file's mode and time if that was its
+// last chunk.
 func (a *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error {
 	if isOneChunk(e.File) {
 		return a.writer.WriteBytes(e, data)

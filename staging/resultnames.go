@@ -2,7 +2,8 @@ package staging
 
 import "strings"
 
-// escapeSuffix is added to a name that would collide with a worker's output streams.
+// escapeSuffix is appended to the name of a result file that would collide with the files of a worker's
+// stdout and stderr.
 const escapeSuffix = ".file"
 
 // isReserved reports whether a top-level file name collides with the files of a worker's output streams.

@@ -29,7 +29,7 @@ type Results struct {
 type rankDir struct {
 	busy      chan struct{}   // a lock, held during a fetch
 	attempt   uint32          // the newest attempt that was requested
-	download  *resultDownload // the incomplete fetch, or nil
+	download  *resultDownload // the unfinished download of the worker's output files, or nil
 	installed uint32          // the attempt whose files are in the directory
 	names     []string        // the top-level names of the files that the installed attempt put into the directory
 }
@@ -43,7 +43,7 @@ func NewResults(dir *os.Root) *Results {
 // files are written directly to a directory.
 type ResultRequest struct {
 	Request
-	// Wanted are the output globs of the job. A set with any other file is refused. Without globs
+	// Wanted are the output globs of the job. A file set with any other file is refused. Without globs
 	// every file is accepted.
 	Wanted []string
 	// Room is the free disk space in bytes, or 0 if that is not known. A file that does not fit is not
@@ -54,8 +54,8 @@ type ResultRequest struct {
 	// and the original mode of each regular file that loses a permission.
 	Umask   disk.Umask
 	Limited func(name string, mode fs.FileMode)
-	// Seen, if not nil, finds chunks in files that have arrived before. It needs Place, which
-	// returns the final path of a file of the set.
+	// Seen, if not nil, avoids downloading chunks that already arrived in other result files. It requires
+	// the field Place, which returns the final local path of a result file.
 	Seen  *Seen
 	Place func(name string) string
 	// Downloaded, if not nil, is called by [Results.Fetch] when all files have arrived, before they are
@@ -71,8 +71,8 @@ type Arrived struct {
 	// ChangedCount counts all of them.
 	Changed      []Changed
 	ChangedCount int
-	// Skipped lists the first 10,000 entries that were not sent or not created. SkippedCount counts all of
-	// them.
+	// Skipped lists the first 10,000 result files that the worker's node could not send, or that were not
+	// created here. SkippedCount counts all of them.
 	Skipped      []Skipped
 	SkippedCount int
 }
@@ -107,7 +107,7 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 //
 // After an error, another call for the same attempt resumes the download.
 //
-// Symbolic links that lead out of the set are reported and not created. A file gets another name if
+// Symbolic links that lead out of the file set are reported and not created. A file gets another name if
 // the file system rejects its own, or if it would hide stdout or stderr: see [ResultName].
 func (h *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	out, err := h.fetch(ctx, r, rank, attempt)
@@ -168,7 +168,8 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	return out, nil
 }
 
-// enter locks the directory of a rank, waiting for any other fetch of that rank to end.
+// enter locks the result directory of the worker with the given rank. It waits for any other download into
+// that directory to end.
 func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, error) {
 	h.mu.Lock()
 	k := h.ranks[rank]
@@ -288,10 +289,10 @@ func WorkerDir(dir *os.Root, rank uint32, umask disk.Umask) (*os.Root, error) {
 // [ErrFull] if the disk is full.
 func DestinationError(err error) error { return fmt.Errorf("%w: %w", ErrDestination, disk.Error(err)) }
 
-// A Gathered fetches one set of results into a directory of its own, for example the results of
+// A Gathered downloads one set of result files into a directory of its own, for example the results of
 // many tasks. The zero value is ready for use.
 type Gathered struct {
-	// Nested means that each directory at the top of the set belongs to a different program. A link that
+	// Nested means that each directory at the top of the file set belongs to a different program. A link that
 	// points outside its program's directory is reported and not created.
 	Nested bool
 

@@ -32,7 +32,7 @@ type Seen struct {
 
 type seenChunk struct {
 	inFlight chan struct{} // closed when the chunk's fetch ends; nil after that
-	paths    []string      // successive paths of the file that contains the chunk
+	paths    []string      // paths at which the file that contains the chunk may be, because it is moved after its download
 	off      int64
 }
 

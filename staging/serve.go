@@ -16,20 +16,21 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/compress"
 )
 
-// Limits of a fetch stream.
+// Limits of a stream on which a peer downloads chunks and manifests.
 const (
-	// maxOutstanding is how many blobs a peer may have asked for on one
-	// stream and not yet received.
+	// maxOutstanding is how many chunks and manifests a peer may have requested on one stream and not yet
+	// received.
 	maxOutstanding = 4096
 	// ServeIdle is how long an idle stream is kept open.
 	ServeIdle = 2 * time.Minute
 )
 
-// pieceSize is how much of a blob is read or written at once, so that the idle timer sees progress on slow
-// links.
+// pieceSize is how many bytes of a chunk or manifest are read or written at once, so that the idle timer
+// sees progress on slow links.
 const pieceSize = 128 << 10
 
-// Counted is a [Source] whose Sends method [Serve] calls for each blob that it sends.
+// Counted is a [Source] that counts its traffic. [Serve] calls its Sends method for each chunk or manifest
+// that it sends.
 type Counted interface {
 	Source
 	Sends(d wire.Digest, size int)
@@ -74,7 +75,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return fmt.Errorf("%w: %d chunk requests are outstanding", wire.ErrInvalid, n)
 			}
 			for _, d := range m.Digests {
-				wants <- want{m.Job, d, m.Compress, m.MaxSize} // never blocks: outstanding is within the capacity
+				wants <- want{m.Job, d, m.Compress, m.MaxSize} // never blocks, because the number of unanswered requests was just checked against the channel's capacity
 			}
 		}
 	})
@@ -118,14 +119,14 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				err = ErrNotHeld
 			}
 			if err != nil {
-				src = nil // repeat the lookup for the next request, because the peer may have access by then
+				src = nil // look up the job's files again for the next request, because the peer may have access by then
 				if lookupErr == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
 					sourceErr = err
 				}
 				err = wire.WriteFrame(out, &wire.Missing{Digest: q.digest, Reason: reason(err)})
 			} else {
 				if len(blob) > cap(buf) && len(blob) <= wire.MaxChunk {
-					buf = make([]byte, 0, len(blob)) // do not reuse blob, which may be the source's own memory
+					buf = make([]byte, 0, len(blob)) // allocate a new read buffer, because the returned bytes may belong to the source and must not be overwritten
 				}
 				if counted, ok := src.(Counted); ok {
 					counted.Sends(q.digest, len(blob))

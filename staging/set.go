@@ -28,11 +28,11 @@ type Set struct {
 	files    int
 	size     int64
 	from     origin
-	lists    lists // the set's encoded manifests and modification times
+	lists    lists // the file set's encoded manifests and modification times
 	leaves   []setLeaf
 	chunks   []chunkRef     // locations of all chunks, sorted by the first bytes of their digests
-	snapshot *InputSnapshot // copies of the files, or nil
-	hashed   int64          // snapshot content before this offset was hashed as it was copied
+	snapshot *InputSnapshot // saved copies of the input files' content, or nil
+	hashed   int64          // content before this offset in the [InputSnapshot] was hashed as it was copied, and need not be verified again
 	digests  *DigestCache   // cache from which the chunks' digests may have come
 	served   atomic.Int64   // time of the last read of a file, in nanoseconds since 1970
 
@@ -48,20 +48,20 @@ type origin interface {
 	name(input uint32, path string) string
 }
 
-// setLeaf is one of a set's manifests.
+// setLeaf is one of a file set's manifests.
 type setLeaf struct {
 	name   Name
-	inputs []uint32 // input index of each entry; nil if all are 0
+	inputs []uint32 // for each file of the manifest, the index of the input that it comes from; nil if all are 0
 }
 
-// A chunkRef is the location of a chunk in a set. The same chunk may have many locations.
+// A chunkRef is the location of a chunk in a file set. The same chunk may have many locations.
 type chunkRef struct {
 	key            uint64 // the first eight bytes of the chunk's digest
 	leaf           uint32
 	entry          uint32
 	chunk          uint32
 	size           uint32
-	snapshotOffset int64 // offset in Set.snapshot, or -1 if not copied; accessed atomically
+	snapshotOffset int64 // offset of the chunk's copy in the [InputSnapshot], or -1 if it was not copied; accessed atomically
 }
 
 func keyOf(d wire.Digest) uint64 {
@@ -72,20 +72,20 @@ func keyOf(d wire.Digest) uint64 {
 	return k
 }
 
-// recentLeaf is a manifest that was decoded.
+// A recentLeaf is a decoded manifest in the cache of a [Set], with its index.
 type recentLeaf struct {
 	n int
 	*leaf
 }
 
-// maxRecent is how many decoded manifests a set caches. Each takes a few MiB. A small cache is enough,
+// maxRecent is how many decoded manifests a file set caches. Each takes a few MiB. A small cache is enough,
 // because chunks are mostly requested in manifest order.
 const maxRecent = 3
 
-// Name returns the digests that name the set.
+// Name returns the digests that name the file set.
 func (s *Set) Name() Name { return s.name }
 
-// Root returns the digest that names the set's content.
+// Root returns the digest that names the file set's content.
 func (s *Set) Root() wire.Digest { return s.name.Root }
 
 // Size returns the total size of all files, in bytes.
@@ -99,7 +99,7 @@ func (s *Set) Stored() (n int64) {
 	return n
 }
 
-// Payload returns the number of bytes that a node fetches for the set: the manifests, and each distinct
+// Payload returns the number of bytes that a node fetches for the file set: the manifests, and each distinct
 // chunk once.
 func (s *Set) Payload() int64 {
 	n := s.lists.used
@@ -121,7 +121,8 @@ func storedBytes(f *wire.File) (n int64) {
 	return n
 }
 
-// Len returns the number of entries: files, directories, links and absent entries.
+// Len returns the number of entries: files, directories, links, and placeholders for files that cannot be
+// sent.
 func (s *Set) Len() int { return s.files }
 
 // All iterates over the entries in order. The caller must not modify them.
@@ -141,7 +142,7 @@ func (s *Set) All() iter.Seq[*wire.File] {
 	}
 }
 
-// leaf returns a decoded manifest.
+// leaf returns the manifest with index n, decoded.
 func (s *Set) leaf(n int) (*leaf, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,17 +168,17 @@ func (s *Set) leaf(n int) (*leaf, error) {
 	return l, nil
 }
 
-// refs returns the references to the chunks whose digests have the same key as d.
+// refs returns the locations of the chunks whose digests begin with the same eight bytes as d.
 func (s *Set) refs(d wire.Digest) []chunkRef {
 	key := keyOf(d)
 	rest := s.chunks[sort.Search(len(s.chunks), func(i int) bool { return s.chunks[i].key >= key }):]
-	if len(rest) > 1 && rest[1].key != key { // the common case: at most one chunk has this key
+	if len(rest) > 1 && rest[1].key != key { // the common case: at most one chunk's digest begins with these eight bytes
 		rest = rest[:1]
 	}
 	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].key > key })]
 }
 
-// Blob implements [Source]. If a file has changed since the set was built, the error names the file and
+// Blob implements [Source]. If a file has changed since the file set was built, the error names the file and
 // matches [ErrChanged].
 func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	var failed error
@@ -212,8 +213,8 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {
 			return buf, err
 		}
-		// The snapshot may have been damaged by a power cut. Try the original file, which may be
-		// unchanged.
+		// The saved copy of the input file may have been damaged by a power cut. Try the original file,
+		// which may be unchanged.
 	}
 	l, err := s.leaf(int(p.leaf))
 	if err != nil {
@@ -294,5 +295,5 @@ func unchanged(f *os.File, size, mtime int64, name func() string) error {
 	return nil
 }
 
-// nanos converts a file's time to the form that a set stores. Times before 1678 or after 2262 overflow.
+// nanos converts a file's time to the form that a file set stores. Times before 1678 or after 2262 overflow.
 func nanos(t time.Time) int64 { return t.UnixNano() }

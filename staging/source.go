@@ -14,9 +14,9 @@ import (
 
 // Errors that callers branch on.
 var (
-	// ErrNotHeld means that a source does not hold a blob.
+	// ErrNotHeld means that a [Source] does not have the requested chunk or manifest.
 	ErrNotHeld = store.ErrNotHeld
-	// ErrChanged means that a file has changed since its set was built.
+	// ErrChanged means that a file has changed since its file set was built.
 	ErrChanged = errors.New("changed while it was being sent")
 	// ErrWrongBytes means that data does not match its digest.
 	ErrWrongBytes = store.ErrWrongBytes
@@ -26,7 +26,8 @@ var (
 	ErrDestination = errors.New("cannot write to the destination directory")
 	// ErrIdle means that a [Watchdog] closed a stream because it was idle for too long.
 	ErrIdle = errors.New("the stream was idle")
-	// ErrSuperseded means that a newer attempt of the rank has been requested.
+	// ErrSuperseded means that the output of an attempt is no longer wanted, because the same worker has a
+	// newer attempt.
 	ErrSuperseded = errors.New("superseded by a newer attempt")
 )
 
@@ -46,14 +47,14 @@ type Source interface {
 	Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error)
 }
 
-// A Library records which sources a node serves to the members of each job. The zero value is an empty
-// library. It is safe for concurrent use.
+// A Library records which files (as [Source] values) a node serves to the other nodes of each job. The
+// zero value is an empty library. It is safe for concurrent use.
 type Library struct {
 	mu   sync.Mutex
 	jobs map[wire.JobID][]Source
 }
 
-// Add lets the members of a job fetch from src. Sources are tried in the order in which they were added.
+// Add lets the nodes of a job download from src. Sources are tried in the order in which they were added.
 func (l *Library) Add(job wire.JobID, src Source) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,7 +64,7 @@ func (l *Library) Add(job wire.JobID, src Source) {
 	l.jobs[job] = append(l.jobs[job], src)
 }
 
-// Remove removes one source from a job.
+// Remove stops serving the files of src to the nodes of a job.
 func (l *Library) Remove(job wire.JobID, src Source) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,7 +74,7 @@ func (l *Library) Remove(job wire.JobID, src Source) {
 	}
 }
 
-// Drop removes all sources of a job.
+// Drop stops serving any files to the nodes of a job.
 func (l *Library) Drop(job wire.JobID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -29,8 +29,8 @@ func OpenStore(dir string, maxBytes int64) (*Store, error) {
 	return &Store{Store: s, calls: make(map[callKey]*call), fetched: make(map[callKey]Request)}, nil
 }
 
-// fetchShared is like fetch, but first waits for any other pilot that is downloading the same set into the
-// shared directory [store.Store.Common].
+// fetchShared downloads a file set like [Store.fetch]. It first waits for any other pilot that is
+// downloading the same files into the shared directory [store.Store.Common].
 func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, report func(done, total int64)) error {
 	err := s.FetchOnce(ctx, r.Job, r.Set.Root, func() error { return cmp.Or(s.fetch(ctx, r, opts, report), s.Flush(r.Job)) })
 	if err == nil {
@@ -41,8 +41,8 @@ func (s *Store) fetchShared(ctx context.Context, r Request, opts FetchOptions, r
 	return err
 }
 
-// withRepair calls use, which reads a set. If the set turns out to be damaged on the disk,
-// withRepair fetches the damaged blobs again and calls use once more.
+// withRepair calls the function use, which reads a file set from the store. If the stored files turn out
+// to be damaged, withRepair downloads the damaged parts again and calls that function once more.
 func (s *Store) withRepair(ctx context.Context, set Name, use func() error) error {
 	err := use()
 	if !errors.Is(err, ErrWrongBytes) && !errors.Is(err, ErrNotHeld) {
@@ -71,7 +71,7 @@ func (s *Store) Drop(job wire.JobID) error {
 	return s.Store.Drop(job)
 }
 
-// Of returns a source that serves only the blobs that the store holds for job.
+// Of returns a [Source] that serves only the chunks and manifests that the store holds for the given job.
 func (s *Store) Of(job wire.JobID) Source { return jobStore{s, job} }
 
 type jobStore struct {

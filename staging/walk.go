@@ -20,7 +20,7 @@ var errTooDeep = errors.New("the path is more than 200 directories deep")
 type walkEntry struct {
 	path string // slash-separated, relative to the start of the walk
 	dir  *os.Root
-	base string // its name in dir
+	base string // the entry's file name within its parent directory
 	info fs.FileInfo
 	err  error // why a directory cannot be listed
 }
@@ -48,7 +48,8 @@ func (w *walker) walkParallel(ctx context.Context, dir *os.Root) error {
 	return cmp.Or(w.walk(ctx, dir, ""), w.helpers.Wait())
 }
 
-// walk visits the entries below dir. The path of dir itself is at, which is empty for the top.
+// walk visits the entries below dir. The argument at is the path of dir relative to the start of the walk,
+// and is empty for the top.
 func (w *walker) walk(ctx context.Context, dir *os.Root, at string) error {
 	names, err := list(dir)
 	if err != nil {

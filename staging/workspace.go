@@ -21,17 +21,17 @@ type Workspace struct {
 	mode       fs.FileMode // original mode of dir
 	info       fs.FileInfo
 	root       *os.Root
-	top        *os.File // dir, opened for listing
+	top        *os.File // the working directory, opened for listing
 	set        Name
 	store      *Store
 	globs      glob.List
 	before     *Baseline
-	taskInputs map[string]stamp // files that only the next program gets
+	taskInputs map[string]stamp // metadata of the input files that only the next task gets, by path
 }
 
 // NewWorkspace creates a workspace from a directory that contains the files of set. Call it before the
 // first program starts. After each program, [Workspace.Reset] restores the directory's initial contents.
-// This includes directories and links that are not in the set, but not regular files that are not in the
+// This includes directories and links that are not in the file set, but not regular files that are not in the
 // set. If there are globs, only the files that match one of them are results, and all other files that a
 // program writes are removed.
 func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, store *Store) (*Workspace, error) {
@@ -148,7 +148,7 @@ func (w *Workspace) isClean() (bool, error) {
 			return false, err
 		}
 	}
-	if !os.SameFile(w.info, now) { // the program recreated the directory
+	if !os.SameFile(w.info, now) { // reopen the working directory, because the program has removed and recreated it
 		w.Close()
 		if err := w.open(); err != nil {
 			return false, err

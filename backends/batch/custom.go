@@ -351,7 +351,7 @@ func (c *custom) list(out string) (*Listing, error) {
 		l.AddNamed(st, group("name"))
 	}
 	if !matched && unmatched != "" {
-		return nil, fmt.Errorf("no line matches the dialect's job pattern; the last line is %.80q", unmatched)
+		return nil, fmt.Errorf("no line of the status command's output matches the job pattern configured for this scheduler; the last line is %.80q", unmatched)
 	}
 	return &l, nil
 }

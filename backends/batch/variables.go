@@ -15,7 +15,8 @@ type Variables struct {
 	View []string // user settings that change the commands' output or job selection
 }
 
-// Environment variables that are set in jobs under any scheduler.
+// Environment variables that a job may have, whichever scheduler started it. They are listed so that they
+// can be unset before a scheduler's commands run.
 var (
 	// ranks lists the environment variables in which programs such as mpirun pass a process its rank.
 	ranks = []string{"PMI_*", "PMI2_*", "PMIX_*", "PRTE_*", "PALS_*", "HYDI_*", "MPI_LOCALRANKID", "MPI_LOCALNRANKS", "MV2_COMM_WORLD_*",

@@ -74,7 +74,7 @@ func (l *login) end(reason error) {
 		p.Close()
 	}
 	for _, b := range below {
-		b.end(errors.New("the outer login ended"))
+		b.end(errors.New("the login to the jump host ended"))
 	}
 }
 
@@ -130,7 +130,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		l.below = append(l.below, low)
 		l.mu.Unlock()
 		if ended {
-			low.end(errors.New("the outer login ended"))
+			low.end(errors.New("the login to the jump host ended"))
 		}
 	}
 	return in, nil

@@ -28,12 +28,12 @@ const (
 	window     = 64 << 10
 	headerSize = 4
 	compressed = 1 << 31
-	minBlock   = 4 << 10 // smaller blocks are not worth compressing
+	minBlock   = 4 << 10 // size in bytes below which a block is not worth compressing
 	maxSkipped = 64      // maximum number of blocks sent uncompressed before compression is tried again
-	coders     = 2       // concurrent encoders, and concurrent decoders
+	coders     = 2       // number of blocks that a process may compress at once, and also that it may decompress at once
 
 	resample = 10 * time.Millisecond // longest time before compression is tried again; trying is cheap on a slow link
-	period   = 50 * time.Millisecond // interval over which the encoder's share of the time is measured
+	period   = 50 * time.Millisecond // interval over which a Writer measures what fraction of the time it spends compressing
 	pause    = time.Second           // how long compression stops if the encoder was the bottleneck
 )
 
@@ -55,12 +55,12 @@ type Writer struct {
 	w   io.Writer
 	now func() time.Time
 	raw []byte // space for a header, followed by the buffered bytes
-	buf []byte // compressed form of raw
+	buf []byte // compressed form of the buffered bytes
 
 	skip, skipped int           // blocks to send uncompressed before compression is tried again; the length of the last such pause, in blocks
 	sampled       time.Time     // time when compression was last tried
 	began         time.Time     // start of the current interval over which encoding time is measured; in the future while compression is paused
-	spent         time.Duration // time spent encoding in the current period
+	spent         time.Duration // time spent compressing in the current measuring interval
 }
 
 // NewWriter returns a writer of blocks to w.
@@ -101,7 +101,8 @@ type Buffer interface {
 	Flush() error
 }
 
-// NewBuffer returns a [Writer] if compression is wanted, or else a plain buffer of one block.
+// NewBuffer returns a compressing [Writer] if wanted is true. Otherwise it returns a plain buffered writer
+// of [BlockSize] bytes.
 func NewBuffer(w io.Writer, wanted bool) Buffer {
 	if wanted {
 		return NewWriter(w)

@@ -27,7 +27,7 @@ func IsBadName(err error) bool {
 	return errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENAMETOOLONG)
 }
 
-// HardLinks returns the identity of a file and the number of its names.
+// HardLinks returns the device and inode of a file, and its number of hard links.
 func HardLinks(fi fs.FileInfo) (id FileID, names uint64) {
 	st, ok := fi.Sys().(*syscall.Stat_t)
 	if !ok {

@@ -142,7 +142,8 @@ func CheckParent(dir string) error {
 	return nil
 }
 
-// checkStep applies the rules of [CheckParent] to one directory or link.
+// checkStep returns an error if another user could replace the contents of one directory or link in a
+// path. The rules are those of [CheckParent].
 func checkStep(path string, info fs.FileInfo, admin int) error {
 	uid, gid, _ := ownersOf(info)
 	mode := info.Mode()

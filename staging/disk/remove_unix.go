@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	maxDepth  = 64  // directories open at once; deeper ones are moved up first
-	maxPasses = 64  // passes over a directory that is still being written to
-	maxMounts = 32  // mounts stacked on one mount point
-	batch     = 512 // names read at a time
+	maxDepth  = 64  // maximum number of nested directories open at once; a deeper one is moved to the top of the tree and removed from there
+	maxPasses = 64  // maximum number of attempts to empty a directory that is still being written to
+	maxMounts = 32  // maximum number of file systems to unmount from one mount point
+	batch     = 512 // number of directory entries read at a time
 )
 
 // errCrossing means that a name is a mount point.
@@ -142,7 +142,7 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 	before := r.leftover
 	var err error
 	for range maxPasses {
-		r.leftover = before // forget the last pass's errors: those paths are tried again
+		r.leftover = before // discard the errors of the previous attempt to empty the directory, because the same paths are tried again
 		removedAny := r.removeEntries(f, path, depth)
 		if depth == 0 {
 			for len(r.deep) > 0 {

@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// ChangeStamp returns a file's identity and the time of its last change.
+// ChangeStamp returns a file's inode number and its change time (ctime), in nanoseconds since 1970.
 func ChangeStamp(fi fs.FileInfo) (inode uint64, ctime int64) {
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
 		return st.Ino, st.Ctimespec.Nano()

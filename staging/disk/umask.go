@@ -17,7 +17,8 @@ import (
 // those of package os, and [Umask.Limit] removes nothing.
 type Umask uint16
 
-// umaskSet distinguishes a umask of 000 from the zero value.
+// umaskSet is a flag bit in a [Umask] that distinguishes a umask of 000 from the zero value, which means
+// no umask.
 const umaskSet Umask = 0o1000
 
 // NewUmask returns the Umask that removes the given permission bits. It never
@@ -68,7 +69,8 @@ func (Paths) Chmod(name string, mode fs.FileMode) error { return os.Chmod(name, 
 // needsChmod reports whether the umask of this process removes a bit of perm that u allows.
 func (u Umask) needsChmod(perm fs.FileMode) bool { return u != 0 && u.Limit(perm)&processUmask != 0 }
 
-// OpenFile is [os.OpenFile] with [os.O_CREATE], under u. An existing file keeps its mode.
+// OpenFile is like [os.OpenFile] with [os.O_CREATE], but applies the umask u instead of this process's. An
+// existing file keeps its mode.
 func (u Umask) OpenFile(dir Dir, name string, flag int, perm fs.FileMode) (*os.File, error) {
 	flag |= os.O_CREATE
 	if !u.needsChmod(perm) {
@@ -84,7 +86,7 @@ func (u Umask) OpenFile(dir Dir, name string, flag int, perm fs.FileMode) (*os.F
 	return f, err
 }
 
-// WriteFile is [os.WriteFile] with mode 0666, under u.
+// WriteFile is like [os.WriteFile] with mode 0666, but applies the umask u instead of this process's.
 func (u Umask) WriteFile(dir Dir, name string, data []byte) error {
 	f, err := u.OpenFile(dir, name, os.O_WRONLY|os.O_TRUNC, 0o666)
 	if err != nil {
@@ -94,7 +96,7 @@ func (u Umask) WriteFile(dir Dir, name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// Mkdir is [os.Mkdir] under u.
+// Mkdir is like [os.Mkdir], but applies the umask u instead of this process's.
 func (u Umask) Mkdir(dir Dir, name string, perm fs.FileMode) error {
 	err := dir.Mkdir(name, u.Limit(perm))
 	if err != nil || !u.needsChmod(perm) {
@@ -108,7 +110,8 @@ func (u Umask) Mkdir(dir Dir, name string, perm fs.FileMode) error {
 	return err
 }
 
-// MkdirAll is [os.MkdirAll] under u. Missing parents are created with mode 0777.
+// MkdirAll is like [os.MkdirAll], but applies the umask u instead of this process's. Missing parents are
+// created with mode 0777, less the umask.
 func (u Umask) MkdirAll(dir Dir, name string, perm fs.FileMode) error {
 	err := u.Mkdir(dir, name, perm)
 	parent := filepath.Dir(filepath.Clean(name))

@@ -28,7 +28,8 @@ const (
 	maxGlobChoices = 256
 )
 
-// A Glob is a parsed pattern. It matches a path if one of its choices does.
+// A Glob is a parsed file name pattern. It matches a path if one of the alternatives that its braces
+// expand to does.
 type Glob struct {
 	Pattern string
 	choices []choice
@@ -181,7 +182,8 @@ func (g choice) match(name string) bool {
 	return false
 }
 
-// close adds the states that are reachable without consuming an element.
+// close adds the automaton states that are reachable without consuming a path element, because "**" may
+// match nothing.
 func (g choice) close(states []bool) {
 	for i, elem := range g {
 		if states[i] && elem == "**" {

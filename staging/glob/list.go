@@ -41,7 +41,8 @@ func (l List) Enters(dir string) bool {
 	return slices.ContainsFunc(l, func(g *Glob) bool { return slices.ContainsFunc(g.choices, enters) })
 }
 
-// AlsoIn returns a pattern that matches at the top and also in a directory.
+// AlsoIn returns a pattern that matches the same paths as the given one, and also those paths below the
+// directory dir.
 func AlsoIn(dir, pattern string) string {
 	if dir == "" {
 		return pattern

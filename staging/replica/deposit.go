@@ -19,8 +19,8 @@ const (
 	launcherStateTTL = 24 * time.Hour  // how long a launcherState is stored after the last check that the launcher is reachable
 )
 
-// A Note tells the launcher which checkpoint a pilot has stored, encrypted, at a hub. The hub forwards the
-// note, but can neither read nor alter it.
+// A Note identifies, for the launcher, a checkpoint that a pilot has stored in encrypted form at a hub.
+// The hub forwards the note, but can neither read nor alter it.
 type Note struct {
 	Checkpoint wire.NewVersion  `cbor:"1,keyasint"`
 	Encrypted  wire.FileVersion `cbor:"2,keyasint"`
@@ -133,7 +133,8 @@ type depotUse struct {
 	failed time.Time
 }
 
-// deposit sends the newest checkpoint, encrypted, to the first of the job's storage hubs that accepts it.
+// deposit sends the newest checkpoint, encrypted, to a hub for storage. It tries the hubs that the
+// launcher has named for that purpose, until one accepts.
 func (f *Follower) deposit(ctx context.Context) {
 	m, depots := f.latest.Load(), f.launcherState().depots
 	if m == nil || depots == nil {
@@ -146,7 +147,7 @@ func (f *Follower) deposit(ctx context.Context) {
 		case time.Since(use.failed) < depotRetryDelay:
 		case f.depositAt(ctx, hub, depots, m) == nil:
 			use.has = m.Checkpoint
-		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // newer checkpoints have replaced this one
+		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // give up, because the context has ended or newer checkpoints have replaced the one being sent
 			return
 		default:
 			use.failed = time.Now()

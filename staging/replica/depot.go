@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	maxDepositsPerRank = 3        // checkpoints that a hub stores per worker or task; several, so that all workers have one of the same step
+	maxDepositsPerRank = 3        // checkpoints that a hub stores per worker or task; more than one, so that there is a step for which every worker has a checkpoint
 	maxDeposits        = 32 << 10 // checkpoints that a hub stores per job
 	maxDepositing      = 4        // checkpoints that a hub downloads at once; few, because a hub runs on a login node
 )
@@ -78,7 +78,7 @@ func (n *Node) dropDeposits(list []deposit) {
 }
 
 // takeDeposit handles a pilot's request to store or delete a checkpoint on this hub. The pilot must know
-// the ticket (a secret ID) of the job's [depot].
+// the secret ID of the job's checkpoint storage.
 func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Deposit) (reply wire.VersionReply, err error) {
 	n.mu.Lock()
 	d := n.depots[m.Depot]
@@ -126,8 +126,9 @@ func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version
 	return nil
 }
 
-// evict deletes the checkpoints that a pilot has stored in d for one worker or task, and returns how many.
-// It spares those already reported to the launcher, and the newest keep of the others.
+// evict deletes checkpoints that a pilot has stored on this hub for one worker or task, and returns how
+// many. It never deletes those already reported to the launcher. The argument keep is how many of the
+// newest unreported ones remain.
 func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
 	var unwanted []deposit
 	n.mu.Lock()

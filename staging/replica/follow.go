@@ -25,11 +25,11 @@ const (
 	liveRate               = 1250                  // updates of --live files per second from all workers together: with 10,000 workers, each sends every 8 s
 	takePause              = 20 * time.Millisecond // shortest interval between checks for a new checkpoint
 	callTimeout            = 30 * time.Second      // timeout of a call that transfers no files
-	finalCallTimeout       = 5 * time.Second       // replaces callTimeout after the program has ended
+	finalCallTimeout       = 5 * time.Second       // timeout of a call that transfers no files, once the program has ended
 	finalCheckpointTimeout = 5 * time.Minute       // timeout for the last checkpoint to be stored safely
-	rejoinTime             = 15 * time.Second      // time for a new launcher to learn which tasks run here
+	rejoinTime             = 15 * time.Second      // how long to allow a launcher that has taken over a sweep to learn which tasks run on this node
 	maxWaiting             = 2                     // maximum number of checkpoints that wait to be announced to the launcher
-	maxRestores            = 4                     // checkpoints that one attempt tries to restore
+	maxRestores            = 4                     // maximum number of checkpoints that one attempt tries to restore before it fails
 )
 
 // callBackoff paces repeated requests to the launcher.
@@ -63,7 +63,7 @@ type Follower struct {
 	node        *Node
 	live        *snapshot.Live        // captures the files that match --live; nil if there are no such globs
 	checkpoints *snapshot.Checkpoints // nil if the program has no checkpoint globs
-	otherFiles  *snapshot.Live        // the files that a restart from a checkpoint would lose; nil if the program has no checkpoint globs
+	otherFiles  *snapshot.Live        // captures the result files and --live files that a restart from a checkpoint would lose; nil if the program has no checkpoint globs
 
 	stop        context.CancelFunc
 	running     sync.WaitGroup
@@ -157,7 +157,7 @@ func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 	if f == nil || f.checkpoints == nil || !f.killed {
 		return false, nil
 	}
-	v, _ := f.checkpoints.TakeAfterFailure(ctx) // on failure, the previous checkpoint is used
+	v, _ := f.checkpoints.TakeAfterFailure(ctx) // ignore an error, because the previous checkpoint is then restored
 	v.Release()
 	return f.checkpoints.RollBack(ctx)
 }
@@ -366,7 +366,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 	launcher, _ := f.Launcher()
 	// Add jitter, so that workers that start together do not all call at once.
 	for pause, failures := minLiveInterval+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
-		if now, _ := f.Launcher(); now != launcher { // the new launcher has none of the files
+		if now, _ := f.Launcher(); now != launcher { // another launcher has taken over the job and has none of the --live files, so send them all again
 			launcher = now
 			f.live.ResendAll()
 		}
@@ -408,8 +408,8 @@ func (f *Follower) takeCheckpoints(ctx context.Context) {
 	}
 }
 
-// queue queues a checkpoint for the launcher, or a warning if v is nil because of err. If the queue is
-// full, the oldest entry is dropped.
+// queue queues the checkpoint v for announcement to the launcher. If v is nil, it queues a warning about
+// err instead, if any. If the queue is full, its oldest entry is dropped.
 func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 	if v == nil {
 		if err != nil && ctx.Err() == nil && len(f.waiting) == 0 {

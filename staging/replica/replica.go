@@ -18,8 +18,8 @@ import (
 const (
 	maxInline    = wire.MaxVersionCall - 1<<10 // maximum bytes of --live files that are embedded in a request instead of being downloaded separately
 	fetchTimeout = 20 * time.Second            // how long a download may receive nothing from one source node
-	// TransferTimeout is the timeout of a request whose reply waits for the transfer of a
-	// [snapshot.Version].
+	// TransferTimeout is the timeout of a request that is answered only after a checkpoint, or an update
+	// of --live files, has been transferred.
 	TransferTimeout = 6 * time.Hour
 )
 
@@ -47,8 +47,8 @@ func New(dir string) *Node {
 		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), launchers: make(map[wire.JobID]launcherState)}
 }
 
-// Hold takes ownership of v, and serves it to any peer that knows its ticket, a new random ID that is part
-// of the result.
+// Hold takes ownership of the file snapshot v, and gives it a new random ID, the Ticket field of the
+// result. The node serves v to any peer that knows that ID.
 func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 	name := wire.FileVersion{Root: v.Name.Root, Times: v.Name.Times}
 	rand.Read(name.Ticket[:])
@@ -56,8 +56,8 @@ func (n *Node) Hold(v *snapshot.Version) wire.FileVersion {
 	return name
 }
 
-// HoldAs is like [Node.Hold], but serves v under the ID t. It releases the version that had that ID
-// before.
+// HoldAs is like [Node.Hold], but serves the file snapshot v under the given ID t. It releases the
+// snapshot that had that ID before.
 func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	n.mu.Lock()
 	old := n.held[t]
@@ -69,10 +69,10 @@ func (n *Node) HoldAs(t wire.Ticket, v *snapshot.Version) {
 	old.Release()
 }
 
-// Drop stops serving the [snapshot.Version] with ID t and releases it, if the node has it.
+// Drop stops serving the file snapshot with ID t and releases it, if the node has it.
 func (n *Node) Drop(t wire.Ticket) { n.HoldAs(t, nil) }
 
-// Held returns the [snapshot.Version] that the node serves under the ID t, or nil.
+// Held returns the file snapshot that the node serves under the ID t, or nil.
 func (n *Node) Held(t wire.Ticket) *snapshot.Version {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,7 +88,7 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 	r.Stall = fetchTimeout
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {
-			continue // local chunks are already in the store
+			continue // do not download from this node itself, because its chunks are already in the store
 		}
 		r.Holders = append(r.Holders, at.ID)
 		if len(at.Hubs) > 0 {
@@ -98,8 +98,8 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 	return r
 }
 
-// Fetch downloads a [snapshot.Version] from the first node in from that can serve it. The caller must
-// release the result.
+// Fetch downloads a snapshot of a program's files, such as a checkpoint, from the first of the given nodes
+// that can serve it. The caller must release the result.
 func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Address, filter snapshot.Filter) (*snapshot.Version, error) {
 	if v := n.Held(name.Ticket); v != nil && v.Intact(ctx, filter) {
 		return v.Clone(), nil
@@ -107,7 +107,7 @@ func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Add
 	return snapshot.Fetch(ctx, n.Store, n.request(name, from), filter)
 }
 
-// Decrypt is like [Node.Fetch], but gets the version from an encrypted copy.
+// Decrypt is like [Node.Fetch], but downloads an encrypted copy of the file snapshot and decrypts it.
 func (n *Node) Decrypt(ctx context.Context, name wire.FileVersion, c *wire.EncryptedCopy, filter snapshot.Filter) (*snapshot.Version, error) {
 	plain := staging.Name{Root: name.Root, Times: name.Times}
 	if v := n.Held(c.Version.Ticket); v != nil {
@@ -164,7 +164,8 @@ var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
 // An AnswerFunc answers one message of a peer.
 type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
 
-// HandleRequest is the [AnswerFunc] of pilots and hubs.
+// HandleRequest answers, on a pilot or hub, a pilot's request to store a checkpoint or a launcher's order
+// about checkpoints. It is an [AnswerFunc].
 func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
 	if d, ok := m.(*wire.Deposit); ok {
 		return n.takeDeposit(ctx, from, d)
@@ -176,8 +177,8 @@ func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Me
 	return n.Execute(ctx, order)
 }
 
-// Handle adds to handlers the stream handlers that serve this node's stored files and pass requests to
-// answer.
+// Handle adds two stream handlers to the map handlers. One serves the checkpoints and --live files that
+// this node stores. The other passes peers' requests to the function answer.
 func (n *Node) Handle(handlers map[wire.StreamKind]transport.Handler, answer AnswerFunc) {
 	handlers[wire.StreamReplica] = func(ctx context.Context, s *transport.Stream) {
 		if staging.Serve(ctx, s, n.lookup) != nil {

@@ -63,7 +63,7 @@ type Checkpoints struct {
 // A state is a captured checkpoint, together with the metadata (size, times, inode) that its files had in
 // the directory.
 type state struct {
-	version *Version // nil if there is no such state
+	version *Version // the checkpoint's files and their content; nil if no checkpoint was captured
 	files   map[string]capturedFile
 }
 
@@ -96,7 +96,7 @@ func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
 	return c.TakeAll(ctx)
 }
 
-// Close stops watching the directory and releases the stored versions.
+// Close stops watching the directory and releases the captured checkpoints.
 func (c *Checkpoints) Close() {
 	c.events.close()
 	c.last.version.Release()
@@ -168,8 +168,8 @@ func (c *Checkpoints) TakeAfterFailure(ctx context.Context) (*Version, error) {
 }
 
 // takeMarked captures a checkpoint if the program has written the file [MarkerName] since the last call.
-// It returns no version if the program has since written to a file of the checkpoint. The result marked
-// reports whether the program uses that marker file at all.
+// It returns a nil checkpoint if the program has since written to a file of the checkpoint. The result
+// marked reports whether the program uses that marker file at all.
 func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, err error) {
 	info, err := os.Lstat(filepath.Join(c.Dir, MarkerName))
 	if err != nil || stampOf(info) == c.marker {
@@ -187,12 +187,12 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 		}
 	})
 	if ctx.Err() != nil {
-		c.marker.ctime = 0 // force another check of this marker
+		c.marker.ctime = 0 // the capture was cancelled, so make the next call treat the checkpoint's marker file as new
 	}
 	if err != nil {
 		return nil, true, err
 	}
-	emptied := next.count() == 0 && c.last.count() > 0 // the program removed its files before writing the next step
+	emptied := next.count() == 0 && c.last.count() > 0 // true if the program has removed its checkpoint files and has not yet written the next ones
 	if unfinished == "" && !emptied && next.files[MarkerName].stamp == stampOf(info) {
 		c.missed = 0
 		return c.commit(next), true, nil
@@ -206,7 +206,7 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	return nil, true, err
 }
 
-// count returns the number of the program's regular files.
+// count returns the number of regular files in the checkpoint, without the file [MarkerName].
 func (s state) count() (n int) {
 	for name, f := range s.files {
 		if f.IsRegular() && name != MarkerName {
@@ -216,9 +216,9 @@ func (s state) count() (n int) {
 	return n
 }
 
-// read returns the last state, updated with the changed files that are still marked as complete after
-// judge has examined them. It returns an empty state if there are no such files. The result unfinished
-// names an incomplete file, if any.
+// read captures a new checkpoint: the last one, updated with the changed files that are complete. The
+// function judge decides which files are complete. If no complete file has changed, read returns the zero
+// state. The result unfinished names an incomplete file, if any.
 func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next state, unfinished string, err error) {
 	found, err := c.scan()
 	if err != nil {
@@ -255,8 +255,8 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 		}
 		return nil
 	})
-	// While a file is unfinished, keep its predecessor in the checkpoint, even if that had a different
-	// name.
+	// While the program is still writing a file, keep the previous copy of that file in the checkpoint,
+	// even if it had a different name.
 	for name, old := range c.last.files {
 		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != stamp{} || !c.replaced(name, next)) {
 			updated = keep(old) && updated
@@ -286,8 +286,8 @@ func (c *Checkpoints) replaced(name string, next state) bool {
 	return false
 }
 
-// commit records next as the newest complete checkpoint, and returns its version for the caller to
-// release.
+// commit records the argument next as the newest complete checkpoint. It returns a new reference to
+// next.version, which the caller must release. If next.version is nil, it does nothing and returns nil.
 func (c *Checkpoints) commit(next state) *Version {
 	if next.version == nil {
 		return nil
@@ -307,8 +307,8 @@ func (c *Checkpoints) RollBack(ctx context.Context) (bool, error) {
 // Restored describes the effect of [Checkpoints.Restore].
 type Restored struct {
 	Removed bool     // Restore removed files that are not in the checkpoint
-	Inputs  []string // entries that were left out because they would replace an input
-	Links   []string // links that lead out of the directory, and entries below links, which were left out
+	Inputs  []string // paths in the checkpoint that were not restored, because they would replace an input file of the job
+	Links   []string // paths in the checkpoint that were not restored, because they are symbolic links that lead out of the directory, or are below a link
 }
 
 // Restore replaces the files that match the globs, except for unchanged inputs, with the files of a
@@ -356,7 +356,8 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	if found, err = c.scan(); err != nil {
 		return r, err
 	}
-	// Skipped entries must not reappear in a rollback, or become part of this site's checkpoints.
+	// Forget the checkpoint's files that were not restored, so that they do not reappear in a rollback or
+	// become part of later checkpoints.
 	next := state{v.Clone(), make(map[string]capturedFile)}
 	next.version.Files = nil
 	for _, f := range v.Files {

@@ -11,11 +11,11 @@ import (
 // ErrStore matches errors that occur when a chunk is written to the local store.
 var ErrStore = errors.New("cannot store the files on this host")
 
-// claim adds a chunk to the version if the store has it, and reports whether it does. A hole is
-// always present.
+// claim makes the snapshot v refer to a chunk if the store has it, and reports whether it does. A hole in
+// a sparse file always counts as present.
 func (v *Version) claim(c wire.Chunk) bool { return c.IsHole() || v.chunks.Hold(c.Digest) }
 
-// Put adds a chunk to the version. The caller must have computed the digest.
+// Put stores a chunk of file content for the snapshot v. The caller must have computed the digest.
 func (v *Version) Put(d wire.Digest, data []byte) error {
 	if err := v.chunks.Put(d, data); err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
@@ -23,22 +23,23 @@ func (v *Version) Put(d wire.Digest, data []byte) error {
 	return nil
 }
 
-// Clone returns a copy of the version that must be released separately.
+// Clone returns a copy of the snapshot v that must be released separately.
 func (v *Version) Clone() *Version {
 	clone := *v
 	clone.chunks = v.chunks.Clone()
 	return &clone
 }
 
-// Release drops the version's references to its chunks. Its list of files remains valid. The version may
-// be nil.
+// Release drops the references of the snapshot v to its stored chunks. Its list of files remains valid. It
+// does nothing if v is nil.
 func (v *Version) Release() {
 	if v != nil {
 		v.chunks.Release()
 	}
 }
 
-// Blob implements [staging.Source]. It returns only the manifest, times and chunks of this version.
+// Blob implements [staging.Source]. It returns only the manifest, modification times and chunks of the
+// snapshot v.
 func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
 	switch d {
 	case v.Name.Root:
@@ -55,7 +56,8 @@ func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 	return v.chunks.Blob(ctx, d, buf)
 }
 
-// Intact reads all chunks. It reports whether none is damaged and the filter allows every file.
+// Intact reads all chunks of the snapshot v. It reports whether none is damaged and the filter allows
+// every file.
 func (v *Version) Intact(ctx context.Context, filter Filter) bool {
 	intact := true
 	for _, f := range v.Files {

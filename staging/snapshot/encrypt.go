@@ -16,15 +16,16 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// An encrypted version has one file. Its chunks are the blobs of a plain version, each encrypted
-// separately: the manifest, the times, and then the chunks of all files in order. The holder learns the
-// sizes of the blobs and which of them are equal, so it can still skip those that it already has.
+// An encrypted snapshot ([Version]) has one file. Its chunks are the parts of the original snapshot, each
+// encrypted separately: the manifest, the modification times, and then the chunks of all files in order.
+// The node that stores it learns the sizes of the parts and which of them are equal, so it can still skip
+// those that it already has.
 
-// encryption holds the state for producing the chunks of an encrypted version on demand.
+// encryption holds the state for encrypting the chunks of a file snapshot when they are requested.
 type encryption struct {
 	key   wire.Secret
-	plain map[wire.Digest]wire.Digest // digest of each plain blob, by the digest of its encrypted form
-	lists map[wire.Digest][]byte      // the plain manifest and times
+	plain map[wire.Digest]wire.Digest // maps the digest of each encrypted chunk to the digest of its plaintext
+	lists map[wire.Digest][]byte      // the unencrypted manifest and list of modification times, by digest
 }
 
 // crypt encrypts or decrypts a blob. The key stream is derived from the blob's plain digest, so it is
@@ -37,7 +38,7 @@ func crypt(key wire.Secret, plain wire.Digest, dst, src []byte) []byte {
 	return dst
 }
 
-// encrypted returns the encrypted form of a plain blob.
+// encrypted returns the encrypted form of the chunk or manifest whose plaintext has the given digest.
 func (v *Version) encrypted(ctx context.Context, plain wire.Digest, buf []byte) ([]byte, error) {
 	if list, ok := v.encryption.lists[plain]; ok {
 		return crypt(v.encryption.key, plain, make([]byte, len(list)), list), nil
@@ -86,7 +87,7 @@ func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error
 // A FetchFunc fetches and verifies chunks and passes them to take, as [staging.Blobs.Chunks] does.
 type FetchFunc func(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error
 
-// Chunks is a [FetchFunc] that reads the chunks of a local version.
+// Chunks is a [FetchFunc] that reads the chunks of the snapshot v on this node, without a download.
 func (v *Version) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wire.Digest, []byte) error) error {
 	for _, c := range chunks {
 		data, err := Read(ctx, v, c)
@@ -100,8 +101,8 @@ func (v *Version) Chunks(ctx context.Context, chunks []wire.Chunk, take func(wir
 	return nil
 }
 
-// Decrypt returns the plain version from which the encrypted version v was made. It needs only v's list of
-// files, and calls fetch for the chunks that the store lacks.
+// Decrypt returns the original of the encrypted snapshot v. It needs only v's list of files, and calls
+// fetch for the chunks that the store lacks.
 func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Name, fetch FetchFunc, filter Filter) (*Version, error) {
 	blobs := v.content()
 	if len(blobs) < 2 {

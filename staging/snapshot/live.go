@@ -23,8 +23,9 @@ const (
 	largeFile = 32 << 20
 )
 
-// Live captures versions of a program's files, to update a copy on another node. A version lists all
-// files, but has only the chunks that the previous version lacked. Live is not safe for concurrent use.
+// Live captures snapshots of a running program's files, to update a copy on another node. Each snapshot
+// lists all files, but has only the chunks that the previous one lacked. Live is not safe for concurrent
+// use.
 type Live struct {
 	*scanner
 	listening bool
@@ -71,21 +72,22 @@ func (l *Live) TakeAll(ctx context.Context) (*Version, error) {
 	return l.Take(ctx, time.Now())
 }
 
-// Wait blocks until there may be a new version to take.
+// Wait blocks until the watched files may have changed, so that [Live.Take] should be called again.
 func (l *Live) Wait(ctx context.Context) {
 	if len(l.open) == 0 {
 		l.events.wait(ctx, rescanEvery)
 	}
 }
 
-// ResendAll makes the next version contain all chunks. Call it when the remote copy may lack some.
+// ResendAll makes the next snapshot contain the whole content of all files, instead of only the changes.
+// Call it when the remote copy may be incomplete.
 func (l *Live) ResendAll() { l.sent = nil }
 
 // Close stops watching the directory.
 func (l *Live) Close() { l.events.close() }
 
-// Take captures the current state of the watched files. It returns nil if nothing has changed since the
-// last version.
+// Take captures a snapshot of the watched files. It returns nil if nothing has changed since the last
+// snapshot.
 func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 	if !l.listening { // start watching late: most tasks end before the first scan
 		l.listening = true

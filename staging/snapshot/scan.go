@@ -124,7 +124,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 	return found, err
 }
 
-// An entry is a link, a directory, or a file that is open for reading.
+// An entry is a link, a directory or an open regular file that is being copied into a snapshot.
 type entry struct {
 	capturedFile
 	file *os.File // nil for a link or directory
@@ -236,9 +236,9 @@ func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 // sent again after an append.
 const tailPiece = 32 << 10
 
-// read reads the chunks after those that the entry already has, and stores them in v unless they are in
-// skip. It returns false if the file has shrunk. It marks the entry as incomplete if the file changed
-// while it was read.
+// read reads the rest of the file, after the chunks that e already lists. It stores each chunk in the
+// snapshot v, unless its digest is in the map skip. It returns false if the file has shrunk. It marks e as
+// incomplete if the file changed while it was read.
 func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool, grows bool) (bool, error) {
 	if e.file == nil {
 		return true, nil
@@ -276,7 +276,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	return now.Size() >= e.Size, nil
 }
 
-// seal adds the files to v and calls [Version.Seal].
+// seal adds the files to the snapshot v, and completes it with [Version.Seal].
 func seal(v *Version, files map[string]capturedFile) error {
 	for _, f := range files {
 		v.Files = append(v.Files, f.File)

@@ -19,14 +19,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// maxFiles is how many entries a version has at most.
+// maxFiles is the maximum number of files, directories and links in one snapshot.
 const maxFiles = 100_000
 
-// fewerFilesHint is the advice for a version with too many files.
+// fewerFilesHint is the advice shown to the user when too many files match --live or --checkpoint.
 const fewerFilesHint = "give --live or --checkpoint a pattern that matches fewer files"
 
-// A Version is a list of files as they were at one moment, with references to their chunks in a
-// store. Its creator adds files and chunks and then seals it. Its owner must release it.
+// A Version is a snapshot of a program's files: a list of the files as they were at one moment, with
+// references to their chunks in a store. Its creator adds files and chunks and then calls [Version.Seal].
+// Its owner must release it.
 type Version struct {
 	Name  staging.Name
 	Files []File // in the order of [wire.ComparePaths]; parent directories need not be listed
@@ -34,11 +35,11 @@ type Version struct {
 	manifest, times []byte
 	store           *store.Store
 	chunks          *store.Refs
-	inMemory        map[wire.Digest][]byte // chunks from [FromBlobs]
-	encryption      *encryption            // nil unless the version is an encrypted copy
+	inMemory        map[wire.Digest][]byte // chunks that arrived inside a message and are not in the store; see [FromBlobs]
+	encryption      *encryption            // state for encrypting chunks on request; nil unless this is an encrypted copy of a snapshot
 }
 
-// File is an entry of a version.
+// A File is a regular file, directory or link in a snapshot.
 type File struct {
 	wire.File
 	Modified int64 // nanoseconds since 1970
@@ -75,11 +76,11 @@ func Stored(files ...File) (n int64) {
 	return n
 }
 
-// New returns an empty version whose chunks will be in s.
+// New returns an empty snapshot of files, whose chunks will be stored in s.
 func New(s *store.Store) *Version { return &Version{store: s, chunks: s.NewRefs()} }
 
-// Seal completes the version: it sorts and validates the files, encodes the manifest, and sets v.Name to
-// its digests.
+// Seal completes the snapshot v: it sorts and validates the files, encodes the manifest, and sets v.Name
+// to its digests.
 func (v *Version) Seal() error {
 	slices.SortFunc(v.Files, func(a, b File) int { return wire.ComparePaths(a.Path, b.Path) })
 	var m wire.Manifest
@@ -98,8 +99,9 @@ func (v *Version) Seal() error {
 	return nil
 }
 
-// check rejects an entry below a file or a link, because it would be written somewhere else. It also
-// limits directories and holes, which take no space in a store.
+// check returns an error if the snapshot lists a path below a regular file or a link, because that path
+// would be written somewhere else. It also limits the number of files and directories and the size of
+// holes, which take no space in a store.
 func (v *Version) check() error {
 	if len(v.Files) > maxFiles {
 		return fmt.Errorf("%w: a snapshot has too many files (%d)", wire.ErrInvalid, len(v.Files))
@@ -128,7 +130,8 @@ func (v *Version) check() error {
 	return nil
 }
 
-// Find returns the entry of a path in a sealed version, or nil.
+// Find returns the file with the given path, or nil. [Version.Seal] must have been called, unless v was
+// downloaded.
 func (v *Version) Find(name string) *File {
 	i, ok := slices.BinarySearchFunc(v.Files, name, func(f File, name string) int { return wire.ComparePaths(f.Path, name) })
 	if !ok {
@@ -137,13 +140,15 @@ func (v *Version) Find(name string) *File {
 	return &v.Files[i]
 }
 
-// A Filter restricts a fetch. The zero value accepts everything.
+// A Filter restricts the download of a snapshot. The zero value accepts all files and downloads all
+// missing chunks.
 type Filter struct {
-	Allows func(name string) bool // a version with a file that is not allowed is rejected
+	Allows func(name string) bool // reports whether a path is allowed; the whole snapshot is rejected if one is not
 	Has    func(wire.Digest) bool // reports chunks that the caller has elsewhere, which are not fetched
 }
 
-// Fetch downloads the version that r names into s. Chunks that s has are not sent.
+// Fetch downloads the file snapshot that r names into the store s. Chunks that s already has are not
+// downloaded.
 func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter) (*Version, error) {
 	blobs, err := staging.OpenBlobs(r)
 	if err != nil {
@@ -166,10 +171,10 @@ func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter
 	return v, nil
 }
 
-// Blobs returns the manifest, times and chunks of a sealed version if they fit into room bytes of
-// a message. Otherwise, or if a chunk cannot be read, it returns nil.
+// Blobs returns the manifest, modification times and chunks of the completed snapshot v, for embedding in
+// a message. It returns nil if they take more bytes than the argument room, or if a chunk cannot be read.
 func (v *Version) Blobs(ctx context.Context, room int) [][]byte {
-	const header = 5 // bytes before each blob
+	const header = 5 // bytes that the message's encoding adds before each chunk or manifest
 	blobs := [][]byte{v.manifest, v.times}
 	room -= len(v.manifest) + len(v.times) + 2*header
 	chunks := v.chunks.Chunks()
@@ -189,7 +194,8 @@ func (v *Version) Blobs(ctx context.Context, room int) [][]byte {
 	return blobs
 }
 
-// FromBlobs is like [Fetch] for the result of [Version.Blobs] on another node. The chunks stay in memory.
+// FromBlobs rebuilds a file snapshot from the data that [Version.Blobs] returned on another node. The
+// chunks stay in memory.
 func FromBlobs(s *store.Store, blobs [][]byte, filter Filter) (*Version, error) {
 	if len(blobs) < 2 {
 		return nil, fmt.Errorf("%w: the snapshot has no manifest", wire.ErrInvalid)
@@ -236,8 +242,9 @@ func (v *Version) decode(filter Filter) error {
 	return v.check()
 }
 
-// Missing adds the chunks that the store already has to the version. It returns the other chunks of the
-// files, each once, except those for which filter.Has returns true.
+// Missing returns the chunks of the snapshot v that must be downloaded, each once. It omits those for
+// which filter.Has returns true. It also omits those that the store already has, and makes v refer to
+// them.
 func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
 	listed := make(map[wire.Digest]bool)
 	for i := range v.Files {
@@ -271,21 +278,21 @@ func (f *File) Content(ctx context.Context, from staging.Source, start int64) tr
 	}
 }
 
-// NewWriter returns a writer with the policy for the files of versions: it overwrites nothing, and
-// the owner can read and write each file. A zero umask means the umask of this process.
+// NewWriter returns a writer for the files of a snapshot. It overwrites nothing, and the owner can read
+// and write each file. A zero umask means the umask of this process.
 func NewWriter(root *os.Root, umask disk.Umask) *tree.Writer {
 	policy := tree.Policy{
 		Conflict:  tree.Fail,
-		Links:     tree.ResolvedLinks, // a worker's directory may have links among its inputs
+		Links:     tree.ResolvedLinks, // check where new links really lead, because they may pass through links among the worker's input files
 		Umask:     cmp.Or(umask, disk.ProcessUmask()),
 		OwnerBits: 0o600,
 	}
 	return &tree.Writer{Root: root, Policy: policy}
 }
 
-// WriteFiles writes the given entries of a version, in order, below root. Their paths must not exist yet.
-// It returns the names of the symbolic links that it left out because they lead out of root, directly or
-// through other links.
+// WriteFiles writes the given files of the snapshot v, in order, below root. Their paths must not exist
+// yet. It returns the names of the symbolic links that it left out because they lead out of root, directly
+// or through other links.
 func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
 	w := NewWriter(root, umask)
 	defer w.Close()

@@ -30,7 +30,8 @@ func PauseFor(workers int) time.Duration {
 // output.
 var errBatchSent = errors.New("the batch has been delivered")
 
-// awaitBatch waits until a batch is due. It returns false if there will be no more batches.
+// awaitBatch waits until it is time to send the next batch of the worker's output. It returns false if
+// there will be no more batches.
 func (s *Spool) awaitBatch(ctx context.Context) (bool, error) {
 	for {
 		size, ended := s.Size()

@@ -20,11 +20,11 @@ import (
 
 const (
 	handoverHead = 8 + 4
-	maxHandover  = 1 << 30 // limit on the bytes of one output that a hub accepts; more than a [Spool] ever buffers
+	maxHandover  = 1 << 30 // limit on the bytes of one worker's stdout or stderr that a hub accepts; more than a [Spool] ever buffers
 )
 
-// HandOver writes the unacknowledged part of the output to w, for [TakeOver]. The output must have ended.
-// The spool continues to work as before.
+// HandOver writes to w the part of the worker's output that the launcher has not acknowledged, so that a
+// hub can deliver it: see [TakeOver]. The output must have ended. The spool continues to work as before.
 func (s *Spool) HandOver(w io.Writer) error {
 	if _, ended := s.Size(); !ended {
 		return errors.New("cannot hand over an output that is still being written")
@@ -35,7 +35,7 @@ func (s *Spool) HandOver(w io.Writer) error {
 		n, _, err := s.next(buf[handoverHead:], off)
 		if err != nil {
 			if s.ackedBytes() > off {
-				continue // these bytes were acknowledged just now
+				continue // the launcher has just acknowledged the bytes at this offset, so skip them
 			}
 			return err
 		}
@@ -101,13 +101,15 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 	}
 }
 
-// Deliver is like [Spool.Run] for a spool from [TakeOver].
+// Deliver sends the launcher the output that [TakeOver] received from a departing pilot. It is otherwise
+// like [Spool.Run].
 func (s *Spool) Deliver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	defer s.Drop()
 	return s.deliver(ctx, open)
 }
 
-// Drop removes the file of a spool from [TakeOver]. Deliver calls it before returning.
+// Drop removes the file in which [TakeOver] stored a worker's output. [Spool.Deliver] calls it before
+// returning.
 func (s *Spool) Drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

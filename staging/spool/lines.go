@@ -15,7 +15,7 @@ const LineBroken = " [line continues]"
 
 // LinesOptions are the options of [NewLines].
 type LinesOptions struct {
-	Prefix    string // before each line, such as "[3] "
+	Prefix    string // text written before each line, such as "[3] "
 	Terminate bool   // end the last line with a newline even when the worker did not
 
 	// States shows only the last state of a line that is redrawn with carriage returns, such as a progress
@@ -32,7 +32,7 @@ type Lines struct {
 	w     io.Writer
 	o     LinesOptions
 	part  []byte // the incomplete current line, at most MaxLine bytes
-	shown int    // bytes of part that Show has written
+	shown int    // number of bytes of the incomplete current line that [Lines.Show] has already written
 	out   []byte
 	err   error
 }
@@ -124,7 +124,8 @@ func cut(b []byte) int {
 	return len(b)
 }
 
-// line appends l.part and more to the output buffer, as one line.
+// line appends one line to the output buffer: the prefix, the buffered incomplete line, and then the
+// arguments more and end.
 func (l *Lines) line(more []byte, end string) {
 	l.out = append(l.out, l.o.Prefix...)
 	l.out = append(l.out, l.part...)

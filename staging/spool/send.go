@@ -41,7 +41,7 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 		case errors.Is(err, staging.ErrSuperseded):
 			s.supersede()
 			close(s.done)
-			return err // this also stops the reading; the worker will be killed
+			return err // returning an error also stops the reading of the worker's pipe; the outdated worker will be killed
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
@@ -63,7 +63,7 @@ func (s *Spool) ackedBytes() int64 {
 	return s.acked
 }
 
-// sendOver opens one stream and sends over it.
+// sendOver opens one stream to the launcher and sends the worker's output over it.
 func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	if s.o.Pause > 0 {
 		if more, err := s.awaitBatch(ctx); !more {
@@ -129,8 +129,8 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 			if received.Offset == limit {
 				return errBatchSent
 			}
-			// The output is complete only when the sink acknowledges its full size and the end has been
-			// sent.
+			// The output is complete only when the launcher acknowledges its full size and the end marker
+			// has been sent.
 			select {
 			case size = <-all:
 			default:

@@ -63,13 +63,13 @@ type sinkOutput struct {
 	begun bool          // the file has been created or truncated for this attempt; guarded by the lock in token
 
 	// Sink.mu guards the following fields.
-	stream   staging.Stream // the newest stream, which holds or waits for the write lock
+	stream   staging.Stream // the newest stream that carries this stdout or stderr; it holds or waits for the lock on the file
 	replaced chan struct{}  // closed when a newer stream arrives
-	wake     chan struct{}  // closed when the output changes; nil if there is no waiter
+	wake     chan struct{}  // closed when the file's size or state changes; nil if no goroutine waits for that
 	offset   int64          // bytes in the file
 	created  bool           // the file exists and belongs to this attempt
 	ended    bool
-	stale    bool // a newer attempt began
+	stale    bool // a newer attempt of the worker has begun, so this output is no longer wanted
 }
 
 const (
@@ -80,7 +80,8 @@ const (
 
 var errSinkClosed = errors.New("the job no longer accepts output")
 
-// NewSink returns the sink of a job. The directory dir must stay open until Close.
+// NewSink returns a Sink that writes the stdout and stderr of a job's workers below dir, which must stay
+// open until Close.
 func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
@@ -157,8 +158,9 @@ func (o *sinkOutput) closeStream() {
 	}
 }
 
-// Advance makes an attempt the newest of its rank. The streams of older attempts are closed, and new ones
-// are refused. If a newer attempt is known, the error matches [staging.ErrSuperseded].
+// Advance records that a worker has begun the given attempt. The output streams of its older attempts are
+// closed, and new ones are refused. If a newer attempt is known, the error matches
+// [staging.ErrSuperseded].
 func (k *Sink) Advance(rank, attempt uint32) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -249,7 +251,8 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 	return g.Wait()
 }
 
-// block writes one block to the file and the display.
+// block reads n bytes of a worker's output from r, writes them to the file, and passes them to
+// [SinkOptions.Tee].
 func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *os.File, progress chan<- struct{}) error {
 	buf := k.blocks.Get().(*[sinkBlock]byte)
 	defer k.blocks.Put(buf)
@@ -323,8 +326,8 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 	}
 }
 
-// begin opens an output's file. The first time, it truncates the file of an older attempt. The caller must
-// hold the output's token.
+// begin opens the file for a worker's stdout or stderr. The first time, it truncates the file of an older
+// attempt. The caller must hold the lock o.token.
 func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	k.mu.Lock()
 	stale := o.stale

@@ -32,7 +32,7 @@ type Options struct {
 	// far less. Below 512 KiB the output is slow, because the sink acknowledges only every 256 KiB or 200
 	// ms.
 	Memory   int
-	Dir      string       // directory for the spill file; empty means no spilling
+	Dir      string       // directory in which output is buffered when memory is full; if empty, output is never buffered on disk
 	MaxSpill int64        // limit on the bytes spilled to disk; 0 means 256 MiB
 	Log      *slog.Logger // nil disables logging
 	// Pause, if not 0, makes the spool send its output in batches at this interval, with no stream open in
@@ -60,8 +60,8 @@ type Spool struct {
 	ring       ring     // the output that is buffered in memory
 	spill      *os.File // the output that is buffered on disk: the bytes from acked to ring.start, at their offset modulo MaxSpill
 	acked      int64
-	isEnd      bool // ring.end is the end of the output
-	online     bool // a stream is open
+	isEnd      bool // the worker's output has ended, at the offset ring.end
+	online     bool // a stream to the launcher is open
 	noDisk     bool // buffering on disk has failed, so block the worker when memory is full
 	superseded bool // a newer attempt exists, so further output is discarded
 }
@@ -131,7 +131,7 @@ func (s *Spool) Size() (n int64, ended bool) {
 	return s.ring.end, s.isEnd
 }
 
-// fill reads the pipe into the ring.
+// fill reads the worker's output from the pipe into the ring buffer, until the output ends.
 func (s *Spool) fill(ctx context.Context) error {
 	for {
 		room, err := s.room(ctx)
@@ -163,7 +163,8 @@ func (s *Spool) fill(ctx context.Context) error {
 	}
 }
 
-// room returns free memory to read into. If the ring is full, it grows the ring, spills to disk, or waits.
+// room returns free space in the ring buffer to read output into. If the buffer is full, room enlarges it,
+// moves some of it to disk, or waits.
 func (s *Spool) room(ctx context.Context) ([]byte, error) {
 	for {
 		s.mu.Lock()
@@ -186,8 +187,8 @@ func (s *Spool) room(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// spillSome moves the ring's oldest bytes to the spill file, and reports whether it did. The caller must
-// hold s.mu.
+// spillSome moves the oldest buffered output from memory to a file on disk, and reports whether it did.
+// The caller must hold s.mu.
 func (s *Spool) spillSome() bool {
 	if s.o.Dir == "" || s.noDisk || s.superseded {
 		return false
@@ -207,7 +208,7 @@ func (s *Spool) spillSome() bool {
 		_, err = s.spill.WriteAt(s.ring.buf[from:from+n], at)
 	}
 	if err != nil {
-		s.noDisk = true // reset when the next stream opens
+		s.noDisk = true // do not try to buffer on disk again until the next stream opens
 		s.o.Log.Warn("cannot buffer output on disk, so the worker will block", "rank", s.key.Rank, "fd", s.key.FD, "error", disk.Error(err))
 		return false
 	}
@@ -215,7 +216,7 @@ func (s *Spool) spillSome() bool {
 	return true
 }
 
-// dropSpill removes the spill file. The caller must hold s.mu.
+// dropSpill removes the file in which output is buffered on disk. The caller must hold s.mu.
 func (s *Spool) dropSpill() {
 	if s.spill == nil {
 		return

@@ -17,13 +17,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Cache is a directory of segments that outlive their stores:
+// A Cache is a directory that keeps downloaded files for later runs, after their [Store] is removed:
 //
 //	file-DIGEST          a whole file
 //	pack-DIGEST          small files and manifests
 //	NAME.index           digest and size of each chunk of NAME; a file of one chunk needs none
 //
-// DIGEST is the digest of the index. A segment's modification time is the time of its last use. The
+// DIGEST is the digest of the index. A cached file's modification time is the time of its last use. The
 // directory is used only if the user owns it and other users have no access.
 type Cache struct {
 	Dir      string
@@ -53,7 +53,7 @@ func encodeIndex(chunks []wire.Chunk) []byte {
 	return b
 }
 
-// cacheName returns the name that a segment has in a cache.
+// cacheName returns the name in a [Cache] of the file that consists of the given chunks.
 func cacheName(prefix string, chunks []wire.Chunk) string {
 	return fmt.Sprintf("%s%x", prefix, blake3.Sum256(encodeIndex(chunks)))
 }
@@ -62,7 +62,7 @@ func isPack(name string) bool { return strings.HasPrefix(name, packPrefix) }
 
 func (c *Cache) path(name string) string { return filepath.Join(c.Dir, name) }
 
-// index returns the chunks of a segment, or nil if its index is missing or damaged.
+// index returns the list of chunks of a cached file, or nil if its index file is missing or damaged.
 func (c *Cache) index(name string) []wire.Chunk {
 	b, err := os.ReadFile(c.path(name + indexSuffix))
 	if err != nil || len(b)%indexRecord != 0 || !strings.HasSuffix(name, fmt.Sprintf("%x", blake3.Sum256(b))) {
@@ -71,7 +71,8 @@ func (c *Cache) index(name string) []wire.Chunk {
 	return decodeIndex(b)
 }
 
-// decodeIndex decodes an index. It ignores an incomplete last record.
+// decodeIndex decodes an index file, which lists the digest and size of each chunk of a stored file. It
+// ignores an incomplete last record.
 func decodeIndex(b []byte) (chunks []wire.Chunk) {
 	for r := range slices.Chunk(b[:len(b)-len(b)%indexRecord], indexRecord) {
 		chunks = append(chunks, wire.Chunk{Digest: wire.Digest(r), Size: binary.LittleEndian.Uint32(r[indexRecord-4:])})
@@ -79,7 +80,7 @@ func decodeIndex(b []byte) (chunks []wire.Chunk) {
 	return chunks
 }
 
-// add puts a complete segment into the cache.
+// add hard-links a completely downloaded file of the store into the cache.
 func (c *Cache) add(name string, seg *segment) error {
 	os.Remove(c.path(name)) // remove any existing entry, which must be unusable because the content had to be downloaded
 	if err := os.Link(seg.path, c.path(name)); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -111,14 +112,14 @@ func (c *Cache) remove(name string) (err error) {
 	return err
 }
 
-// cached describes a segment in a cache.
+// cached describes one data file in a [Cache].
 type cached struct {
 	fs.FileInfo
-	indexed int64 // size of the segment's index, in bytes
+	indexed int64 // size in bytes of the index file that lists the cached file's chunks
 }
 
-// list returns the segments that are within the cache's limits, most recently used first, and the names of
-// all other entries.
+// list returns the cached files that are within the cache's limits, most recently used first, and the
+// names of all other directory entries.
 func (c *Cache) list() (within []cached, over []string) {
 	if disk.CheckDir(c.Dir) != nil {
 		return nil, nil

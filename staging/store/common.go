@@ -25,7 +25,7 @@ import (
 //	inputs-ID/file-DIGEST      a whole file, complete or not
 //	inputs-ID/pack-NAME        a pack of one of the stores, which may still grow
 //	inputs-ID/pack-NAME.index  the blobs in that pack so far
-//	inputs-ID/ROOT.lock        held by the store that fetches a set
+//	inputs-ID/ROOT.lock        held by the store that fetches a file set
 //	inputs-ID/tree             see [Store.Tree]
 //
 // A file's name determines its content, so several stores may write it at once.
@@ -109,7 +109,7 @@ func removeStale(common, except string) {
 	}
 }
 
-// FetchOnce calls fetch, which should download the parts of a set that the store lacks. If another store
+// FetchOnce calls fetch, which should download the parts of a file set that the store lacks. If another store
 // with the same [Store.Common] is fetching that set, FetchOnce first waits for it, so that its blobs need
 // not be downloaded again.
 func (s *Store) FetchOnce(ctx context.Context, job wire.JobID, root wire.Digest, fetch func() error) error {
@@ -123,8 +123,9 @@ func (s *Store) FetchOnce(ctx context.Context, job wire.JobID, root wire.Digest,
 	})
 }
 
-// shareFile hard-links a new segment to the file that the other stores use. It reports whether that file
-// already has content. After a failure, the segment remains private to this store.
+// shareFile creates the new file seg as a hard link to the copy in the job's directory that all pilots
+// share. It reports whether that copy already has content. After a failure, the file remains private to
+// this store.
 func (d *jobDir) shareFile(name string, seg *segment) (hasContent bool) {
 	if d == nil {
 		return false
@@ -153,7 +154,7 @@ func (d *jobDir) sharePack(pack *segment) {
 func (s *Store) importPacks(ctx context.Context, h *jobState, d *jobDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	entries, _ := os.ReadDir(d.path) // blobs that cannot be read here are downloaded
+	entries, _ := os.ReadDir(d.path) // ignore an error, because data that cannot be read from the shared directory is downloaded instead
 	for _, e := range entries {
 		name, isIndex := strings.CutSuffix(e.Name(), indexSuffix)
 		if !isIndex {

@@ -19,7 +19,7 @@
 //	                ─── AddToCache ──► Cache ──── hard links ──► a Store of a later run
 //
 // [Store.Common] is the session directory. All pilots of a host share it, and so do the pilots of
-// all hosts if it is on a shared file system. One pilot fetches a set while the others wait. If that
+// all hosts if it is on a shared file system. One pilot fetches a file set while the others wait. If that
 // pilot is killed, the next one fetches the rest. A [Cache] outlives the session and needs no locks.
 //
 // The store verifies every blob that another process has written. It therefore never syncs to the

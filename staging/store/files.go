@@ -82,8 +82,8 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	return missing, context.Cause(ctx)
 }
 
-// findFile returns the complete whole-file segment with this name from any job, or nil. The caller must
-// hold s.mu.
+// findFile returns the complete, undamaged stored file with this name from any job, or nil. The caller
+// must hold s.mu.
 func (s *Store) findFile(name string) *segment {
 	for _, h := range s.jobs {
 		if seg := h.files[name]; seg != nil && seg.missing == 0 && !seg.damaged {
@@ -101,8 +101,8 @@ func (h *jobState) addFile(name string, seg *segment) {
 	}
 }
 
-// reserveFile reserves a segment for a whole file, unless the job has one. It returns the new segment if another
-// store has written to it.
+// reserveFile reserves space in the store for the file f, unless the job already has that file. It returns
+// the new stored file only if another pilot's store has already written to it.
 func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool) (shared *segment, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +167,7 @@ func (s *Store) arrived(h *jobState, d wire.Digest, at extent) {
 // LinkTo creates path as a hard link to the store's copy of a large file, and reports whether it did. The
 // caller must set the file's time and a mode without write permission.
 func (s *Store) LinkTo(path string, f *wire.File) bool {
-	if s.Cache != nil || f.Mode&0o400 == 0 { // do not link if there is a cache, which relies on the file's time, or if the file's mode would keep the store from reading it
+	if s.Cache != nil || f.Mode&0o400 == 0 { // do not link if there is a cache, which relies on the file's modification time, or if the file's mode would keep the store from reading it
 		return false
 	}
 	seg := s.useFile(f)
@@ -177,14 +177,15 @@ func (s *Store) LinkTo(path string, f *wire.File) bool {
 	defer s.done(seg)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info, err := os.Lstat(seg.path) // all links share one mode and time, so only the first may set them
+	info, err := os.Lstat(seg.path) // check that the file has no link yet, because all hard links share one mode and modification time
 	return err == nil && info.Mode() == 0o600 && !seg.hasHoles() && os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
 }
 
-// CopyTo writes the chunks of f to their offsets in the empty file out, and skips the holes. The
-// copy shares the store's blocks if the file system supports that. Chunks are read through buf if
-// it is large enough. A grouped file needs a [SmallReader] instead. If the store's copy is damaged, the error matches
-// [ErrWrongBytes] or [ErrNotHeld], and the caller should fetch the file again.
+// CopyTo writes the chunks of f to their offsets in the empty file out, and skips the holes. The copy
+// shares the store's blocks if the file system supports that. Chunks are read through buf if it is large
+// enough. For a small file that shares a chunk with other files ([wire.File.Grouped]), use a [SmallReader]
+// instead. If the store's copy is damaged, the error matches [ErrWrongBytes] or [ErrNotHeld], and the
+// caller should fetch the file again.
 func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) error {
 	fileSegment := s.useFile(f)
 	if fileSegment == nil {
@@ -194,8 +195,8 @@ func (s *Store) CopyTo(out *os.File, f *wire.File, buf []byte) error {
 	return fileSegment.copyTo(out)
 }
 
-// useFile returns the segment that holds a large file, or nil. The segment is not removed until done is
-// called. A segment that has been modified is verified again, and counts as missing if it is damaged.
+// useFile returns the store's copy of the large file f, or nil. The copy is not removed until [Store.done]
+// is called. A copy that has been modified is verified again, and counts as missing if it is damaged.
 func (s *Store) useFile(f *wire.File) *segment {
 	if f.Size <= SmallFile {
 		return nil

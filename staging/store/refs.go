@@ -8,15 +8,15 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// Refs is a set of references to the blobs of a [Store]. A blob stays on the disk until the last
-// reference to its segment is released. Each job has one set, which the store manages. Snapshots
-// of files have sets of their own, from [Store.NewRefs]. Refs is safe for concurrent use.
+// Refs is a set of references to the chunks and manifests in a [Store]. A file of the store stays on the
+// disk until the last reference to its content is released. The store manages one Refs for each job. Each
+// snapshot of a program's files has its own, from [Store.NewRefs]. Refs is safe for concurrent use.
 type Refs struct {
 	store *Store
 
 	// The store's mutex guards the maps.
 	blobs    map[wire.Digest]extent
-	segments map[*segment]bool // the files on disk that hold the blobs; each has its [segment.users] incremented once
+	segments map[*segment]bool // the files on disk that hold the referenced data; this Refs counts once in the reference count of each
 }
 
 // NewRefs returns an empty set of references. The caller must release it.
@@ -31,9 +31,9 @@ func (r *Refs) Hold(d wire.Digest) bool {
 	return r.hold(d)
 }
 
-// Put is like [Refs.Hold], but stores the blob if it is missing or damaged. The caller must have
-// computed the digest. The blob gets a segment of its own, so that its space is freed with its
-// last reference. The error matches [disk.ErrFull] if the store or its disk is full.
+// Put is like [Refs.Hold], but stores the blob if it is missing or damaged. The caller must have computed
+// the digest. The blob gets a file of its own, so that its space is freed with its last reference. The
+// error matches [disk.ErrFull] if the store or its disk is full.
 func (r *Refs) Put(d wire.Digest, data []byte) error {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
@@ -64,7 +64,7 @@ func (r *Refs) Chunks() []wire.Chunk {
 	return chunks
 }
 
-// Clone returns an independent set with the same references.
+// Clone returns a copy of r that must be released separately.
 func (r *Refs) Clone() *Refs {
 	clone := r.store.NewRefs()
 	r.store.mu.Lock()
@@ -75,7 +75,7 @@ func (r *Refs) Clone() *Refs {
 	return clone
 }
 
-// Release empties the set, and removes the segments that nothing else refers to.
+// Release drops all references of r, and removes the store's files that nothing else refers to.
 func (r *Refs) Release() {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
@@ -97,13 +97,14 @@ func (r *Refs) hold(d wire.Digest) bool {
 	return ok
 }
 
-// add records where a verified blob is.
+// add records the file and offset at which the verified blob with digest d is stored, and references that
+// file.
 func (r *Refs) add(d wire.Digest, at extent) {
 	r.blobs[d] = at
 	r.use(at.segment)
 }
 
-// use adds a reference to a segment.
+// use makes r refer to one of the store's files, so that the file is not removed.
 func (r *Refs) use(seg *segment) {
 	if !r.segments[seg] {
 		r.segments[seg] = true

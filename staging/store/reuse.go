@@ -26,7 +26,7 @@ func (s *Store) AddToCache(job wire.JobID) error {
 			before := stampOf(seg.path)
 			err = s.Cache.add(name, seg)
 			s.mu.Lock()
-			if seg.stamp == before { // adding to the cache changed the file's time
+			if seg.stamp == before { // record the new modification time, because adding the file to the cache has changed it
 				seg.stamp = stampOf(seg.path)
 			}
 			s.mu.Unlock()
@@ -38,8 +38,8 @@ func (s *Store) AddToCache(job wire.JobID) error {
 	return nil
 }
 
-// seal returns the segments of a job that should be added to the cache, by their names in the cache. The
-// segments do not change afterwards.
+// seal returns the stored files of a job that should be added to the cache, by their names in the cache.
+// Those files do not change afterwards.
 func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,8 +60,8 @@ func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	return fresh, nil
 }
 
-// link hard-links a segment of the cache into the store for a job, without verifying it. It returns nil if
-// the cache has no usable segment of that name.
+// link hard-links a cached file into the store for a job, without verifying it. It returns nil if the
+// cache has no usable file of that name.
 func (s *Store) link(h *jobState, name string) *segment {
 	s.mu.Lock()
 	seg := s.newSegment()
@@ -111,11 +111,11 @@ func (s *Store) takeCachedFile(ctx context.Context, h *jobState, name string, f 
 	return true
 }
 
-// A cacheView is a job's in-memory copy of the cache's indexes.
+// A cacheView is a job's in-memory index of the chunks that the files in the [Cache] contain.
 type cacheView struct {
 	mu     sync.Mutex
-	blobs  map[wire.Digest]cachedBlob // nil until the indexes have been read
-	linked map[string]*segment        // by name; a nil value means that the segment is gone
+	blobs  map[wire.Digest]cachedBlob // location in the cache of each chunk, by digest; nil until the cache's index files have been read
+	linked map[string]*segment        // cached files that have been hard-linked into the store, by name; nil for one that is missing or unusable
 	buf    []byte
 }
 
@@ -161,7 +161,7 @@ func (s *Store) takeCachedBlob(h *jobState, d wire.Digest) bool {
 	if !ok {
 		seg = s.link(h, b.segment)
 		v.linked[b.segment] = seg
-		if isPack(b.segment) { // postpone the expiry only of files of small blobs; a partly used large file is an old version and should expire
+		if isPack(b.segment) { // postpone the expiry only of cached files that bundle many small files; a partly used large file is outdated and should expire
 			s.Cache.renew(b.segment)
 		}
 	}

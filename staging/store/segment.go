@@ -22,26 +22,27 @@ const packBuffer = 256 << 10
 // pack), or a single blob. The store's mutex guards the fields that change.
 type segment struct {
 	path     string
-	chunks   []wire.Chunk // its content, in order
+	chunks   []wire.Chunk // the chunks that the file consists of, in order
 	size     int64        // size in bytes, including holes and bytes that are still only in memory
 	reserved int64        // bytes counted against the store's limit
 	users    int          // reference count: each [Refs] and each read in progress
-	damaged  bool         // a blob failed verification
-	single   bool         // the segment holds exactly one blob, and is listed in [Store.singles]
+	damaged  bool         // some of the file's content did not match its digest
+	single   bool         // the file holds exactly one chunk, and is listed in [Store.singles]
 
-	// The following fields are only for a segment that holds one whole file.
+	// The following fields are used only if the segment stores one whole file of a job.
 	cacheable bool  // the file may be added to a cache, and has not been yet
-	missing   int   // chunks that have not arrived
+	missing   int   // number of the file's chunks that have not arrived
 	stamp     stamp // size and modification time from when the content was last known to be correct
 
-	// The following fields are only for a segment that holds many small blobs (a pack).
-	file      *os.File // the pack's file, which stays open
-	unwritten []byte   // the end of the pack, which is still in memory
-	index     string   // path of the list of blobs, if other stores read the pack
+	// The following fields are used only if the segment is a pack, a file that bundles many small files
+	// and manifests.
+	file      *os.File // the open file to which small files and manifests are appended
+	unwritten []byte   // appended bytes that are still in memory and not yet in the file
+	index     string   // path of the index file that lists this file's chunks for other pilots' stores; empty if the file is not shared
 	indexed   int      // number of blobs that have been written to the index file
 }
 
-// maxBlob is the largest blob size that is accepted from an index.
+// maxBlob is the largest size in bytes that an index file may give for a chunk or manifest.
 const maxBlob = max(wire.MaxChunk, wire.MaxManifest)
 
 // A stamp is a file's size and modification time, for detecting writes. It is zero for a file that does
@@ -56,7 +57,7 @@ func stampOf(path string) stamp {
 	return stamp{info.Size(), info.ModTime().UnixNano()}
 }
 
-// An extent is the location of a blob in a segment.
+// An extent is the location of a chunk or manifest in one of the store's files.
 type extent struct {
 	segment   *segment
 	off, size int64
@@ -70,7 +71,7 @@ func checksum(data []byte) uint64 { return maphash.Bytes(checksumKey, data) }
 
 var checksumKey = maphash.MakeSeed()
 
-// extents yields the segment's chunks, except holes.
+// extents yields the digest and location of each chunk of the stored file, except holes.
 func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
 	return func(yield func(wire.Digest, extent) bool) {
 		off := int64(0)
@@ -83,7 +84,8 @@ func (seg *segment) extents() iter.Seq2[wire.Digest, extent] {
 	}
 }
 
-// append adds a blob to the write buffer of a segment that holds many small blobs.
+// append adds a small chunk or manifest to the write buffer of a file that bundles many of them, and
+// returns its location.
 func (seg *segment) append(d wire.Digest, data []byte) extent {
 	at := extent{seg, seg.size, int64(len(data)), checksum(data)}
 	seg.chunks = append(seg.chunks, wire.Chunk{Digest: d, Size: uint32(len(data))})
@@ -155,7 +157,8 @@ func (at extent) matches(d wire.Digest, data []byte) bool {
 	return blake3.Sum256(data) == d
 }
 
-// has reports whether the extent contains the blob with digest d. It uses *buf as the read buffer.
+// has reports whether the bytes stored at this location match the digest d. It uses *buf as the read
+// buffer.
 func (at extent) has(d wire.Digest, buf *[]byte) bool {
 	var err error
 	*buf, err = at.verified(d, *buf)

@@ -33,8 +33,8 @@ const DefaultBytes = 64 << 30
 // segmentPrefix begins the names of all files in a store's directory.
 const segmentPrefix = "new-"
 
-// A Store holds blobs in a directory for as long as a job or a [Refs] refers to them. It is safe
-// for concurrent use.
+// A Store holds blobs (chunks of files, and manifests) in a directory for as long as a job or a [Refs]
+// refers to them. It is safe for concurrent use.
 type Store struct {
 	// Cache, if not nil, is searched for missing blobs and filled by [Store.AddToCache]. It must be
 	// on the same file system. Set it before the store is used.
@@ -48,9 +48,9 @@ type Store struct {
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID]*jobState
-	singles map[wire.Digest]*segment // segments of one blob, from [Refs.Put]
+	singles map[wire.Digest]*segment // stored files that hold exactly one chunk, by its digest; [Refs.Put] creates them
 	used    int64                    // bytes written or reserved
-	created uint64                   // segments created so far
+	created uint64                   // number of files created in the store so far, used to name the next one
 	hasDir  bool
 	closed  bool
 }
@@ -59,8 +59,8 @@ type Store struct {
 type jobState struct {
 	*Refs
 	awaited map[wire.Digest][]extent // where each chunk that has not arrived yet belongs in the stored files
-	files   map[string]*segment      // whole files, complete or not, by their names in a cache
-	pack    *segment                 // receives the job's small blobs; nil before the first
+	files   map[string]*segment      // the job's files that are stored individually, complete or not, by the names that they would have in a [Cache]
+	pack    *segment                 // the file to which the job's small files and manifests are appended; nil before the first
 	cached  *cacheView               // in-memory copy of the cache's indexes; nil until the cache is searched
 
 	join    sync.Once
@@ -145,7 +145,7 @@ func (s *Store) removeSegments() error {
 	return err
 }
 
-// jobStateOf returns the state of a job, creating it if necessary. The mutex is held.
+// jobStateOf returns the state of a job, creating it if necessary. The caller must hold s.mu.
 func (s *Store) jobStateOf(job wire.JobID) *jobState {
 	h := s.jobs[job]
 	if h == nil {
@@ -159,13 +159,15 @@ func (s *Store) jobStateOf(job wire.JobID) *jobState {
 	return h
 }
 
-// newSegment returns a segment that has no file yet. The mutex is held.
+// newSegment chooses the path for a new file in the store, without creating the file. The caller must hold
+// s.mu.
 func (s *Store) newSegment() *segment {
 	s.created++
 	return &segment{path: filepath.Join(s.dir, segmentPrefix+strconv.FormatUint(s.created, 36))}
 }
 
-// reserve counts bytes that will be written to a segment against the limit. The mutex is held.
+// reserve counts n bytes that will be written to the file seg against the store's size limit. The caller
+// must hold s.mu.
 func (s *Store) reserve(seg *segment, n int64) error {
 	if err := s.makeDir(); err != nil {
 		return err
@@ -178,7 +180,8 @@ func (s *Store) reserve(seg *segment, n int64) error {
 	return nil
 }
 
-// find looks for an undamaged blob anywhere in the store. The mutex is held.
+// find returns the location of an undamaged blob with digest d anywhere in the store. The caller must hold
+// s.mu.
 func (s *Store) find(d wire.Digest) (extent, bool) {
 	if seg := s.singles[d]; seg != nil && !seg.damaged {
 		return extent{segment: seg, size: seg.size}, true
@@ -200,9 +203,10 @@ func (s *Store) Hold(job wire.JobID, d wire.Digest) bool {
 	return ok || s.Cache != nil && s.takeCachedBlob(h, d)
 }
 
-// Put verifies a blob and stores it for a job. It writes the blob to all files that expect it, or else to
-// a pack. The error matches [ErrWrongBytes] if data does not have the digest d, and [disk.ErrFull] if the
-// store's limit is reached or its disk is full.
+// Put verifies a chunk or manifest and stores it for a job. It writes the data to all files that
+// [Store.Expect] has prepared for it, or else to the file that bundles the job's small files. The error
+// matches [ErrWrongBytes] if data does not have the digest d, and [disk.ErrFull] if the store's limit is
+// reached or its disk is full.
 func (s *Store) Put(job wire.JobID, d wire.Digest, data []byte) error {
 	if wire.Digest(blake3.Sum256(data)) != d {
 		return fmt.Errorf("chunk %s: %w", d, ErrWrongBytes)
@@ -248,8 +252,8 @@ func (s *Store) putInPack(h *jobState, d wire.Digest, data []byte) (err error) {
 	return nil
 }
 
-// putSingle writes a blob to a segment of its own. If a damaged segment has the blob, putSingle
-// rewrites that one, which repairs the older references too. The mutex is held.
+// putSingle writes a blob to a file of its own. If such a file exists but is damaged, putSingle rewrites
+// it, which also repairs it for its earlier users. The caller must hold s.mu.
 func (s *Store) putSingle(d wire.Digest, data []byte) (extent, error) {
 	seg := s.singles[d]
 	if seg == nil {
@@ -272,8 +276,8 @@ func (s *Store) putSingle(d wire.Digest, data []byte) (extent, error) {
 	return extent{segment: seg, size: seg.size}, nil
 }
 
-// Flush ends a series of calls for a job. It writes the buffered small blobs to disk, and frees the
-// in-memory copy of the cache's indexes.
+// Flush writes a job's buffered small files and manifests to disk, and frees the in-memory index of the
+// cache. Call it at the end of a download.
 func (s *Store) Flush(job wire.JobID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -340,14 +344,15 @@ func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, b
 	return buf, s.wrapError(err)
 }
 
-// done ends a reader's use of a segment.
+// done drops the reference that a reader took to one of the store's files.
 func (s *Store) done(seg *segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.release(seg) //nolint:errcheck // Close tries again and reports the error
 }
 
-// release drops one reference to a segment, and removes the segment with the last. The mutex is held.
+// release drops one reference to one of the store's files, and removes the file if that was the last. The
+// caller must hold s.mu.
 func (s *Store) release(seg *segment) error {
 	seg.users--
 	if seg.users > 0 {
@@ -356,7 +361,7 @@ func (s *Store) release(seg *segment) error {
 	return s.discard(seg)
 }
 
-// discard removes a segment that nothing refers to. The mutex is held.
+// discard removes a file of the store that nothing refers to. The caller must hold s.mu.
 func (s *Store) discard(seg *segment) error {
 	s.used -= seg.reserved
 	if seg.single {
@@ -372,7 +377,7 @@ func (s *Store) Used() int64 {
 	return s.used
 }
 
-// Drop releases a job's references and removes the segments that nothing else refers to. All other calls
+// Drop releases a job's data, and removes the store's files that nothing else refers to. All other calls
 // for the job must have returned.
 func (s *Store) Drop(job wire.JobID) error {
 	s.mu.Lock()

@@ -33,7 +33,7 @@ func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, look
 // instead of from other pilots. The job's mutex guards it.
 type directFetch struct {
 	streams int
-	root    wire.Digest // root of the set whose manifest was sent last
+	root    wire.Digest // root digest of the file set that the pilot requested last
 	missing int64       // upper bound on the bytes that the pilot still lacks; it may have parts from an earlier run
 }
 
@@ -46,7 +46,7 @@ type countedSource struct {
 	count *counter
 }
 
-// setJob attributes the stream to job j, or to no job if j is nil.
+// setJob counts the stream's further traffic for job j, or for no job if j is nil.
 func (c *countedSource) setJob(j *offeredJob) {
 	if j != nil {
 		c.count = j.counter("", c.to.Site)

@@ -22,7 +22,7 @@ import (
 type fetch struct {
 	*Member
 	picker    *picker.Picker
-	known     *wire.Roster // the list of neighbours that the picker last received
+	known     *wire.Roster // the list of peers that was last passed to [picker.Picker.SetRoster]
 	began     time.Time
 	lastPiece time.Duration
 	downloads map[wire.NodeID]*download
@@ -45,11 +45,12 @@ type download struct {
 	end   context.CancelFunc
 }
 
-// errRefused means that a peer did not send a piece that it claimed to have, or that the stream to the
-// swarm's tracker has ended.
+// errRefused means that a peer did not send a part of the files that it claimed to have, or that the
+// stream to the node that assigns peers has ended.
 var errRefused = errors.New("refused")
 
-// fetch downloads the missing pieces, and returns nil when the store has all of them.
+// fetch downloads the missing parts of the file set from peers, and returns nil when the store has all of
+// them.
 func (m *Member) fetch(ctx context.Context) error {
 	f := &fetch{Member: m, began: time.Now(), downloads: make(map[wire.NodeID]*download), events: make(chan event),
 		picker: picker.NewPicker(0, picker.Config{Site: m.Site, Origin: m.Origin, Pieces: len(m.pieces), Have: m.have, Rand: newRand()})}
@@ -102,7 +103,7 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 	for _, a := range fx.Asks {
 		select {
 		case f.downloads[a.Source].asks <- a.PieceWanted:
-		default: // drop the request, because the peer is not reading; the picker asks another peer when the piece is overdue
+		default: // drop the request, because the peer is not reading; another peer is asked when the answer is overdue
 		}
 	}
 }
@@ -135,7 +136,8 @@ func (f *fetch) got(now time.Duration, id wire.NodeID, n int) {
 	}
 }
 
-// download runs one stream until it fails. It runs in its own goroutine.
+// download opens a stream to one peer, and requests and receives parts of the file set until the stream
+// fails. It runs in its own goroutine.
 func (f *fetch) download(ctx context.Context, d *download) error {
 	g, ctx := errgroup.WithContext(ctx)
 	s, err := f.Open(ctx, d.from)
@@ -202,7 +204,7 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 	}
 }
 
-// take reads a piece into the store, which verifies it.
+// take reads one piece of the file set from a peer's stream into the store, which verifies it.
 func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reader, w *staging.Watchdog) error {
 	switch {
 	case m.Error != "":
@@ -213,7 +215,7 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 		return nil
 	}
 	p := f.pieces[m.Piece]
-	w.Pause() // the time spent waiting for a buffer must not count against the source's idle timeout
+	w.Pause() // stop the stream's idle timer, because the time spent waiting for a local buffer is not the peer's fault
 	buf, err := f.node.receiving.get(ctx, p.size)
 	if err != nil {
 		return err
@@ -227,7 +229,7 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 	rest := *buf
 	for _, c := range p.chunks {
 		if err := f.Store.Put(f.Job, c.Digest, rest[:c.Size]); err != nil {
-			if !errors.Is(err, staging.ErrWrongBytes) { // a local error, which another source cannot fix
+			if !errors.Is(err, staging.ErrWrongBytes) { // stop downloading from all peers, because the error is local and another peer cannot fix it
 				f.leave(err)
 			}
 			return err

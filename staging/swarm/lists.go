@@ -9,10 +9,10 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// A member requests manifests from its seniors, the neighbours that joined before it. They answer as soon
-// as they have the manifests. No member waits for a junior, so there is no cycle.
+// A pilot requests manifests only from peers that began to download the file set before it. They answer as
+// soon as they have the manifests. No pilot waits for one that began later, so there is no deadlock.
 const (
-	listTries   = 3                      // number of neighbours that may fail before the manifests are requested from the node that offers the set
+	listTries   = 3                      // number of neighbours that may fail before the manifests are requested from the node that offers the file set
 	listTimeout = 500 * time.Millisecond // timeout for a download of manifests from a neighbour that cannot be reached
 )
 
@@ -36,8 +36,8 @@ func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 	}
 }
 
-// senior returns a neighbour that joined the swarm before m and has not failed to send manifests. It
-// prefers one at this site.
+// senior returns a peer that began to download the file set before this pilot, and has not failed to send
+// manifests. It prefers one at this site.
 func (m *Member) senior() (best wire.Neighbour, ok bool) {
 	for _, n := range m.currentRoster().Neighbours {
 		if n.Senior && !slices.Contains(m.failed, n.ID) && (!ok || n.Site == m.Site) {

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// Config specifies which swarm a pilot joins, and how.
+// Config specifies which file set a pilot downloads together with other pilots, and how it reaches them.
 type Config struct {
 	Job    wire.JobID
 	Root   wire.Digest
@@ -27,9 +27,10 @@ type Config struct {
 	Origin wire.NodeID
 	Site   string
 	Hub    func(context.Context) wire.NodeID // returns the hub that relays for the pilot
-	// Open opens a swarm stream to a neighbour. If the neighbour is Config.Origin, only its ID is set.
+	// Open opens a stream for exchanging files with a peer. If the peer is the node that offers the files
+	// (Config.Origin), only its ID is set.
 	Open func(context.Context, wire.Neighbour) (staging.Stream, error)
-	Go   func(func()) // starts a goroutine, which the caller waits for after the member's context ends
+	Go   func(func()) // starts a goroutine, which the caller must wait for after the context passed to [Node.Join] ends
 	Log  *slog.Logger
 }
 
@@ -42,8 +43,8 @@ type Member struct {
 	entered sync.Once
 	failed  []wire.NodeID // neighbours that failed to send manifests
 	rosters chan struct{} // signals that a new list of neighbours has arrived
-	claimed sync.Map      // the pieces (picker.Bits) that each peer last announced, by node ID
-	fetched chan struct{} // closed when the fetch has ended
+	claimed sync.Map      // the parts of the file set that each peer last announced to have, as [picker.Bits], by node ID
+	fetched chan struct{} // closed when this pilot's download from its peers has ended
 
 	mu      sync.Mutex
 	lists   map[wire.Digest]bool // digests of the manifests and lists of modification times that the store has
@@ -51,12 +52,13 @@ type Member struct {
 	have    picker.Bits
 	missing int64
 	roster  *wire.Roster
-	changed chan struct{}       // closed and replaced when lists, pieces, have, missing or roster changes
+	changed chan struct{}       // closed and replaced when one of the fields lists, pieces, have, missing and roster changes
 	in, out *throttle.Throttle  // bandwidth limits for traffic from and to other sites
-	traffic map[string]*counter // traffic received since the last progress report to the tracker, by sending site
+	traffic map[string]*counter // traffic received since this pilot last reported its progress, by sending site
 }
 
-// Join returns a member that lasts as long as ctx. The member opens no stream until a fetch needs it.
+// Join returns a [Member] through which this pilot exchanges a file set with other pilots, until ctx ends.
+// No stream is opened until a download needs it.
 func (n *Node) Join(ctx context.Context, c Config) *Member {
 	m := &Member{Config: c, node: n, rosters: make(chan struct{}, 1), fetched: make(chan struct{}), lists: make(map[wire.Digest]bool),
 		missing: wire.MaxBytes, changed: make(chan struct{}), traffic: make(map[string]*counter)}
@@ -64,8 +66,8 @@ func (n *Node) Join(ctx context.Context, c Config) *Member {
 	return m
 }
 
-// Enter implements [staging.Swarm] by connecting to the tracker, the node that assigns neighbours. If this
-// pilot is still in the swarm from an earlier download of the same set, m leaves instead.
+// Enter implements [staging.Swarm] by connecting to the node that assigns peers. If an earlier [Member] of
+// this pilot is still exchanging the same file set, m stops instead.
 func (m *Member) Enter() {
 	m.entered.Do(func() {
 		n, k := m.node, key{m.Job, m.Root}
@@ -95,7 +97,8 @@ func (m *Member) Seed(files iter.Seq[*wire.File], size int64) {
 	m.Go(func() { m.Chunks(m.ctx, files, size) })
 }
 
-// Chunks implements [staging.Swarm]. If it gets all pieces, the member continues to serve its neighbours.
+// Chunks implements [staging.Swarm]. If it downloads all the files, this pilot continues to serve them to
+// its peers.
 func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64) {
 	defer close(m.fetched)
 	defer context.AfterFunc(ctx, m.Leave)()
@@ -159,7 +162,8 @@ func (m *Member) held() (picker.Bits, <-chan struct{}) {
 	return m.have, m.changed
 }
 
-// currentRoster returns the newest list of neighbours from the tracker, or nil.
+// currentRoster returns the newest list of the peers that this pilot may exchange files with, or nil if
+// none has arrived.
 func (m *Member) currentRoster() *wire.Roster {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,7 +180,8 @@ func neighbour(r *wire.Roster, id wire.NodeID) (wire.Neighbour, bool) {
 	return wire.Neighbour{ID: id}, false
 }
 
-// serve serves a client if the tracker has listed it as a neighbour.
+// serve sends parts of the file set to another pilot, provided that it is in this pilot's list of assigned
+// peers.
 func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join *wire.SwarmJoin) error {
 	defer context.AfterFunc(m.ctx, func() { s.Close() })()
 	named := func(r *wire.Roster) bool { _, ok := neighbour(r, client.ID); return ok }
@@ -203,8 +208,8 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	return u.run(ctx, limited, join.Compress)
 }
 
-// keepTrackerStream maintains a stream to the tracker, the node that assigns neighbours, until the member
-// leaves the swarm. While there is no stream, the last list of neighbours remains in effect.
+// keepTrackerStream maintains a stream to the node that assigns peers, until this pilot stops exchanging
+// the file set. While there is no stream, the last list of peers remains in effect.
 func (m *Member) keepTrackerStream() {
 	retry := backoff.Policy{First: statusInterval, Max: idleTimeout}
 	for pause := retry.First; ; pause = retry.Next(pause) {
@@ -253,7 +258,8 @@ func (m *Member) setRoster(r *wire.Roster) {
 	}
 }
 
-// report sends the member's progress to the tracker until the fetch has ended.
+// report periodically sends this pilot's download progress to the node that offers the files, until the
+// download has ended.
 func (m *Member) report(ctx context.Context, s staging.Stream) error {
 	if err := wire.WriteFrame(s, &wire.SwarmJoin{Job: m.Job, Root: m.Root, Tracker: true, Hub: m.Hub(ctx)}); err != nil {
 		return err
@@ -284,7 +290,8 @@ func (m *Member) status() *wire.SwarmStatus {
 	return status
 }
 
-// received counts bytes from a source, and applies the site's bandwidth limit.
+// received counts n bytes that arrived from a peer. If the peer is at another site, it waits as the
+// bandwidth limit requires.
 func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
 	count.bytes.Add(int64(n))
 	if from.Site == m.Site {
@@ -293,7 +300,7 @@ func (m *Member) received(from wire.Neighbour, count *counter, n int) error {
 	return m.in.Take(n)
 }
 
-// counter returns the counter for traffic from a peer. The node that offers the set (m.Origin) counts its
+// counter returns the counter for traffic from a peer. The node that offers the file set (m.Origin) counts its
 // own traffic, so for that node the result is a dummy.
 func (m *Member) counter(from wire.Neighbour) *counter {
 	if from.ID == m.Origin {

@@ -14,15 +14,16 @@ import (
 // is large enough for a block of package compress.
 const meterStep = 65 << 10
 
-// A meter calls wrote and read with the number of bytes that cross a stream. The functions may block, and
-// may be nil.
+// A meter wraps a stream, and passes the number of bytes written and read to the functions in its fields
+// wrote and read. The functions may block, and may be nil.
 type meter struct {
 	staging.Stream
 	wrote, read func(n int) error
 	far         bool
 }
 
-// Far reports whether blobs should be compressed: see [staging.Stream].
+// Far reports whether the stream leads to another site, so that its data should be compressed: see
+// [staging.Stream].
 func (m *meter) Far() bool { return m.far }
 
 func (m *meter) Read(p []byte) (int, error) {
@@ -56,7 +57,8 @@ type limit struct {
 	site, total *throttle.Throttle
 }
 
-// counting returns a callback for a meter that counts bytes and applies the limit.
+// counting returns a function that counts the bytes written to a stream, and waits as the bandwidth limit
+// requires.
 func (l limit) counting(count func() *counter) func(int) error {
 	return func(n int) error {
 		count().bytes.Add(int64(n))

@@ -16,13 +16,13 @@ import (
 // Timeouts and intervals.
 const (
 	heartbeatInterval = 5 * time.Second  // interval between heartbeats on a stream that has no data to send
-	idleTimeout       = 30 * time.Second // a source that sends nothing for this long is abandoned
-	rosterWait        = 5 * time.Second  // how long a pilot waits for the tracker to list a connecting peer as its neighbour; the peer may learn that first
-	pieceTimeout      = 2 * time.Minute  // a pilot leaves the swarm after this long without receiving a piece of the file set
+	idleTimeout       = 30 * time.Second // a download from a peer that sends nothing for this long is abandoned
+	rosterWait        = 5 * time.Second  // how long a pilot waits for a connecting pilot to appear in its list of assigned peers; the other pilot may get its own list first
+	pieceTimeout      = 2 * time.Minute  // a pilot stops downloading from its peers after this long without receiving any part of the file set
 	statusInterval    = time.Second
 )
 
-// maxFrame is the size limit of a swarm's messages, in bytes.
+// maxFrame is the size limit, in bytes, of the control messages between nodes that exchange a file set.
 const maxFrame = 32 << 10
 
 // A Peer is the other end of a stream, as identified by its certificate.
@@ -49,13 +49,13 @@ type key struct {
 	root wire.Digest
 }
 
-// New returns a node that is in no swarm.
+// New returns a Node that neither offers nor downloads any files yet.
 func New() *Node {
 	return &Node{sending: newBuffers(), receiving: newBuffers(), members: make(map[key]*Member), jobs: make(map[wire.JobID]*offeredJob)}
 }
 
-// Serve answers a swarm stream until it ends, and closes it. The function granted reports whether this
-// node has assigned work of the given job to the peer.
+// Serve answers a peer's requests for a file set on one stream until the stream ends, and closes it. The
+// function granted reports whether this node has assigned work of the given job to the peer.
 func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted func(wire.JobID) bool) error {
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()

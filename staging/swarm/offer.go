@@ -17,10 +17,10 @@ import (
 // upload limits the rate to all of them together. Rates are in bytes per second, and 0 means no limit.
 // Transfers stop waiting for bandwidth when ctx ends.
 //
-// Only the pilots of these sites are counted and admitted to swarms. Pilots of a metered site serve no
-// other site.
+// Only the pilots of these sites have their traffic counted and may exchange files with each other. Pilots
+// of a site that pays for outgoing traffic ([wire.SiteRate.Metered]) send to no other site.
 //
-// The argument own names this node's site, if it has one. Its pilots serve no other site either, and
+// The argument own names this node's site, if it has one. Its pilots send to no other site either, and
 // traffic to them is not limited.
 func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64, own string) {
 	n.mu.Lock()
@@ -31,8 +31,8 @@ func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64
 	n.AddSites(ctx, sites)
 }
 
-// AddSites adds sites after [Node.SetSites]. Their pilots do not join the swarms of jobs whose files
-// are already on offer. They fetch those files from this node, within the limits.
+// AddSites adds sites after [Node.SetSites]. Their pilots do not get the files of already offered jobs
+// from other pilots. They download those files directly from this node, within the bandwidth limits.
 func (n *Node) AddSites(ctx context.Context, sites []wire.SiteRate) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -53,18 +53,18 @@ type offeredJob struct {
 	ctx    context.Context
 	end    context.CancelFunc
 	sites  map[string]limit
-	export atomic.Pointer[staging.Set] // set served to any peer that knows its key; if nil, only pilots that are assigned work of the job are served
+	export atomic.Pointer[staging.Set] // the file set that is served to any peer that knows its secret key; if nil, only pilots that are assigned work of the job are served
 
 	mu      sync.Mutex
 	size    int64
 	sets    map[wire.Digest]*staging.Set
-	origins map[wire.Digest]*origin // swarm state by the set's root digest; created when the first pilot joins
+	origins map[wire.Digest]*origin // distribution state of each file set, by its root digest; created when the first pilot asks for it
 	links   map[[2]string]*counter  // traffic by source site and destination site
 	direct  map[wire.NodeID]*directFetch
 }
 
-// Offer makes this node the original source of a job's file set and the tracker of its swarm, until
-// [Node.Withdraw].
+// Offer makes this node distribute a job's file set, until [Node.Withdraw]. The node sends the original
+// copy, and tells the pilots which peers to exchange it with.
 func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	n.mu.Lock()
 	j := n.jobs[job]
@@ -82,14 +82,14 @@ func (n *Node) Offer(job wire.JobID, set *staging.Set) {
 	}
 }
 
-// Export is like [Node.Offer] for a hub, which does not know which pilots work on a job. It serves the set
+// Export is like [Node.Offer] for a hub, which does not know which pilots work on a job. It serves the file set
 // to any peer that knows the secret key.
 func (n *Node) Export(key wire.JobID, set *staging.Set) {
 	n.Offer(key, set)
 	n.job(key).export.Store(set)
 }
 
-// Withdraw stops offering the sets of a job.
+// Withdraw stops distributing the files of a job.
 func (n *Node) Withdraw(job wire.JobID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -105,8 +105,8 @@ func (n *Node) job(id wire.JobID) *offeredJob {
 	return n.jobs[id]
 }
 
-// origin returns the swarm state of the set with the given root digest, creating it if necessary. It
-// returns nil if the job has no such set.
+// origin returns the distribution state of the file set with the given root digest, creating it if
+// necessary. It returns nil if the job has no such file set.
 func (j *offeredJob) origin(root wire.Digest) *origin {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -128,7 +128,7 @@ func (j *offeredJob) counter(from, to string) *counter {
 
 // Progress describes the distribution of a job's files.
 type Progress struct {
-	Size    int64  // bytes needed to transfer one copy of all the job's sets
+	Size    int64  // bytes needed to transfer one copy of all the job's files
 	Waiting int    // number of pilots that still lack part of the files
 	Missing int64  // largest number of bytes that any one pilot still lacks
 	Links   []Link // sorted by To, then From

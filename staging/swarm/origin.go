@@ -12,20 +12,20 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
 )
 
-// An origin is the state of the node that offers a set to its swarm.
+// An origin is the state of one file set's distribution, on the node that has the original files.
 type origin struct {
 	job    *offeredJob
 	set    *staging.Set
 	pieces []piece
 
 	mu      sync.Mutex
-	seeders map[string]*picker.Seeder // by site name: one for each metered site, because such a site sends to no other; the key "" is for all other sites
+	seeders map[string]*picker.Seeder // by site name, records which data was already sent: one for each site that sends nothing to other sites (it pays for outgoing traffic, or is this node's own site); the key "" is for all other sites
 	tracker *picker.Tracker
 	members map[wire.NodeID]*tracked
 }
 
-// tracked is the stream on which a pilot reports its progress and receives its neighbours. The pilot is in
-// the swarm for as long as its newest such stream is open.
+// tracked is the stream on which a pilot reports its download progress and receives its list of peers. The
+// pilot is assigned to others as a peer for as long as its newest such stream is open.
 type tracked struct {
 	stream  staging.Stream
 	changed chan struct{} // signals that the pilot's list of neighbours has changed
@@ -43,7 +43,8 @@ func newOrigin(j *offeredJob, set *staging.Set) *origin {
 
 func (o *origin) have() (picker.Bits, <-chan struct{}) { return picker.All(len(o.pieces)), nil }
 
-// choose returns the piece to send to a member at a site.
+// choose returns the index of the piece of the file set to send, for a request from a pilot at the given
+// site.
 func (o *origin) choose(site string, asked wire.PieceWanted) int {
 	if !o.job.sites[site].Metered {
 		site = ""
@@ -56,7 +57,7 @@ func (o *origin) choose(site string, asked wire.PieceWanted) int {
 	return o.seeders[site].Answer(asked)
 }
 
-// track sends a pilot in the swarm each new list of its neighbours, and receives its progress reports.
+// track sends a downloading pilot each new list of its peers, and receives its progress reports.
 func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighbour, granted func() bool) error {
 	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
 	o.join(member, t)
@@ -73,7 +74,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 			o.count(member.Site, status.From)
 			t.missing.Store(min(status.Missing, o.set.Size()))
 			switch {
-			case status.Missing == 0: // the pilot has the whole set: it still serves others, but sends no more reports
+			case status.Missing == 0: // the pilot has the whole file set: it still serves others, but sends no more reports
 				w.Pause()
 			case granted():
 				w.Touch()
@@ -91,7 +92,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 			o.mu.Lock()
 			roster := o.tracker.Roster(member.ID)
 			o.mu.Unlock()
-			if ctx.Err() != nil { // send no update, so that the pilots keep their neighbours when this node leaves
+			if ctx.Err() != nil { // send no new list of peers, so that the pilots keep exchanging files when this node leaves
 				return ctx.Err()
 			}
 			if err := wire.WriteFrame(s, roster); err != nil {
@@ -143,7 +144,8 @@ func (o *origin) notify() {
 	}
 }
 
-// addMissing adds the number of bytes that each member lacks to missing.
+// addMissing adds the number of bytes that each downloading pilot still lacks to that pilot's entry in the
+// map missing.
 func (o *origin) addMissing(missing map[wire.NodeID]int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

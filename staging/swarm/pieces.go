@@ -11,14 +11,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A piece is a group of chunks that are transferred together.
+// A piece is the unit in which pilots transfer a file set to each other: one chunk, or several small ones.
 type piece struct {
 	chunks []wire.Chunk
 	size   int64
 }
 
-// splitPieces divides the content of a set into pieces, with the same result on every node. Each distinct chunk is
-// in exactly one piece. It returns nil if the set is too large for a swarm.
+// splitPieces divides the content of a file set into units of transfer (pieces), with the same result on
+// every node. Each distinct chunk is in exactly one piece. It returns nil if there would be more than
+// [wire.MaxPieces].
 func splitPieces(files iter.Seq[*wire.File], total int64) (pieces []piece) {
 	maxSize := wire.ChunkSize(total)
 	seen := make(map[wire.Digest]bool)
@@ -41,7 +42,7 @@ func splitPieces(files iter.Seq[*wire.File], total int64) (pieces []piece) {
 	return pieces
 }
 
-// buffers limits the memory for the pieces in transit in one direction.
+// buffers is a pool that limits the memory for file data being sent to peers, or being received from them.
 type buffers struct {
 	room *semaphore.Weighted
 	pool sync.Pool

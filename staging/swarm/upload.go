@@ -24,12 +24,12 @@ type upload struct {
 	count        *counter // counts the content sent
 	have         func() (pieces picker.Bits, changed <-chan struct{})
 	choose       func(wire.PieceWanted) int
-	clientPieces func() picker.Bits // returns the pieces that the client has; nil if this node has had all pieces from the start
+	clientPieces func() picker.Bits // returns the pieces of the file set that the receiving peer has; nil if this node has had all of them from the start
 	allowed      func() bool        // reports whether the client may still be served
 
 	out       compress.Buffer
 	announced picker.Bits
-	changed   <-chan struct{} // closed when the source has new pieces
+	changed   <-chan struct{} // closed when this node has received more of the file set
 }
 
 // run serves the client until it ends the stream.
@@ -66,7 +66,7 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	err := u.announce()
 	for err == nil {
 		select {
-		case <-u.changed: // announce new pieces before sending the next one
+		case <-u.changed: // tell the peer about newly received data before answering its next request
 			err = u.announceNew()
 		default:
 		}
@@ -89,7 +89,8 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 	return err
 }
 
-// announceNew calls announce, unless the client already has all the new pieces.
+// announceNew tells the peer which pieces of the file set this node has, unless the peer already has all
+// that are new since the last announcement.
 func (u *upload) announceNew() error {
 	var have picker.Bits
 	have, u.changed = u.have()
@@ -105,7 +106,7 @@ func (u *upload) announceNew() error {
 	return nil
 }
 
-// announce sends the client the set of pieces that the source has.
+// announce tells the peer which pieces of the file set this node has.
 func (u *upload) announce() error {
 	u.announced, u.changed = u.have()
 	if !u.allowed() {
@@ -129,7 +130,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 		if err != nil {
 			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Text(err.Error())})
 		}
-		rest = rest[copy(rest[:c.Size], data):] // the data is already in place, unless the source returned its own memory
+		rest = rest[copy(rest[:c.Size], data):] // the copy has no effect, unless Blob returned its own memory instead of filling the buffer
 	}
 	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
 		return err

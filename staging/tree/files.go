@@ -70,7 +70,7 @@ func (w *Writer) Allocate(e *Entry) error {
 	return w.createFile(e, 0, func(out *os.File) error { return out.Truncate(e.File.Size) })
 }
 
-// WriteAt writes a chunk of an allocated file. Long runs of zeros remain holes.
+// WriteAt writes a chunk to a file that [Writer.Allocate] created. Long runs of zeros remain holes.
 func (w *Writer) WriteAt(e *Entry, data []byte, off int64) error {
 	parent, base := split(e.Name)
 	return w.in(parent, func(dir *disk.CachedDir) error {
@@ -78,7 +78,7 @@ func (w *Writer) WriteAt(e *Entry, data []byte, off int64) error {
 	})
 }
 
-// Complete sets the mode and time of an allocated file.
+// Complete sets the mode and modification time of a file that [Writer.Allocate] created.
 func (w *Writer) Complete(e *Entry) error {
 	parent, base := split(e.Name)
 	return w.in(parent, func(dir *disk.CachedDir) error {

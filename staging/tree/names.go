@@ -34,9 +34,9 @@ func checkName(name string) error {
 	return nil
 }
 
-// claim calls create with base, resolves a conflict as c says, and returns the name that was used.
-// Create must fail if the name exists. That way the file system decides which names are equal, as
-// it must if it ignores case.
+// claim calls the function create with the file name base. If the name exists, it fails, replaces the file
+// or picks another name, as c specifies. It returns the name that was used. The function must fail if the
+// name exists. That way the file system decides which names are equal, as it must if it ignores case.
 func (c Conflict) claim(dir *os.Root, base string, create func(base string) error) (string, error) {
 	try := func(base string) error {
 		if err := checkName(base); err != nil {
@@ -57,7 +57,8 @@ func (c Conflict) claim(dir *os.Root, base string, create func(base string) erro
 	return base, err
 }
 
-// claimFreeName implements [Rename].
+// claimFreeName calls the function create with the names base, base~2, base~3 and so on, until one does
+// not exist yet. It escapes a name that the file system rejects.
 func claimFreeName(base string, create func(base string) error) (string, error) {
 	name, err := claimNumbered(base, create)
 	if errors.Is(err, errBadName) || disk.IsBadName(err) {

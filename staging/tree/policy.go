@@ -11,7 +11,7 @@ import (
 // overwrites nothing, creates only links that stay in the tree, and uses the modes of the manifest.
 type Policy struct {
 	Conflict Conflict
-	// TopName, if not nil, maps the names of the entries at the top of the tree.
+	// TopName, if not nil, returns the name to use for a file or directory at the top level of the tree.
 	TopName func(name string) string
 
 	Links LinkRule
@@ -49,7 +49,8 @@ const (
 type LinkRule int
 
 const (
-	// InnerLinks are those for which [IsInnerLink] is true. This rule is for a new directory.
+	// InnerLinks creates only the symbolic links that point inside the tree: see [IsInnerLink]. This rule
+	// is for a new directory.
 	InnerLinks LinkRule = iota
 	// ResolvedLinks is for a directory that may contain other links already. It is like InnerLinks,
 	// but [Writer.Finish] also removes the new links for which [LinkEscapes] is true.

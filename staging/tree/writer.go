@@ -34,7 +34,7 @@ type Writer struct {
 	open     []directory // the listed directories that contain the last entry, outermost first
 	finished []directory // directories that can get no more entries, and whose times Flush will set
 
-	inodes    map[inode]string // the first name of each file with hard links; "" until Flush
+	inodes    map[inode]string // for each file with hard links, the path at which it was first created; "" until Flush
 	originals []*Entry         // first entries of hard-linked files, whose final names Flush records in w.inodes
 	hardLinks []*Entry         // hard links that Flush will create
 	symlinks  []*Entry         // symbolic links that Flush will create
@@ -48,8 +48,8 @@ type Entry struct {
 	// It differs from File.Path if the policy has renamed the entry or one of its parents.
 	Name string
 
-	dir      string // the Name of the parent directory
-	base     string // the name to try first
+	dir      string // path of the parent directory below the root, after any renaming
+	base     string // file name to try first; another is used if this one exists and the policy renames
 	modified int64  // nanoseconds since 1970; 0 if unknown
 }
 
@@ -121,7 +121,7 @@ func (w *Writer) IsHardLink(f *wire.File) bool {
 func (w *Writer) locate(f *wire.File) (*Entry, error) {
 	w.leaveDirs(f.Path)
 	e := &Entry{File: f}
-	var listed directory // the innermost listed parent, or the top
+	var listed directory // the innermost parent directory that the manifest lists; the zero value is the top directory
 	if n := len(w.open); n > 0 {
 		listed = w.open[n-1]
 	}
@@ -139,7 +139,8 @@ func (w *Writer) locate(f *wire.File) (*Entry, error) {
 	return e, nil
 }
 
-// leaveDirs marks the open directories that do not contain path as finished.
+// leaveDirs marks the directories that do not contain the given path as finished, because no later entry
+// of the manifest can be in them.
 func (w *Writer) leaveDirs(path string) {
 	for len(w.open) > 0 {
 		last := w.open[len(w.open)-1]
@@ -268,8 +269,9 @@ func (w *Writer) finishDir(d directory) error {
 	})
 }
 
-// Finish ends the set, after the [Writer.Flush] of its last manifest. It finishes the remaining
-// directories and applies [ResolvedLinks].
+// Finish must be called after the [Writer.Flush] of the last manifest. It sets the times of the remaining
+// directories. Under the rule [ResolvedLinks], it also removes new symbolic links that lead out of the
+// root.
 func (w *Writer) Finish() error {
 	for len(w.unchecked) > 0 {
 		e := w.unchecked[0]
@@ -288,7 +290,7 @@ func (w *Writer) Finish() error {
 // Close closes the directories that the Writer has opened. It does not close the root.
 func (w *Writer) Close() { w.cache.Close() }
 
-// in calls f with a directory of the tree.
+// in opens the directory with the given path below the root, and calls f with it.
 func (w *Writer) in(name string, f func(*disk.CachedDir) error) error {
 	dir, err := w.cache.Open(w.Root, name)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// assign decides which quarters of the file set may be requested from each source, so that each piece
+// assign decides which quarters of the file set may be requested from each peer, so that the same data
 // enters a site only once. The package comment has the rules.
 func (p *Picker) assign(now time.Duration) {
 	var atSite, atSeniorSites wire.Quarters // quarters of the file set that responsive neighbours will provide, at this site and at sites that joined earlier
@@ -37,20 +37,21 @@ func (p *Picker) assign(now time.Duration) {
 	}
 }
 
-// awaitsSenior reports whether it is too early to request the first piece from another site. That is so
-// while a stream is opening to a neighbour at this site that joined earlier, and may have all pieces.
+// awaitsSenior reports whether it is too early to begin downloading from another site. That is so while a
+// stream is opening to a peer at this site that began its download earlier, and may have all the files.
 func (p *Picker) awaitsSenior(now time.Duration) bool {
 	return p.far == 0 && slices.ContainsFunc(p.peers, func(s *source) bool { return s.near && s.senior && s.state == opening && s.isWorking(now) })
 }
 
-// opensLater reports whether opening the stream to a source can wait until the first piece has arrived.
-// That is so for a neighbour at this site that joined later, and gets its own pieces from members such as
-// this one. The streams that bring the first pieces then open sooner.
+// opensLater reports whether opening the stream to the peer s can wait until the first data has arrived.
+// That is so for a peer at this site that began its download later, and gets its own data from pilots such
+// as this one. The streams that bring the first data then open sooner.
 func (p *Picker) opensLater(now time.Duration, s *source) bool {
 	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < minLateTime
 }
 
-// fill requests pieces from a source until its limit of outstanding requests is reached.
+// fill requests pieces of the file set from the peer s, until its limit of outstanding requests is
+// reached.
 func (p *Picker) fill(now time.Duration, s *source) {
 	if s.state != open || s.use == 0 || !s.near && p.awaitsSenior(now) {
 		return
@@ -74,7 +75,8 @@ func (p *Picker) fill(now time.Duration, s *source) {
 	}
 }
 
-// choose returns the piece to ask a source for next.
+// choose returns the index of the next piece of the file set to request from the peer s, and whether to
+// request one at all.
 func (p *Picker) choose(now time.Duration, s *source) (piece int, ok bool) {
 	piece, holders := p.rarest(s)
 	switch {
@@ -89,12 +91,13 @@ func (p *Picker) choose(now time.Duration, s *source) (piece int, ok bool) {
 	return piece, alone || now >= p.repeatAt
 }
 
-// maxCompared limits how many pieces are compared in the search for the rarest.
+// maxCompared limits how many pieces of the file set are compared in the search for the one that the
+// fewest peers have.
 const maxCompared = 64
 
-// rarest returns a wanted piece of s that the fewest neighbours have, and the number of those neighbours.
-// The piece is -1 if there is none. A piece that a neighbour at this site has is never taken from another
-// site.
+// rarest looks among the pieces of the file set that the peer s has and this pilot still needs. It returns
+// the index of one that the fewest peers have, or -1, and the number of those peers. A piece that a peer
+// at this site has is never taken from another site.
 func (p *Picker) rarest(s *source) (piece, fewest int) {
 	piece, fewest = -1, math.MaxInt
 	i, compared, ties, mask := p.rand.IntN(len(p.wanted)), 0, 0, maskOf(s.use)

@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	minSeniors = 2   // fewest older neighbours that a vertex should have
-	spareEdges = 4   // edges beyond mesh.degree that are allowed in order to give a vertex enough older neighbours
-	draws      = 128 // random draws in the search for a vertex's neighbours
+	minSeniors = 2   // minimum number of neighbours that a vertex should have among the vertices added before it
+	spareEdges = 4   // extra edges per vertex, beyond mesh.degree, that are allowed in order to connect a vertex to enough earlier ones
+	draws      = 128 // maximum number of random picks in the search for a vertex's neighbours
 )
 
-// A mesh is a random graph in which every vertex but the first has seniors, that is, older neighbours. All
-// vertices have about the same number of edges, because a member with fewer would get less than its share
-// of bandwidth.
+// A mesh is a random graph of the pilots or sites that exchange files. Every vertex but the first has
+// neighbours that were added before it. All vertices have about the same number of edges, because one with
+// fewer would get less than its share of bandwidth.
 type mesh[T any] struct {
 	degree   int
 	rand     *rand.Rand
@@ -100,7 +100,8 @@ func (v *vertex[T]) seniors() (n int) {
 	return n
 }
 
-// canUnlink reports whether the younger of two neighbours has enough older neighbours without the other.
+// canUnlink reports whether the edge between a and b may be removed. The vertex that was added later must
+// keep enough neighbours that were added before it.
 func canUnlink[T any](a, b *vertex[T]) bool {
 	if a.joined < b.joined {
 		a = b

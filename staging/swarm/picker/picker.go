@@ -11,35 +11,37 @@ import (
 // TickEvery is the interval at which [Picker.Tick] must be called.
 const TickEvery = 100 * time.Millisecond
 
-// Config describes a member of a swarm.
+// Config describes one pilot that downloads a file set from its peers.
 type Config struct {
 	Site   string
 	Origin wire.NodeID
 	Pieces int
-	Have   Bits // pieces that the member has at the start
+	Have   Bits // the pieces of the file set that the pilot already has at the start
 	Rand   *rand.Rand
 }
 
-// Effects are the actions that a picker requests. They must be carried out in the order of the fields.
+// Effects are the network actions that a [Picker] asks its caller to perform. They must be carried out in
+// the order of the fields.
 type Effects struct {
-	Closes []wire.NodeID // streams to close; report no more of their events to the picker
-	Opens  []wire.NodeID // streams to open; report the result with Opened or Failed
+	Closes []wire.NodeID // peers whose streams the caller must close, and whose events it must no longer report to the [Picker]
+	Opens  []wire.NodeID // peers to which the caller must open a stream, reporting the result with [Picker.Opened] or [Picker.Failed]
 	Asks   []Ask
 }
 
-// An Ask is a request for a piece, or for [wire.AnyPiece].
+// An Ask is a request to a peer for one piece of a file set. With [wire.AnyPiece], the peer chooses the
+// piece.
 type Ask struct {
 	Source wire.NodeID
 	wire.PieceWanted
 }
 
-// A Picker decides which pieces of a file set one member of a swarm requests, and from which source. It
-// requests nothing before the first call to [Picker.SetRoster].
+// A Picker decides which pieces of a file set one pilot requests, and from which peer. It requests nothing
+// before the first call to [Picker.SetRoster].
 type Picker struct {
 	site    string
 	rand    *rand.Rand
-	have    Bits // pieces that the member has; replaced on change, never modified in place
-	wanted  Bits // missing pieces that have not been requested, or whose request is overdue
+	have    Bits // the pieces of the file set that this pilot has; replaced on change, never modified in place
+	wanted  Bits // missing pieces of the file set that have not been requested, or whose request is overdue
 	missing int
 
 	peers     []*source
@@ -50,14 +52,14 @@ type Picker struct {
 	imports   wire.Quarters
 
 	began     time.Duration
-	fresh     bool          // the node that offers the set may have pieces that it has not sent to anyone
-	repeatAt  time.Duration // earliest time to ask the node that offers the set for pieces that other sites have
+	fresh     bool          // the node that offers the files may have parts of them that it has not sent to anyone
+	repeatAt  time.Duration // earliest time to ask the node that offers the files for parts that it has already sent to other sites
 	near, far pace
 
 	fx Effects
 }
 
-// NewPicker returns the picker of a member that joins now.
+// NewPicker returns a Picker for a pilot that begins to download a file set at the time now.
 func NewPicker(now time.Duration, c Config) *Picker {
 	p := &Picker{site: c.Site, rand: c.Rand, have: None(c.Pieces), wanted: All(c.Pieces), origin: &source{id: c.Origin}, began: now, fresh: true}
 	copy(p.have, c.Have)
@@ -68,20 +70,21 @@ func NewPicker(now time.Duration, c Config) *Picker {
 	return p
 }
 
-// Have returns the pieces that the member has. The returned set is never modified.
+// Have returns the pieces of the file set that this pilot has. The returned bitmap is never modified.
 func (p *Picker) Have() Bits { return p.have }
 
-// Done reports whether the member has all pieces.
+// Done reports whether this pilot has the whole file set.
 func (p *Picker) Done() bool { return p.missing == 0 }
 
-// Ready returns the pending effects. The result is valid until the next call of any method.
+// Ready returns the streams to close and open, and the requests to send, since the last call. The result
+// is valid until the next call of any method.
 func (p *Picker) Ready() Effects {
 	fx := p.fx
 	p.fx = Effects{Asks: fx.Asks[:0]}
 	return fx
 }
 
-// SetRoster replaces the member's neighbours.
+// SetRoster replaces the list of peers that this pilot may download from.
 func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 	p.listed, p.feeds, p.imports = true, r.Feeds, r.Imports
 	for _, s := range slices.Clone(p.peers) {
@@ -104,8 +107,8 @@ func (p *Picker) SetRoster(now time.Duration, r *wire.Roster) {
 	p.Tick(now)
 }
 
-// Opened records that the stream to a source is open, with its round-trip time and the pieces that the
-// source has.
+// Opened records that the stream to a peer is open, with its round-trip time and the pieces of the file
+// set that the peer has.
 func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, has Bits) {
 	if s := p.source(id); s != nil && s.state == opening {
 		s.state, s.rtt = open, rtt
@@ -114,7 +117,8 @@ func (p *Picker) Opened(now time.Duration, id wire.NodeID, rtt time.Duration, ha
 	}
 }
 
-// Has records the pieces that a source has now. The picker retains the set, but does not modify it.
+// Has records which pieces of the file set a peer has now. The Picker retains the bitmap, but does not
+// modify it.
 func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 	switch s := p.source(id); {
 	case s == nil || s.state != open && s.state != late:
@@ -126,8 +130,8 @@ func (p *Picker) Has(now time.Duration, id wire.NodeID, has Bits) {
 	}
 }
 
-// Got records that a source has sent a piece, which the caller has verified and stored, or that it has
-// answered with [wire.AnyPiece].
+// Got records that a peer has sent a piece of the file set, which the caller has verified and stored. The
+// value [wire.AnyPiece] means that the peer had no new piece to send.
 func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	s := p.source(id)
 	if s == nil {
@@ -139,8 +143,8 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	}
 	isNew := piece != wire.AnyPiece && !p.have.Has(piece)
 	if !isNew && s.asks[0] == wire.AnyPiece && p.fresh {
-		// The node that offers the set has sent every piece once. Delay asking it for repeats, because its
-		// last pieces are still spreading between the sites.
+		// The node that offers the files has sent every part of them once. Delay asking it for repeats,
+		// because the last parts are still spreading between the sites.
 		p.fresh, p.repeatAt = false, now+(now-p.began)/8
 	}
 	if piece != wire.AnyPiece {
@@ -160,7 +164,8 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 	p.fill(now, s)
 }
 
-// Failed records that a stream has ended or could not be opened. The picker reopens it later.
+// Failed records that the stream to a peer has ended or could not be opened. The Picker asks to reopen it
+// later.
 func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
@@ -170,8 +175,8 @@ func (p *Picker) Failed(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Ban records that a source has sent wrong bytes, or lacks a piece that it claimed to have. The source is
-// never used again.
+// Ban records that a peer has sent corrupt data, or lacks data that it claimed to have. The peer is never
+// used again.
 func (p *Picker) Ban(now time.Duration, id wire.NodeID) {
 	if s := p.source(id); s != nil && s.state != banned {
 		p.close(s)
@@ -180,7 +185,7 @@ func (p *Picker) Ban(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// Tick opens streams, and requests overdue pieces from other sources.
+// Tick asks for the streams that should now be opened, and repeats overdue requests to other peers.
 func (p *Picker) Tick(now time.Duration) {
 	if p.Done() || !p.listed {
 		return
@@ -234,8 +239,8 @@ func (p *Picker) close(s *source) {
 	s.asks, s.has = nil, nil
 }
 
-// release makes the pieces that were requested from s wanted again, so that other sources can be asked.
-// The state of s must no longer be open.
+// release allows the pieces of the file set that were requested from the peer s to be requested from other
+// peers. The state of s must no longer be open.
 func (p *Picker) release(s *source) {
 	for _, piece := range s.asks {
 		if piece != wire.AnyPiece && !p.have.Has(piece) {
@@ -249,8 +254,8 @@ func (p *Picker) release(s *source) {
 	}
 }
 
-// expect removes the pieces that were requested from s from p.wanted, so that no other source is asked for
-// them.
+// expect marks the pieces of the file set that were requested from the peer s as no longer wanted, so that
+// no other peer is asked for them.
 func (p *Picker) expect(s *source) {
 	for _, piece := range s.asks {
 		if piece != wire.AnyPiece {

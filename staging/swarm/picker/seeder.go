@@ -6,16 +6,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A Seeder chooses the pieces that the original source of a file set sends, so that it sends every piece
-// once before any piece twice.
+// A Seeder chooses which pieces of a file set the node with the original files sends, so that it sends
+// every piece once before any piece twice.
 type Seeder struct{ unsent Bits }
 
-// NewSeeder returns a seeder for a set with the given number of pieces.
+// NewSeeder returns a [Seeder] for a file set that is transferred in the given number of pieces, none of
+// which has been sent yet.
 func NewSeeder(pieces int) *Seeder { return &Seeder{All(pieces)} }
 
-// Answer returns the piece to send for a member's request. A request for a specific piece gets that piece.
-// A request for [wire.AnyPiece] gets a piece in the requested quarters that has not been sent yet, or
-// AnyPiece if there is none.
+// Answer returns the index of the piece of the file set to send for a pilot's request. A request for a
+// specific piece gets that piece. A request for [wire.AnyPiece] gets one that has not been sent yet, from
+// the quarters of the file set in m.Among, or AnyPiece if there is none.
 func (s *Seeder) Answer(m wire.PieceWanted) int {
 	for i := 0; m.Piece == wire.AnyPiece && i < len(s.unsent); i++ {
 		if word := s.unsent[i] & maskOf(m.Among); word != 0 {

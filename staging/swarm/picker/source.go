@@ -8,49 +8,49 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MaxAsks is the largest number of outstanding requests from a member to one source.
+// MaxAsks is the largest number of outstanding download requests from a pilot to one peer.
 const MaxAsks = 128
 
-// How long a picker waits for a source.
+// How long a [Picker] waits for a peer to answer a download request.
 const (
-	lateFactor  = 6                    // a requested piece is overdue after this multiple of the average time per piece
-	minLateTime = 2 * time.Second      // shortest time after which a requested piece is overdue
-	stallTime   = 15 * time.Second     // a neighbour whose answer takes this long is no longer relied on for pieces
+	lateFactor  = 6                    // a download request is overdue after this multiple of the average time per request
+	minLateTime = 2 * time.Second      // shortest time after which a download request is overdue
+	stallTime   = 15 * time.Second     // a peer that takes this long to answer a download request is no longer relied on
 	minRTT      = 2 * time.Millisecond // lower bound on the round-trip time: the response time of a busy host
 )
 
-// sourceBackoff is how long a source is not used after its stream has failed.
+// sourceBackoff is how long to wait before reconnecting to a peer whose stream has failed.
 var sourceBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 8 * time.Second}
 
 type state uint8
 
 const (
-	closed  state = iota // there is no stream
-	opening              // the source has not yet announced its pieces
-	open                 // pieces can be requested
-	late                 // the source's next answer is overdue
-	banned               // the source sent corrupt data, or lacked a piece that it had announced
+	closed  state = iota // there is no stream to the peer
+	opening              // the stream is being opened, and the peer has not yet announced which data it has
+	open                 // data can be requested from the peer
+	late                 // the peer's next answer is overdue
+	banned               // the peer sent corrupt data, or lacked data that it had announced
 )
 
-// A source is a node from which a [Picker] can request pieces: a neighbour, or the node that offers the
-// file set.
+// A source is a peer from which a pilot can download parts of a file set: another pilot, or the node that
+// offers the files.
 type source struct {
 	id       wire.NodeID
 	state    state
-	near     bool // the source is at this member's site
+	near     bool // the peer is at this pilot's site
 	senior   bool
-	imports  wire.Quarters // quarters of the file set that the source downloads from outside its site
-	use      wire.Quarters // quarters of the file set that may currently be requested from the source
+	imports  wire.Quarters // the quarters of the file set that the peer downloads from outside its site
+	use      wire.Quarters // the quarters of the file set that may currently be requested from the peer
 	has      Bits
 	asks     []int           // outstanding requests, oldest first
 	since    time.Duration   // when the wait for the next answer began
-	recent   []time.Duration // arrival times of the latest pieces
+	recent   []time.Duration // times at which the peer's latest answers with file content arrived
 	rtt      time.Duration
-	failures int // stream failures since the last piece
+	failures int // number of times the stream has failed since the peer last answered a request
 	retry    time.Duration
 }
 
-// isWorking reports whether pieces can be expected from the source. A single failure of its stream is
+// isWorking reports whether the peer can be expected to deliver data. A single failure of its stream is
 // tolerated.
 func (s *source) isWorking(now time.Duration) bool {
 	switch s.state {
@@ -62,17 +62,17 @@ func (s *source) isWorking(now time.Duration) bool {
 	return s.failures < 2 || s.state == open && len(s.asks) == 0
 }
 
-// window returns how many requests may be outstanding at the source. It is the number of pieces that the
-// source sent in the last two round trips, plus one. The window therefore grows until the path is
-// saturated. A larger window would tie pieces to this source that another could send sooner.
+// window returns how many download requests may be outstanding at the peer. It is the number that the peer
+// answered in the last two round trips, plus one. The window therefore grows until the path is saturated.
+// A larger window would tie requests to this peer that another could answer sooner.
 func (s *source) window(now time.Duration) int {
 	old, _ := slices.BinarySearch(s.recent, now-2*max(s.rtt, minRTT))
 	s.recent = slices.Delete(s.recent, 0, old)
 	return min(max(len(s.recent), 1)+1, MaxAsks)
 }
 
-// pace is the moving average of the time that downloading one piece takes. It is zero before the first
-// piece.
+// pace is the moving average of the time that downloading one piece of a file set takes. It is zero until
+// the first has arrived.
 type pace time.Duration
 
 // add adds a sample to the moving average.
@@ -83,7 +83,7 @@ func (p *pace) add(took time.Duration) {
 	*p += (pace(took) - *p) / 8
 }
 
-// limit returns the time after which a piece is late.
+// limit returns the time after which a download request is overdue.
 func (p pace) limit() time.Duration {
 	if p == 0 {
 		return stallTime

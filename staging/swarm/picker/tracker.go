@@ -7,19 +7,20 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// The shape of a swarm.
+// Parameters of the graph that decides which pilots exchange files with each other.
 const (
-	siteDegree     = 10 // neighbours of a member at its site
-	importerDegree = 8  // number of other sites with which each site exchanges pieces
-	feeders        = 8  // this many of the oldest sites always download from the node that offers the set
-	quarterFeeders = 64 // this many of the oldest sites download one quarter from the node that offers the set; the feeders alone are too slow
-	// manyPieces is the number of pieces from which several members of a site, instead of one, download
-	// from outside the site. Their streams share the site's link, so each piece takes longer, which would
-	// be noticeable in a small set.
+	siteDegree     = 10 // number of peers that each pilot has at its own site
+	importerDegree = 8  // number of other sites with which each site exchanges file data
+	feeders        = 8  // this many sites, the first to join, always download from the node that offers the files
+	quarterFeeders = 64 // among this many sites, the first to join, the rest download a quarter of the data from the node that offers the files; the first few sites alone would be too slow
+	// manyPieces is the size of a file set, in units of transfer (pieces), from which several pilots of a
+	// site download from outside the site, instead of one. Their streams share the site's link, so each
+	// piece takes longer, which would be noticeable in a small file set.
 	manyPieces = 1024
 )
 
-// A Tracker knows the members of a swarm, and chooses their neighbours.
+// A Tracker knows the pilots that download one file set, and chooses the peers with which each exchanges
+// data.
 type Tracker struct {
 	pieces  int
 	limits  map[string]wire.SiteRate
@@ -32,8 +33,8 @@ type Tracker struct {
 type site struct {
 	wire.SiteRate
 	members   mesh[*member]
-	importers []*member      // the members that download from outside the site, which are its oldest
-	vertex    *vertex[*site] // the site's position in the graph of sites; nil if the site is metered and so sends to no other
+	importers []*member      // the pilots that download from outside the site; they are the site's first to have joined
+	vertex    *vertex[*site] // the site's position in the graph of sites; nil if the site must not send to other sites, for example because it pays for outgoing traffic
 }
 
 type member struct {
@@ -42,9 +43,9 @@ type member struct {
 	changed bool
 }
 
-// NewTracker returns the tracker of an empty swarm. At a site with a rate limit, only one member downloads
-// from outside the site, and enforces the limit. A site with Metered set gets no neighbours at other
-// sites.
+// NewTracker returns a Tracker without any pilots. At a site with a rate limit, only one pilot downloads
+// from outside the site, and enforces the limit. A site that must not send to other sites
+// ([wire.SiteRate.Metered]) gets no peers there.
 func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
 	t := &Tracker{pieces: pieces, limits: make(map[string]wire.SiteRate), members: make(map[wire.NodeID]*member), sites: make(map[string]*site)}
 	t.wide = mesh[*site]{degree: importerDegree, rand: r, changed: t.changeImporters}
@@ -54,7 +55,8 @@ func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
 	return t
 }
 
-// Join adds a member. A member that has already joined keeps its neighbours.
+// Join adds a pilot that downloads the file set, and assigns its peers. A pilot that has already joined
+// keeps its peers.
 func (t *Tracker) Join(n wire.Neighbour) {
 	if m := t.members[n.ID]; m != nil {
 		m.Hub = n.Hub
@@ -75,8 +77,8 @@ func (t *Tracker) Join(n wire.Neighbour) {
 	t.appoint(s)
 }
 
-// Leave removes a member. Its neighbours get new neighbours. If it downloaded from outside its site,
-// another member takes over that duty.
+// Leave removes a pilot, and assigns replacements to its peers. If it downloaded from outside its site,
+// another pilot takes over that duty.
 func (t *Tracker) Leave(id wire.NodeID) {
 	m := t.members[id]
 	if m == nil {
@@ -98,8 +100,8 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	}
 }
 
-// appoint selects the oldest members of a site to download from outside the site, and divides the quarters
-// of the file set among them. The oldest gets the quarters that no other has.
+// appoint selects the pilots of a site that joined first to download from outside the site, and divides
+// the quarters of the file set among them. The very first gets the quarters that no other has.
 func (t *Tracker) appoint(s *site) {
 	oldest := s.members.oldest(quarters)
 	if t.pieces < manyPieces || s.Rate > 0 || s.Metered {
@@ -134,8 +136,8 @@ func (t *Tracker) appoint(s *site) {
 	}
 }
 
-// Changed returns the members that must be sent a new [Tracker.Roster] because of changes since the last
-// call.
+// Changed returns the pilots that must be sent a new list of peers ([Tracker.Roster]) because of changes
+// since the last call.
 func (t *Tracker) Changed() (ids []wire.NodeID) {
 	for _, m := range t.changed {
 		m.changed = false
@@ -147,8 +149,8 @@ func (t *Tracker) Changed() (ids []wire.NodeID) {
 	return ids
 }
 
-// Roster returns a member's neighbours and duties, for sending to that member. It is empty for a node that
-// is not a member.
+// Roster returns the message that tells a pilot its peers, and which data to download from outside its
+// site. It is empty for a node that has not joined.
 func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	m := t.members[id]
 	if m == nil {
@@ -166,7 +168,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	if m.Imports == 0 || s.vertex == nil {
 		return r
 	}
-	for _, other := range s.importers { // link the oldest member that downloads from outside the site to the others that do, so that it can notice their failure
+	for _, other := range s.importers { // of the site's pilots that download from outside, make the first a peer of each of the others, so that it can notice their failure
 		if first := s.importers[0]; (m == first) != (other == first) && !slices.Contains(m.vertex.edges, other.vertex) {
 			add(other.Neighbour, other == first)
 		}

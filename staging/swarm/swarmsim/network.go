@@ -6,20 +6,21 @@ import (
 
 // A link is one direction of a node's network card, or of a site's connection to the other sites.
 type link struct {
-	capacity float64 // bytes per step
+	capacity float64 // bytes that the link carries per simulated time step
 	carried  float64 // total bytes carried so far
 
-	// These fields are used while the capacity of one step is divided among the flows.
+	// The following fields are used while the link's capacity for one time step is divided among the
+	// transfers that use it.
 	step  int
 	free  float64
-	flows int // flows that can still take more bytes
+	flows int // number of transfers over the link that can still take more bytes in this time step
 }
 
-// A flow is a piece in transit.
+// A flow is the simulated transfer of one piece of the file between two nodes.
 type flow struct {
 	path []*link
 	left float64 // bytes left to transfer
-	gain float64 // bytes allotted in the current round
+	gain float64 // bytes allotted to the transfer in the current round of dividing the links' capacity
 }
 
 // rounds is how many times the capacity that slower flows leave unused is redistributed. The result

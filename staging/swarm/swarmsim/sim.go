@@ -33,7 +33,7 @@ type Config struct {
 	AllIsolated  bool    // no site can reach another; all reach the launcher
 	Isolated     int     // number of sites that reach only the launcher; the others reach each other
 	Faults       bool    // four faults each affect 1 in 20 nodes: joining late, dying, sending corrupt data and stalling
-	OriginLeaves bool    // the launcher leaves once the other nodes together have all pieces
+	OriginLeaves bool    // the launcher leaves once the other nodes together have every part of the file
 	Seed         uint64
 }
 
@@ -46,11 +46,11 @@ type Result struct {
 	Pieces       int     `json:"pieces"`
 	Time         float64 `json:"time"`                    // time until the last node has the whole file
 	Bound        float64 `json:"bound"`                   // lower bound on Time, given the capacity of the links
-	Copies       float64 `json:"max_copies_per_wan_link"` // most copies into one site, from the launcher and all other sites
-	OriginCopies float64 `json:"copies_from_home"`        // copies from the launcher to all sites together
-	OutCopies    float64 `json:"max_copies_from_a_site"`  // most copies from one site to all other sites together
-	Duplicates   float64 `json:"duplicates"`              // fraction of all pieces that reached a node which already had them
-	Digest       string  `json:"digest"`                  // hash of which node got which piece when
+	Copies       float64 `json:"max_copies_per_wan_link"` // largest amount of data that entered one site, as a multiple of the file's size
+	OriginCopies float64 `json:"copies_from_home"`        // data that the launcher sent to all sites together, as a multiple of the file's size
+	OutCopies    float64 `json:"max_copies_from_a_site"`  // largest amount of data that one site sent to the other sites, as a multiple of the file's size
+	Duplicates   float64 `json:"duplicates"`              // number of times a node received a piece of the file that it already had, as a fraction of the transfers needed
+	Digest       string  `json:"digest"`                  // hash of which node got which piece of the file when, for comparing runs
 }
 
 // bound returns the lower bound on the distribution time in seconds: max(F/up, F/down, NF/sum of up) over

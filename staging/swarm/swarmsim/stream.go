@@ -11,14 +11,15 @@ import (
 // openTrips is how many round trips it takes to open a stream.
 const openTrips = 3
 
-// A stream carries pieces from a source to a client.
+// A stream is a simulated connection that carries pieces of the file from one node (source) to another
+// (client).
 type stream struct {
 	source, client *node
-	delay          int  // one-way delay, in steps
-	unannounced    bool // the source has new pieces that it has not announced
+	delay          int  // one-way delay, in simulated time steps
+	unannounced    bool // the sending node has new pieces of the file that it has not announced to the receiver
 	busy, closed   bool
-	asks           []wire.PieceWanted // requests that have reached the source
-	piece          int                // the piece being sent, while busy
+	asks           []wire.PieceWanted // download requests that have reached the sending node and wait for an answer
+	piece          int                // index of the piece of the file that is being sent; valid only while the field busy is true
 	flow
 }
 
@@ -99,8 +100,8 @@ func (w *world) deliver(m message) {
 	w.apply(s.client)
 }
 
-// serve lets a source announce its pieces and answer the next request on a stream, unless it is still
-// sending a piece there.
+// serve lets the sending node of a stream announce which pieces of the file it has, and answer the next
+// request. It does nothing while the previous answer is still being sent.
 func (w *world) serve(s *stream) {
 	if s.busy || s.source.dead {
 		return
@@ -125,7 +126,7 @@ func (w *world) serve(s *stream) {
 	}
 }
 
-// transmit advances the pieces in transit by one step.
+// transmit advances all transfers in progress by one time step.
 func (w *world) transmit() {
 	sending := slices.DeleteFunc(w.sending, func(s *stream) bool { return s.closed || s.source.dead })
 	w.flows = w.flows[:0]

@@ -28,8 +28,8 @@ type world struct {
 	sending  []*stream
 	flows    []*flow
 
-	waiting    int         // number of nodes that still lack pieces, including those yet to join and excluding dead ones
-	out        picker.Bits // pieces that nodes have received directly from the launcher
+	waiting    int         // number of nodes that still lack part of the file, including those yet to join and excluding dead ones
+	out        picker.Bits // the pieces of the file that nodes have received directly from the launcher
 	duplicates int
 	digest     uint64
 }
@@ -44,7 +44,7 @@ type node struct {
 	id               wire.NodeID
 	site             *site
 	up, down         link
-	picker           *picker.Picker // nil if the node has not joined, or is the launcher
+	picker           *picker.Picker // decides what the node downloads from whom; nil if the node has not joined, or is the launcher
 	have             picker.Bits
 	sources, clients []*stream
 	dead             bool
@@ -98,7 +98,7 @@ func (w *world) after(steps int, do func()) {
 	w.plans[w.step+steps] = append(w.plans[w.step+steps], do)
 }
 
-// fetches reports whether a node has joined, is alive and still lacks pieces.
+// fetches reports whether a node has joined, is alive and still lacks part of the file.
 func (n *node) fetches() bool { return n.picker != nil && !n.dead && !n.picker.Done() }
 
 // advance simulates one step.
@@ -152,7 +152,8 @@ func (w *world) kill(n *node) {
 	})
 }
 
-// apply carries out the effects of a node's picker.
+// apply closes and opens the simulated streams, and sends the requests, that the node's [picker.Picker]
+// asks for.
 func (w *world) apply(n *node) {
 	fx := n.picker.Ready()
 	for _, id := range fx.Closes {
@@ -168,7 +169,7 @@ func (w *world) apply(n *node) {
 	}
 }
 
-// got delivers a source's answer to a node's request for a piece.
+// got delivers to node n the answer to its request for a piece of the file.
 func (w *world) got(n, from *node, piece int) {
 	n.picker.Got(w.now(), from.id, piece)
 	switch {
