@@ -26,8 +26,8 @@ func (ps *peers) queueChange(x change) {
 	ps.changes = append(ps.changes, x)
 }
 
-// sendChanges reports to launchers which peers joined and left. Other hubs, and pilots that manage a job,
-// receive only the departures.
+// sendChanges reports to launchers which peers have joined and left the session. Other hubs, and pilots
+// that manage a job, are sent only the peers that have left.
 func (n *Node) sendChanges() {
 	batch := n.peers.changes[:min(len(n.peers.changes), maxChanges)]
 	n.peers.changes, n.peers.changesAt = n.peers.changes[len(batch):], 0
@@ -60,8 +60,8 @@ func (n *Node) sendChanges() {
 	}
 }
 
-// mayManage reports whether the node at the other end of a link, or one behind it,
-// manages an open job.
+// mayManage reports whether the node at the other end of a link, or a node reached through it, may be
+// managing a running job.
 func (n *Node) mayManage(l *Link) bool {
 	for _, ad := range n.Board.All() {
 		if ad.Primary == l.Peer.ID || l.Peer.Role != wire.RolePilot && ad.Primary != n.Config.ID {
@@ -71,7 +71,8 @@ func (n *Node) mayManage(l *Link) bool {
 	return false
 }
 
-// receive handles a hub's or launcher's report about other nodes. Only launchers store all reported peers.
+// receive handles a hub's or launcher's report of nodes that have joined (up) or left (down) the session.
+// Only launchers store the nodes that have joined.
 func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []wire.Reason) {
 	for _, p := range up {
 		if ps.wasRequeued(p.ID) {
@@ -92,7 +93,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 			ps.routing.addLocation(wire.Address{ID: p.ID, Hubs: []wire.NodeID{from}})
 		}
 	}
-	// Nodes that left for the same reason form one event.
+	// Report the nodes that left for the same reason in one event.
 	var reasons []wire.Reason
 	gone := make(map[wire.Reason][]wire.NodeID)
 	for i, id := range down {
@@ -100,7 +101,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 			continue
 		}
 		if ps.known[id] == nil && ps.departed.has(id) {
-			continue // already reported by another node
+			continue // another node has already reported that this node left
 		}
 		if !ps.mayReportDeparture(from, id) {
 			continue
@@ -123,9 +124,9 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 	}
 }
 
-// mayReportDeparture reports whether node by is trusted to report that node id has left. A launcher always
-// is. A hub is trusted for the nodes of its site and those that it serves. Deaths that other nodes detect
-// arrive as signed notices instead.
+// mayReportDeparture reports whether the first node is trusted to report that the second has left the
+// session. A launcher always is. A hub is trusted for the nodes of its site and those that it serves.
+// Deaths that other nodes detect arrive as signed announcements of the failure detector instead.
 func (ps *peers) mayReportDeparture(by, id wire.NodeID) bool {
 	reporter := ps.Link(by)
 	switch {
@@ -141,8 +142,8 @@ func (ps *peers) mayReportDeparture(by, id wire.NodeID) bool {
 	return p == nil || p.Site == reporter.Peer.Site || p.via == by
 }
 
-// servedByOtherHub reports whether another hub than the given one serves a pilot. A hub that
-// was cut off may remember pilots as gone which are alive behind another hub.
+// servedByOtherHub reports whether the pilot id is connected through a reachable hub other than the given
+// one. A hub that was cut off from the network may list pilots as gone that are alive at another hub.
 func (ps *peers) servedByOtherHub(id, hub wire.NodeID) bool {
 	p := ps.known[id]
 	if p == nil || p.lostAt != 0 || p.via.IsZero() || p.via == hub {
@@ -166,7 +167,8 @@ func (ps *peers) reachableFor(l *Link) []wire.Peer {
 	return list
 }
 
-// withRTT sets the round-trip time of a peer that this node has a link to.
+// withRTT returns p with its RTT field set to the measured round-trip time, if this node has a link to
+// that peer.
 func (ps *peers) withRTT(p wire.Peer) wire.Peer {
 	if l := ps.Link(p.ID); l != nil {
 		p.RTT = l.rttMicros

@@ -18,30 +18,30 @@ type coordinates struct {
 	routing *router
 	cards   *cards
 
-	own        *vivaldi.Node // this node's coordinate state; nil until the first coordinate is set, and without gossip
+	own        *vivaldi.Node // computes this node's network coordinate; nil until the first coordinate is set, and on a node that does not gossip
 	rand       *rand.Rand
 	measureAt  time.Duration
-	pending    []measurement // measurements started by this node's probes or replies
+	pending    []measurement // round-trip measurements that wait for the peer's answer
 	probeLimit Bucket
 
 	*explorer // state for requesting direct links to other hubs; nil except on hubs
 }
 
-// measurement is a probe that was not answered yet.
+// A measurement is a round-trip measurement that waits for the peer's answer.
 type measurement struct {
 	to        wire.NodeID
 	seq       uint64
 	sent      time.Duration
-	initiated bool // started by this node's probe rather than by its reply
+	initiated bool // this node sent the probe; if false, it is timing its reply to the peer's probe
 }
 
-// Limits of measurements.
+// Limits of the round-trip measurements from which network coordinates are computed.
 const (
 	maxMeasurements    = 16
 	measurementTimeout = wire.MaxRTT * time.Millisecond
 	probeRate          = 32 // incoming probes answered per second
 	probeBurst         = 128
-	updatesPerProbe    = 2 // nodes notified of this node's new coordinate at each probe
+	updatesPerProbe    = 2 // number of peers that are sent this node's new network coordinate each time that it sends a probe
 )
 
 func (co *coordinates) init(now time.Duration) {
@@ -52,14 +52,15 @@ func (co *coordinates) init(now time.Duration) {
 	co.measureAt = now + vivaldi.DefaultInterval + time.Duration(co.rand.Int64N(int64(vivaldi.DefaultInterval)))
 	co.probeLimit = NewBucket(probeBurst, now)
 	if co.Config.Role != wire.RolePilot {
-		co.start(now, nil) // hubs and launchers start at the origin; a pilot waits for a neighbour's coordinate
+		co.start(now, nil) // hubs and launchers start with the zero network coordinate; a pilot waits to copy a neighbour's
 	}
 	if co.Config.Role == wire.RoleHub {
 		co.explorer = new(explorer)
 	}
 }
 
-// start sets the node's first coordinate: that of a neighbour, or the origin.
+// start sets the node's first network coordinate: a copy of a neighbour's, or the zero position if from is
+// nil.
 func (co *coordinates) start(_ time.Duration, from *wire.Coordinate) {
 	if co.Config.Sign == nil || co.own != nil {
 		return
@@ -76,7 +77,7 @@ func (co *coordinates) start(_ time.Duration, from *wire.Coordinate) {
 	co.own = created
 }
 
-// current returns the node's coordinate, or nil.
+// current returns this node's network coordinate, or nil if it has none yet.
 func (co *coordinates) current() *wire.Coordinate {
 	if co.own == nil {
 		return nil
@@ -85,7 +86,7 @@ func (co *coordinates) current() *wire.Coordinate {
 	return &c
 }
 
-// place returns the node's coordinate, or false if it has none yet.
+// place returns this node's network coordinate, or false if it has none yet.
 func (co *coordinates) place() (wire.Coordinate, bool) {
 	if co.own == nil {
 		return wire.Coordinate{}, false
@@ -93,7 +94,7 @@ func (co *coordinates) place() (wire.Coordinate, bool) {
 	return co.own.Coordinate(), true
 }
 
-// lookup returns the coordinate of a node, as far as it is known.
+// lookup returns the last known network coordinate and site of a node, or false if they are unknown.
 func (co *coordinates) lookup(id wire.NodeID) (vivaldi.Peer, bool) {
 	if co.own == nil {
 		return vivaldi.Peer{}, false
@@ -161,7 +162,7 @@ func (co *coordinates) address(id wire.NodeID) (wire.Address, bool) {
 	return to, co.routing.hasRoute(to)
 }
 
-// measure sends a probe to a node.
+// measure sends a probe to a node, to measure the round-trip time to it.
 func (co *coordinates) measure(now time.Duration, id wire.NodeID) {
 	to, ok := co.address(id)
 	if !ok {
@@ -173,7 +174,8 @@ func (co *coordinates) measure(now time.Duration, id wire.NodeID) {
 	co.routing.sendDatagram(to, &wire.Probe{Seq: co.expect(now, id, true), At: co.routing.locality, Coordinate: co.own.Coordinate(), Hints: co.hints(now, target)})
 }
 
-// expect starts a measurement, and returns the sequence number that the answer must carry.
+// expect starts timing a round trip to a node, and returns the sequence number that the node's answer must
+// carry.
 func (co *coordinates) expect(now time.Duration, id wire.NodeID, initiated bool) uint64 {
 	if len(co.pending) >= maxMeasurements {
 		co.pending = slices.Delete(co.pending, 0, 1)
@@ -194,7 +196,8 @@ func (co *coordinates) rtt(now time.Duration, from wire.NodeID, seq uint64) (rtt
 	return rtt, true
 }
 
-// hints returns the coordinates of other nodes that are useful to the recipient to.
+// hints returns network coordinates of other nodes, to send to the given peer so that it can find near
+// nodes.
 func (co *coordinates) hints(now time.Duration, to vivaldi.Peer) []wire.Hint {
 	list := co.own.Hints(wallTime(now), to)
 	hints := make([]wire.Hint, 0, len(list))
@@ -215,7 +218,8 @@ func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hin
 	co.own.ReceiveHints(wallTime(now), p.ID, list)
 }
 
-// receiveProbe answers a probe.
+// receiveProbe answers another node's probe for measuring the round-trip time, and stores the network
+// coordinates in it.
 func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Address, m *wire.Probe) {
 	if co.rand == nil {
 		return
@@ -231,7 +235,8 @@ func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Addres
 	co.learn(now, p, m.Hints)
 }
 
-// receiveReply handles the answer to a probe.
+// receiveReply handles the answer to this node's probe, and updates this node's network coordinate with
+// the measured round-trip time.
 func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wire.ProbeReply) {
 	rtt, ok := co.rtt(now, from.ID, m.Seq)
 	if !ok || co.own == nil {
@@ -239,7 +244,7 @@ func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wir
 	}
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
 	if co.isDirect(from.ID) && co.own.Observe(wallTime(now), p, rtt) != nil {
-		return // implausible measurement
+		return // ignore the reply, because its round-trip time or coordinate is invalid
 	}
 	co.learn(now, p, m.Hints)
 	if m.PlacedSeq != 0 {
@@ -247,8 +252,8 @@ func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wir
 	}
 }
 
-// receivePlaced handles a node's coordinate, which may be the last message of a
-// measurement.
+// receivePlaced handles a message with another node's network coordinate. If the message acknowledges this
+// node's reply to a probe, it also completes a round-trip measurement.
 func (co *coordinates) receivePlaced(now time.Duration, from wire.Address, m *wire.Placed) {
 	if co.own == nil {
 		return
@@ -256,7 +261,7 @@ func (co *coordinates) receivePlaced(now time.Duration, from wire.Address, m *wi
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
 	if rtt, ok := co.rtt(now, from.ID, m.Seq); ok {
 		if co.isDirect(from.ID) {
-			_ = co.own.Observe(wallTime(now), p, rtt) // an implausible measurement is ignored
+			_ = co.own.Observe(wallTime(now), p, rtt) // an invalid round-trip time or coordinate is ignored
 		}
 		return
 	}

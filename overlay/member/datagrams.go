@@ -58,9 +58,9 @@ func (r *router) rank(l *Link) int {
 	return 3
 }
 
-// distance returns the sort key among hubs of other sites, for a pilot whose site has no hub. The hub in
-// use remains first unless another is known to be much nearer, because a second hub is a fallback and may
-// be far away.
+// distance returns the key by which a pilot sorts hubs of other sites: about the round-trip time over l.
+// The hub in use remains first unless another is known to be much nearer, because a second hub is a
+// fallback and may be far away.
 func (r *router) distance(l *Link) time.Duration {
 	switch {
 	case l.Peer.Site == r.Config.Site:
@@ -81,13 +81,13 @@ func (r *router) sendDatagram(to wire.Address, m wire.Message) {
 	r.forward(r.wrap(to, m), r.Config.ID)
 }
 
-// wrap returns a message as a datagram.
+// wrap puts a message into a datagram that hubs can forward to the given address.
 func (r *router) wrap(to wire.Address, m wire.Message) *wire.Datagram {
 	return &wire.Datagram{Src: r.Config.ID, SrcHubs: r.locality.Hubs, Dst: to.ID, Hubs: to.Hubs, Hops: wire.MaxHops, Body: wire.BodyOf(m)}
 }
 
-// addLocation passes the hubs that relay to a node to the transport, which needs them to open links and
-// streams.
+// addLocation tells the transport which hubs relay to a node. The transport needs that to open links and
+// streams to the node.
 func (r *router) addLocation(at wire.Address) {
 	if at.ID != r.Config.ID && len(at.Hubs) > 0 {
 		r.fx.Locations = append(r.fx.Locations, at)
@@ -122,9 +122,9 @@ func (r *router) forward(d *wire.Datagram, from wire.NodeID) {
 	r.Send(next, &forwarded)
 }
 
-// nextHop returns the neighbour that gets a datagram next, and the route from there. A
-// relay sends it to the destination, else along the datagram's own route, else along its
-// own route to a hub of the destination. A pilot leaves the choice to its hub.
+// nextHop returns the neighbour to which a datagram must be sent next, and the rest of its route. A node
+// that relays prefers a link to the destination, then the route stored in the datagram, then its own route
+// to one of the destination's hubs. Any other pilot sends the datagram to its hub.
 func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, route []wire.NodeID, ok bool) {
 	usable := func(id wire.NodeID) bool { return id != from && r.Link(id) != nil }
 	if usable(d.Dst) {
@@ -154,8 +154,8 @@ func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, 
 	return wire.NodeID{}, nil, false
 }
 
-// receiveDatagram handles datagrams, and the kinds of messages that can be in them. It
-// returns false for all others.
+// receiveDatagram handles a datagram, or a directly sent message of a kind that datagrams may carry. It
+// returns false for all other messages.
 func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool {
 	d, wrapped := m.(*wire.Datagram)
 	if !wrapped && !wire.AllowedInDatagram(m.Kind()) {
@@ -184,7 +184,8 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	return true
 }
 
-// deliver handles a message that arrived over l, directly or in a datagram. Replies go to from.
+// deliver handles a gossip, probe or heartbeat message that arrived over l, directly or in a datagram.
+// Replies are sent to the address in the from argument.
 func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Message) {
 	switch m := m.(type) {
 	case *wire.Exchange, *wire.ExchangeReply:

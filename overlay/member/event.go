@@ -11,18 +11,19 @@ type PeerUp struct{ Peer wire.Peer }
 // PeersDown reports that nodes have left the session. Nodes that died together are reported in one event.
 type PeersDown struct {
 	IDs    []wire.NodeID
-	Peers  []wire.Peer // descriptions of those nodes that were known
+	Peers  []wire.Peer // descriptions of the departed nodes, omitting those that this node did not know
 	Reason wire.Reason
 }
 
-// Remains reports files that a departing node could not remove from the directory Dir on its host.
+// Remains is the event that a departing node could not remove some files from its host. The Dir field is
+// their directory.
 type Remains struct {
 	Peer      wire.Peer
 	Dir, What string
 }
 
-// Misbehaved reports a peer that has violated the protocol and is being limited. It occurs once for each
-// link and reason.
+// Misbehaved is the event that a peer has violated the protocol, so that some of its messages are dropped.
+// It occurs once for each link and kind of violation.
 type Misbehaved struct {
 	Peer   wire.Peer
 	Reason string

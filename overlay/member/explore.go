@@ -13,14 +13,15 @@ import (
 // Interval and limits with which a hub requests direct links to other hubs, to measure their distance.
 const (
 	exploreInterval = 5 * time.Second
-	exploreLinks    = 12  // with this many direct links, a hub requests links only to nearer hubs
+	exploreLinks    = 12  // a hub that has this many direct links to other hubs requests more only to hubs that are nearer
 	exploreMaxLinks = 20  // with this many direct links, a hub requests no more
-	exploreNear     = 6   // a hub counts as nearer if it would be among this many nearest linked hubs
-	minDirectLinks  = 4   // with this many direct links, a hub updates its coordinate only from measurements on direct links
-	exploreHubs     = 128 // with more hubs than this, no links are requested for measuring: the graph of hubs would have too many
+	exploreNear     = 6   // a hub with many links requests another only to a hub that would be among this many nearest linked hubs
+	minDirectLinks  = 4   // a hub with this many direct links to other hubs computes its network coordinate only from round trips over direct links
+	exploreHubs     = 128 // in a session with more hubs than this, hubs request no extra links to measure distances, because there would be too many links
 )
 
-// explorer is a hub's state for [coordinates.explore].
+// explorer is a hub's state for requesting direct links to other hubs, to measure their distance; see
+// [coordinates.explore].
 type explorer struct {
 	exploreAt   time.Duration
 	turn        uint64
@@ -48,7 +49,7 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	for i := range min(2, len(direct)) {
 		l := direct[(2*int(t.turn)+i)%len(direct)]
 		if r := known.Get(l.Peer.ID); r != nil && r.Coordinate != nil && l.rttMicros > 0 && l.Peer.Site != co.Config.Site {
-			// An implausible measurement is ignored.
+			// Observe rejects an invalid round-trip time or coordinate; that error is ignored.
 			_ = co.own.Observe(wallTime(now), vivaldi.Peer{ID: l.Peer.ID, Coordinate: *r.Coordinate, At: &wire.Locality{Site: l.Peer.Site}}, l.rtt())
 		}
 	}
@@ -66,8 +67,8 @@ func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
 	}
 }
 
-// exploreMore requests another direct link to a hub whose estimated distance is below within. It picks a
-// random hub if pickRandom is set, and the nearest one otherwise.
+// exploreMore requests a direct link to one more hub whose estimated round-trip time is less than the
+// within argument. It picks a random such hub if pickRandom is set, and the nearest one otherwise.
 func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, pickRandom bool, within time.Duration) {
 	self := flood.Place{Hub: co.Config.ID, Site: co.Config.Site, Coordinate: co.current()}
 	places := known.Places(now, &wire.Requirements{})
@@ -85,7 +86,7 @@ func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, pickR
 			continue
 		}
 		rank := uint64(distance)
-		if pickRandom { // a different hub each turn
+		if pickRandom { // rank by a hash that changes with each call of explore, to pick a different hub each time
 			rank = mix(binary.BigEndian.Uint64(p.Hub[:]) ^ mix(co.Config.Seed+co.turn))
 		}
 		if best < 0 || rank < bestRank {

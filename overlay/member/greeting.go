@@ -47,7 +47,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
-		return n.peers.wasRequeued(id) // hide the job adverts in a Welcome from the caller if the sender is a pilot that was replaced
+		return n.peers.wasRequeued(id) // if the sender is a pilot that was replaced, report the message as fully handled, so that the caller ignores the requests for slots in it
 	case *wire.PeersChanged:
 		if fromRelay {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
@@ -74,15 +74,17 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 	return true
 }
 
-// hubAlive extends this node's lease, given how long ago (quiet) a neighbouring hub or launcher last heard
-// from a launcher or from a node that manages a job.
+// hubAlive postpones the time at which this node exits for lack of contact (see Config.Lease). The quiet
+// argument is how long ago the neighbouring hub or launcher last heard from a launcher or from a node that
+// manages a job.
 func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 	if l.Peer.Role != wire.RolePilot {
 		n.lastContact = max(n.lastContact, now-quiet)
 	}
 }
 
-// welcome answers a Hello.
+// welcome answers a neighbour's Hello message with this node's network coordinate and the jobs' requests
+// for slots. A hub also sends a launcher the peers that it serves.
 func (n *Node) welcome(now time.Duration, l *Link) {
 	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Coordinate: n.coordinates.current()}
 	list := n.peers.reachableFor(l)
@@ -101,8 +103,9 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	}
 }
 
-// tickGreetings sends the messages that are due among those that describe this node and other nodes to its
-// neighbours.
+// tickGreetings does the periodic membership work that is due: it reports peers that joined or left,
+// repeats unanswered Hello messages and requests to leave, pings neighbours, and removes peers that did
+// not reconnect.
 func (n *Node) tickGreetings(now time.Duration) {
 	if n.peers.changesAt != 0 && now >= n.peers.changesAt {
 		n.sendChanges()
@@ -131,8 +134,8 @@ func (n *Node) tickGreetings(now time.Duration) {
 }
 
 // ping sends the neighbours the time since this node last heard from a launcher or from a node that
-// manages a job, which extends their leases. A hub also repeats its list of reachable peers periodically,
-// since messages may be lost.
+// manages a job. That keeps them from exiting for lack of contact. A hub also repeats its list of
+// reachable peers periodically, since messages may be lost.
 func (n *Node) ping(now time.Duration) {
 	n.routing.pingSeq++
 	n.routing.pingedAt = now
@@ -148,7 +151,7 @@ func (n *Node) ping(now time.Duration) {
 	}
 }
 
-// pong takes the round-trip time from the answer to the latest ping.
+// pong updates the round-trip time of the link l when the answer to the latest ping arrives.
 func (n *Node) pong(now time.Duration, l *Link) {
 	rtt := min(now-n.routing.pingedAt, wire.MaxRTT*time.Millisecond)
 	micros := max(1, uint32(rtt.Microseconds()))

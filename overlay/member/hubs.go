@@ -11,15 +11,15 @@ import (
 
 // Intervals and limits for maintaining hubs and links.
 const (
-	adviceInterval    = 10 * time.Second // minimum interval between Advice messages to one pilot
+	adviceInterval    = 10 * time.Second // minimum interval at which a hub tells its pilots which nodes to use if it fails
 	dialInterval      = 30 * time.Second // minimum interval between requests for a direct link to the same node
-	linkCheckInterval = 5 * time.Second  // interval between checks for missing links
+	linkCheckInterval = 5 * time.Second  // interval at which a node checks whether it should request more direct links to other nodes
 	hubLinks          = 4                // direct links to other hubs that a hub wants
 )
 
 // A router tracks the hubs that relay to this node, and the routes over hubs. A hub or launcher has the
-// graph of all hubs. A pilot has a [routing.Substitute], which may make it relay for its site when the hub
-// is gone. Such a pilot also has a graph.
+// graph of all hubs. A pilot has a [routing.Substitute], with which a site's pilots choose one of them to
+// relay when their hub is gone. The chosen pilot also has a graph.
 type router struct {
 	*linkTable
 	graph *routing.Graph
@@ -29,25 +29,25 @@ type router struct {
 	defaultRoute wire.NodeID    // next hop for streams without a known route
 	deputy       wire.NodeID    // the pilot that relays for the site while its hub is gone; zero if there is none
 	routes       map[wire.NodeID][]wire.NodeID
-	suspected    map[wire.NodeID]bool // hubs and launchers that are silent on their links
-	dropped      uint64               // datagrams without a route
+	suspected    map[wire.NodeID]bool // neighbouring hubs and launchers that have become silent and may be dead
+	dropped      uint64               // number of datagrams dropped for lack of a route
 
 	otherHubs   []wire.HubHint // fallback hubs that this pilot's own hub has recommended
 	linkCheckAt time.Duration
 	dialled     dialled
-	*relayState // nil for a pilot that has never relayed
+	*relayState // state for relaying other nodes' traffic; nil for a pilot that has never relayed
 }
 
 // relayState is the additional state of a node that relays for others.
 type relayState struct {
 	advised  []wire.NodeID // the pilots last named as replacements for this hub if it fails
 	advice   *wire.Advice  // the latest message that tells this hub's pilots which nodes to use if it fails
-	stale    bool          // the graph of hubs has changed since the Advice message for pilots was built
+	stale    bool          // the routes between hubs have changed since this hub built its pilots' list of fallback nodes (the advice field)
 	adviseAt time.Duration
 	pingSeq  uint64
 	pingedAt time.Duration                // when the latest pings were sent
-	paths    map[[2]wire.NodeID]wire.Path // on a launcher: the kind of each link between hubs, as its first hub reports
-	requeued recentSet                    // pilots that were replaced because their jobs were started again
+	paths    map[[2]wire.NodeID]wire.Path // on a launcher: how each pair of hubs is connected, as reported by the first hub of the pair
+	requeued recentSet                    // pilots that were replaced by a new pilot because the scheduler restarted their job
 }
 
 func (r *router) init(now time.Duration) {
@@ -59,7 +59,7 @@ func (r *router) init(now time.Duration) {
 	r.sub = routing.NewSubstitute(r.Config.ID, r.Config.Site)
 }
 
-// relayFrom makes the node a relay.
+// relayFrom makes this node start relaying traffic for other nodes.
 func (r *router) relayFrom(now time.Duration) {
 	r.graph = routing.New(r.graphConfig(), now)
 	if r.relayState == nil {
@@ -101,7 +101,7 @@ func (r *router) isRelay(l *Link) bool {
 	return declared
 }
 
-// serves reports whether a link leads to a pilot that names this node as its first hub.
+// serves reports whether a link leads directly to a pilot that uses this node as its main hub.
 func (r *router) serves(l *Link) bool {
 	return l.Peer.Role == wire.RolePilot && !l.Routed && len(l.hubs) > 0 && l.hubs[0] == r.Config.ID
 }
@@ -158,7 +158,8 @@ func (r *router) hubsChanged(now time.Duration) {
 	r.sub.SetUplink(now, slices.ContainsFunc(r.list, func(l *Link) bool { return !l.Routed && l.Peer.Role != wire.RolePilot }))
 }
 
-// receive handles the messages about hubs. It returns false for all others.
+// receive handles the messages about links between hubs and about replacing a failed hub. It returns false
+// for all other messages.
 func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.LinkStates, *wire.LinksHeld:
@@ -209,8 +210,8 @@ func (r *router) next(now time.Duration) time.Duration {
 	return next
 }
 
-// applyRoutingEffects carries out the effects of the [routing.Graph] and the [routing.Substitute]:
-// messages, dials and changed routes.
+// applyRoutingEffects sends the messages, requests the connections and stores the routes that the
+// [routing.Graph] and the [routing.Substitute] have produced since the last call.
 func (n *Node) applyRoutingEffects(now time.Duration) {
 	if n.routing.sub != nil {
 		fx := n.routing.sub.Ready()
@@ -247,15 +248,15 @@ func (n *Node) applyRoutingEffects(now time.Duration) {
 	}
 }
 
-// greet sends a Hello from a hub to a launcher without a link, which opens one. The link is needed because
-// launchers must learn of all peers.
+// greet makes this hub send a Hello message to a launcher that it has no link to, which opens a link. The
+// link is needed because launchers must learn of all peers.
 func (r *router) greet(id wire.NodeID, role wire.Role) {
 	if r.Config.Role == wire.RoleHub && role == wire.RoleLauncher && r.Link(id) == nil {
 		r.Send(id, r.hello())
 	}
 }
 
-// setServing starts or ends relaying in place of the site's hub.
+// setServing makes this pilot start or stop relaying for other pilots in place of the site's failed hub.
 func (r *router) setServing(now time.Duration, serves bool) {
 	switch {
 	case serves && r.graph == nil:
@@ -283,7 +284,7 @@ type dial struct {
 	at time.Duration
 }
 
-// forget removes the nodes that may be dialled again.
+// forget removes the nodes that were dialled at least dialInterval ago, so that they may be dialled again.
 func (d *dialled) forget(now time.Duration) {
 	*d = slices.DeleteFunc(*d, func(x dial) bool { return now-x.at >= dialInterval })
 	if len(*d) == 0 {
@@ -310,9 +311,9 @@ func (r *router) dial(now time.Duration, to wire.Address) {
 	r.fx.Dials = append(r.fx.Dials, to)
 }
 
-// requestLinks asks for direct links that make the overlay robust. A hub wants links to
-// some other hubs, so that no single node is needed. A pilot wants a second hub, and
-// links to the pilots that could replace its hub.
+// requestLinks requests direct links that keep the session connected if a node fails. A hub requests links
+// to some other hubs. A pilot requests a link to a second hub, and to the pilots that could replace its
+// hub.
 func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 	r.dialled.forget(now)
 	switch r.Config.Role {
@@ -361,7 +362,8 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 	}
 }
 
-// advise sends this hub's pilots the nodes to use if the hub fails, when that advice has changed.
+// advise sends this hub's pilots the list of nodes to use if the hub fails, unless they already have the
+// current list.
 func (r *router) advise() {
 	if r.Config.Role != wire.RoleHub {
 		return
@@ -394,8 +396,8 @@ func (r *router) advise() {
 	}
 }
 
-// sameAdvice compares two pieces of advice. The order of the hubs does not count: it
-// changes with every measurement.
+// sameAdvice reports whether two messages name the same fallback pilots and hubs for the failure of a hub.
+// It ignores the order of the hubs, which changes with every round-trip measurement.
 func sameAdvice(a, b *wire.Advice) bool {
 	return slices.Equal(a.Deputies, b.Deputies) && len(a.Hubs) == len(b.Hubs) && !slices.ContainsFunc(a.Hubs, func(x wire.HubHint) bool {
 		return !slices.ContainsFunc(b.Hubs, func(y wire.HubHint) bool { return x.ID == y.ID && slices.Equal(x.Cuts, y.Cuts) })

@@ -7,9 +7,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A linkTable holds the open links of a node and collects its effects. All parts of a Node share it.
+// A linkTable holds the open links of a node, and collects the messages and events that the node produces.
+// All components of a [Node] share it.
 type linkTable struct {
-	Config Config // read-only, except for Proof
+	Config Config // read-only, except for its Proof field
 	fx     Effects
 	events []Event               // events that Node.Events has not returned yet
 	toSelf []wire.Message        // messages that this node has sent to itself; see ToSelf
@@ -26,15 +27,15 @@ type Link struct {
 	Peer      *wire.Peer    // description of the node at the other end; replaced, never modified
 	hubs      []wire.NodeID // hubs that relay to the peer, as the peer reports them
 	lastSeen  time.Duration // when the latest message came, or the link was opened
-	probedAt  time.Duration // time of the latest probeRoutedLink
+	probedAt  time.Duration // when probeRoutedLink last checked that this link through hubs still works
 	rateLimit Bucket
 	rttMicros uint32 // smoothed round-trip time in microseconds; 0 if unknown
 	forgedAt  uint32 // time of the latest invalid signature on this link, in seconds plus 1; 0 if none; see SignedBy
-	Welcomed  bool   // the peer has answered our Hello
+	Welcomed  bool   // the peer has answered this node's Hello message, the first message on a link
 	Routed    bool   // the link goes through hubs
 	advised   bool
 	dead      bool   // the peer is a hub that was declared dead
-	reported  uint16 // kinds of violation that were already reported
+	reported  uint16 // bit set of the kinds of protocol violation that were already reported for this link
 }
 
 // rtt returns the smoothed round-trip time of pings; 0 is unknown.
@@ -51,7 +52,7 @@ func (ls *linkTable) Link(id wire.NodeID) *Link {
 	return nil
 }
 
-// indexLink adds a link to the index, which a node has when it has many links.
+// indexLink adds a link to the map ls.index. It creates that map once there are more than fewLinks links.
 func (ls *linkTable) indexLink(l *Link) {
 	switch {
 	case ls.index != nil:
@@ -89,8 +90,8 @@ func (ls *linkTable) Send(to wire.NodeID, m wire.Message) {
 	ls.fx.Sends = append(ls.fx.Sends, Send{To: to, Msg: m})
 }
 
-// LinkUp adds a link to a peer, replacing any older link to it. Routed means that the link goes through
-// hubs. The peer's ID, Role and Site must be set and authenticated.
+// LinkUp adds a link to a peer, replacing any older link to it. The routed argument means that the link
+// goes through hubs. The peer's ID, Role and Site fields must be set and authenticated.
 func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	l := &Link{Peer: &p, lastSeen: now, Routed: routed, rateLimit: NewBucket(pilotBurst, now)}
 	if i, found := slices.BinarySearchFunc(n.list, p.ID, byID); !found {
@@ -118,7 +119,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	n.Send(p.ID, n.routing.hello())
 }
 
-// LinkDown removes the link to a node, which may be alive.
+// LinkDown removes the link to a node. It does not imply that the node is dead.
 func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	l := n.Link(id)
 	i, _ := slices.BinarySearchFunc(n.list, id, byID)
@@ -157,24 +158,24 @@ func (b *Bucket) Take(now time.Duration, rate, burst float32) bool {
 	return true
 }
 
-// Rate limit for the datagrams that a hub accepts from a pilot, wrapped or not. A pilot normally sends a
-// few each second.
+// Rate limit for the datagrams that a hub accepts from a pilot, including gossip and probes that are sent
+// to the hub directly. A pilot normally sends a few each second.
 const (
-	pilotRate  = 40 // per second
+	pilotRate  = 40 // datagrams per second
 	pilotBurst = 200
 )
 
 // The kinds of protocol violation; see [Node.ReportViolation].
 const (
 	reasonFlood  uint16 = 1 << iota
-	ReasonForged        // a message that only another node may send
+	ReasonForged        // the peer sent a message in another node's name, or with an invalid signature
 	reasonBody
 	reasonProbes
 	reasonCards
 	ReasonClaim
 	ReasonMandate
 	ReasonTables
-	ReasonAdverts // too many adverts
+	ReasonAdverts // the peer sent too many requests for slots
 )
 
 // ReportViolation emits a [Misbehaved] event for the peer of l, at most once for each link and kind of

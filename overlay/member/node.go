@@ -12,18 +12,18 @@ import (
 
 // Limits on a node's state, and the intervals of its messages.
 const (
-	maxKnown  = 64 << 10 // peers that a hub or launcher knows
-	maxDown   = 64       // departed nodes listed in a Welcome
+	maxKnown  = 64 << 10 // maximum number of peers that a hub or launcher knows
+	maxDown   = 64       // maximum number of departed nodes that a hub lists in its first reply (Welcome) to a launcher
 	maxRecent = maxKnown // departed nodes that are remembered; all known peers may leave at once
 
-	maxChanges = 4 * wire.MaxPeers // arrivals and departures of peers that are sent at once
+	maxChanges = 4 * wire.MaxPeers // maximum number of arrivals and departures of peers that are reported at once
 	fewLinks   = 16                // with more links than this, a map indexes them
 
-	changeDelay     = 50 * time.Millisecond // delay to combine changes into one message
+	changeDelay     = 50 * time.Millisecond // delay to report several arrivals and departures of peers in one message
 	retireInterval  = 2 * time.Second
-	pingsPerRefresh = 15              // pings between repetitions of the list of peers
+	pingsPerRefresh = 15              // a hub sends launchers its list of peers again after this many pings
 	helloInterval   = 2 * time.Second // interval at which an unanswered Hello is repeated
-	maxPingInterval = 3 * time.Second // maximum interval between pings; shorter for a short lease
+	maxPingInterval = 3 * time.Second // maximum interval between pings to neighbours; the interval is shorter if Config.Lease is short
 )
 
 // DefaultLease is the default of Config.Lease.
@@ -34,9 +34,9 @@ type Config struct {
 	ID       wire.NodeID // identifies this process; a restarted node gets a new ID
 	Site     string
 	Name     string     // host name, for display
-	Offer    wire.Offer // a node without slots runs no workers
+	Offer    wire.Offer // resources that the node offers to jobs; a node without slots runs no workers
 	Platform string     // such as "linux/amd64"
-	Job      string     // the scheduler's job that the node runs in; Part and Start as in [wire.Peer]
+	Job      string     // the scheduler's job that the node runs in; for the Part and Start fields, see [wire.Peer]
 	Part     uint32
 	Start    uint32
 	Role     wire.Role
@@ -45,23 +45,24 @@ type Config struct {
 	// for. These are a launcher, directly or through hubs, and the node that manages any job for which it
 	// has workers. 0 means [DefaultLease].
 	Lease time.Duration
-	// Alone is how long a pilot's workers keep running without contact. On a launcher that hears no node
-	// beyond its own machine, it is how long the launcher assumes that it is itself cut off. If Alone is
-	// 0, a pilot uses the settings of its jobs, and a launcher never assumes that.
+	// Alone is how long a pilot's workers keep running while the pilot has no contact with the session. On
+	// a launcher that hears no node beyond its own machine, it is how long the launcher assumes that its
+	// own network is down, and so removes no peers. If Alone is 0, a pilot uses the settings of its jobs,
+	// and a launcher never assumes that.
 	Alone time.Duration
-	// Near lists the sites whose pilots run on this launcher's own machine. The launcher watches those
-	// pilots as a hub watches its own.
+	// Near lists the sites whose pilots run on this launcher's own machine. The launcher monitors those
+	// pilots for failure, as a hub monitors its own.
 	Near []string
 
-	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is sent
-	// with the node's own signatures, so that others can verify them. A node without Sign does not gossip,
-	// has no coordinate and accepts forwarded messages unverified. That mode is for tests of single
-	// protocols.
+	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is the
+	// node's proof of membership in the session; it is sent with the node's signatures, so that others can
+	// verify them. If Sign is nil, the node does not gossip, has no network coordinate and accepts
+	// forwarded messages unverified. That mode is for tests of single protocols.
 	Sign   func(signed []byte) []byte
 	Verify gossip.Verifier
 	Proof  []byte
-	// Epoch is the time of the session's CA, in seconds since 1970, at which the argument now of the
-	// node's methods is 0.
+	// Epoch is the Unix time, by the clock of the session's certificate authority, that corresponds to a
+	// now argument of 0 in the node's methods.
 	Epoch int64
 
 	// Seed staggers the timers of different nodes, and is the only source of randomness. It may be any
@@ -76,8 +77,9 @@ type Send struct {
 	Msg wire.Message // must not be modified, because other Sends may share it
 }
 
-// Node is one member of the overlay. Each of its component fields uses those declared before it. Its
-// methods must be called by one goroutine at a time, with a now that never decreases.
+// A Node is one process's state as a member of the overlay network. Each of its component fields uses
+// those declared before it. Its methods must be called by one goroutine at a time, and their now argument
+// must never decrease.
 type Node struct {
 	linkTable
 	routing     router
@@ -88,9 +90,9 @@ type Node struct {
 	Board       flood.Board // the requests for slots (adverts) of the open jobs
 
 	pingAt   time.Duration
-	helloAt  time.Duration         // when to repeat Hello; 0 if every Hello was answered
-	retireAt time.Duration         // when to repeat Retire; 0 if no node is being asked to leave
-	orders   map[string]siteOrders // a launcher's join tokens and orders to leave, by site; "" is all sites
+	helloAt  time.Duration         // when to resend unanswered Hello messages to neighbours; 0 if all were answered
+	retireAt time.Duration         // when to repeat the request to nodes to leave the session; 0 if no node is being asked to leave
+	orders   map[string]siteOrders // on a launcher: for each site, the tokens with which pilots join and whether its nodes must leave; the key "" stands for all sites
 }
 
 // New returns a node that has just started.
@@ -134,8 +136,8 @@ func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
 	return now - ls.lastLauncherContact
 }
 
-// LeaseEnds returns when this node's lease expires if there is no further sign of life from a launcher or
-// from a node that manages a job.
+// LeaseEnds returns when this node must exit if there is no further sign of life from a launcher or from a
+// node that manages a job.
 func (n *Node) LeaseEnds() time.Duration { return n.lastContact + n.Config.Lease }
 
 // Hubs returns the hubs that relay to this node, the best one first.
@@ -148,22 +150,23 @@ func (n *Node) Relaying() bool { return n.routing.relaying() }
 // nodes.
 func (n *Node) IsRelay(l *Link) bool { return n.routing.isRelay(l) }
 
-// Serves reports whether a link leads to a pilot whose first hub is this node.
+// Serves reports whether a link leads directly to a pilot that uses this node as its main hub.
 func (n *Node) Serves(l *Link) bool { return n.routing.serves(l) }
 
 // HubLinks returns the links that a hub has to other hubs, with the round-trip times
 // that it has measured.
 func (n *Node) HubLinks(hub wire.NodeID) []wire.HubLink { return n.routing.hubLinks(hub) }
 
-// AddLocation passes the hubs that relay to a node to the transport.
+// AddLocation tells the transport which hubs relay to a node, so that it can open links and streams to
+// that node.
 func (n *Node) AddLocation(at wire.Address) { n.routing.addLocation(at) }
 
-// HasOwnHub reports whether the node at the other end of a link gets flooded messages
-// from another hub.
+// HasOwnHub reports whether the node at the other end of a link receives broadcast messages from another
+// hub, so that this node need not forward them to it.
 func (n *Node) HasOwnHub(l *Link) bool { return n.peers.hasOwnHub(l) }
 
-// Flood sends a message to all neighbours except from. A pilot that does not relay floods only its own
-// messages.
+// Flood sends a message to all neighbours except the one it came from and those that get it from another
+// hub. A pilot that does not relay sends only its own messages.
 func (n *Node) Flood(from wire.NodeID, m wire.Message) { n.peers.flood(from, m) }
 
 // Describe returns the description of a node. For an unknown node, only the ID is set.
@@ -173,8 +176,8 @@ func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.peers.describe(id) 
 // elsewhere.
 func (n *Node) WasRequeued(id wire.NodeID) bool { return n.peers.wasRequeued(id) }
 
-// Explore measures the distance from this hub to the other hubs in known, and requests direct links to
-// some of them. It does nothing on other roles.
+// Explore measures the round-trip times from this hub to other hubs, and requests direct links to some of
+// them. The known argument lists the hubs. Explore does nothing unless this node is a hub.
 func (n *Node) Explore(now time.Duration, known *flood.Tables) { n.coordinates.explore(now, known) }
 
 // Place returns the node's network coordinate, or false if it has none yet.
@@ -218,15 +221,16 @@ type Effects struct {
 	Tokens [][]wire.Token
 }
 
-// Ready returns the effects that have accumulated since the last call of Ready.
+// Ready returns the messages to send and the other I/O requests that have accumulated since the last call
+// of Ready.
 func (n *Node) Ready() Effects {
 	fx := n.fx
 	n.fx = Effects{}
 	return fx
 }
 
-// Tick performs the work that is due. Call it at [Node.Next]. Free is the number of free slots, which the
-// node publishes by gossip.
+// Tick performs the work that is due. Call it at the time that [Node.Next] returns. The free argument is
+// the number of free slots, which the node publishes by gossip.
 func (n *Node) Tick(now time.Duration, free int) {
 	n.tickGreetings(now)
 	n.watch.tick(now)
@@ -235,11 +239,12 @@ func (n *Node) Tick(now time.Duration, free int) {
 	n.coordinates.tick(now)
 }
 
-// Settle collects the effects of the node's parts. Call it after each input.
+// Settle collects the messages, routes and events that the node's components have produced, so that
+// [Node.Ready] and [Node.Events] return them. Call it after each input.
 func (n *Node) Settle(now time.Duration) {
 	n.applyRoutingEffects(now)
 	n.applyDetectorEffects(now)
-	n.applyRoutingEffects(now) // applyDetectorEffects may have changed the graph
+	n.applyRoutingEffects(now) // again, because applyDetectorEffects may have changed the graph of links between hubs
 }
 
 // Next returns when Tick should be called.
@@ -248,7 +253,8 @@ func (n *Node) Next(now time.Duration) time.Duration {
 }
 
 // Receive handles a message that arrived over a link. It returns false if the caller must process the
-// message further: for messages about jobs, and for a Welcome with its adverts.
+// message further: for messages about jobs, and for a Welcome message, which carries jobs' requests for
+// slots.
 func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 	l.lastSeen = now
 	if n.Config.Role == wire.RoleLauncher && !slices.Contains(n.Config.Near, l.Peer.Site) {

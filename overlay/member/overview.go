@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// An Overview is one node's picture of the overlay, for display.
+// An Overview lists the nodes and links of the session that one node knows, for display.
 type Overview struct {
 	Nodes []NodeView // sorted by ID
 	Links []LinkView // sorted by the IDs of their ends
@@ -30,10 +30,10 @@ type LinkView struct {
 	RTT  time.Duration // 0 if unknown
 }
 
-// maxPaths limits the number of links between hubs whose kind is stored.
+// maxPaths limits the number of links between hubs for which a launcher stores how they are connected.
 const maxPaths = 4096
 
-// addPath remembers how a hub is linked to another.
+// addPath records how the reporting hub is connected to the hub or launcher p, for [Node.Overview].
 func (ps *peers) addPath(from wire.NodeID, p wire.Peer) {
 	ends := [2]wire.NodeID{from, p.ID}
 	if _, ok := ps.routing.paths[ends]; !ok && len(ps.routing.paths) >= maxPaths {
@@ -45,8 +45,8 @@ func (ps *peers) addPath(from wire.NodeID, p wire.Peer) {
 	ps.routing.paths[ends] = p.Path
 }
 
-// Overview returns this node's picture of the overlay, including the node itself. On a launcher it covers
-// the whole session, but shows only the links of pilots to their hubs.
+// Overview returns the nodes and links that this node knows, including the node itself. On a launcher it
+// covers the whole session, but of the pilots' links it shows only those to their hubs.
 func (n *Node) Overview() Overview {
 	o := overviewBuilder{n: n, seen: make(map[wire.NodeID]bool), at: make(map[[2]wire.NodeID]int)}
 	o.node(wire.Peer{ID: n.Config.ID, Role: n.Config.Role, Site: n.Config.Site, Name: n.Config.Name, Offer: n.Config.Offer, Platform: n.Config.Platform, Job: n.Config.Job, Part: n.Config.Part, Start: n.Config.Start}, n.routing.locality.Hubs, false)
@@ -75,12 +75,13 @@ func (n *Node) Overview() Overview {
 	return o.Overview
 }
 
-// An overviewBuilder builds an Overview from overlapping sources.
+// An overviewBuilder builds an [Overview], and merges the nodes and links that are reported more than
+// once.
 type overviewBuilder struct {
 	Overview
 	n    *Node
 	seen map[wire.NodeID]bool
-	at   map[[2]wire.NodeID]int // index of each link in Links, by its ends
+	at   map[[2]wire.NodeID]int // index of each link in the Links field, by the IDs of its two nodes
 }
 
 func (o *overviewBuilder) node(p wire.Peer, hubs []wire.NodeID, lost bool) {
@@ -129,7 +130,7 @@ func (o *overviewBuilder) link(a, b wire.NodeID, path wire.Path, rtt time.Durati
 	l.Path, l.RTT = cmp.Or(l.Path, path), cmp.Or(l.RTT, rtt)
 }
 
-// View returns the entries of the gossip view.
+// View returns the descriptions of the peers that this node knows through gossip.
 func (n *Node) View(now time.Duration) []wire.Entry {
 	if n.cards.sampler == nil {
 		return nil
@@ -137,16 +138,16 @@ func (n *Node) View(now time.Duration) []wire.Entry {
 	return n.cards.sampler.Peers(now)
 }
 
-// Stats holds the sizes of a node's overlay state.
+// Stats holds counts of a node's links, known peers and dropped datagrams.
 type Stats struct {
 	Links  int
 	Peers  int
-	View   int    // peers in the gossip view
+	View   int    // number of peers known through gossip
 	Lost   uint64 // datagrams dropped because they could not be forwarded
 	Relays bool   // the node relays for others
 }
 
-// Stats returns the current sizes of the node's overlay state.
+// Stats returns the node's current counts of links, known peers and dropped datagrams.
 func (n *Node) Stats() Stats {
 	s := Stats{Links: len(n.list), Peers: len(n.peers.known), Lost: n.routing.dropped, Relays: n.Relaying()}
 	if n.cards.sampler != nil {

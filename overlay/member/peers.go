@@ -8,7 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// forever is the timeout for lost peers whose death is decided elsewhere, by a failure detector.
+// forever is a timeout that never expires in practice. It is used for unreachable peers that the failure
+// detector will declare dead instead.
 const forever = 2 * wire.MaxTime
 
 // peers holds the known members of the session, and the nodes that have left.
@@ -23,8 +24,8 @@ type peers struct {
 	departed  recentSet             // nodes that are gone
 	changes   []change
 	changesAt time.Duration // when to report the queued arrivals and departures of peers; 0 if there are none
-	lostAt    time.Duration // at or before the earliest lostAt of a peer; 0 if there is none
-	leaveAt   time.Duration // at or before the earliest leaveBy of a peer; 0 if there is none
+	lostAt    time.Duration // when to check for unreachable peers whose time to reconnect has run out; 0 if there are none
+	leaveAt   time.Duration // when to check for replaced pilots whose time to leave has run out; 0 if there are none
 }
 
 type peer struct {
@@ -35,8 +36,8 @@ type peer struct {
 	leaveBy         time.Duration // deadline by which a pilot whose scheduler job was restarted must leave; 0 if it was not restarted
 }
 
-// markLost marks the nodes behind a link as unreachable. The failure detector decides when they are dead.
-// Nodes that it does not watch are removed when their lease expires.
+// markLost marks the nodes that were reached over the closed link l as unreachable. The failure detector
+// decides when they are dead. Nodes that it does not monitor are removed after Config.Lease.
 func (ps *peers) markLost(now time.Duration, l *Link) {
 	for _, p := range ps.known {
 		wait := forever
@@ -127,8 +128,8 @@ func (ps *peers) describe(id wire.NodeID) wire.Peer {
 	return wire.Peer{ID: id}
 }
 
-// up adds a peer that can be reached, over a link of this node (via is zero) or through
-// a hub.
+// up adds or updates a reachable peer. The via argument is the hub through which the peer is reached, or
+// zero if this node has a link to it.
 func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 	if ps.known == nil || p.ID == ps.Config.ID {
 		return
@@ -146,7 +147,7 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 		return
 	}
 	if via.IsZero() && !old.via.IsZero() && old.lostAt == 0 {
-		via = old.via // the link goes through the hub that serves the peer
+		via = old.via // keep the hub that serves the peer, because this node's link to the peer goes through that hub
 	}
 	wasLost := old.lostAt != 0
 	changed := *old.Peer != *p
@@ -197,14 +198,15 @@ const maxOfflineDelay = 30 * time.Second
 
 func (c *Config) offlineAfter() time.Duration { return min(maxOfflineDelay, c.Lease*2/3) }
 
-// IsCutOff reports whether this node is a launcher that is cut off. No peer is removed during that time.
+// IsCutOff reports whether this node is a launcher that has heard from no other machine for so long that
+// its own network is probably down. No peer is removed during that time.
 func (ls *linkTable) IsCutOff(now time.Duration) bool {
 	silence := now - ls.lastRemoteContact
 	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
 }
 
-// recordRemoteContact records that a launcher has heard from another machine. If it was cut off, each lost
-// peer gets a full lease to reconnect.
+// recordRemoteContact records that a launcher has heard from another machine. If the launcher had been
+// offline, each unreachable peer gets at least Config.Lease from now to reconnect.
 func (ps *peers) recordRemoteContact(now time.Duration) {
 	if ps.IsCutOff(now) {
 		ps.watch.detector.RestartLeases(now)
@@ -217,9 +219,9 @@ func (ps *peers) recordRemoteContact(now time.Duration) {
 	ps.lastRemoteContact = now
 }
 
-// expireLost removes the peers that did not reconnect in time. A launcher declares them gone, and reports to
-// other nodes the pilots that only it knew. A hub only forgets them, because it may itself have been cut
-// off.
+// expireLost removes the unreachable peers that did not reconnect in time. A launcher declares them gone,
+// and reports to other nodes the pilots that were linked directly to it. A hub only forgets them, because
+// its own network may have been down.
 func (ps *peers) expireLost(now time.Duration) {
 	if ps.IsCutOff(now) {
 		ps.lostAt = now + ps.Config.offlineAfter()
@@ -289,7 +291,7 @@ func (ps *peers) hasOwnHub(l *Link) bool {
 	return p != nil && !p.via.IsZero() && ps.Link(p.via) != nil
 }
 
-// forget removes a departed node from the gossip view and from the coordinate measurements.
+// forget removes a departed node from the peers known through gossip and from the round-trip measurements.
 func (ps *peers) forget(now time.Duration, id wire.NodeID) {
 	if ps.cards.sampler != nil {
 		ps.cards.sampler.Remove(now, id)

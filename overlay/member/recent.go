@@ -6,10 +6,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// recentSet is a set that holds the last maxRecent nodes added. It keeps messages about those nodes from
-// circulating for ever.
+// recentSet is a set that holds the last maxRecent nodes added. It is used to remember departed nodes, so
+// that reports about them are not forwarded for ever.
 type recentSet struct {
-	set  map[wire.NodeID]uint64 // the members, each with the value of n when it was added
+	set  map[wire.NodeID]uint64 // the nodes in the set, each with the value that the field n had when it was added
 	list []wire.NodeID          // ring buffer of added nodes, including some that were dropped
 	n    uint64                 // nodes ever added
 }

@@ -7,13 +7,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// saveTimeout is how long a requeued pilot has to deliver the files that its workers save.
+// saveTimeout is how long a pilot whose job the scheduler has restarted elsewhere may stay, to deliver the
+// files that its workers save.
 const saveTimeout = 30 * time.Second
 
-// replaceRequeued retires any older pilot of the same scheduler job as p. A scheduler that restarts a job
-// has released the job's previous host. The older pilot is removed at once if it is unreachable, and after
-// [saveTimeout] otherwise. Only a pilot of the same site can replace another, because job names are assigned
-// by the site's scheduler.
+// replaceRequeued makes any older pilot of the same scheduler job as p leave the session. A scheduler that
+// restarts a job has released the job's previous host. The older pilot is removed at once if it is
+// unreachable, and after [saveTimeout] otherwise. Only a pilot of the same site can replace another,
+// because job names are assigned by the site's scheduler.
 func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	if p.Job == "" || p.Role != wire.RolePilot {
 		return
@@ -35,7 +36,8 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	}
 }
 
-// tickRequeued removes the replaced pilots whose deadline has passed.
+// tickRequeued removes the pilots whose scheduler job was restarted elsewhere and whose time to leave has
+// run out.
 func (ps *peers) tickRequeued(now time.Duration) {
 	if ps.leaveAt == 0 || now < ps.leaveAt {
 		return

@@ -7,15 +7,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// siteOrders holds the instructions that a launcher sends to a site's nodes whenever they connect.
+// siteOrders holds what a launcher sends to a site's nodes whenever they connect: the tokens with which
+// pilots may join, and whether the nodes must leave.
 type siteOrders struct {
 	tokens   []wire.Token
-	admitted bool // tokens has been set, possibly to an empty list
+	admitted bool // the tokens field has been set, possibly to an empty list
 	retired  bool
 	reason   wire.Reason // why the nodes must leave
 }
 
-// updateOrders applies change to the instructions for a site.
+// updateOrders calls change to modify a site's join tokens or its order to leave the session.
 func (n *Node) updateOrders(site string, change func(*siteOrders)) {
 	if n.orders == nil {
 		n.orders = make(map[string]siteOrders)
@@ -25,7 +26,8 @@ func (n *Node) updateOrders(site string, change func(*siteOrders)) {
 	n.orders[site] = o
 }
 
-// Admit sets the join tokens of a site, and sends them to its hubs.
+// Admit sets the secret tokens with which pilots of a site may join the session, and sends them to the
+// site's hubs.
 func (n *Node) Admit(site string, tokens []wire.Token) {
 	n.updateOrders(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
 	for _, l := range n.list {
@@ -55,8 +57,8 @@ func (n *Node) isRetired(site string) bool {
 	return n.orders[site].retired || n.orders[""].retired
 }
 
-// sendRetire sends Retire to the hubs of the retired sites, which forward it, and to the pilots that no
-// hub of their own site serves.
+// sendRetire asks the nodes of the sites given to [Node.Retire] to leave the session. It sends the request
+// to their hubs, which forward it, and to the pilots that no hub of their own site serves.
 func (n *Node) sendRetire(now time.Duration) {
 	n.retireAt = 0
 	for _, p := range n.peers.peers() {

@@ -12,7 +12,8 @@ import (
 // A Signable is a message that its author can sign.
 type Signable interface{ AppendSigned([]byte) []byte }
 
-// Sign signs a message as this node, and stores the author's details in by.
+// Sign signs the message w with this node's key. It stores the signature, with this node's role, site and
+// proof of membership, in *by.
 func (ls *linkTable) Sign(w Signable, by **wire.Author) {
 	if ls.Config.Sign == nil {
 		return
@@ -29,7 +30,7 @@ func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wi
 	if ls.Config.Sign == nil {
 		return true
 	}
-	second := uint32(now/time.Second) + 1 // add 1, because 0 means no forgery
+	second := uint32(now/time.Second) + 1 // add 1, because 0 in l.forgedAt means that no forged signature was seen
 	if l.forgedAt == second {
 		return false
 	}
@@ -41,7 +42,7 @@ func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wi
 	return false
 }
 
-// Date returns the time of the session's CA, in seconds since 1970.
+// Date returns the current Unix time by the clock of the session's certificate authority.
 func (ls *linkTable) Date(now time.Duration) int64 { return ls.Config.Epoch + int64(now/time.Second) }
 
 // RoleOf returns the certified role of a linked node, or of this node. It returns 0 for any other node.

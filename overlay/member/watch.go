@@ -9,8 +9,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// watch detects which nodes have died. Hubs watch each other and the pilots that they serve. A silent hub
-// may only be cut off, so it counts as gone only after its lease, unless it is known to have exited.
+// watch detects which nodes have died. Hubs monitor each other and the pilots that they serve. A silent
+// hub may only have lost its network, so it counts as gone only after Config.Lease, unless it is known to
+// have exited.
 type watch struct {
 	*linkTable
 	routing *router
@@ -24,7 +25,7 @@ func (w *watch) init(now time.Duration) {
 	w.detector.SetSigner((*noticeSigner)(w.linkTable))
 }
 
-// noticeSigner signs and verifies notices of deaths.
+// noticeSigner signs and verifies the failure detector's announcements of suspected and dead nodes.
 type noticeSigner linkTable
 
 // Sign implements [liveness.Signer].
@@ -36,8 +37,9 @@ func (x *noticeSigner) Verify(from wire.NodeID, m *wire.Notice) bool {
 	return l != nil && (*linkTable)(x).SignedBy(l.lastSeen, l, m.Origin, m.Author, m)
 }
 
-// watched reports whether this node watches the pilot at the other end of a link. A launcher watches only
-// pilots on its own machine, because the link to any other pilot also closes when a login ends.
+// watched reports whether this node monitors the pilot at the other end of a link for failure. A launcher
+// monitors only pilots on its own machine, because the link to any other pilot also closes when the
+// launcher's login to that site ends.
 func (w *watch) watched(l *Link) bool {
 	return w.routing.serves(l) && (w.Config.Role == wire.RoleHub || slices.Contains(w.Config.Near, l.Peer.Site))
 }
@@ -61,18 +63,18 @@ func (w *watch) linkDown(now time.Duration, l *Link) {
 	}
 	w.detector.LinkDown(now, l.Peer.ID)
 	if w.Config.Role == wire.RolePilot && l.Peer.Role != wire.RolePilot {
-		w.detector.Leave(now, l.Peer.ID) // hubs, not pilots, decide whether the node is dead
+		w.detector.Leave(now, l.Peer.ID) // stop tracking the hub or launcher, because a pilot does not decide whether it is dead
 	}
 }
 
-// pilot records which hub watches a pilot.
+// pilot tells the failure detector which hub monitors the pilot at the other end of l.
 func (w *watch) pilot(now time.Duration, l *Link) {
 	if w.Config.Role == wire.RolePilot || l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 {
 		return
 	}
 	x := liveness.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Hub: l.hubs[0]}
 	if w.routing.serves(l) && !w.watched(l) {
-		x.Hub = wire.NodeID{} // no node watches this pilot
+		x.Hub = wire.NodeID{} // no node monitors this pilot for failure
 	}
 	w.detector.Join(now, x)
 }
@@ -118,7 +120,8 @@ func (w *watch) tick(now time.Duration) {
 // message every two seconds.
 const hubSilenceTimeout = 4 * time.Second
 
-// applyDetectorEffects carries out the effects of the failure detector.
+// applyDetectorEffects sends the failure detector's messages, and handles the nodes that it reports as
+// suspected, alive again or dead.
 func (n *Node) applyDetectorEffects(now time.Duration) {
 	fx := n.watch.detector.Ready()
 	for _, s := range fx.Sends {
@@ -148,8 +151,8 @@ func (r *router) sendDetector(s liveness.Send) {
 	}
 }
 
-// setSuspected notes whether a hub or launcher is silent on its link. Routes over a
-// suspected hub are not used.
+// setSuspected records whether a neighbouring hub or launcher is suspected of being dead. While it is,
+// routes over the link to it are not used.
 func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
 	l := r.Link(id)
 	if l == nil || l.Routed || l.Peer.Role == wire.RolePilot || r.suspected[id] == suspect {
@@ -173,8 +176,9 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
 	r.updateHubs()
 }
 
-// handleDeaths handles a batch of deaths as one event. Every hub learns of them from its own failure
-// detector, so they need not be forwarded.
+// handleDeaths handles a group of nodes that the failure detector has declared dead. The pilots are
+// removed in one event; a hub has Config.Lease to return. Every hub learns of the deaths from its own
+// failure detector, so they are not forwarded.
 func (ps *peers) handleDeaths(now time.Duration, b liveness.Batch) {
 	var pilots []wire.NodeID
 	for _, id := range b.Nodes {
@@ -193,8 +197,8 @@ func (ps *peers) handleDeaths(now time.Duration, b liveness.Batch) {
 	ps.down(now, pilots, ps.Config.ID, b.Reason, false)
 }
 
-// revive restores a hub that was declared dead, but is heard again over its old link. The hub was only cut
-// off.
+// revive restores a hub that was declared dead, but is heard again over its old link. The hub had only
+// lost its network for a while.
 func (n *Node) revive(now time.Duration, l *Link) {
 	l.dead = false
 	n.watch.linkUp(now, l)

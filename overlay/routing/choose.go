@@ -7,12 +7,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Candidate is a hub that a node may hold a link to.
+// A Candidate is a hub that [Choose] may pick for a node to connect to.
 type Candidate struct {
 	ID   wire.NodeID
 	Site string
 	RTT  time.Duration // round-trip time to the hub; 0 if unknown
-	Cuts []wire.NodeID // nodes whose failure would cut this hub off; see [wire.HubHint]
+	Cuts []wire.NodeID // nodes whose failure would disconnect this hub from most of the session; see [wire.HubHint]
 }
 
 // Choose returns up to n hubs that a node should have links to, best first. It prefers hubs of the node's
@@ -38,7 +38,7 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 			}
 		}
 		if best == nil {
-			break // the remaining candidates are duplicates
+			break // every remaining entry of candidates names a hub that is already chosen
 		}
 		chosen = append(chosen, *best)
 		ids = append(ids, best.ID)
@@ -46,7 +46,8 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 	return ids
 }
 
-// prefers reports whether a node of the given site prefers a to b.
+// prefers reports whether a node of the given site should connect to the hub a rather than to b: a hub of
+// its own site comes first, then the nearer one.
 func prefers(site string, a, b *Candidate) bool {
 	switch {
 	case (a.Site == site) != (b.Site == site):
@@ -57,7 +58,7 @@ func prefers(site string, a, b *Candidate) bool {
 	return b.RTT == 0 || a.RTT != 0 && a.RTT < b.RTT
 }
 
-// sharedCuts counts the hubs whose failure would cut off both candidates.
+// sharedCuts counts the nodes whose single failure would disconnect both hubs a and b from the session.
 func sharedCuts(a, b Candidate) int {
 	count := 0
 	for _, cut := range a.Cuts {
@@ -71,9 +72,9 @@ func sharedCuts(a, b Candidate) int {
 	return count
 }
 
-// Advice returns the message that prepares a hub's pilots for its failure. It lists the pilots that can
-// relay in its place (see [Deputies]) and other hubs to connect to. Hubs that do not depend on this one
-// come first.
+// Advice returns the message that prepares this hub's pilots for its failure. It lists the pilots that can
+// relay in its place (see [Deputies]) and other hubs to connect to. Hubs that stay connected to the
+// session without this one come first.
 func (g *Graph) Advice(deputies []wire.NodeID) *wire.Advice {
 	var list []Candidate
 	for _, v := range g.order {
@@ -137,7 +138,8 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 	rest := len(visited) - 1
 	half := func(part int) bool { return 2*part > rest }
 
-	// above reports whether the parent of c separates the subtree of c from the rest.
+	// above reports whether removing the parent of c in the search tree disconnects the subtree of c from
+	// the rest of the graph.
 	above := func(c int32) bool { return parent[c] >= 0 && low[c] >= seen[parent[c]] }
 	cuts := make(map[wire.NodeID][]wire.NodeID)
 	for _, h := range visited {
@@ -154,7 +156,8 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 				add(parent[c])
 			}
 		}
-		// Add the nodes that separate h from a subtree that holds most other nodes.
+		// Add the nodes whose failure would disconnect the hub h from a subtree that holds most other
+		// nodes.
 		for _, c := range visited {
 			if above(c) && !under[c] && parent[c] != h && half(weight[c]) {
 				add(parent[c])

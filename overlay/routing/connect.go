@@ -6,28 +6,28 @@ import (
 	"time"
 )
 
-// An End is the description of its addresses that one node sends to another for NAT hole punching. Its
-// content is unverified, so the caller must check each address before dialling it.
+// An End lists the addresses of one node, as sent to another node for NAT hole punching. Its content is
+// unverified, so the caller must check each address before dialling it.
 type End struct {
-	// Local lists the addresses of the end's interfaces, each with its network prefix.
+	// Local lists the addresses of the node's network interfaces, each with its network prefix.
 	Local []netip.Prefix
 	// Port is the local port that the node listens on, if it listens. The node also dials from it for each
 	// [Call] that has Bound set.
 	Port uint16
-	// Observed lists the distinct addresses at which other nodes see Port, one for each node asked. It is
-	// empty if no node could be asked.
+	// Observed lists the distinct addresses at which other nodes see this node's local port (the Port
+	// field), one for each node asked. It is empty if no node could be asked.
 	Observed []netip.AddrPort
-	// Listens reports whether the end accepts connections on Port during the punch.
+	// Listens reports whether the node accepts connections on its Port during NAT hole punching.
 	Listens bool
 }
 
-// A Method is the way in which two ends got a direct connection.
+// A Method is the way in which two nodes got a direct connection.
 type Method uint8
 
 const (
-	Direct       Method = 1 // the requesting end dialled
-	Reverse      Method = 2 // the other end dialled
-	Simultaneous Method = 3 // both ends dialled, each from the port that the other dialled
+	Direct       Method = 1 // the node that requested the connection dialled
+	Reverse      Method = 2 // the node that was asked for the connection dialled
+	Simultaneous Method = 3 // both nodes dialled at once, each from the port that the other dialled
 )
 
 func (m Method) String() string {
@@ -45,34 +45,34 @@ func (m Method) String() string {
 // A Call is one dial attempt of a node during NAT hole punching.
 type Call struct {
 	To    netip.AddrPort
-	After time.Duration // delay from the start time that both ends have agreed on
+	After time.Duration // delay from the start of hole punching, which both nodes have agreed on
 	By    Method
-	// Bound means that the end dials from End.Port, and retries if it is refused. The first attempts may
-	// arrive before the other end's firewall is open.
+	// Bound means that the node dials from its own End.Port, and retries if it is refused. The first
+	// attempts may arrive before the other node's firewall is open.
 	Bound bool
 }
 
 // Timing and limits of the stages of NAT hole punching. A stage starts when the previous one has had time
 // to succeed. Earlier stages continue meanwhile.
 const (
-	lanLead      = 100 * time.Millisecond // delay before public addresses are tried
-	publicLead   = 300 * time.Millisecond // delay before the other end dials
-	reverseLead  = 400 * time.Millisecond // delay before both ends dial at once
-	maxStage     = 6                      // dial attempts of one node in one stage
-	maxEndpoints = 3                      // observed endpoints used to determine a NAT's mapping
+	lanLead      = 100 * time.Millisecond // how long local addresses are tried before public addresses are dialled too
+	publicLead   = 300 * time.Millisecond // how long public addresses are tried before the other node dials in the reverse direction
+	reverseLead  = 400 * time.Millisecond // how long the reverse direction is tried before both nodes dial at once
+	maxStage     = 6                      // maximum number of addresses that one node dials in one stage of hole punching
+	maxEndpoints = 3                      // maximum number of a node's addresses outside its NAT that are used for hole punching
 )
 
-// Calls returns the dial attempts of the end that requested a direct connection and those of the other
-// end, in chronological order. Both ends compute them from the same two descriptions. sameSite indicates
-// that both belong to one site.
+// Calls plans NAT hole punching. It returns the dial attempts of the node that requested a direct
+// connection and those of the other node, in chronological order. Both nodes compute them from the same
+// two lists of addresses. The sameSite argument indicates that both belong to one site.
 //
-// The stages are: addresses in a network that both ends share, public addresses, the same in the reverse
-// direction, and both ends at once. Private addresses are dialled only within a network or site, or behind
-// the same NAT, because elsewhere they belong to other hosts.
+// The stages are: addresses in a network that both nodes share, public addresses, the same in the reverse
+// direction, and both nodes at once. Private addresses are dialled only within a network or site, or
+// behind the same NAT, because elsewhere they belong to other hosts.
 //
-// An end whose NAT uses a different port for each destination cannot be dialled, but it can dial. The
-// other end's calls then only open that other end's firewall. Two ends behind such NATs can communicate
-// only through hubs.
+// A node whose NAT uses a different port for each destination cannot be dialled, but it can dial. The
+// other node's attempts then only open that other node's firewall. Two nodes behind such NATs can
+// communicate only through hubs.
 func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 	a, b := asker.view(), other.view()
 	near := sameSite || a.behindSameNAT(b)
@@ -98,12 +98,13 @@ func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 	return asks, answers
 }
 
-// A view is an End with the properties derived from its description.
+// A view holds one node's addresses for NAT hole punching ([End]), classified as public, private or
+// belonging to a NAT.
 type view struct {
 	End
-	public    []netip.AddrPort // the end's own public addresses
+	public    []netip.AddrPort // the public addresses of the node's own interfaces
 	private   []netip.AddrPort
-	outer     []netip.AddrPort // observed addresses that are not the end's own, and so belong to a NAT
+	outer     []netip.AddrPort // addresses at which others see the node but that are not its own, and so belong to a NAT
 	dependent bool             // the NAT uses a different port for each destination
 }
 
@@ -123,7 +124,7 @@ func (e End) view() view {
 			continue
 		}
 		if !isPublic(o.Addr()) {
-			continue // observed by a neighbour inside the private network
+			continue // skip a private address, which was reported by a node inside the same private network
 		}
 		if port, ok := ports[o.Addr()]; ok && port != o.Port() {
 			v.dependent = true
@@ -143,15 +144,15 @@ func isPublic(a netip.Addr) bool {
 // sharedSpace is the address range for customers behind a carrier-grade NAT (RFC 6598).
 var sharedSpace = netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64}), 10)
 
-// behindSameNAT reports whether both ends are observed at the same NAT address.
+// behindSameNAT reports whether the nodes v and w are seen from outside at the same NAT address.
 func (v view) behindSameNAT(w view) bool {
 	return slices.ContainsFunc(v.outer, func(o netip.AddrPort) bool {
 		return slices.ContainsFunc(w.outer, func(p netip.AddrPort) bool { return o.Addr() == p.Addr() })
 	})
 }
 
-// callable returns the addresses at which from can dial v: those within a shared network, and those
-// outside it.
+// callable returns the addresses of the node v that the other node can dial: those within a network that
+// both share, and those outside it.
 func (v view) callable(from view, near bool) (within, outside []netip.AddrPort) {
 	if !v.Listens {
 		return nil, nil
@@ -173,25 +174,25 @@ func (v view) callable(from view, near bool) (within, outside []netip.AddrPort) 
 	return within, outside
 }
 
-// sharesNetwork reports whether the end has an address in the network of p.
+// sharesNetwork reports whether the node v has an address in the network of p.
 func (v view) sharesNetwork(p netip.Prefix) bool {
 	return slices.ContainsFunc(v.Local, func(own netip.Prefix) bool {
 		return own.Masked() == p.Masked() && own.Bits() < own.Addr().BitLen()
 	})
 }
 
-// punch returns the addresses that the two ends dial simultaneously, and whether that can work. Each dials
-// the other's NAT, or its public address if it is only behind a firewall.
+// punch returns the addresses that two nodes dial simultaneously for NAT hole punching, and whether that
+// can work. Each dials the other's NAT, or its public address if it is only behind a firewall.
 func punch(a, b view) (toB, back []netip.AddrPort, ok bool) {
 	if a.dependent && b.dependent {
 		return nil, nil, false
 	}
 	toB, back = b.outside(), a.outside()
 	if len(toB) == 0 || len(back) == 0 {
-		return nil, nil, false // one end has no address that is visible from outside
+		return nil, nil, false // one of the two nodes has no address that is visible from outside its network
 	}
-	// If one NAT's port is unpredictable, the other end must accept the connection on a listening socket,
-	// because its own dial is never answered.
+	// If one node's NAT uses unpredictable ports, the other node must accept the connection on a listening
+	// socket, because its own dial is never answered.
 	if a.dependent && !b.Listens || b.dependent && !a.Listens {
 		return nil, nil, false
 	}

@@ -10,18 +10,18 @@ import (
 
 // Limits of the exchange of link-state announcements with one neighbour.
 const (
-	listTimeout  = time.Second            // how long to wait for a new neighbour to list the link states that it has, before sending it all of them
-	sendPause    = 100 * time.Millisecond // pause after a message, to batch the next one
+	listTimeout  = time.Second            // how long to wait for a new neighbour to list the link-state announcements that it has, before sending it all known ones
+	sendPause    = 100 * time.Millisecond // minimum interval between messages to one neighbour, so that link-state announcements are sent in batches
 	window       = 4 * wire.MaxStates     // maximum number of link states sent to a neighbour and not yet acknowledged
 	maxForgeries = 8                      // number of forged link states after which a neighbour is ignored
 	banTime      = 30 * time.Second       // how long a neighbour that has sent too many forged link states is ignored
-	maxSeq       = 1 << 61                // limit on accepted sequence numbers; the wire format allows higher ones
+	maxSeq       = 1 << 61                // limit on the sequence numbers of accepted link-state announcements; the wire format allows higher ones
 )
 
 // resendBackoff paces the retransmission of unacknowledged link states.
 var resendBackoff = backoff.Policy{First: time.Second, Max: 8 * time.Second}
 
-// neighbour is the other end of a link.
+// A neighbour is a node that this node has an open link to.
 type neighbour struct {
 	Peer
 	relays bool // the neighbour relays for other nodes; a pilot starts to when it announces links
@@ -37,9 +37,9 @@ type neighbour struct {
 type exchange struct {
 	listed       bool // the neighbour has listed the link states that it has, or this node has stopped waiting for that list
 	listDeadline time.Duration
-	has          map[wire.NodeID]uint64 // for each announcing node, the sequence number of the link state that the neighbour has; used until listed is set
+	has          map[wire.NodeID]uint64 // for each announcing node, the sequence number of the link-state announcement that the neighbour has; used until the listed field is set
 	pending      map[wire.NodeID]sent   // link states that the neighbour may lack, by announcing node
-	queue        []wire.NodeID          // keys of pending in order; may include removed keys
+	queue        []wire.NodeID          // keys of the pending map in sending order; may include removed keys
 	inFlight     int                    // number of link states sent to the neighbour but not acknowledged
 	acks         []wire.Held
 	ready        bool          // there may be link states to send to the neighbour
@@ -82,8 +82,8 @@ func (n *neighbour) cost() uint32 {
 	return n.rtt
 }
 
-// Receive handles a message from a neighbour. It returns false if the message does not belong to this
-// protocol.
+// Receive handles link-state announcements, or acknowledgements of them, from a neighbour. It returns
+// false for any other kind of message.
 func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	n := g.neighbours[from]
 	switch m := m.(type) {
@@ -283,7 +283,8 @@ func (g *Graph) markReady(n *neighbour) {
 	g.scheduleFlush(n)
 }
 
-// scheduleFlush schedules a neighbour to be flushed at the end of the current call.
+// scheduleFlush arranges that the queued messages for a neighbour are sent at the end of the current call
+// to the Graph.
 func (g *Graph) scheduleFlush(n *neighbour) {
 	if !n.scheduled {
 		n.scheduled = true
@@ -387,7 +388,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		}
 		switch {
 		case p.seq == 0 && n.inFlight >= window:
-			return false // the window is full until an acknowledgement arrives
+			return false // keep the announcement queued: too many are unacknowledged, so wait for an acknowledgement
 		case p.seq != 0 && now < p.due():
 			n.wake(p.due())
 			return false

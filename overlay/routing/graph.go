@@ -8,15 +8,15 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of a graph.
+// Limits of the [Graph] of links between hubs.
 const (
-	MaxVertices    = 1024             // nodes that relay, this one included
-	maxServing     = 16               // neighbours that are pilots and relay
+	MaxVertices    = 1024             // maximum number of relaying nodes in the routing graph, including this one
+	maxServing     = 16               // maximum number of neighbouring pilots that are accepted as relays in place of a hub
 	pilotLinks     = 8                // links that a relaying pilot may announce
 	UnreachableTTL = 10 * time.Minute // how long a node that cannot be reached is remembered
 )
 
-// Delays and rate limits of a graph.
+// Delays and rate limits of link-state announcements.
 const (
 	gatherDelay        = 200 * time.Millisecond // delay to announce several new links together
 	redundantLinkDelay = 5 * time.Second        // delay to announce a link to a node that is already reachable, so that its round-trip time is known by then
@@ -32,15 +32,15 @@ const (
 // routeBackoff paces the computation of routes while the graph keeps changing.
 var routeBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
 
-// Costs of a route, in microseconds.
+// Costs for choosing the best route over hubs, in microseconds.
 const (
-	unknownRTT   = 50_000     // assumed for a link that has not been measured
-	hopCost      = 250        // added to each link's round-trip time
-	launcherCost = 10_000_000 // added for crossing a launcher, which may be a laptop on a slow line
+	unknownRTT   = 50_000     // round-trip time that is assumed for a link that has not been measured
+	hopCost      = 250        // cost of each hop of a route, in addition to the link's round-trip time
+	launcherCost = 10_000_000 // extra cost of a route through a launcher, which may be a laptop with a slow connection
 	maxRTTChange = 4          // a round-trip time is announced again when it changes by 1/maxRTTChange
 )
 
-// Peer is a node that relays, or has a link to one.
+// A Peer identifies a node in the routing graph, or a neighbour of this node.
 type Peer struct {
 	ID   wire.NodeID
 	Role wire.Role
@@ -50,17 +50,17 @@ type Peer struct {
 // Config configures a [Graph].
 type Config struct {
 	Peer // the node itself
-	// Sign fills in the Proof and Signature of this node's link-state announcement. If Sign is nil, they
-	// are left empty.
+	// Sign fills in the Proof and Signature fields of this node's link-state announcement. If Sign is nil,
+	// they are left empty.
 	Sign func(*wire.LinkState)
-	// Verify reports whether a link-state announcement was signed by its Origin, and whether that node is
-	// a member of the session with the stated role and site. If Verify is nil, forwarded announcements are
-	// accepted unverified. It is called at most once for each accepted announcement, after all limits are
-	// checked, and must not retain its argument.
+	// Verify reports whether a link-state announcement was signed by the node in its Origin field, and
+	// whether that node is a member of the session with the stated role and site. If Verify is nil,
+	// forwarded announcements are accepted unverified. It is called at most once for each accepted
+	// announcement, after all limits are checked, and must not retain its argument.
 	Verify func(*wire.LinkState) bool
 }
 
-// Send is a message for a neighbour, to hand to the link.
+// A Send is a message that the caller must send over the link to a neighbour.
 type Send struct {
 	To  wire.NodeID
 	Msg wire.Message
@@ -69,8 +69,8 @@ type Send struct {
 // Effects are the messages to send and the changes that a Graph reports.
 type Effects struct {
 	Sends []Send
-	// Routes is nil unless a route has changed. It maps each reachable node to the hubs to cross
-	// after this one, with that node last. Neither the map nor its slices are modified later.
+	// Routes is nil unless a route has changed. It maps each reachable node to the hops of its route, from
+	// this node's neighbour to the destination. Neither the map nor its slices are modified later.
 	Routes map[wire.NodeID][]wire.NodeID
 	Up     []Peer // nodes that have become reachable
 	Down   []Peer // nodes that have become unreachable; they may still be alive
@@ -86,8 +86,9 @@ type Stats struct {
 	Computed uint64 // how often all routes were computed
 }
 
-// Graph is one node's picture of the nodes that relay. Its methods must be
-// called by one goroutine at a time, with a now that never decreases.
+// A Graph is one node's link-state database: the nodes that relay traffic, the links between them, and the
+// routes to them. Its methods must be called by one goroutine at a time, and their now argument must never
+// decrease.
 type Graph struct {
 	cfg   Config
 	fx    Effects
@@ -124,7 +125,7 @@ type vertex struct {
 	reached     time.Duration // when the node was last reachable, or first became known
 }
 
-// New returns the graph of a node that knows no other.
+// New returns a routing graph that contains only this node.
 func New(cfg Config, now time.Duration) *Graph {
 	g := &Graph{
 		cfg:        cfg,
@@ -199,7 +200,7 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 func (g *Graph) startExchange(now time.Duration, n *neighbour) {
 	n.listDeadline = now + listTimeout
 	if g.cfg.Role == wire.RolePilot {
-		n.listDeadline = now // do not wait for the neighbour's list: it treats a pilot as a relay only after the pilot has announced its links
+		n.listDeadline = now // do not wait for the neighbour to list its link-state announcements: it does so only after this pilot has announced its own links
 	}
 	if len(g.vertices) < MaxVertices || g.vertices[n.ID] != nil {
 		g.vertex(n.Peer, now)
@@ -228,8 +229,8 @@ func (g *Graph) LinkDown(now time.Duration, id wire.NodeID) {
 	g.settle(now)
 }
 
-// Close declares that this node no longer relays, because it is about to leave or is a pilot that no
-// longer substitutes for its hub.
+// Close announces that this node no longer relays, because it is about to leave or is a pilot that no
+// longer relays in place of its hub.
 func (g *Graph) Close(now time.Duration) {
 	g.closed = true
 	g.declare(now)
@@ -266,7 +267,8 @@ func (g *Graph) Tick(now time.Duration) { g.settle(now) }
 // Next returns the time at which Tick should be called.
 func (g *Graph) Next() time.Duration { return g.next }
 
-// Ready returns the effects that have accumulated since the last call of Ready.
+// Ready returns the messages to send and the changes of routes that have accumulated since the last call
+// of Ready.
 func (g *Graph) Ready() Effects {
 	fx := g.fx
 	g.fx = Effects{}

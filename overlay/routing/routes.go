@@ -8,20 +8,19 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// paths is the scratch space for computing routes. It has one row for each number of links, and one column
-// for each vertex.
+// paths is the scratch space for computing routes. Its cost and prev tables have one row for each path
+// length in hops, and one column for each vertex.
 //
-// The algorithm is Bellman-Ford, with as many rounds as a route may have links. Dijkstra's algorithm does
-// not fit, because the cheapest path to a node may have too many links while a more expensive one does
-// not.
+// The algorithm is Bellman-Ford, with as many rounds as a route may have hops. Dijkstra's algorithm does
+// not fit, because the cheapest path to a node may have too many hops while a more expensive one does not.
 type paths struct {
 	edges []edge
-	first []int32 // index of each vertex's first edge, plus a final entry for the end
+	first []int32 // index in the edges field of each vertex's first edge, plus a final entry for the end
 	cost  [wire.MaxHops + 1][]uint32
 	prev  [wire.MaxHops + 1][]int32
-	front []int32 // vertices that the last round improved
+	front []int32 // vertices to which the last Bellman-Ford round found a cheaper path
 	next  []int32
-	best  []int8 // row of the cheapest path to each vertex; -1 if there is none
+	best  []int8 // number of hops of the cheapest path to each vertex; -1 if there is none
 }
 
 type edge struct {
@@ -41,7 +40,7 @@ func (g *Graph) RTT(dst wire.NodeID) (time.Duration, bool) {
 	return v.rtt, true
 }
 
-// compute updates all routes and adds the changes to the effects.
+// compute recomputes all routes, and records the changes for [Graph.Ready] to return.
 func (g *Graph) compute(now time.Duration) {
 	g.dirty = false
 	if now-g.pathAt > 2*routeBackoff.Max {
@@ -102,7 +101,7 @@ func (g *Graph) edges() {
 					p.edges = append(p.edges, edge{int32(w.index), max(n.cost(), w.declaredRTT(g.self))})
 				}
 			}
-		case v.state != nil && v.Role != wire.RolePilot: // no route crosses a pilot
+		case v.state != nil && v.Role != wire.RolePilot: // ignore the links of other pilots, because no route may pass through a pilot
 			for i := range v.state.Links {
 				l := &v.state.Links[i]
 				w := g.vertices[l.ID]
@@ -182,7 +181,7 @@ func (g *Graph) search() {
 	}
 }
 
-// route returns the path to v that search has found, and its round-trip time.
+// route returns the path to v that [Graph.search] has found, and its round-trip time.
 func (p *paths) route(g *Graph, v *vertex) ([]wire.NodeID, time.Duration) {
 	h := int(p.best[v.index])
 	if h <= 0 {

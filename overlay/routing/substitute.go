@@ -11,31 +11,31 @@ import (
 
 // Timeouts of the protocol in which pilots agree on one of them to relay when their hub is gone.
 const (
-	SubstituteDelay = 2 * time.Second        // time without a hub before another pilot is asked to relay
+	SubstituteDelay = 2 * time.Second        // how long a pilot is without a hub before it asks another pilot to relay for it
 	requestInterval = 600 * time.Millisecond // interval at which a pilot repeats its request to another pilot to relay for it
 	deputyTimeout   = 3 * time.Second        // timeout for a pilot that is asked to relay to connect and answer, before the next is asked
-	roundPause      = 5 * time.Second        // pause after all candidates to replace the hub have been asked, before starting again
+	roundPause      = 5 * time.Second        // pause after all pilots that could replace the hub have been asked, before asking the first again
 	followerTimeout = 10 * time.Second       // time without a request after which this pilot stops relaying for another pilot
 )
 
 // Limits of the protocol in which pilots replace their hub.
 const (
-	maxKnown     = 64  // pilots of the site that are remembered
+	maxKnown     = 64  // maximum number of the site's pilots that are remembered as possible replacements for the hub
 	maxFollowers = 256 // pilots that one pilot relays for
-	standbyLinks = 2   // number of candidates to replace the hub that a pilot has links to while the hub works
+	standbyLinks = 2   // number of pilots that could replace the hub to which a pilot keeps links while the hub works
 )
 
-// Deputies returns up to [wire.MaxDeputies] pilots of a site that can replace its hub, in the order in
-// which they are asked. Pilots with an uplink, that is, their own link to a hub or launcher, come first.
-// Otherwise the order follows a hash of the site, the hub and the pilot. All nodes that know the same
-// pilots get the same order.
+// Deputies returns up to [wire.MaxDeputies] pilots of a site that can relay in place of its hub if that
+// fails, in the order in which they are asked. Pilots with an uplink, that is, their own link to another
+// hub or a launcher, come first. Otherwise the order follows a hash of the site, the hub and the pilot.
+// All nodes that know the same pilots get the same order.
 func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, uplink func(wire.NodeID) bool) []wire.NodeID {
 	type ranked struct {
 		id   wire.NodeID
 		out  bool
 		rank [sha256.Size]byte
 	}
-	var list []ranked // the best-ranked pilots so far, best first
+	var list []ranked // the best pilots so far to replace the hub, best first
 	for _, id := range pilots {
 		b := append([]byte("zorilla substitute 1\x00"), hub[:]...)
 		b = append(b, id[:]...)
@@ -55,11 +55,12 @@ func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, uplink func(wi
 	return ids
 }
 
-// SubstituteEffects are the actions that a Substitute requests and the changes that it reports.
+// SubstituteEffects are the messages to send, the links to open and the changes that result when pilots
+// choose one of them to relay in place of their hub; see [Substitute].
 type SubstituteEffects struct {
 	Sends []Send
 	Dials []wire.NodeID // pilots of the site to which a direct link is wanted; they may be unreachable
-	// Changed reports that Hub or Serves has changed.
+	// Changed reports that the Hub or Serves field has changed since the last call of [Substitute.Ready].
 	Changed bool
 	Hub     wire.NodeID // the pilot that relays for this one; zero if there is none
 	Serves  bool        // this pilot relays for others
@@ -89,15 +90,16 @@ type Substitute struct {
 	term      uint32
 	named     []wire.NodeID // the pilots that the hub has named to replace it
 	known     []wire.NodeID // pilots of the site that are known from gossip, in case the hub has named no replacement
-	deputies  []wire.NodeID // candidates to replace the hub, in the order in which they are asked, excluding this pilot
+	deputies  []wire.NodeID // pilots that could replace the hub, in the order in which they are asked, excluding this pilot
 	links     []wire.NodeID // pilots with an open link
-	since     time.Duration // when this pilot began asking the current candidate to relay, or last got its answer
+	since     time.Duration // when this pilot began asking the current pilot to relay in place of the hub, or last got its answer
 	requestAt time.Duration
 	chosen    wire.NodeID // the pilot that relays for this one; zero until one has agreed
 	followers map[wire.NodeID]time.Duration
 }
 
-// NewSubstitute returns the Substitute for a pilot whose hub is working.
+// NewSubstitute returns a pilot's state for choosing another pilot to relay if its hub fails. The hub is
+// initially assumed to work.
 func NewSubstitute(self wire.NodeID, site string) *Substitute {
 	return &Substitute{self: self, site: site}
 }
@@ -128,8 +130,8 @@ func (s *Substitute) Known(pilots ...wire.NodeID) {
 	}
 }
 
-// Wants returns the candidates to replace the hub that this pilot should connect to in advance, while the
-// hub can still introduce them.
+// Wants returns the pilots that could replace the hub and that this pilot should connect to in advance,
+// while the hub can still help to set up the connections.
 func (s *Substitute) Wants() []wire.NodeID {
 	list := slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 	return list[:min(len(list), standbyLinks)]
@@ -196,8 +198,8 @@ func (s *Substitute) currentDeputy() wire.NodeID {
 	return s.deputies[int(s.term-1)%len(s.deputies)]
 }
 
-// Receive handles a message from another pilot of the site. It returns false if the message does not
-// belong to this protocol.
+// Receive handles another pilot's request to relay for it, or its answer to such a request. It returns
+// false for any other kind of message.
 func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	x, ok := m.(*wire.Serve)
 	if !ok {
@@ -247,8 +249,8 @@ func (s *Substitute) choose(id wire.NodeID) {
 	}
 }
 
-// nextTerm moves on to the next candidate to replace the hub. After the last candidate, it pauses before
-// starting again.
+// nextTerm gives up on the pilot that was asked to relay in place of the hub, and asks the next one. After
+// the last pilot, it pauses before starting again.
 func (s *Substitute) nextTerm(now time.Duration) {
 	s.choose(wire.NodeID{})
 	s.beginTerm(now, s.term+1)
@@ -276,7 +278,8 @@ func (s *Substitute) Tick(now time.Duration) { s.settle(now) }
 // Next returns the time at which Tick should be called.
 func (s *Substitute) Next() time.Duration { return s.next }
 
-// Ready returns the effects that have accumulated since the last call of Ready.
+// Ready returns the messages to send, the links to open and the changes that have accumulated since the
+// last call of Ready.
 func (s *Substitute) Ready() SubstituteEffects {
 	fx := s.fx
 	fx.Hub, fx.Serves = s.chosen, len(s.followers) > 0

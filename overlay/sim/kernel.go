@@ -37,7 +37,7 @@ func (e *scheduledEvent) before(o *scheduledEvent) bool {
 	return e.at < o.at || e.at == o.at && e.seq < o.seq
 }
 
-// New returns a kernel at time 0.
+// New returns a simulation kernel whose virtual clock is at time 0.
 func New(seed uint64) *Kernel {
 	return &Kernel{rand: rand.New(rand.NewPCG(seed, golden)), digest: offset}
 }
@@ -59,10 +59,10 @@ func (k *Kernel) Between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(k.rand.Int64N(int64(hi-lo)))
 }
 
-// At schedules do for time t, or for now if t is in the past.
+// At schedules the function do to run at the virtual time t, or now if t is in the past.
 func (k *Kernel) At(t time.Duration, do func()) { k.Plan(t, call(do)) }
 
-// After schedules do to run after the delay d.
+// After schedules the function do to run after the virtual delay d.
 func (k *Kernel) After(d time.Duration, do func()) { k.Plan(k.now+d, call(do)) }
 
 // Plan schedules an event for time t, or for now if t is in the past.
@@ -71,8 +71,8 @@ func (k *Kernel) Plan(t time.Duration, e Event) {
 	k.push(scheduledEvent{max(t, k.now), k.seq, e})
 }
 
-// Run runs all events up to the time until, including those that they schedule. It then advances the clock
-// to until.
+// Run runs all events up to the given virtual time, including those that they schedule. It then advances
+// the clock to that time.
 func (k *Kernel) Run(until time.Duration) {
 	for len(k.heap) > 0 && k.heap[0].at <= until {
 		e := k.pop()
@@ -94,7 +94,8 @@ const (
 	golden = 0x9e3779b97f4a7c15
 )
 
-// Trace mixes the current time and the given values into the digest.
+// Trace mixes the current virtual time and the given values into [Kernel.Digest], the hash by which two
+// simulation runs are compared.
 func (k *Kernel) Trace(values ...uint64) {
 	k.mix(uint64(k.now))
 	for _, w := range values {
@@ -102,7 +103,8 @@ func (k *Kernel) Trace(values ...uint64) {
 	}
 }
 
-// TraceBytes mixes b and its length into the digest.
+// TraceBytes mixes b and its length into [Kernel.Digest], the hash by which two simulation runs are
+// compared.
 func (k *Kernel) TraceBytes(b []byte) {
 	k.mix(uint64(len(b)))
 	for ; len(b) >= 8; b = b[8:] {
@@ -120,8 +122,8 @@ func (k *Kernel) mix(w uint64) {
 	k.digest = (d ^ d>>32) * prime
 }
 
-// Digest returns the digest of everything that was traced. It detects differences between runs, but is not
-// cryptographically secure.
+// Digest returns the hash of everything passed to [Kernel.Trace] and [Kernel.TraceBytes]. It detects
+// differences between simulation runs, but is not cryptographically secure.
 func (k *Kernel) Digest() uint64 { return k.digest }
 
 func (k *Kernel) push(e scheduledEvent) {

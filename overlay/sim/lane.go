@@ -7,8 +7,8 @@ type Lane struct {
 	last time.Duration // arrival time of the latest in-order message
 }
 
-// Arrive returns the arrival time of a message that is sent now. Messages arrive in order, except those
-// that [Path].Late delays.
+// Arrive returns the arrival time of a message that is sent now. Messages arrive in order, except for a
+// random fraction p.Late that is delayed.
 func (l *Lane) Arrive(k *Kernel, p Path) time.Duration {
 	at := k.Now() + p.Delay
 	if p.Jitter > 0 {

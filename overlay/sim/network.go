@@ -11,8 +11,8 @@ type Path struct {
 	Late   float64       // probability that a message is delayed, so that later ones overtake it
 }
 
-// A Network carries messages between places, which are simulated hosts identified by number. Messages from
-// one place to another arrive in order, unless [Path].Late is set.
+// A Network carries messages between simulated hosts, which are identified by number. Messages from one
+// host to another arrive in order, unless [Path.Late] is set.
 type Network struct {
 	k      *Kernel
 	path   func(from, to int) Path
@@ -44,7 +44,7 @@ func (n *Network) Heal(place int) { delete(n.cut, place) }
 // the partition.
 func (n *Network) Partition(group func(place int) int) { n.group = group }
 
-// connected reports whether a message could pass now.
+// connected reports whether a message could now travel between the two simulated hosts.
 func (n *Network) connected(from, to int) bool {
 	return !n.cut[from] && !n.cut[to] && (n.group == nil || n.group(from) == n.group(to))
 }

@@ -8,21 +8,22 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// An Attack is the strategy of the attackers. Attackers know each other and every node.
+// An Attack is the strategy of the simulated nodes that attack the gossip protocol. Attackers know each
+// other and every node.
 type Attack uint8
 
-// The attacks.
+// The simulated attacks on the gossip protocol.
 const (
-	// Flood fills gossip messages with freshly signed descriptions of the attackers. It sends them to as
-	// many nodes as it can, and fills its replies the same way.
+	// Flood is an attack that fills gossip messages with freshly signed descriptions of the attackers. An
+	// attacker sends them to as many nodes as it can, and fills its replies the same way.
 	Flood Attack = iota
-	// Forge is like Flood, but with descriptions of nodes that do not exist.
+	// Forge is an attack like [Flood], but it gossips forged descriptions of nodes that do not exist.
 	Forge
 )
 
 const (
 	attackInterval    = gossip.Period / 4
-	exchangesPerBurst = 10 // exchanges that an attacker starts in each burst
+	exchangesPerBurst = 10 // number of gossip requests that an attacker sends in each burst
 )
 
 // An attacker holds the state of one attacking node.
@@ -44,7 +45,8 @@ func (w *World) chooseAttackers() {
 	}
 }
 
-// attack sends one burst of exchanges and schedules the next.
+// attack sends one burst of gossip requests from the attacker n to random nodes, and schedules the next
+// burst.
 func (w *World) attack(n *node) {
 	if !n.alive {
 		return
@@ -63,7 +65,7 @@ func (w *World) attack(n *node) {
 func (r *attacker) renew() {
 	c := r.node.card
 	r.seq++
-	c.Seq = uint64(time.Hour) + r.seq // higher than any number that the node's Sampler uses
+	c.Seq = uint64(time.Hour) + r.seq // higher than the sequence number of any description that the node's honest gossip.Sampler signs
 	c.Signature = r.node.sign(c.AppendSigned(nil))
 	r.card = &c
 }

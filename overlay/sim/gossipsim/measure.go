@@ -7,7 +7,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 )
 
-// Degrees summarises the in-degree of the live nodes: the number of views that contain a node.
+// Degrees summarises the in-degree of the live nodes: for each node, the number of other nodes that know
+// it through gossip.
 type Degrees struct {
 	Mean   float64 `json:"in_degree_mean"`
 	Stddev float64 `json:"in_degree_stddev"`
@@ -15,14 +16,14 @@ type Degrees struct {
 	Max    int     `json:"in_degree_max"`
 }
 
-// InDegree returns, for each node by number, how many live nodes have it in their view.
+// InDegree returns, for each node by number, how many live nodes know it through gossip.
 func (w *World) InDegree() []int {
 	in := make([]int, len(w.nodes))
 	w.edges(func(_, to *node) { in[to.index]++ })
 	return in
 }
 
-// Degrees sums up InDegree for the live nodes.
+// Degrees returns the mean, standard deviation and range of [World.InDegree] over the live nodes.
 func (w *World) Degrees() Degrees {
 	in := w.InDegree()
 	d := Degrees{Min: math.MaxInt}
@@ -44,7 +45,7 @@ func (w *World) Degrees() Degrees {
 	return d
 }
 
-// edges calls f for every entry of every live node's view, in a fixed order.
+// edges calls f for every live node and every peer that it knows through gossip, in a fixed order.
 func (w *World) edges(f func(from, to *node)) {
 	for _, n := range w.nodes {
 		if !n.alive {
@@ -56,7 +57,7 @@ func (w *World) edges(f func(from, to *node)) {
 	}
 }
 
-// Dead returns the number of entries in live nodes' views that refer to dead nodes.
+// Dead returns how many entries in the live nodes' lists of known peers refer to dead nodes.
 func (w *World) Dead() (count int) {
 	w.edges(func(_, to *node) {
 		if !to.alive {
@@ -66,14 +67,14 @@ func (w *World) Dead() (count int) {
 	return count
 }
 
-// Capture holds the fraction of the entries in honest nodes' views that refer to attackers.
+// Capture holds the fraction of attackers among the peers that honest nodes know through gossip.
 type Capture struct {
-	Mean   float64 // fraction of attackers over the gossip views of all honest nodes
-	Worst  float64 // fraction of attackers in the most affected gossip view
-	Steady float64 // fraction of attackers in the attack-resistant (steady) halves of the gossip views
+	Mean   float64 // fraction of attackers among the known peers of all honest nodes together
+	Worst  float64 // highest fraction of attackers among the known peers of one honest node
+	Steady float64 // fraction of attackers in the attack-resistant halves of the honest nodes' lists of known peers
 }
 
-// Captured measures how much of the honest nodes' views the attackers occupy.
+// Captured measures the fraction of attackers among the peers that honest nodes know through gossip.
 func (w *World) Captured() (c Capture) {
 	var bad, all, steadyBad, steadyAll float64
 	for _, n := range w.nodes {
@@ -99,11 +100,11 @@ func (w *World) Captured() (c Capture) {
 	return c
 }
 
-// steady returns the size of the attack-resistant (steady) half of a gossip view.
+// steady returns the size of the attack-resistant half of a node's list of known peers.
 func (w *World) steady() int { return cmp.Or(w.cfg.View, gossip.DefaultView) / 2 }
 
-// Components returns the number of weakly connected components in the graph of the live nodes' views, and
-// the size of its largest strongly connected component. Attackers are excluded.
+// Components returns the number of weakly connected components, and the size of the largest strongly
+// connected component, in the graph of which live node knows which through gossip. Attackers are excluded.
 func (w *World) Components() (weak, strong int) {
 	out := make([][]int32, len(w.nodes))
 	root := make([]int32, len(w.nodes))
@@ -194,7 +195,7 @@ func (w *World) Messages() (count, bytes uint64) {
 	return w.messages, uint64(float64(w.bytes) / float64(w.sampled) * float64(w.messages))
 }
 
-// Stats returns the sums of all nodes' counts.
+// Stats returns the gossip counters summed over all honest nodes.
 func (w *World) Stats() (sum gossip.Stats) {
 	for _, n := range w.nodes {
 		if n.Sampler == nil || n.attacker != nil {

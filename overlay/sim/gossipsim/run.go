@@ -2,11 +2,11 @@ package gossipsim
 
 import "fmt"
 
-// A Plan describes a whole simulation: a world that runs for some rounds, and in which a fraction of the
-// nodes dies halfway.
+// A Plan describes a whole gossip simulation: the nodes, the number of rounds, and the fraction of the
+// nodes that dies halfway.
 type Plan struct {
 	Config
-	Rounds int     // from 1 to 100,000
+	Rounds int     // number of gossip rounds to simulate, from 1 to 100,000
 	Kill   float64 // share of the nodes that die at once after half of the rounds
 }
 
@@ -15,10 +15,10 @@ type Result struct {
 	Seed  uint64 `json:"seed"`
 	Nodes int    `json:"nodes"` // nodes alive at the end
 	Degrees
-	Components    int    `json:"components"`      // weakly connected components of the graph of views
+	Components    int    `json:"components"`      // number of weakly connected components in the graph of which node knows which through gossip
 	Strong        int    `json:"strong"`          // size of the largest strongly connected component
-	DeadEntries   int    `json:"dead_entries"`    // entries in the live nodes' gossip views that refer to dead nodes at the end
-	RoundsToClean int    `json:"rounds_to_clean"` // rounds from the deaths until no view had a dead entry; 0 without deaths, -1 if never
+	DeadEntries   int    `json:"dead_entries"`    // entries in the live nodes' lists of known peers that refer to dead nodes at the end
+	RoundsToClean int    `json:"rounds_to_clean"` // gossip rounds from the killing of nodes until no live node listed a dead one; 0 if none were killed, -1 if never
 	Messages      uint64 `json:"messages"`
 	Bytes         uint64 `json:"bytes"` // size of the messages on the wire
 	Digest        string `json:"digest"`
@@ -51,8 +51,8 @@ func Run(p Plan) (Result, error) {
 	return r, nil
 }
 
-// Clean runs the given number of rounds. It returns the first round after which no view had a dead entry,
-// or -1.
+// Clean simulates the given number of gossip rounds. It returns the first round after which no live node
+// listed a dead one among its peers, or -1.
 func (w *World) Clean(rounds int) int {
 	clean := -1
 	for i := range rounds {

@@ -6,7 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// sign is a keyed hash in place of a signature.
+// sign returns a simulated signature: a keyed hash, padded to the size of a real signature.
 func (n *node) sign(signed []byte) []byte {
 	b := make([]byte, wire.SignatureSize)
 	binary.BigEndian.PutUint64(b, hash(n.key, signed))
@@ -21,7 +21,7 @@ func (v verifier) Verify(c *wire.Card, signed []byte) bool {
 	return n != nil && binary.BigEndian.Uint64(c.Signature) == hash(n.key, signed)
 }
 
-// hash mixes eight bytes at a time.
+// hash returns a fast, non-cryptographic keyed hash of b.
 func hash(key uint64, b []byte) uint64 {
 	h := key ^ uint64(len(b))
 	for ; len(b) >= 8; b = b[8:] {

@@ -40,7 +40,7 @@ const (
 	startup        = gossip.Period    // period within which the initial nodes start
 	reconnectDelay = 10 * time.Second // time until a node whose hub has died has a link to another
 	perHub         = 50               // nodes per hub
-	encodeEvery    = 64               // one in this many messages is encoded and decoded
+	encodeEvery    = 64               // one in this many messages is encoded and decoded, to estimate the bytes sent
 )
 
 // World is a session of gossiping nodes.
@@ -52,9 +52,10 @@ type World struct {
 	hubs      []*node
 	attackers []*node
 	messages  uint64
-	sampled   uint64 // messages whose bytes were counted
+	sampled   uint64 // number of messages whose encoded size was added to the bytes field
 	bytes     uint64
-	// side returns the side that a node is on while the session is partitioned. It is nil otherwise.
+	// side returns which half of a simulated network partition node i is in. The field is nil if there is
+	// no partition.
 	side func(i int) bool
 }
 
@@ -73,7 +74,7 @@ type node struct {
 	attacker *attacker // nil unless the node is an attacker
 }
 
-// New returns a world whose nodes start within the first round.
+// New returns a simulated session whose nodes start within the first gossip round.
 func New(cfg Config) (*World, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -242,7 +243,8 @@ func (w *World) passes(from, to *node, via []wire.NodeID) bool {
 	return slices.ContainsFunc(via, func(id wire.NodeID) bool { h := w.byID[id]; return h != nil && up(h) })
 }
 
-// count counts a message, and passes some through the wire's encoding.
+// count counts a sent message and returns it. One in encodeEvery is first encoded and decoded, to measure
+// its size.
 func (w *World) count(m wire.Message) wire.Message {
 	w.messages++
 	if w.messages%encodeEvery != 1 {
@@ -258,7 +260,7 @@ func (w *World) count(m wire.Message) wire.Message {
 	return back
 }
 
-// Run simulates the given number of rounds.
+// Run simulates the given number of gossip rounds.
 func (w *World) Run(rounds int) { w.k.Run(w.k.Now() + time.Duration(rounds)*gossip.Period) }
 
 // Kill stops a fraction of the nodes at once and without notice, including hubs. Nodes that lose a hub
@@ -315,8 +317,8 @@ func (w *World) Join(count int) int {
 	return first
 }
 
-// Split partitions the session in two, according to the value of apart for each node number. A nil apart
-// ends the partition, and the hubs then reconnect.
+// Split partitions the simulated network in two: nodes for whose numbers the function apart returns
+// different values cannot communicate. A nil function ends the partition, and the hubs then reconnect.
 func (w *World) Split(apart func(i int) bool) {
 	was := w.side
 	w.side = apart

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// MaxNodes is the largest matrix, in nodes.
+// MaxNodes is the maximum number of nodes in a [Matrix] of round-trip times.
 const MaxNodes = 4096
 
 // A Matrix holds the round-trip times between all pairs of nodes. It is symmetric. 0 means that a pair has
@@ -77,8 +77,8 @@ func empty(nodes int) Matrix {
 	return m
 }
 
-// Synthetic generates a matrix that resembles measured ones. It has two nodes per site on average, distant
-// regions, nodes behind slow access links, and paths with detours.
+// Synthetic generates a matrix of round-trip times that resembles measured ones. It has two nodes per site
+// on average, distant regions, nodes behind slow access links, and paths with detours.
 func Synthetic(nodes int, seed uint64) Matrix {
 	r := rand.New(rand.NewPCG(seed, 0x6d6174726978))
 	type point struct{ x, y, z, access float64 }
@@ -96,7 +96,7 @@ func Synthetic(nodes int, seed uint64) Matrix {
 		at[i] = i % len(sites)
 	}
 	m := empty(nodes)
-	detour := make(map[[2]int]float64) // path length factor for each pair of sites
+	detour := make(map[[2]int]float64) // for each pair of sites, the factor by which their path is longer than a straight line
 	for i := range m {
 		for j := range i {
 			a, b := sites[at[i]], sites[at[j]]

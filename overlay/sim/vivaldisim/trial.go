@@ -21,30 +21,32 @@ import (
 // maxUpdates limits the number of peers to which a node sends its new coordinate in a round.
 const maxUpdates = 16
 
-// Options configure a trial. With the zero value, all nodes of the matrix take part, are honest and have
-// no site.
+// Options configure a simulation of network coordinates ([Trial]). With the zero value, all nodes of the
+// matrix take part, are honest and have no site.
 type Options struct {
 	Seed uint64
 	// Sites are the site labels of the nodes, or nil.
 	Sites []string
 	// Absent lists the nodes that take part only after [Trial.Join].
 	Absent []int
-	// Lie returns the coordinate that a node reports for a peer, which may be the node itself, and whether
-	// the node is a liar. Liars are left out of the scores. If Lie is nil, all nodes are honest.
+	// Lie returns the network coordinate that a node reports for a peer, which may be the node itself, and
+	// whether the node is dishonest. Dishonest nodes are left out of the accuracy scores. If Lie is nil,
+	// all nodes are honest.
 	Lie func(node int, about vivaldi.Peer) (claimed wire.Coordinate, liar bool)
-	// AskerOnly makes only the probing node learn from a probe. The probed node then does not measure the
-	// time from its reply to the acknowledgement.
+	// AskerOnly makes only the probing node measure the round-trip time of a probe. Otherwise the probed
+	// node also measures it, from its reply to the acknowledgement.
 	AskerOnly bool
 }
 
-// A Score measures the accuracy of the coordinates after a round.
+// A Score measures how accurately the simulated nodes' network coordinates predict round-trip times, after
+// a round of probes.
 type Score struct {
 	Round   int     `json:"round"`
-	Median  float64 `json:"median_relative_error"` // relative error of the estimated distance, over all pairs
+	Median  float64 `json:"median_relative_error"` // median relative error of the estimated round-trip time, over all pairs of nodes
 	P90     float64 `json:"p90_relative_error"`
 	Near    float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour has at most twice the round-trip time of the truly nearest node, plus 1 ms
-	Probes  float64 `json:"probes"`        // probes per node and round so far
-	Updates float64 `json:"told"`          // coordinates sent outside probes, per node and round so far
+	Probes  float64 `json:"probes"`        // mean number of probes that a node has sent per round
+	Updates float64 `json:"told"`          // mean number of times per round that a node has sent its coordinate to a peer without a probe
 }
 
 // A Trial is one simulation of network coordinates: a set of nodes and the matrix of round-trip times that
@@ -63,7 +65,7 @@ type Trial struct {
 	updates int
 }
 
-// New starts a trial.
+// New starts a simulation of network coordinates for the nodes whose round-trip times are in m.
 func New(m Matrix, o Options) *Trial {
 	t := &Trial{opt: o, matrix: m, rand: rand.New(rand.NewPCG(o.Seed, 0x747269616c)), now: time.Unix(0, 0),
 		nodes: make([]*vivaldi.Node, len(m)), ids: make([]wire.NodeID, len(m)), index: make(map[wire.NodeID]int)}
@@ -81,7 +83,7 @@ func New(m Matrix, o Options) *Trial {
 	return t
 }
 
-// Join adds a node that was absent, with the coordinate it starts from.
+// Join adds node i, which was absent, to the simulation with the given initial network coordinate.
 func (t *Trial) Join(i int, start wire.Coordinate) {
 	o := vivaldi.Options{ID: t.ids[i], Start: start, Rand: rand.New(rand.NewPCG(t.opt.Seed, uint64(i)))}
 	if t.opt.Sites != nil {
@@ -95,13 +97,15 @@ func (t *Trial) Join(i int, start wire.Coordinate) {
 	t.view = append(t.view, t.ids[i])
 }
 
-// Change makes the nodes measure another matrix of the same size from now on.
+// Change replaces the round-trip times that the simulated nodes measure from now on. The new matrix must
+// have the same size.
 func (t *Trial) Change(m Matrix) { t.matrix = m }
 
-// Node returns a node, nil while it is absent.
+// Node returns the simulated node i, or nil if it has not joined yet.
 func (t *Trial) Node(i int) *vivaldi.Node { return t.nodes[i] }
 
-// Peer returns a node's description of itself, which may be a lie.
+// Peer returns the ID, site and network coordinate that node i reports for itself. The coordinate is false
+// if Options.Lie makes the node dishonest.
 func (t *Trial) Peer(i int) vivaldi.Peer {
 	p := vivaldi.Peer{ID: t.ids[i], Coordinate: t.nodes[i].Coordinate()}
 	if t.opt.Sites != nil {
@@ -129,7 +133,8 @@ func (t *Trial) hints(i int, to vivaldi.Peer) []vivaldi.Hint {
 	return hints
 }
 
-// Round lets every node probe once.
+// Round simulates one round, in which every node probes one peer and sends its changed coordinate to
+// peers.
 func (t *Trial) Round() {
 	t.round++
 	t.now = t.now.Add(vivaldi.DefaultInterval)
@@ -153,7 +158,8 @@ func (t *Trial) Round() {
 	}
 }
 
-// probe is the exchange of ping, pong and acknowledgement.
+// probe simulates node i measuring the round-trip time to node j, with a ping, a reply and an
+// acknowledgement.
 func (t *Trial) probe(i, j int) {
 	asker, asked := t.nodes[i], t.nodes[j]
 	rtt := t.matrix[i][j]
@@ -163,7 +169,7 @@ func (t *Trial) probe(i, j int) {
 	}
 	a, b := t.Peer(i), t.Peer(j)
 	toAsked, toAsker := t.hints(i, b), t.hints(j, a)
-	// Rejected measurements are ignored: the trial scores only the outcome.
+	// Errors for invalid measurements are ignored: the simulation scores only the resulting coordinates.
 	_ = asker.Observe(t.now, b, rtt)
 	if !t.opt.AskerOnly {
 		_ = asked.Observe(t.now, a, rtt)
@@ -172,7 +178,8 @@ func (t *Trial) probe(i, j int) {
 	asker.ReceiveHints(t.now, b.ID, toAsker)
 }
 
-// Score measures the accuracy of the nodes that are present and honest.
+// Score measures how accurately the network coordinates of the present, honest nodes predict their
+// round-trip times.
 func (t *Trial) Score() Score {
 	s := Score{Round: t.round}
 	var errs []float64
@@ -196,7 +203,7 @@ func (t *Trial) Score() Score {
 			continue
 		}
 		judged++
-		// The measured peers may include liars, which are excluded from the scores.
+		// The measured peers may include dishonest nodes, which are excluded from the scores.
 		for _, b := range t.nodes[i].Best(vivaldi.MaxSamples) {
 			if j := t.index[b.ID]; t.isScored(j) {
 				if t.matrix[i][j] <= 2*nearest+time.Millisecond {
