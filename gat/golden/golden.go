@@ -1,6 +1,6 @@
 // Package golden compares the messages that a test produces with a file, so that no test contains their wording.
 //
-// Each package has one such file, testdata/messages.txt. After a change to a message, update the file and read
+// Each package has one such file, testdata/messages.golden. After a change to a message, update the file and read
 // the difference:
 //
 //	ZORILLA_REWRITE=1 go test ./PACKAGE && git diff
@@ -46,7 +46,7 @@ func Check(t testing.TB, label string, got any, oldnew ...string) {
 	text := strings.NewReplacer(oldnew...).Replace(fmt.Sprint(got))
 	text = tempDir.ReplaceAllLiteralString(text, "$TMP")
 	key := strings.TrimSpace(t.Name() + " " + strings.ReplaceAll(label, "\n", `\n`))
-	if err := check(filepath.Join(packageDir, "testdata", "messages.txt"), key, text, rewrite); err != nil {
+	if err := check(filepath.Join(packageDir, "testdata", "messages.golden"), key, text, rewrite); err != nil {
 		t.Error(err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "testdata", "messages.txt")
+	file := filepath.Join(t.TempDir(), "testdata", "messages.golden")
 	entries := map[string]string{"empty": "", "one line": "a", "lines": "a\n\n\tb\n"}
 	for key, text := range entries {
 		if check(file, key, text, false) == nil {
