@@ -22,7 +22,7 @@ var foreignText = []string{
 	"backends/shell.fileError",           // SFTP servers and remote shells
 	"backends/ssh.checkCertificate",      // x/crypto/ssh
 	"backends/ssh.failure",               // x/crypto/ssh
-	"backends/ssh.greetError",            // x/crypto/ssh
+	"backends/ssh.handshakeError",        // x/crypto/ssh
 	"backends/ssh.noAuthority",           // x/crypto/ssh
 	"cmd/zorilla/help.FlagMistake",       // the flag parser
 	"launcher/sites.tomlProblem",         // the TOML parser

@@ -184,7 +184,7 @@
 // pilots with a grant.
 //
 //	staging/snapshot TestEncrypted
-//	launcher/results/checkpoints TestWhoseDepositsCount
+//	launcher/results/checkpoints TestAcceptsOnlyAuthorizedDeposits
 //	staging/replica TestStrangers
 //	staging/snapshot TestHostileVersions
 //

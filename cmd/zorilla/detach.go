@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // With --detach, the command starts itself again as a background process, which becomes the launcher of
@@ -111,7 +112,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer disk.Remove(dir) //nolint:errcheck // a leftover socket or log does not affect the run
 	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
 	defer screen.Close()
 	asker := terminal.NewAsker(screen)

@@ -69,7 +69,8 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 func findCommand(app *cli.App, names []string) (c *cli.Command) {
 	commands := app.Commands
 	for _, name := range names {
-		if c = commandOf(commands, name); c == nil {
+		c = commandOf(commands, name)
+		if c == nil {
 			return nil
 		}
 		commands = c.Subcommands

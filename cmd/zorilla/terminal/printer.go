@@ -139,13 +139,11 @@ func (p *Printer) Event(e record.Event) {
 
 // Failed shows why the run failed. It omits what the run's events have already shown.
 func (p *Printer) Failed(err error) {
-	text := err.Error()
-	if p.end != nil && p.end.Reported {
-		text = strings.TrimSpace(strings.TrimPrefix(text, p.end.Error))
+	// The two errors differ if something failed after the last event, such as writing the report.
+	if p.end != nil && p.end.Reported && err.Error() == p.end.Error {
+		return
 	}
-	if text != "" {
-		p.screen.Printf("%s", p.repeats.unseen(text))
-	}
+	p.screen.Printf("%s", p.repeats.unseen(err.Error()))
 }
 
 // check handles the result of a write to standard output. It acts only on the first error.
