@@ -91,7 +91,14 @@ func TestScripts(t *testing.T) {
 	if signal.Ignored(syscall.SIGHUP) { // under nohup; child processes must not inherit the ignored signal
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
-	testscript.Run(t, params(t, "testdata"))
+	scripts, err := filepath.Glob(filepath.Join("testdata", "*.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := params(t, "")
+	// messages.txt is the package's golden file, not a script.
+	p.Files = slices.DeleteFunc(scripts, func(path string) bool { return filepath.Base(path) == "messages.txt" })
+	testscript.Run(t, p)
 }
 
 // cmdStatus implements "status N PROGRAM [ARG...]", which requires the program to exit with status N.
