@@ -103,6 +103,9 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 	now, status := time.Now(), 0
 	outputs = slices.DeleteFunc(policy.expired(outputs, now), func(o record.Output) bool {
 		why := stillNeeded(o, runsIn(o, runs), now)
+		if why == "" && !namedAfterRun(o, runs) {
+			why = "no known run has this name, so the directory may have been named with --out or renamed"
+		}
 		if why != "" {
 			screen.Printf("skipped %s: %s", terminal.ShortPath(o.Path), why)
 			if c.Args().Present() {
@@ -135,7 +138,9 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		return err != nil
 	})
-	screen.Printf("removed %s", directoriesText(outputs, sizes))
+	if len(outputs) > 0 {
+		screen.Printf("removed %s", directoriesText(outputs, sizes))
+	}
 	return statusOf(status)
 }
 
@@ -225,6 +230,15 @@ func runsIn(o record.Output, all []record.RunInfo) (runs []record.RunInfo) {
 		}
 	}
 	return runs
+}
+
+// namedAfterRun reports whether an output directory has the name of the run that created it. A name that
+// the user chose, such as "baseline", can have the same form as the name of a run.
+func namedAfterRun(o record.Output, all []record.RunInfo) bool {
+	if r := o.Report; r != nil && (r.Run == o.Run || r.Sweep != nil && r.Sweep.EarlierRun == o.Run) {
+		return true
+	}
+	return slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Header.Run == o.Run })
 }
 
 // stillNeeded returns why an output directory with the given runs must not be removed, or "" if it may be.
