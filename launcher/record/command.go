@@ -9,18 +9,31 @@ import (
 	"strings"
 )
 
-// MaskEnv returns a copy of a command line in which the values of --env variables are hidden, because they
-// may be secrets.
-func MaskEnv(command []string) []string {
+// MaskSecrets returns a copy of a command line without the values that may be secrets: those of --env
+// variables, and the commands of --set setup=COMMAND.
+func MaskSecrets(command []string) []string {
 	masked := slices.Clone(command)
-	for i, arg := range masked {
-		if name, value, ok := strings.Cut(strings.TrimLeft(arg, "-"), "="); ok && strings.HasPrefix(arg, "-") && name == "env" {
-			masked[i] = arg[:len(arg)-len(value)] + maskValue(value)
-		} else if i > 0 && (masked[i-1] == "--env" || masked[i-1] == "-env") {
+	for i, arg := range command {
+		flag, value, joined := strings.Cut(arg, "=")
+		if joined && holdsSecret(flag, value) {
+			masked[i] = flag + "=" + maskValue(value)
+		} else if i > 0 && holdsSecret(command[i-1], arg) {
 			masked[i] = maskValue(arg)
 		}
 	}
 	return masked
+}
+
+// holdsSecret reports whether the value of a flag, which has the form NAME=VALUE, may contain a secret.
+func holdsSecret(flag, value string) bool {
+	switch flag {
+	case "--env", "-env":
+		return true
+	case "--set", "-set":
+		key, _, _ := strings.Cut(value, "=")
+		return strings.HasSuffix("."+strings.TrimSpace(key), ".setup")
+	}
+	return false
 }
 
 // maxCommand is the maximum recorded length of a command line, in bytes.

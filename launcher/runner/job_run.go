@@ -116,7 +116,7 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
 	want.CommandLine = maskedCommand(want.CommandLine)
 	if want.Sweep == nil { // mask environment values in the saved command; only the rerun of a sweep needs them
-		want.Request.Spec.Command = record.MaskEnv(want.Request.Spec.Command)
+		want.Request.Spec.Command = record.MaskSecrets(want.Request.Spec.Command)
 	}
 	j := &jobRun{
 		cfg:       cfg,

@@ -149,7 +149,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	r := Receipt{V: 1, Run: h.Run, Unread: h.Unread, Written: time.Now().UTC(), Sites: []Site{}}
 
 	begun, st := h.Header, use.tally.Status()
-	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskEnv(begun.Command), begun.Dir, begun.Version
+	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskSecrets(begun.Command), begun.Dir, begun.Version
 	r.App, r.Workers, r.Ended, r.Exit, r.Error = st.App, st.Workers, st.Ended.UTC(), st.Exit, st.Error
 	if st.Sweep != nil {
 		r.Tasks = st.Sweep.Tasks
