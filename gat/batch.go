@@ -84,6 +84,9 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 	return p, nil
 }
 
+// headSuffix follows the name of a site in the name of its [Site.Head].
+const headSuffix = "/head"
+
 // Head returns a site for the host that runs the scheduler's commands. The jobs of that site are
 // plain processes on the host and bypass the queue. It has no logins of its own: for each URL it uses,
 // renews and waits for the login of s. If s has no scheduler, the errors of its operations match
@@ -92,7 +95,7 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 // Close the returned site before s. Closing it leaves the logins open.
 func (s *Site) Head() *Site {
 	cfg := s.cfg
-	cfg.Name += "/head"
+	cfg.Name += headSuffix
 	in := newSite(cfg)
 	for _, r := range s.routes {
 		in.routes = append(in.routes, &route{url: r.url, text: r.text, backend: head{s, r}, borrowed: true})

@@ -71,7 +71,7 @@ func (e *Error) Advice() string {
 	}
 	flag := e.Key + "=VALUE"
 	if e.Site != "" {
-		flag = e.Site + "." + flag
+		flag = strings.TrimSuffix(e.Site, headSuffix) + "." + flag
 	}
 	return e.WithKeyHint("use --set " + flag).Hint
 }

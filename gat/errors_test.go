@@ -3,6 +3,7 @@ package gat_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -25,6 +26,13 @@ func TestAtSiteNamesASiteOnce(t *testing.T) {
 		if got := gat.AtSite("b", err); got.Error() == err.Error() {
 			t.Errorf("AtSite did not add another site to %q", err)
 		}
+	}
+}
+
+func TestAdviceNamesSiteOfHead(t *testing.T) {
+	e := &gat.Error{Site: "das/head", Key: "shared"}
+	if got := e.Advice(); !strings.Contains(got, " das.shared=") {
+		t.Errorf("the advice does not name the site das: %s", got)
 	}
 }
 

@@ -149,7 +149,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(shellquote.JoinReadable(c.argv)), "\n", "\n    "))
 			}
 			if !scripts {
-				fmt.Fprintf(out, "  script: %d lines; add --scripts to print it\n", strings.Count(q.Script, "\n")+1)
+				fmt.Fprintf(out, "  script: %d lines\n  hint: add --scripts to print it\n", strings.Count(q.Script, "\n")+1)
 			}
 		}
 	}
@@ -182,18 +182,15 @@ func printScripts(out io.Writer, scripts []provision.ScriptPlan, withText bool) 
 	if len(scripts) == 0 {
 		return
 	}
-	hint := "; add --scripts to print them"
-	if withText {
-		hint = ""
-	}
-	fmt.Fprintf(out, "\nscripts that /bin/sh runs on the hosts%s\n", hint)
+	fmt.Fprint(out, "\nscripts that /bin/sh runs on the hosts\n")
 	for _, s := range scripts {
 		fmt.Fprintf(out, "  %s: %s (%d bytes, sha256 %s; %s)\n", s.Name, s.What, s.Bytes, s.Digest, strings.Join(s.Sites, ", "))
 	}
+	if !withText {
+		fmt.Fprintln(out, "  hint: add --scripts to print them")
+		return
+	}
 	for _, s := range scripts {
-		if !withText {
-			return
-		}
 		fmt.Fprintf(out, "\n%s\n", s.Name)
 		for line := range strings.Lines(s.Text) {
 			fmt.Fprintf(out, "  | %s", line)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -220,7 +221,7 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 	default:
 		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm"
 		if len(c.JavaModules) > 0 {
-			text = hint.Add(text, fmt.Sprintf("add --set '%s.setup=module load %s'", site.Name, c.JavaModules[0]))
+			text = hint.Add(text, "add "+sites.SetFlag(site.Name, "setup", "module load "+shellquote.Readable(c.JavaModules[0])))
 		}
 		// The check does not run shell startup files, because they may start an agent that only a pilot
 		// would clean up.

@@ -84,7 +84,7 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 		names := queueNames(info)
 		near := cmp.Or(format.Nearest(site.Queue, names), "NAME")
 		c.fail("%s", hint.Add(fmt.Sprintf("the queue %q does not exist", site.Queue),
-			fmt.Sprintf("add --set %s.queue=%s; the queues there: %s", site.Name, near, strings.Join(names, ", "))))
+			fmt.Sprintf("add %s; the queues there: %s", sites.SetFlag(site.Name, "queue", near), strings.Join(names, ", "))))
 	case !q.Usable:
 		c.fail("the queue %s cannot be used: %s", q.Name, cmp.Or(q.Why, q.State, "the scheduler gives no reason"))
 	case q.MaxWalltime > 0 && site.Walltime > q.MaxWalltime:
@@ -130,7 +130,7 @@ func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about hostProperties)
 		c.note("pilots are started from %s, %s", dir, why)
 	case site.Shared == "" && (&host.Facts{FS: about.homeFS}).Networked():
 		c.note("%s", hint.Add(provision.DescribeUpload(site, "the pilot"),
-			fmt.Sprintf("if the compute nodes can read %s, which is on a network file system (%s), add --set %s.shared=%s", about.home, about.homeFS, site.Name, about.home)))
+			fmt.Sprintf("if the compute nodes can read %s, which is on a network file system (%s), add %s", about.home, about.homeFS, sites.SetFlag(site.Name, "shared", about.home))))
 	default:
 		c.note("%s, because no shared directory is known", provision.DescribeUpload(site, "the pilot"))
 	}

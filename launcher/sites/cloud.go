@@ -94,12 +94,12 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 		return
 	case c.Price > 0 && len(c.Types) == 0:
 		r.errorf(append(path, "price"), s.Name, `"price" requires "type"`)
-		r.hintf(`add, for example, type = "c7i.large"`)
+		r.hintf("add, for example, %s", r.assignment(append(path, "price"), "type", "c7i.large"))
 	case c.Lifetime > maxLifetime:
 		r.errorf(append(path, "lifetime"), s.Name, "lifetime: must be at most 30 days")
 	case c.Endpoint != "" && len(c.Allow) == 0:
 		r.errorf(append(path, "endpoint"), s.Name, `"endpoint" requires "allow", the addresses that you log in from`)
-		r.hintf(`add, for example, allow = "203.0.113.0/24"`)
+		r.hintf("add, for example, %s", r.assignment(append(path, "endpoint"), "allow", "203.0.113.0/24"))
 	}
 	s.Walltime, s.Cache, s.Keep, s.Scratch, s.NoHub = 0, 0, false, "", false
 	options := s.URLs[0].Query()

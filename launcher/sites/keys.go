@@ -56,6 +56,9 @@ func (f *siteField) errorf(format string, args ...any) {
 // hintf adds a hint to the latest error.
 func (f *siteField) hintf(format string, args ...any) { f.r.hintf(format, args...) }
 
+// assignment returns the text that gives the key another value; see [sitesReader.assignment].
+func (f *siteField) assignment(value string) string { return f.r.assignment(f.path, f.key, value) }
+
 // at returns the position of the key as "file:line", or the flag that set it, for messages.
 func (f *siteField) at() string {
 	if f.r.settingAt(f.path) != nil {
@@ -189,7 +192,7 @@ func (f *siteField) use() bool {
 	s, ok := f.text("all")
 	if ok && s != "all" && s != "free" {
 		f.errorf("unknown value %q", s)
-		f.hintf(`write use = "free" (the default: only idle resources) or use = "all"`)
+		f.hintf("write %s (the default: only idle resources) or %s", f.assignment("free"), f.assignment("all"))
 	}
 	return s == "all"
 }
@@ -198,7 +201,7 @@ func (f *siteField) dataStaysAtSite() bool {
 	s, ok := f.text("here")
 	if ok && s != "here" && s != "anywhere" {
 		f.errorf("unknown value %q", s)
-		f.hintf(`write keep_data = "anywhere" (the default) or keep_data = "here"`)
+		f.hintf("write %s (the default) or %s", f.assignment("anywhere"), f.assignment("here"))
 	}
 	return s == "here"
 }
@@ -207,7 +210,7 @@ func (f *siteField) hub() bool {
 	s, ok := f.text("none")
 	if ok && s != "none" && s != "auto" {
 		f.errorf("unknown value %q", s)
-		f.hintf(`write hub = "auto" (the default) or hub = "none"`)
+		f.hintf("write %s (the default) or %s", f.assignment("auto"), f.assignment("none"))
 	}
 	return s == "none"
 }
@@ -224,7 +227,7 @@ func (f *siteField) address() string {
 	switch {
 	case err != nil || perr != nil || n == 0:
 		f.errorf("%q is not of the form HOST:PORT", s)
-		f.hintf(`write, for example, %s = "head.example.org:7420"`, f.key)
+		f.hintf("write, for example, %s", f.assignment("head.example.org:7420"))
 	case n < 1024:
 		f.errorf("only root can listen on port %d", n)
 		f.hintf("choose a port from 1024 to 65535")
@@ -284,7 +287,7 @@ func (f *siteField) shape() gat.Shape {
 	shape, known := gat.ParseShape(s)
 	if ok && (!known || s == "") {
 		f.errorf("unknown value %q", s)
-		f.hintf(`write shape = "array" (one job array, the default), "single" (one job for each pilot) or "multi" (one job of many nodes)`)
+		f.hintf(`write %s (one job array, the default), "single" (one job for each pilot) or "multi" (one job of many nodes)`, f.assignment("array"))
 	}
 	return shape
 }

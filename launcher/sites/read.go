@@ -235,6 +235,19 @@ func (r *sitesReader) hintf(format string, args ...any) {
 	last.Text = hint.Add(last.Text, fmt.Sprintf(format, args...))
 }
 
+// assignment returns the text that gives a key a value, for the hint of an error at path. The text is a flag
+// if the value at path is from --set, and otherwise a line of the sites file.
+func (r *sitesReader) assignment(path []string, key, value string) string {
+	s := r.settingAt(path)
+	switch {
+	case s == nil:
+		return key + " = " + tomlString(value)
+	case s.site != "":
+		return SetFlag(s.site, key, value)
+	}
+	return (&setting{text: key + "=" + value}).String()
+}
+
 // suggest returns a hint for an unknown name: the most similar known name, or else all of them. The
 // plural argument describes the names, such as "keys".
 func suggest(name, plural string, known []string) string {

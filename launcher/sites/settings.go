@@ -28,7 +28,13 @@ type setting struct {
 	value any // the parsed value, of the type that the TOML library returns for the key
 }
 
-func (s *setting) String() string { return "--set " + shellquote.JoinReadable([]string{s.text}) }
+func (s *setting) String() string { return "--set " + shellquote.Readable(s.text) }
+
+// SetFlag returns the flag that sets a key of a site, for use in a hint. The flag is quoted for a shell,
+// because the value may be untrusted text from the site.
+func SetFlag(site, key, value string) string {
+	return (&setting{text: site + "." + key + "=" + value}).String()
+}
 
 // splitSetting returns the parts of [SITE.]KEY=VALUE. The site may contain dots, and a key never does.
 func splitSetting(text string) (site, key, value string) {

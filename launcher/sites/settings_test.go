@@ -164,6 +164,14 @@ func TestSettingErrors(t *testing.T) {
 	}
 }
 
+func TestSetFlagQuotesValue(t *testing.T) {
+	t.Parallel()
+	got := SetFlag("das", "queue", "a;$(b)")
+	if want := "--set 'das.queue=a;$(b)'"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // Whether a setting applies to a host that was given by name is known only after the login.
 func TestDeferredSettings(t *testing.T) {
 	t.Parallel()
