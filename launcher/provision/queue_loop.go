@@ -3,10 +3,10 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -255,7 +255,7 @@ func (l *queueLoop) publish(now time.Time) {
 	d.status.changeIfNew(func(s *record.SiteChanged) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
-		s.Reason = gat.TrimSite(d.Name(), strings.Join(strings.Fields(c.Reason), " "))
+		s.Reason = gat.TrimSite(d.Name(), format.OneLine(errors.New(c.Reason)))
 		if math.Abs(hours-s.CoreHours) >= 0.1 {
 			s.CoreHours = rounded3(hours)
 		}

@@ -38,10 +38,12 @@ func newWorkerHistory() workerHistory {
 // pilotExcluded records and reports a pilot that gets no more workers of the job, because they fail to start
 // there.
 func (j *jobRun) pilotExcluded(e core.PilotShunned) {
-	j.demand.Exclude(e.Peer, e.Reason)
+	// The warning and the job's error have the same text, so that the user sees it only once.
+	text := fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, format.Reason(e.Reason))
+	j.demand.Exclude(e.Peer, text)
 	j.events.Emit(record.Warned{
 		Site: e.Peer.Site,
-		Text: fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, format.Reason(e.Reason)),
+		Text: text,
 		Code: record.WarnPilotExcluded,
 	})
 }

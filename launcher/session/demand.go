@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -93,11 +94,10 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 	d.u.nudge()
 }
 
-// Exclude records that workers of the job fail to start on a pilot.
-func (d *Demand) Exclude(p wire.Peer, reason wire.Reason) {
-	d.u.update(func() {
-		d.excluded[p.ID] = fmt.Sprintf("site %s: workers fail to start on %s: %s", p.Site, p.Name, format.Reason(reason))
-	})
+// Exclude records that workers of the job fail to start on a pilot. The text becomes a part of the job's
+// error if too few pilots remain.
+func (d *Demand) Exclude(p wire.Peer, text string) {
+	d.u.update(func() { d.excluded[p.ID] = "site " + p.Site + ": " + text })
 }
 
 // count returns the number of ranks whose newest attempt is in one of the given states.
@@ -184,7 +184,7 @@ func (d *Demand) explain(room, need int) error {
 	}
 	for _, r := range d.u.sites {
 		if err := r.Failure(); err != nil && d.needs.AllowsSite(r.Name()) {
-			errs = append(errs, err)
+			errs = append(errs, gat.AtSite(r.Name(), err))
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(d.excluded), wire.NodeID.Compare) {
@@ -203,6 +203,9 @@ func (d *Demand) shortfall(p wire.Peer) string {
 		return ""
 	}
 	has, needs := p.Offer, d.needs
+	if has.Slots == 0 {
+		return "" // the pilot joined only to report an error, such as a wrong GPU model
+	}
 	text := "site " + p.Site + ": "
 	switch {
 	case len(needs.Platforms) > 0 && !slices.Contains(needs.Platforms, p.Platform):

@@ -29,6 +29,8 @@ type run struct {
 	site           string // site where the job started; empty if it has not started
 	endReason      string // why the worker ended; empty if the script exited by itself
 	err            error  // error from writing the job's output on this machine
+
+	excluded []string // the warnings about excluded pilots, in the form in which the job's error repeats them
 }
 
 // start submits a job to the session. The caller must hold q.mu.
@@ -110,6 +112,9 @@ func (r *run) event(e record.Event) {
 		r.write(d)
 	case record.Warned:
 		r.q.warn(r.job.ID(), warningText(d))
+		if d.Code == record.WarnPilotExcluded {
+			r.excluded = append(r.excluded, "site "+d.Site+": "+d.Text)
+		}
 	case record.PackagesFound:
 		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Step, "sending them to the hosts")))
 	}
@@ -199,7 +204,7 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 		reason = noReason
 	}
 	if err != nil {
-		r.q.warn(r.job.ID(), err.Error())
+		r.q.warn(r.job.ID(), withoutLines(err.Error(), r.excluded))
 		if r.stderr.open(r.site, false) == nil && r.stderr.file != nil {
 			fmt.Fprintf(r.stderr.file, "zorilla: job %s: %v\n", r.job.ID(), err)
 		}
@@ -207,6 +212,16 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	r.stdout.file.Close()
 	r.stderr.file.Close()
 	return state, reason, exit
+}
+
+// withoutLines removes each of the given texts from a message in which it fills whole lines. The first line
+// of the message always remains.
+func withoutLines(message string, texts []string) string {
+	message += "\n"
+	for _, text := range texts {
+		message = strings.ReplaceAll(message, "\n"+text+"\n", "\n")
+	}
+	return strings.TrimSuffix(message, "\n")
 }
 
 // signal runs scancel with the given options at the worker of each listed job that is running.

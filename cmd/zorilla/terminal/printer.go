@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -219,10 +220,10 @@ func (p *Printer) line(e record.Event) string {
 				return "" // the site has just failed with this error
 			}
 			short := p.repeats.brief(text)
-			p.repeats.remember(text)
+			p.repeats.remember(d.Site, text)
 			return fmt.Sprintf("warning: site %s: %s", d.Site, short)
 		}
-		p.repeats.remember(d.Text)
+		p.repeats.remember("", d.Text)
 		return "warning: " + d.Text
 	case record.SiteChanged:
 		return p.siteLine(d, live)
@@ -274,7 +275,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 			return ""
 		}
 		p.lastLine[d.Site], p.lastReason[d.Site] = key, flatReason(reason)
-		if p.repeats.remember(reason) {
+		if p.repeats.remember(d.Site, reason) {
 			return fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
 		return fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
@@ -308,6 +309,12 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		return ""
 	}
 	p.lastLine[d.Site] = same
+	if text != "" && d.State == record.SiteQueued {
+		_, hints := hint.Split(d.Reason)
+		for _, h := range hints {
+			text = hint.Add(text, h)
+		}
+	}
 	return text
 }
 
@@ -331,13 +338,13 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	case d.State == record.WorkerStopped && d.Reason == "" && d.Exit != nil && *d.Exit != 0:
 		return fmt.Sprintf("worker %d%s: exit status %d in attempt %d", d.Rank, where, *d.Exit, d.Attempt)
 	case d.State == record.WorkerLost && !p.running[d.Rank] && d.Reason != "":
-		if p.repeats.known(d.Reason) && !p.o.Verbose {
+		if p.repeats.known(d.Site, d.Reason) && !p.o.Verbose {
 			return "" // a start is tried several times, and fails in the same way for each worker
 		}
-		p.repeats.remember(d.Reason)
+		p.repeats.remember(d.Site, d.Reason)
 		return fmt.Sprintf("worker %d%s: could not start: %s", d.Rank, where, d.Reason)
 	case d.State == record.WorkerLost:
-		if p.repeats.remember(d.Reason) {
+		if p.repeats.remember(d.Site, d.Reason) {
 			return fmt.Sprintf("worker %d%s: lost, for the same reason", d.Rank, where)
 		}
 		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, format.Because(d.Reason))

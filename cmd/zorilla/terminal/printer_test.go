@@ -43,7 +43,7 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 	reason := hint.Add("FAILURE; tried:\n  DETAIL", "ADVICE")
 	flattened := format.OneLine(errors.New(reason))
 	failed := record.SiteChanged{Site: "a", State: record.SiteFailed, Error: reason}
-	lost := record.WorkerChanged{State: record.WorkerLost, Reason: reason}
+	lost := record.WorkerChanged{Site: "a", State: record.WorkerLost, Reason: reason}
 	for name, events := range map[string][]record.EventData{
 		"site":             {failed, failed},
 		"site on one line": {record.SiteChanged{Site: "a", State: record.SiteFailed, Error: flattened}},
@@ -63,6 +63,35 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 				t.Errorf("%s: %s is printed %d times:\n%s", name, part, n, out.String())
 			}
 		}
+	}
+}
+
+func TestDifferentFailureIsNotHidden(t *testing.T) {
+	const shared = "a long explanation that both errors end with"
+	for _, tt := range []struct{ printed, final string }{
+		{"exit status 127", "site a: exit status 1"},
+		{"exit status 1", "site b: exit status 1"},
+		{"connect to x: " + shared, "site a: connect to y: " + shared},
+		{"first:\n  DETAIL", "site b: second:\n  DETAIL"},
+	} {
+		var out strings.Builder
+		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
+		p.Event(record.Event{Data: record.SiteChanged{Site: "a", State: record.SiteFailed, Error: tt.printed}})
+		out.Reset()
+		p.Failed(errors.New("SUMMARY\n" + tt.final))
+		if !strings.Contains(flat(out.String()), flat(tt.final)) {
+			t.Errorf("after %q, the error %q is printed as %q", tt.printed, tt.final, out.String())
+		}
+	}
+}
+
+func TestHintOfQueuedSite(t *testing.T) {
+	var out strings.Builder
+	p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
+	p.Event(record.Event{Data: record.SiteChanged{Site: "a", State: record.SiteQueued, Reason: hint.Add("FAILURE", "ADVICE")}})
+	_, last, _ := strings.Cut(out.String(), "FAILURE\n")
+	if !strings.Contains(last, "ADVICE") {
+		t.Errorf("the hint is not on its own line:\n%s", out.String())
 	}
 }
 

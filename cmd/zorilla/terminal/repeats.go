@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
@@ -13,8 +14,14 @@ const maxRemembered = 100
 // repeats remembers the reasons and hints that were printed, so that each failure is printed once. One
 // failure can arrive in several events, and again in the run's final error.
 type repeats struct {
-	reasons []string // without hints, and on one line; oldest first
-	hints   []string
+	failures []siteFailure // oldest first
+	hints    []string
+}
+
+// A siteFailure is a reason that was printed for a site.
+type siteFailure struct {
+	site   string // empty if the reason is not about one site
+	reason string // without hints, and on one line
 }
 
 // flat returns text on one line, with single spaces.
@@ -26,31 +33,37 @@ func flatReason(reason string) string {
 	return flat(failure)
 }
 
-func appendLimited(list []string, s string) []string {
-	return append(list[max(0, len(list)+1-maxRemembered):], s)
+func appendLimited[T any](list []T, item T) []T {
+	return append(list[max(0, len(list)+1-maxRemembered):], item)
 }
 
-// remember records that a reason is printed. It reports whether the previous reason was the same.
-func (r *repeats) remember(reason string) bool {
-	reason = flatReason(reason)
-	if reason == "" {
+// remember records that a reason is printed for a site. It reports whether the previous reason, at any
+// site, was the same.
+func (r *repeats) remember(site, reason string) bool {
+	f := siteFailure{site, flatReason(reason)}
+	if f.reason == "" {
 		return false
 	}
-	if n := len(r.reasons); n > 0 && r.reasons[n-1] == reason {
-		return true
+	var previous siteFailure
+	if n := len(r.failures); n > 0 {
+		previous = r.failures[n-1]
 	}
-	r.reasons = appendLimited(r.reasons, reason)
-	return false
+	if f != previous {
+		r.failures = appendLimited(r.failures, f)
+	}
+	return f.reason == previous.reason
 }
 
-// known reports whether a reason was printed before.
-func (r *repeats) known(reason string) bool { return slices.Contains(r.reasons, flatReason(reason)) }
+// known reports whether a reason was printed before for a site.
+func (r *repeats) known(site, reason string) bool {
+	return slices.Contains(r.failures, siteFailure{site, flatReason(reason)})
+}
 
 // brief removes the reason from the end of a message if that reason was printed before.
 func (r *repeats) brief(message string) string {
 	failure, _ := hint.Split(message)
-	for _, reason := range r.reasons {
-		short, ok := strings.CutSuffix(flat(failure), ": "+reason)
+	for _, f := range r.failures {
+		short, ok := strings.CutSuffix(flat(failure), ": "+f.reason)
 		if ok {
 			return short + message[len(failure):]
 		}
@@ -70,41 +83,50 @@ func (r *repeats) newHints(message string) string {
 	return message
 }
 
-// unseen returns the part of a final error that was not printed before. Such an error has a summary in its
-// first line, followed by the errors of sites or workers with their hints.
+// unseen returns the part of a final error that was not printed before. Such an error has a summary,
+// followed by the errors of sites or workers with their hints.
 func (r *repeats) unseen(message string) string {
-	lines := strings.Split(strings.TrimRight(message, "\n"), "\n")
-	kept := []string{lines[0]}
-	if short := r.brief(lines[0]); short != lines[0] {
+	parts := splitFailures(message)
+	kept := []string{parts[0]}
+	if short := r.brief(parts[0]); short != parts[0] {
 		kept[0] = short + ": see the error above"
 	}
-	for _, line := range lines[1:] {
-		_, hints := hint.Split("\n" + line)
-		if len(hints) > 0 && slices.Contains(r.hints, hints[0]) || r.covers(line) {
-			continue
+	for _, part := range parts[1:] {
+		if isHint(part) {
+			part = strings.TrimPrefix(r.newHints("\n"+part), "\n")
 		}
-		r.hints = append(r.hints, hints...)
-		kept = append(kept, line)
+		if part != "" && !r.covers(part) {
+			kept = append(kept, part)
+		}
 	}
 	return strings.Join(kept, "\n")
 }
 
-// minDetail is the length in bytes from which the end of a line is specific enough to identify a failure.
-const minDetail = 30
+// isHint reports whether a line of a message is a hint.
+func isHint(line string) bool {
+	_, hints := hint.Split("\n" + line)
+	return len(hints) > 0
+}
 
-// covers reports whether a line of a final error only repeats a reason, or a part of a reason that has
-// several lines. The line may begin with its own context, such as the site that it is about.
-func (r *repeats) covers(line string) bool {
-	line = flat(line)
-	return slices.ContainsFunc(r.reasons, func(reason string) bool {
-		if strings.Contains(reason, line) {
-			return true
+// splitFailures splits a final error into its summary, the errors of sites, and hints. The summary and each
+// error may have several lines.
+func splitFailures(message string) []string {
+	var parts []string
+	for line := range strings.SplitSeq(strings.TrimRight(message, "\n"), "\n") {
+		last := len(parts) - 1
+		if last < 0 || isHint(line) || isHint(parts[last]) || strings.HasPrefix(line, "site ") {
+			parts = append(parts, line)
+		} else {
+			parts[last] += "\n" + line
 		}
-		for _, detail, ok := strings.Cut(line, ": "); ok; _, detail, ok = strings.Cut(detail, ": ") {
-			if strings.HasPrefix(reason, detail) || len(detail) >= minDetail && strings.Contains(reason, detail) {
-				return true
-			}
-		}
-		return false
+	}
+	return parts
+}
+
+// covers reports whether the whole text of a site's error was printed before, for the same site.
+func (r *repeats) covers(message string) bool {
+	return slices.ContainsFunc(r.failures, func(f siteFailure) bool {
+		text := gat.TrimSite(f.site, message)
+		return text != message && strings.Contains(" "+f.reason+" ", " "+flat(text)+" ")
 	})
 }
