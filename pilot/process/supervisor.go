@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
@@ -57,14 +58,7 @@ func Open(cfg Config) (*Supervisor, error) {
 		workDirs: make(map[string]*WorkDir),
 		slots:    make([]slot, cfg.Slots),
 	}
-	// Retry if the root disappears: another pilot's RemoveStale may remove a root that is not locked yet.
-	const tries = 5
-	for range tries {
-		if err = sup.claim(); !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-	}
-	if err != nil {
+	if err := sup.claimWithRetry(); err != nil {
 		return nil, err
 	}
 	if sup.spawner, err = newSpawner(sup); err != nil {
@@ -72,6 +66,31 @@ func Open(cfg Config) (*Supervisor, error) {
 		return nil, fmt.Errorf("open supervisor: %w", err)
 	}
 	return sup, nil
+}
+
+// claimTimeout is how long Open retries while other pilots mistake its new root for a stale one.
+const claimTimeout = 5 * time.Second
+
+// claimWithRetry calls claim until it does not collide with [RemoveStale] in another pilot. RemoveStale may
+// lock and remove a new root between the creation of its pilotLock file and the locking of that file.
+func (sup *Supervisor) claimWithRetry() error {
+	_, err := os.Lstat(filepath.Join(sup.path, pilotLock))
+	isNew := errors.Is(err, fs.ErrNotExist)
+	retry := backoff.Policy{First: time.Millisecond, Max: 100 * time.Millisecond}
+	const maxRemovals = 5
+	removals := 0
+	deadline := time.Now().Add(claimTimeout)
+	for pause := retry.First; ; pause = retry.Next(pause) {
+		err := sup.claim()
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && removals < maxRemovals:
+			removals++
+		case errors.Is(err, ErrInUse) && isNew && time.Now().Before(deadline):
+			time.Sleep(pause) //nolint:forbidigo // it polls a lock until the deadline
+		default:
+			return err
+		}
+	}
 }
 
 // claim opens the root directory, locks its pilotLock and useLock files, and removes the leftovers of a
