@@ -35,7 +35,7 @@ type Search struct {
 	requests []hubRequest
 	deadline time.Duration // when the search stops waiting for the hubs asked last to supply slots, or for this node's hub to send the reports of free slots
 
-	found   bool // this node is a pilot, and its hub has sent the requested tables of free slots
+	found   bool // whether this node's hub has answered the request for its tables of free slots
 	finding bool
 	opened  []wire.NodeID // hubs that store the job's request for slots, in the order in which they were asked
 	claimed int           // number of workers for which pilots have offered slots in this search

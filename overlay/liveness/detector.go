@@ -231,8 +231,8 @@ func New(cfg Config, now time.Duration) *Detector {
 	return d
 }
 
-// advanceClock advances the clocks at the start of every call. It measures how much time has passed, and
-// for how much of it this node was stalled.
+// advanceClock measures how much time has passed since the Detector was last called, and for how much of it
+// this node was stalled. Every method that is given the current time calls it first.
 func (d *Detector) advanceClock(now time.Duration) {
 	now = max(now, d.last)
 	d.real += min(now-d.last, maxCountedStall)

@@ -15,7 +15,7 @@ type End struct {
 	// [Call] that has Bound set.
 	Port uint16
 	// Observed lists the distinct addresses at which other nodes see this node's local port (the Port
-	// field), one for each node asked. It is empty if no node could be asked.
+	// field), at most one for each node asked. It is empty if no node could be asked.
 	Observed []netip.AddrPort
 	// Listens reports whether the node accepts connections on its Port during NAT hole punching.
 	Listens bool

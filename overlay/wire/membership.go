@@ -100,7 +100,7 @@ type MembershipRefusal uint8
 const (
 	RefusedNotJoined    MembershipRefusal = iota + 1 // the worker has not joined
 	RefusedEnded                                     // the worker has left, or was declared dead
-	RefusedClosed                                    // the membership admits no more workers
+	RefusedClosed                                    // the job's group of workers is closed to new members
 	RefusedOtherWorld                                // the joining worker and the members disagree on whether the set of workers is fixed (a closed world)
 	RefusedTerminated                                // the membership has terminated
 	RefusedNoSuchMember                              // the request names a worker that is not a member

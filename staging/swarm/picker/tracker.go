@@ -168,7 +168,9 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	if m.Imports == 0 || s.vertex == nil {
 		return r
 	}
-	for _, other := range s.importers { // of the site's pilots that download from outside, make the first a peer of each of the others, so that it can notice their failure
+	// Importers are the nodes that download from outside this site. Connect the first importer to every
+	// other one, so that it notices when another importer fails.
+	for _, other := range s.importers {
 		if first := s.importers[0]; (m == first) != (other == first) && !slices.Contains(m.vertex.edges, other.vertex) {
 			add(other.Neighbour, other == first)
 		}
