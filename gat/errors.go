@@ -58,7 +58,8 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(string(e.Op))
 	if e.URL != "" {
-		b.WriteString(" " + strings.TrimSuffix(e.URL, ":")) // omit the colon that ends a URL such as "local:", because another colon follows
+		// Omit the colon that ends a URL such as "local:", because another colon follows.
+		b.WriteString(" " + strings.TrimSuffix(e.URL, ":"))
 	}
 	fmt.Fprintf(&b, ": %v", e.Err)
 	return hint.Add(b.String(), e.Advice())

@@ -133,7 +133,8 @@ func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 	r.dial = nil
 	d.login, d.err = login, err
 	if err != nil {
-		r.prompted = r.prompted || d.prompted // remember that logins here need the user, even if this attempt failed before its prompt
+		// Remember that logins here need the user, even if this attempt failed before its prompt.
+		r.prompted = r.prompted || d.prompted
 		s.holdLocked(r, err)
 		if d.prompted && d.answered && r.held == nil {
 			// Do not prompt the user again when the network fails after an answer.
@@ -204,7 +205,8 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	s.log.Debug("logging in", "url", r.text)
 	login, err := s.observeLogin(ctx, r, slot, func() (Login, error) {
 		ctx := context.WithValue(ctx, loginSlotKey{}, slot)
-		if _, inner := r.backend.(inward); !inner { // a login through a jump host acquires its semaphore slot later, after the login to the jump host
+		// A login through a jump host acquires its semaphore slot later, after the login to the jump host.
+		if _, inner := r.backend.(inward); !inner {
 			if err := slot.acquire(ctx); err != nil {
 				return nil, err
 			}
@@ -234,7 +236,9 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 // are held for loginHold if the site has another URL.
 func (s *Site) holdLocked(r *route, err error) {
 	switch {
-	case errors.Is(err, ErrDetached): // do not cache this error: a login through a jump host can succeed as soon as the jump host is reconnected
+	case errors.Is(err, ErrDetached):
+		// Do not cache this error: a login through a jump host can succeed as soon as the jump host is
+		// reconnected.
 	case ClassOf(err) == Denied:
 		r.held, r.until = err, time.Time{}
 	case len(s.routes) > 1 && ClassOf(err) != Transient:

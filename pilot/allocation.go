@@ -82,7 +82,8 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 			cores = max(1, min(cores, b.Cores))
 		}
 		switch {
-		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory): // offer all allocated memory, even if that equals the cgroup's limit
+		case a.memory > 0 && (memory == 0 || a.memory <= c.Memory):
+			// Offer all allocated memory, even if that equals the cgroup's limit.
 			memory = a.memory
 		case a.memory == 0 && c.Machine > cores && !c.MemoryLimited:
 			memory = memory / int64(c.Machine) * int64(cores)

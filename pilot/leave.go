@@ -31,7 +31,9 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 			n.drainWithin(reason, killAfter)
 		case earlier == 0:
 			n.drain(reason)
-		case !n.allocation.inJob(): // only outside a batch job does a second signal force the exit; a scheduler may repeat its signal without changing its deadline
+		case !n.allocation.inJob():
+			// Only outside a batch job does a second signal force the exit; a scheduler may repeat its
+			// signal without changing its deadline.
 			n.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: signal})
 		}
 	}

@@ -79,7 +79,9 @@ func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*S
 	if err != nil {
 		return nil, err
 	}
-	set.hashed = 0 // verify every chunk that is read from the saved copy of the input files, because a power loss may have corrupted it
+	// Verify every chunk that is read from the saved copy of the input files, because a power loss may
+	// have corrupted it.
+	set.hashed = 0
 	return set, nil
 }
 

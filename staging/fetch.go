@@ -209,7 +209,8 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	}
 	files := func(yield func(*wire.File) bool) {
 		for f, err := range s.Files(context.WithoutCancel(ctx), r.Set) {
-			if err != nil || !yield(f) { // stop silently on an error, because the next reader of the file set gets the same error
+			// Stop silently on an error, because the next reader of the file set gets the same error.
+			if err != nil || !yield(f) {
 				return
 			}
 		}
@@ -233,7 +234,9 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 	var limits *budget // limits on the number and size of the files if they are untrusted results; otherwise nil
 	if room > 0 {
 		limits = new(budget)
-		if err := limits.open(l, "", room); err != nil { // the empty path skips the check for free inodes, because a store does not need one for each entry
+		// The empty path skips the check for free inodes, because a store does not need one for each
+		// entry.
+		if err := limits.open(l, "", room); err != nil {
 			return err
 		}
 	}
@@ -323,7 +326,9 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
-	if opts.Swarm != nil && !f.largeManifests && lacks() { // ask a node that has the whole file set first, with a size limit, because only it knows whether the manifests are large
+	// Ask a node that has the whole file set first, with a size limit, because only it knows whether the
+	// manifests are large.
+	if opts.Swarm != nil && !f.largeManifests && lacks() {
 		f.maxBlobSize = uint32(min(opts.Large/listPart+1, wire.MaxManifest))
 		err := f.get(ctx, unsized(missing), put)
 		f.maxBlobSize = 0

@@ -36,7 +36,9 @@ func (g *grouper) add(e *entry) bool {
 	}
 	last := &g.groups[len(g.groups)-1]
 	*last, g.room = append(*last, e), g.room-size
-	const mixer = 0x9e3779b1 // multiplier that spreads the hashes, which are similar for names that differ only in their last letter
+	// Multiplier that spreads the hashes, which are similar for names that differ only in their last
+	// letter.
+	const mixer = 0x9e3779b1
 	if int64(hashOf(e.file.Path)*mixer>>16%meanGroupSize) < size {
 		g.room = 0
 	}

@@ -58,7 +58,8 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 	room := m.set.snapshot.Room()
 	for i := range m.batch {
 		e := &m.batch[i]
-		if e.file.Size <= min(hashBatch, room) { // skip the digest cache, because the file must be read anyway to save a copy of it
+		// Skip the digest cache, because the file must be read anyway to save a copy of it.
+		if e.file.Size <= min(hashBatch, room) {
 			room -= e.file.Size
 			if m.groups && len(m.batch) >= minGroupedEntries && small.add(e) {
 				continue

@@ -121,7 +121,8 @@ func (m *maker) flush() error {
 			at.inputs[i] = e.input
 		}
 		for c, chunk := range e.file.Chunks {
-			if chunk.IsHole() || e.file.Offset > 0 { // skip holes, and record a chunk that small files share only for the first of them
+			// Skip holes, and record a chunk that small files share only for the first of them.
+			if chunk.IsHole() || e.file.Offset > 0 {
 				continue
 			}
 			p := chunkRef{key: keyOf(chunk.Digest), leaf: uint32(len(s.leaves)), entry: uint32(i), chunk: uint32(c), size: chunk.Size, snapshotOffset: -1}

@@ -158,7 +158,8 @@ func (m *materializer) writeFile(e *tree.Entry, small *store.SmallReader, buf []
 	switch {
 	case f.Size == 0:
 		return m.writer.WriteBytes(e, nil)
-	case f.Size <= store.SmallFile && isOneChunk(f): // a small file of one chunk; this includes every file that shares its chunk with other files
+	case f.Size <= store.SmallFile && isOneChunk(f):
+		// A small file of one chunk; this includes every file that shares its chunk with other files.
 		data, err := small.Read(f)
 		if err != nil {
 			return err

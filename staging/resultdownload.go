@@ -136,7 +136,8 @@ func (a *resultDownload) begin(next *leaf) {
 		targets:   make(map[wire.Digest][]chunkTarget),
 	}
 	for i := range next.files {
-		a.total -= next.files[i].Size - storedBytes(&next.files[i]) // subtract the holes of sparse files from the expected total, because they are not sent
+		// Subtract the holes of sparse files from the expected total, because they are not sent.
+		a.total -= next.files[i].Size - storedBytes(&next.files[i])
 	}
 }
 

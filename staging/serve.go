@@ -75,7 +75,9 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				return fmt.Errorf("%w: %d chunk requests are outstanding", wire.ErrInvalid, n)
 			}
 			for _, d := range m.Digests {
-				wants <- want{m.Job, d, m.Compress, m.MaxSize} // never blocks, because the number of unanswered requests was just checked against the channel's capacity
+				// Never blocks, because the number of unanswered requests was just checked against the
+				// channel's capacity.
+				wants <- want{m.Job, d, m.Compress, m.MaxSize}
 			}
 		}
 	})
@@ -126,7 +128,9 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				err = wire.WriteFrame(out, &wire.Missing{Digest: q.digest, Reason: reason(err)})
 			} else {
 				if len(blob) > cap(buf) && len(blob) <= wire.MaxChunk {
-					buf = make([]byte, 0, len(blob)) // allocate a new read buffer, because the returned bytes may belong to the source and must not be overwritten
+					// Allocate a new read buffer, because the returned bytes may belong to the source and
+					// must not be overwritten.
+					buf = make([]byte, 0, len(blob))
 				}
 				if counted, ok := src.(Counted); ok {
 					counted.Sends(q.digest, len(blob))

@@ -191,7 +191,8 @@ func (s *Set) Blob(_ context.Context, d wire.Digest, buf []byte) ([]byte, error)
 		failed = cmp.Or(failed, err)
 	}
 	if failed != nil {
-		s.digests.invalidate() // discard the cached digests, because a file may have changed although its size and times did not
+		// Discard the cached digests, because a file may have changed although its size and times did not.
+		s.digests.invalidate()
 		return nil, failed
 	}
 	return s.lists.get(d)

@@ -308,7 +308,8 @@ func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) e
 	hint := algorithmHint(h.written.host, neg)
 	want := k.keysOf(h)
 	for _, w := range want {
-		if slices.Contains(neg.RequestedAlgorithms, w.Key.Type()) { // the known key type, but with a signature algorithm that is not accepted
+		// The known key type, but with a signature algorithm that is not accepted.
+		if slices.Contains(neg.RequestedAlgorithms, w.Key.Type()) {
 			return problem(gat.Permanent, hint, fmt.Errorf("the server supports only these host key algorithms: %s", strings.Join(neg.RequestedAlgorithms, ", ")))
 		}
 	}

@@ -58,14 +58,16 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	info, err := chosenRun(c, state, anyRun)
 	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
-		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) { // the newest run has ended, but its session was killed and has unfinished sweeps to take over
+		// The newest run has ended, but its session was killed and has unfinished sweeps to take over.
+		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) {
 			info = session
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if sweeps := record.WaitingSweeps(info); info.Name != "" && len(sweeps) > 0 { // info is a session that was killed, so attach to its first unfinished sweep
+	// Info is a session that was killed, so attach to its first unfinished sweep.
+	if sweeps := record.WaitingSweeps(info); info.Name != "" && len(sweeps) > 0 {
 		if info, err = state.Run(sweeps[0]); err != nil {
 			return err
 		}

@@ -59,7 +59,8 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 	}
 	if name == docs.Index {
 		for _, topic := range docs.Topics() {
-			page = strings.ReplaceAll(page, "["+topic+"]("+topic+".md)", topic) // reduce the link to the topic's name; the index page explains how to open a topic
+			// Reduce the link to the topic's name; the index page explains how to open a topic.
+			page = strings.ReplaceAll(page, "["+topic+"]("+topic+".md)", topic)
 		}
 	}
 	return help.Page(page, width), nil

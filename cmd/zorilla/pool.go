@@ -41,7 +41,8 @@ func poolCommand(stdout, stderr *os.File) *cli.Command {
 }
 
 func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE) // catch and discard the signals that the parent Python process handles
+	// Catch and discard the signals that the parent Python process handles.
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
 	defer stop()
 	sizeForManyJobs(&r.Machines)
@@ -54,7 +55,8 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	if err != nil {
 		return err
 	}
-	if !info.Remote && r.Spec.Packages == "" { // install no packages, because local workers run in the Python program's own environment
+	// Install no packages, because local workers run in the Python program's own environment.
+	if !info.Remote && r.Spec.Packages == "" {
 		r.Spec.Packages = packages.None
 	}
 	pool := &python.Pool{

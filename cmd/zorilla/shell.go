@@ -59,7 +59,8 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	context.AfterFunc(ctx, func() { conn.Close() })
 
 	command := access.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
-	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") { // a single argument with spaces is a shell command line, as in "zorilla run"
+	// A single argument with spaces is a shell command line, as in "zorilla run".
+	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") {
 		command.Argv = []string{"sh", "-c", command.Argv[0]}
 	}
 	if in := int(os.Stdin.Fd()); term.IsTerminal(in) && term.IsTerminal(int(stdout.Fd())) {

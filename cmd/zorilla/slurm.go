@@ -101,7 +101,8 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if !signal.Ignored(syscall.SIGHUP) { // if SIGHUP is ignored (nohup), leave it so, because COMMAND must inherit that
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
-	if !slices.Contains(cfg.Commands, c.Args().First()) { // unlike a single Slurm command, a program such as Snakemake may submit many jobs
+	// Unlike a single Slurm command, a program such as Snakemake may submit many jobs.
+	if !slices.Contains(cfg.Commands, c.Args().First()) {
 		sizeForManyJobs(&r.Machines)
 	}
 	session, closeSession, err := openSession(c.Context, r, stderr)
@@ -136,7 +137,8 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 			running = false
 		case s := <-signals: // pass the signal on and keep waiting; the command decides whether to exit
 			interrupted = time.Now()
-			if s != os.Interrupt || !terminal.HaveTerminal() { // do not forward a Ctrl-C from the terminal, which the command has already received
+			// Do not forward a Ctrl-C from the terminal, which the command has already received.
+			if s != os.Interrupt || !terminal.HaveTerminal() {
 				cmd.Process.Signal(s) //nolint:errcheck // it fails only if the command has exited
 			}
 		}

@@ -31,7 +31,9 @@ func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) 
 		return
 	}
 	changed := make(chan struct{}, 1)
-	var hadSlot atomic.Bool // some site has had a slot; remembered because the first pilot may exit while another login is in progress
+	// Some site has had a slot; remembered because the first pilot may exit while another login is in
+	// progress.
+	var hadSlot atomic.Bool
 	cfg.Ask = starter.Ask
 	cfg.Events = func(e record.Event) {
 		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {

@@ -161,7 +161,8 @@ func (d *hostsDriver) newPilotToken() wire.Token {
 func (d *hostsDriver) admitPilots(ctx context.Context, head *siteHost) error {
 	t := d.newPilotToken()
 	if d.earlier != nil && len(d.earlier.PilotTokens) > 0 {
-		t = d.earlier.PilotTokens[0] // reuse the previous launcher's token, because running pilots renew their certificates with it
+		// Reuse the previous launcher's token, because running pilots renew their certificates with it.
+		t = d.earlier.PilotTokens[0]
 	}
 	head.pilotToken = t
 	if err := d.admitViaPublicHubs(t); err != nil {
@@ -209,7 +210,9 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 			h, err := d.prepareBehind(ctx, head, name)
 			if err == nil {
 				if d.earlier != nil {
-					release() // free the semaphore early, so that other hosts need not wait until this host's pilots have reconnected
+					// Free the semaphore early, so that other hosts need not wait until this host's pilots
+					// have reconnected.
+					release()
 				}
 				err = d.startPilots(ctx, h, d.pilotsPerHost())
 			}

@@ -105,7 +105,8 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	case h.Behind != "":
 		d.awaitRentedHub(ctx)
 		rec.Hubs = d.withPublicHubs(h.pilotHubs)
-		err = d.admitViaPublicHubs(token) // repeat the admission, because a site with a public hub may have been added meanwhile
+		// Repeat the admission, because a site with a public hub may have been added meanwhile.
+		err = d.admitViaPublicHubs(token)
 	}
 	if err != nil {
 		return err
@@ -125,7 +126,9 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		return err
 	}
 	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
-	if h.instanceCtx == nil { // cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not join
+	// Cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not
+	// join.
+	if h.instanceCtx == nil {
 		d.wg.Go(func() { d.watchStart(h.life(), start, p) })
 	}
 	if dialed {

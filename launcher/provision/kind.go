@@ -128,7 +128,8 @@ func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
 		r := site.Request()
 		if script := needs.Script; script != nil {
 			r.FromScript, r.GPUModel = true, script.GPUModel
-			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before)) // double the script's warning time, because a worker gets only half of StopBefore
+			// Double the script's warning time, because a worker gets only half of StopBefore.
+			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before))
 		}
 		kindOf(site).size(&r, job)
 		requests[i] = r

@@ -265,7 +265,8 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	}
 	d.call(func(l *queueLoop) {
 		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids
-		l.submissions = int(d.deps.Keys.Epoch) << 16 // number submissions above the previous launcher's, so that their startup files get new names
+		// Number submissions above the previous launcher's, so that their startup files get new names.
+		l.submissions = int(d.deps.Keys.Epoch) << 16
 		l.submitted(ids, each, nil)
 		if d.config.MaxCoreHours > 0 {
 			l.queue.GiveUp(errors.New("no more pilots are submitted, because it is unknown how much of max_core_hours the previous launcher used"))

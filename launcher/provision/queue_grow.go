@@ -114,7 +114,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 		return time.Time{}
 	}
 	if l.submitting {
-		return time.Time{} // wait for the submission: otherwise the hub would not know the new jobs, and would submit them again
+		// Wait for the submission: otherwise the hub would not know the new jobs, and would submit them
+		// again.
+		return time.Time{}
 	}
 	if g.first.IsZero() {
 		g.first = now
@@ -127,7 +129,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	}
 	o := l.orderNow()
 	loss := d.login.lastHubLoss()
-	if !loss.Equal(g.hubLoss) { // contact the hub again, because it may have submitted or cancelled jobs while the launcher was disconnected
+	// Contact the hub again, because it may have submitted or cancelled jobs while the launcher was
+	// disconnected.
+	if !loss.Equal(g.hubLoss) {
 		g.hubLoss, g.hub = loss, wire.NodeID{}
 	}
 	if o == nil || g.hub == hub && sameOrder(o, &g.order) && d.current(l.usableScript(hub)) {

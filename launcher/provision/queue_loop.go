@@ -233,7 +233,8 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	switch reason.Code {
 	case wire.ReasonWalltime, wire.ReasonLifetime:
 		why = queue.Expired
-		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)]) // only a limited number of join tokens can be valid, so make room for the successor's
+		// Only a limited number of join tokens can be valid, so make room for the successor's.
+		d.tokens.Revoke(l.ownTokens[gat.JobID(p.Job)])
 	case wire.ReasonRequeued:
 		why = queue.Restarted
 		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)

@@ -63,7 +63,9 @@ func (d *queueDriver) job(n int) gat.JobSpec {
 		wanted = cmp.Or(wanted, required) // zero while a program of unknown duration is running
 	}
 	if load.SoftWalltime && limit > 0 {
-		wanted = min(wanted, limit) // stay within the queue's limit, because a rejected submission would make the site fail for all jobs
+		// Stay within the queue's limit, because a rejected submission would make the site fail for all
+		// jobs.
+		wanted = min(wanted, limit)
 	}
 	spec.Resources.Walltime = pilotWalltime(&d.request, wanted, limit, d.runsTasks())
 	return spec

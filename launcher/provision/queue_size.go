@@ -35,7 +35,8 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	} else {
 		limitToRemaining(r, job.Needs)
 	}
-	if r.Site.File == "" && job.Script == nil && !r.Exclusive { // without a sites file, request the GPUs and memory that the job's workers need
+	// Without a sites file, request the GPUs and memory that the job's workers need.
+	if r.Site.File == "" && job.Script == nil && !r.Exclusive {
 		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // number of workers on each pilot
 		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
 		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
@@ -116,7 +117,8 @@ func sizeForScript(r *sites.PilotRequest, n sites.Needs) {
 	if !script.Exclusive {
 		return
 	}
-	if r.Memory == 0 && scheduler == wire.Slurm { // request all memory explicitly, because Slurm grants a whole node without all of its memory
+	// Request all memory explicitly, because Slurm grants a whole node without all of its memory.
+	if r.Memory == 0 && scheduler == wire.Slurm {
 		r.Native = slices.Concat([]string{wholeMemoryFlag}, site.Native)
 	}
 	// Do not request whole hosts from Grid Engine unless the site says so, because it grants them only if
@@ -169,7 +171,8 @@ func namesText(names, used []gat.Name) string {
 // fitToNodes adjusts an automatically sized request to nodes that have node cores, for workers that each
 // need worker cores. It returns false if the request needs no change.
 func fitToNodes(r *sites.PilotRequest, node, worker int) (pilots, cores int, ok bool) {
-	grow := r.FewPilots && r.Pilots > 1 && r.Memory == 0 && r.GPUs == 0 // enlarge pilots only if they need no memory or GPUs, because a node's amounts of those are unknown
+	// Enlarge pilots only if they need no memory or GPUs, because a node's amounts of those are unknown.
+	grow := r.FewPilots && r.Pilots > 1 && r.Memory == 0 && r.GPUs == 0
 	if !r.AutoSized || node == 0 || node >= r.Cores && !grow {
 		return 0, 0, false
 	}

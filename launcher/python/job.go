@@ -115,7 +115,8 @@ func (j *job) event(e record.Event) {
 		if d.State.Ended() && d.State != record.WorkerDone {
 			j.ended(d)
 		}
-		if d.State == record.WorkerDone { // report that the job has one worker fewer, because it replaces only workers that are lost
+		// Report that the job has one worker fewer, because it replaces only workers that are lost.
+		if d.State == record.WorkerDone {
 			j.pool.notify("fewer", j.number)
 		}
 	default:

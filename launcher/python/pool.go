@@ -202,7 +202,8 @@ type yielder struct {
 
 func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
 	own := 0
-	workers, waiting := make(map[string]int), make(map[string]bool) // keyed by command line, so that the many jobs of another pool count as one
+	// Keyed by command line, so that the many jobs of another pool count as one.
+	workers, waiting := make(map[string]int), make(map[string]bool)
 	for _, j := range jobs {
 		if slices.Equal(j.Command, command()) {
 			own += j.Workers

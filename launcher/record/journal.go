@@ -33,7 +33,8 @@ type Journal struct {
 func OpenJournal(path string) (*Journal, error) {
 	j := &Journal{followers: make(map[*follower]bool), transfers: make(map[string]time.Time)}
 	var err error
-	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil { // damaged lines are skipped here; the run's receipt reports them
+	// Damaged lines are skipped here; the run's receipt reports them.
+	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil {
 		return nil, fmt.Errorf("open events: %w", err)
 	}
 	return j, nil

@@ -79,7 +79,8 @@ func openOperations(dir string) (*operations, error) {
 	o := &operations{known: make(map[operationKey]*OperationCount), stale: make(map[*OperationCount]bool)}
 	old := make(operationsRead)
 	var err error
-	if o.file, _, err = openLines(filepath.Join(dir, operationsName), maxOperationLine, old.take); err != nil { // damaged lines are skipped here; the run's receipt reports them
+	// Damaged lines are skipped here; the run's receipt reports them.
+	if o.file, _, err = openLines(filepath.Join(dir, operationsName), maxOperationLine, old.take); err != nil {
 		return nil, fmt.Errorf("open operations: %w", err)
 	}
 	o.compact = o.file.size

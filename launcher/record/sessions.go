@@ -29,7 +29,8 @@ func (s *State) sessions() string { return filepath.Join(filepath.Dir(s.dir), "s
 
 // SessionNames lists the sessions that are up, and those whose process was killed.
 func (s *State) SessionNames() (up, dead []string) {
-	list, _ := os.ReadDir(s.sessions()) // ignore the error: the directory does not exist unless the user has started a named session
+	// Ignore the error: the directory does not exist unless the user has started a named session.
+	list, _ := os.ReadDir(s.sessions())
 	for _, d := range list {
 		dir := filepath.Join(s.sessions(), d.Name())
 		if _, err := os.Lstat(filepath.Join(dir, ControlSocket)); err != nil {

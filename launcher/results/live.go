@@ -124,7 +124,8 @@ func (h *Mirrors) begin(c *workerCopy) error {
 	if c.attempt > 0 || !h.Tasks {
 		return c.clear()
 	}
-	if _, err := h.Out.Lstat(c.dir + earlierSuffix); err == nil { // the earlier result is already renamed, so the directory has only the live files of a killed run
+	// The earlier result is already renamed, so the directory has only the live files of a killed run.
+	if _, err := h.Out.Lstat(c.dir + earlierSuffix); err == nil {
 		return disk.Remove(filepath.Join(h.Out.Name(), c.dir))
 	}
 	if err := h.Out.Rename(c.dir, c.dir+earlierSuffix); !errors.Is(err, fs.ErrNotExist) {

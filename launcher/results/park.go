@@ -139,7 +139,8 @@ func (o *Outputs) logLedger(err error) {
 // a host behind it, to this machine.
 func fetchCommand(where Location, from, to string) string {
 	u, behind := where.Site.URLs[0], where.Behind
-	if where.Local || u.Hostname() == "" && behind == "" { // the results are on this machine, which may also be a cluster's head node
+	// The results are on this machine, which may also be a cluster's head node.
+	if where.Local || u.Hostname() == "" && behind == "" {
 		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
 	}
 	login := u.Hostname()

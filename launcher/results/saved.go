@@ -198,7 +198,8 @@ func (v *Saves) Close() {
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the files that worker %d saved when it was stopped are lost: %v", rank, err)})
 		default:
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
-			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName)) // remove the checkpoint's marker file; most results have none
+			// Remove the checkpoint's marker file; most results have none.
+			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName))
 		}
 		for _, set := range sets {
 			set.store.Close()

@@ -31,7 +31,8 @@ func (j *jobRun) keepEarlierStart(a wire.Attempt) {
 	}
 	dir := j.earlierStartDir(a.Rank, a.Attempt-1)
 	moved, err := j.live.MoveAside(a.Rank, dir, func(name string) bool {
-		stream, _, _ := strings.Cut(name, ".start-") // ignore the suffix that a worker's earlier logs get when its next attempt is assigned to a pilot
+		// Ignore the suffix that a worker's earlier logs get when its next attempt is assigned to a pilot.
+		stream, _, _ := strings.Cut(name, ".start-")
 		return j.sweep == nil && (stream == "stdout" || stream == "stderr")
 	})
 	if moved || err != nil {

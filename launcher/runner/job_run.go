@@ -354,7 +354,9 @@ func (j *jobRun) countTasks() {
 	}
 	dir := j.sweep.dir
 	left := dir.Count(tasks.Waiting)
-	if j.job.EarlierRun != "" { // in a rerun, also count the tasks that the task table still lists as failed, because they will run again
+	// In a rerun, also count the tasks that the task table still lists as failed, because they will run
+	// again.
+	if j.job.EarlierRun != "" {
 		left += dir.Count(tasks.Failed)
 	}
 	j.demand.Tasks(left)

@@ -61,7 +61,9 @@ type Runner struct {
 // executes or startSites is called. The caller must finally call down or leave, and then close rec.
 func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sessionRecord, jobs *jobTable) (*Runner, error) {
 	versions := filepath.Join(rec.dir.Path, record.SavedPrefix+"versions")
-	if rec.resumed != "" { // delete the stored chunks of checkpoints and live files: only the killed launcher knew which files they belong to
+	// Delete the stored chunks of checkpoints and live files: only the killed launcher knew which files
+	// they belong to.
+	if rec.resumed != "" {
 		if err := disk.Remove(versions); err != nil {
 			return nil, err
 		}

@@ -158,7 +158,8 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		Log:     r.log,
 	})
 	j.saves = j.sink.Saves
-	if !j.job.Unlisted || j.job.Submitted() { // a job from sbatch also needs the socket, because scancel sends signals through it
+	// A job from sbatch also needs the socket, because scancel sends signals through it.
+	if !j.job.Unlisted || j.job.Submitted() {
 		if err := j.gateway.listen(j.dir, j.agent.OpenAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}

@@ -121,7 +121,8 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Channel: want.Channel != "",
 	}
 	p.Network = network(want, len(j.cfg.Sites))
-	if want.Resume && len(want.Checkpoint) > 0 { // look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks
+	// Look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks.
+	if want.Resume && len(want.Checkpoint) > 0 {
 		p.ResumeBelow = uint32(want.Sweep.Count())
 	} else if want.EarlierRun != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)

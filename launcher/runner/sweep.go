@@ -82,7 +82,9 @@ func (j *jobRun) checkSweep() (err error) {
 			return err
 		}
 		s.remaining = max(1, remaining)
-		if !want.Resume { // reduce the workers only in a rerun: in a take-over, running workers may have any of the original ranks
+		// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original
+		// ranks.
+		if !want.Resume {
 			want.Workers = min(want.Workers, s.remaining)
 		}
 	}

@@ -30,7 +30,8 @@ type SavedJob struct {
 // encodeSaved encodes the job for [ReadSavedJob].
 func (j *jobRun) encodeSaved() ([]byte, error) {
 	saved := SavedJob{Job: j.job, App: j.app}
-	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{} // omit the sweep and the request, which are saved in a separate file
+	// Omit the sweep and the request, which are saved in a separate file.
+	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{}
 	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
 	saved.Job.OnEnd = "" // omit the --on-end command, which may contain a secret and is saved in a separate file
 	var b bytes.Buffer
@@ -101,7 +102,9 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 		j.closeSweep()
 		return j.abandon(err)
 	}
-	if !j.sharesRecord() { // also open the session's control socket, because the message about a lost login names the session's run
+	// Also open the session's control socket, because the message about a lost login names the session's
+	// run.
+	if !j.sharesRecord() {
 		server, err = r.serveControl(rec.dir, j.cancel)
 		if err != nil {
 			r.leave()

@@ -84,7 +84,8 @@ func (d *Demand) alone() bool {
 
 // Worker records a state change of the newest attempt of a rank.
 func (d *Demand) Worker(rank uint32, c job.Change) {
-	if c == job.Lost || c == job.Stopped && d.job.Whole { // the rank needs slots again, and its pilot may have been the last one
+	// The rank needs slots again, and its pilot may have been the last one.
+	if c == job.Lost || c == job.Stopped && d.job.Whole {
 		d.u.update(func() { d.ranks[rank] = c })
 	} else {
 		d.u.mu.Lock()

@@ -48,7 +48,9 @@ func NewEntry(path, name, address string) (*Entry, error) {
 	if IsURL(address) {
 		parse = FromURL
 	}
-	site, err := parse(address, Rules{}) // parse without rules: [Entry.Site] validates the URL later, because its scheduler may be defined in the sites file
+	// Parse without rules: [Entry.Site] validates the URL later, because its scheduler may be defined in
+	// the sites file.
+	site, err := parse(address, Rules{})
 	if err != nil {
 		return nil, err
 	}

@@ -106,7 +106,8 @@ func (r *PilotRequest) Located(err error) error {
 	if err == nil {
 		return nil
 	}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 { // match only the outermost error, not one that it wraps
+	// Match only the outermost error, not one that it wraps.
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) == 1 {
 		err = joined.Unwrap()[0] // errors.Join wraps even a single error
 	}
 	key := gat.KeyOf(err)

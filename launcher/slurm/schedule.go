@@ -163,7 +163,8 @@ func (r *capacity) admit(s *jobscript.Script) bool {
 	a := r.need(s)
 	switch fits := a.within(r.all); {
 	case a.within(r.free) && !r.reserved:
-	case r.requests > 0, !fits && r.requests == 0: // submit the job anyway: the session starts more pilots, or reports why it cannot
+	case r.requests > 0, !fits && r.requests == 0:
+		// Submit the job anyway: the session starts more pilots, or reports why it cannot.
 		r.requests--
 	default:
 		r.reserved = r.reserved || fits && a.slots > r.free.slots

@@ -103,7 +103,8 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 		q.setState(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
-	if len(q.pending) == 0 || b.caller != nil { // wake the scheduler for srun, or if it is idle; while jobs are pending, it polls anyway
+	// Wake the scheduler for srun, or if it is idle; while jobs are pending, it polls anyway.
+	if len(q.pending) == 0 || b.caller != nil {
 		q.wakeScheduler()
 	}
 	q.pending, q.unfinished = append(q.pending, b.jobs...), q.unfinished+len(b.jobs)

@@ -232,7 +232,8 @@ func (r *resolver) findPackages() (err error) {
 		return fmt.Errorf("packages: %w", err)
 	}
 	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {
-		j.Project.AddPerTask(j.Packages.Archive()) // exclude the archive from the project's files, because it is sent with the packages
+		// Exclude the archive from the project's files, because it is sent with the packages.
+		j.Project.AddPerTask(j.Packages.Archive())
 	}
 	return nil
 }

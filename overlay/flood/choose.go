@@ -43,7 +43,9 @@ func Between(a, b *Place) time.Duration {
 		d = relayed(a, b)
 	}
 	if d > 0 {
-		return d + vivaldi.SiteDistance // add the time from the workers to their hubs, so that two sites never seem closer than two workers of one site
+		// Add the time from the workers to their hubs, so that two sites never seem closer than two
+		// workers of one site.
+		return d + vivaldi.SiteDistance
 	}
 	if a.Coordinate == nil || b.Coordinate == nil {
 		return unknownRTT

@@ -44,7 +44,8 @@ func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
 	skip := slices.Clone(except)
 	for line := range strings.Lines(string(text)) {
 		name, digits, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if strings.HasSuffix(name, "Manifest") || strings.HasSuffix(name, "Times") { // skip these entries of the golden file, which are not messages
+		// Skip these entries of the golden file, which are not messages.
+		if strings.HasSuffix(name, "Manifest") || strings.HasSuffix(name, "Times") {
 			continue
 		}
 		encoded, err := hex.DecodeString(digits)

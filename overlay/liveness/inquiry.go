@@ -197,7 +197,9 @@ func (d *Detector) handleFinding(from wire.NodeID, f *wire.Finding) {
 	for _, s := range f.Alive {
 		m := d.member(s.ID)
 		if m == nil || m.suspect == nil || !d.decides(m) || d.time-m.lastSeenDirect > maxIndirectTime {
-			continue // ignore the report that the pilot is alive: it is not needed, or the pilot should have reconnected within maxIndirectTime
+			// Ignore the report that the pilot is alive: it is not needed, or the pilot should have
+			// reconnected within maxIndirectTime.
+			continue
 		}
 		if !m.linked {
 			d.markSeenIndirectly(m, s.Incarnation)

@@ -278,7 +278,9 @@ func (d *Detector) handleNotices(from wire.NodeID, m *wire.Notices) {
 		}
 		s := d.flood.seen[n.Origin]
 		if s.has(n.Seq) || d.flood.signer != nil && !d.flood.signer.Verify(from, n) {
-			continue // skip a duplicate or forged announcement; a forged one is not marked as seen, so the authentic one can still arrive
+			// Skip a duplicate or forged announcement; a forged one is not marked as seen, so the
+			// authentic one can still arrive.
+			continue
 		}
 		if s == nil {
 			if d.flood.seen == nil {

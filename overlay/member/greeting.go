@@ -47,7 +47,9 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
-		return n.peers.wasRequeued(id) // if the sender is a pilot that was replaced, report the message as fully handled, so that the caller ignores the requests for slots in it
+		// If the sender is a pilot that was replaced, report the message as fully handled, so that the
+		// caller ignores the requests for slots in it.
+		return n.peers.wasRequeued(id)
 	case *wire.PeersChanged:
 		if fromRelay {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)

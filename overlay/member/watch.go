@@ -63,7 +63,8 @@ func (w *watch) linkDown(now time.Duration, l *Link) {
 	}
 	w.detector.LinkDown(now, l.Peer.ID)
 	if w.Config.Role == wire.RolePilot && l.Peer.Role != wire.RolePilot {
-		w.detector.Leave(now, l.Peer.ID) // stop tracking the hub or launcher, because a pilot does not decide whether it is dead
+		// Stop tracking the hub or launcher, because a pilot does not decide whether it is dead.
+		w.detector.Leave(now, l.Peer.ID)
 	}
 }
 

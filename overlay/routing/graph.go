@@ -200,7 +200,9 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 func (g *Graph) startExchange(now time.Duration, n *neighbour) {
 	n.listDeadline = now + listTimeout
 	if g.cfg.Role == wire.RolePilot {
-		n.listDeadline = now // do not wait for the neighbour to list its link-state announcements: it does so only after this pilot has announced its own links
+		// Do not wait for the neighbour to list its link-state announcements: it does so only after this
+		// pilot has announced its own links.
+		n.listDeadline = now
 	}
 	if len(g.vertices) < MaxVertices || g.vertices[n.ID] != nil {
 		g.vertex(n.Peer, now)

@@ -101,7 +101,8 @@ func (g *Graph) edges() {
 					p.edges = append(p.edges, edge{int32(w.index), max(n.cost(), w.declaredRTT(g.self))})
 				}
 			}
-		case v.state != nil && v.Role != wire.RolePilot: // ignore the links of other pilots, because no route may pass through a pilot
+		case v.state != nil && v.Role != wire.RolePilot:
+			// Ignore the links of other pilots, because no route may pass through a pilot.
 			for i := range v.state.Links {
 				l := &v.state.Links[i]
 				w := g.vertices[l.ID]

@@ -75,7 +75,8 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 	for {
 		h, err := s.next()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			_ = s.pipe.SetReadDeadline(time.Time{}) // clear a deadline that was set before the stream moved to several connections
+			// Clear a deadline that was set before the stream moved to several connections.
+			_ = s.pipe.SetReadDeadline(time.Time{})
 			continue
 		}
 		if err != nil {

@@ -85,7 +85,8 @@ func (w *stripePolicy) update(c flowSample) int {
 	case c.rtt < minStripedRTT || busy < minBusyFraction || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
 		return 0
 	case w.requested > c.stripes:
-		if c.at.Sub(w.requestedAt) >= stripeTimeout { // give up for a while, because the requested connections apparently cannot be opened
+		// Give up for a while, because the requested connections apparently cannot be opened.
+		if c.at.Sub(w.requestedAt) >= stripeTimeout {
 			w.requested, w.rate, w.resume = 0, 0, c.at.Add(stripeRetry)
 		}
 		return 0

@@ -57,7 +57,8 @@ func applyEnvChanges(changes []string) []string {
 		}
 		value = strings.Join(parts, "")
 		if len(parts) > 1 {
-			value = strings.Trim(value, ":") // drop empty entries at the ends: in a list such as PATH they mean the current directory
+			// Drop empty entries at the ends: in a list such as PATH they mean the current directory.
+			value = strings.Trim(value, ":")
 		}
 		if set {
 			env = append(env, name+"="+value)

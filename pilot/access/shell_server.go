@@ -89,7 +89,8 @@ func (s *server) start(l *link, first *start) (*child, error) {
 	if len(arguments.Args) == 0 {
 		arguments.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
 	}
-	if before, _, ok := strings.Cut(arguments.Args[0], "="); ok && strings.Contains(before, "/") { // env would mistake this path for a variable assignment
+	// Env would mistake this path for a variable assignment.
+	if before, _, ok := strings.Cut(arguments.Args[0], "="); ok && strings.Contains(before, "/") {
 		arguments.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, arguments.Args...)
 	}
 	// Start the program through env, which searches for it with the command's own PATH, directory and

@@ -44,7 +44,8 @@ func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 			a.ep.Approach(ctx, to.ID, directWait)
 		}
 		s, err := a.ep.OpenStream(ctx, to.ID, wire.StreamSwarm)
-		if err != nil && to.ID != c.Origin { // prepare a direct connection for the retry: the sites' hubs may not reach each other
+		// Prepare a direct connection for the retry: the sites' hubs may not reach each other.
+		if err != nil && to.ID != c.Origin {
 			a.ep.Approach(ctx, to.ID, 0)
 		}
 		return s, err

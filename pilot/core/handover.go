@@ -80,7 +80,8 @@ func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover)
 		m.Bundle.Host = n.overlay.Describe(pilot).Name
 		seq, err = c.HoldTasks(now, pilot, m, n.jobs.jobEffects())
 		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
-			n.jobs.applyAdvert(now, ad) // this hub manages the sweep itself, so report the results locally before the pilot leaves
+			// This hub manages the sweep itself, so report the results locally before the pilot leaves.
+			n.jobs.applyAdvert(now, ad)
 		}
 		return err
 	})

@@ -73,7 +73,8 @@ func (x *leaving) begin() {
 
 func (x *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	x.begin()
-	if x.reason.IsZero() || x.killAt > now+until { // the node is not leaving yet, or its earlier plan would wait for the workers beyond the new deadline
+	// The node is not leaving yet, or its earlier plan would wait for the workers beyond the new deadline.
+	if x.reason.IsZero() || x.killAt > now+until {
 		x.grace = grace
 		x.pause = max((until-grace)/4, 1)
 	}

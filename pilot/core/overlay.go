@@ -23,7 +23,8 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
-		if j.appointer != nil && p.Role == wire.RoleHub { // the hub's site may have continued the sweep without this launcher, so announce the job at once
+		// The hub's site may have continued the sweep without this launcher, so announce the job at once.
+		if j.appointer != nil && p.Role == wire.RoleHub {
 			j.appointer.postpone(now)
 			j.Advertise(now, n.jobs.jobEffects())
 		}

@@ -87,7 +87,8 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
 func (l *launch) pilotProgram() (string, error) {
 	switch {
-	case l.program.Once != nil || l.submitted() != nil: // use a copy of the binary, because the worker may get a mount namespace
+	case l.program.Once != nil || l.submitted() != nil:
+		// Use a copy of the binary, because the worker may get a mount namespace.
 		return l.x.programFile()
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil

@@ -202,7 +202,8 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()}) // the installers' temporary files are removed with workDir
+	// The installers' temporary files are removed with workDir.
+	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()})
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
 		return t.runStep(ctx, process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}, place.Tree())
 	})

@@ -60,7 +60,8 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 		return slices.Contains(taskVariables, name)
 	})
 	l.spec.Env = nil
-	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common) // ignore the error: each task reports a missing program
+	// Ignore the error: each task reports a missing program.
+	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common)
 	return func() {
 		space.Close()
 		if err := l.dir.Renew(); err != nil {

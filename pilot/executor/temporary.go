@@ -32,7 +32,8 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 			log.Warn("cannot remove temporary files", "error", err)
 		}
 	})
-	l.onExit(func(*outcome) { empty() }) // remove the temporary files at exit, because collecting the results may need the disk space
+	// Remove the temporary files at exit, because collecting the results may need the disk space.
+	l.onExit(func(*outcome) { empty() })
 	return empty, nil
 }
 

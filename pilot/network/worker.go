@@ -123,7 +123,8 @@ func (w *Worker) Environ(env []string) []string {
 		"NCCL_HOSTID=" + m.Site + "/" + m.Host, // name the real host, so that NCCL uses shared memory and GPU links between workers with different host names
 	}
 	if _, err := os.Stat("/var/run/nscd/socket"); err == nil {
-		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " ")) // makes glibc bypass nscd, which does not know the workers' names
+		// Makes glibc bypass nscd, which does not know the workers' names.
+		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " "))
 	}
 	index := func(name string) int {
 		return slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })

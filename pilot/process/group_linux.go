@@ -258,7 +258,8 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 			return pid, nil
 		}
 	}
-	return syscall.ForkExec(program, argv, attr) // start without the control group: Linux is older than 5.7, or the group is not permitted
+	// Start without the control group: Linux is older than 5.7, or the group is not permitted.
+	return syscall.ForkExec(program, argv, attr)
 }
 
 // groupTable holds the lines of a file such as memory.stat, each of which has a name and a number.

@@ -143,7 +143,8 @@ func (k *spawner) serve(slot int, g *guard) {
 	delete(k.guards, g.cmd.Process.Pid)
 	k.mu.Unlock()
 	killed, left := 0, 0
-	if !closing || g.cmd.ProcessState.ExitCode() != 0 { // after a clean exit, the guard has already killed its descendants, and close checks again
+	// After a clean exit, the guard has already killed its descendants, and close checks again.
+	if !closing || g.cmd.ProcessState.ExitCode() != 0 {
 		killed, left = k.killStrays()
 	}
 

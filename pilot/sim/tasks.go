@@ -230,7 +230,8 @@ func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := &w.jobOf[id].sweep.tasks[e.Index]
 	for _, r := range t.ran {
-		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil { // with site managers, each managing node numbers the attempts anew, so numbers may repeat
+		// With site managers, each managing node numbers the attempts anew, so numbers may repeat.
+		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil {
 			w.violate("attempt %d of task %d runs on %s and on %s", e.Attempt, e.Index, r.at.Short(), n.id.Short())
 		}
 	}

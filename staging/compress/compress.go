@@ -123,7 +123,8 @@ func (w *Writer) encode(block []byte) bool {
 	w.buf = encoder().EncodeAll(block, append(w.buf[:0], w.raw[:headerSize]...))
 	after := w.now()
 	w.skip, w.sampled = 0, after
-	w.spent += min(after.Sub(before), period/10) // cap the measured time, because a longer one means that the process was not running
+	// Cap the measured time, because a longer one means that the process was not running.
+	w.spent += min(after.Sub(before), period/10)
 	if passed := after.Sub(w.began); passed >= period {
 		w.began = after
 		if w.spent > passed/2 {

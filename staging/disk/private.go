@@ -98,7 +98,8 @@ func CheckParent(dir string) error {
 		_, err := os.Stat(dir)
 		return err
 	}
-	if !filepath.IsAbs(dir) { // make the path absolute by hand, because filepath.Abs would remove ".." before links are resolved
+	// Make the path absolute by hand, because filepath.Abs would remove ".." before links are resolved.
+	if !filepath.IsAbs(dir) {
 		wd, err := os.Getwd()
 		if err != nil {
 			return err

@@ -142,7 +142,9 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 	before := r.leftover
 	var err error
 	for range maxPasses {
-		r.leftover = before // discard the errors of the previous attempt to empty the directory, because the same paths are tried again
+		// Discard the errors of the previous attempt to empty the directory, because the same paths are
+		// tried again.
+		r.leftover = before
 		removedAny := r.removeEntries(f, path, depth)
 		if depth == 0 {
 			for len(r.deep) > 0 {

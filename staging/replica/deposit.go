@@ -147,7 +147,9 @@ func (f *Follower) deposit(ctx context.Context) {
 		case time.Since(use.failed) < depotRetryDelay:
 		case f.depositAt(ctx, hub, depots, m) == nil:
 			use.has = m.Checkpoint
-		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil: // give up, because the context has ended or newer checkpoints have replaced the one being sent
+		case ctx.Err() != nil || f.node.Held(m.Version.Ticket) == nil:
+			// Give up, because the context has ended or newer checkpoints have replaced the one being
+			// sent.
 			return
 		default:
 			use.failed = time.Now()
@@ -164,7 +166,9 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	if len(hub.Hubs) > 0 {
 		f.node.Endpoint.SetHubs(hub.ID, hub.Hubs)
 	}
-	if _, err := f.node.Request(ctx, hub.ID, d, probeTimeout); err != nil { // check that the hub answers before encrypting, because the route to it may lead through the unreachable launcher
+	// Check that the hub answers before encrypting, because the route to it may lead through the
+	// unreachable launcher.
+	if _, err := f.node.Request(ctx, hub.ID, d, probeTimeout); err != nil {
 		return err
 	}
 	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)

@@ -301,7 +301,8 @@ func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Durati
 func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
 func (f *Follower) restore(ctx context.Context) (err error) {
-	saved, _ := f.checkpoints.TakeAll(ctx) // put the files that an earlier attempt left here into the store, so that they are not downloaded
+	// Put the files that an earlier attempt left here into the store, so that they are not downloaded.
+	saved, _ := f.checkpoints.TakeAll(ctx)
 	defer saved.Release()
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
@@ -366,7 +367,9 @@ func (f *Follower) sendLive(ctx context.Context) {
 	launcher, _ := f.Launcher()
 	// Add jitter, so that workers that start together do not all call at once.
 	for pause, failures := minLiveInterval+rand.N(turn+1), 0; backoff.Sleep(ctx, pause); {
-		if now, _ := f.Launcher(); now != launcher { // another launcher has taken over the job and has none of the --live files, so send them all again
+		// Another launcher has taken over the job and has none of the --live files, so send them all
+		// again.
+		if now, _ := f.Launcher(); now != launcher {
 			launcher = now
 			f.live.ResendAll()
 		}

@@ -84,7 +84,8 @@ func (n *Node) request(name wire.FileVersion, from []wire.Address) staging.Reque
 		Open: func(ctx context.Context, id wire.NodeID) (staging.Stream, error) {
 			return n.Endpoint.OpenStream(ctx, id, wire.StreamReplica)
 		}}
-	r.Timeout *= time.Duration(len(from)) // allow one timeout per source node, so that an unresponsive one leaves time to try the next
+	// Allow one timeout per source node, so that an unresponsive one leaves time to try the next.
+	r.Timeout *= time.Duration(len(from))
 	r.Stall = fetchTimeout
 	for _, at := range from {
 		if at.ID == n.Endpoint.ID() {

@@ -192,7 +192,8 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	if err != nil {
 		return nil, true, err
 	}
-	emptied := next.count() == 0 && c.last.count() > 0 // true if the program has removed its checkpoint files and has not yet written the next ones
+	// True if the program has removed its checkpoint files and has not yet written the next ones.
+	emptied := next.count() == 0 && c.last.count() > 0
 	if unfinished == "" && !emptied && next.files[MarkerName].stamp == stampOf(info) {
 		c.missed = 0
 		return c.commit(next), true, nil

@@ -155,7 +155,9 @@ func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter
 		return nil, err
 	}
 	defer blobs.Close()
-	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...) // request a digest only once: an empty manifest and an empty list of modification times have the same one
+	// Request a digest only once: an empty manifest and an empty list of modification times have the same
+	// one.
+	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...)
 	if err != nil {
 		return nil, err
 	}

@@ -105,7 +105,8 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	}
 	o, replaced, err := k.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
-		_ = wire.WriteFrame(s, &wire.Resume{Refused: true}) // ignore a write error, because Accept returns the refusal as an error anyway
+		// Ignore a write error, because Accept returns the refusal as an error anyway.
+		_ = wire.WriteFrame(s, &wire.Resume{Refused: true})
 	}
 	if err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)

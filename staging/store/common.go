@@ -154,14 +154,17 @@ func (d *jobDir) sharePack(pack *segment) {
 func (s *Store) importPacks(ctx context.Context, h *jobState, d *jobDir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	entries, _ := os.ReadDir(d.path) // ignore an error, because data that cannot be read from the shared directory is downloaded instead
+	// Ignore an error, because data that cannot be read from the shared directory is downloaded instead.
+	entries, _ := os.ReadDir(d.path)
 	for _, e := range entries {
 		name, isIndex := strings.CutSuffix(e.Name(), indexSuffix)
 		if !isIndex {
 			continue
 		}
 		path := filepath.Join(d.path, name)
-		index, _ := os.ReadFile(path + indexSuffix) // read the index before opening the data file, because a network file system shows a file as it was when opened
+		// Read the index before opening the data file, because a network file system shows a file as it
+		// was when opened.
+		index, _ := os.ReadFile(path + indexSuffix)
 		if d.packs[name] == nil && len(d.packs) < maxPacks {
 			d.packs[name] = s.linkPack(h, path)
 		}

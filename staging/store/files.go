@@ -167,7 +167,9 @@ func (s *Store) arrived(h *jobState, d wire.Digest, at extent) {
 // LinkTo creates path as a hard link to the store's copy of a large file, and reports whether it did. The
 // caller must set the file's time and a mode without write permission.
 func (s *Store) LinkTo(path string, f *wire.File) bool {
-	if s.Cache != nil || f.Mode&0o400 == 0 { // do not link if there is a cache, which relies on the file's modification time, or if the file's mode would keep the store from reading it
+	// Do not link if there is a cache, which relies on the file's modification time, or if the file's mode
+	// would keep the store from reading it.
+	if s.Cache != nil || f.Mode&0o400 == 0 {
 		return false
 	}
 	seg := s.useFile(f)
@@ -177,7 +179,8 @@ func (s *Store) LinkTo(path string, f *wire.File) bool {
 	defer s.done(seg)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	info, err := os.Lstat(seg.path) // check that the file has no link yet, because all hard links share one mode and modification time
+	// Check that the file has no link yet, because all hard links share one mode and modification time.
+	info, err := os.Lstat(seg.path)
 	return err == nil && info.Mode() == 0o600 && !seg.hasHoles() && os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
 }
 

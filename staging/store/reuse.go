@@ -161,7 +161,9 @@ func (s *Store) takeCachedBlob(h *jobState, d wire.Digest) bool {
 	if !ok {
 		seg = s.link(h, b.segment)
 		v.linked[b.segment] = seg
-		if isPack(b.segment) { // postpone the expiry only of cached files that bundle many small files; a partly used large file is outdated and should expire
+		// Postpone the expiry only of cached files that bundle many small files; a partly used large file
+		// is outdated and should expire.
+		if isPack(b.segment) {
 			s.Cache.renew(b.segment)
 		}
 	}

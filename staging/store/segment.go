@@ -169,7 +169,8 @@ func (at extent) has(d wire.Digest, buf *[]byte) bool {
 func (at extent) write(data []byte) error {
 	seg := at.segment
 	err := writeAt(seg.path, data, at.off)
-	if errors.Is(err, fs.ErrPermission) { // a damaged file that is shared with workers as a read-only input: make it writable for the repair
+	// A damaged file that is shared with workers as a read-only input: make it writable for the repair.
+	if errors.Is(err, fs.ErrPermission) {
 		if info, _ := os.Lstat(seg.path); info != nil && os.Chmod(seg.path, info.Mode()|0o200) == nil {
 			err = errors.Join(writeAt(seg.path, data, at.off), os.Chmod(seg.path, info.Mode()&^0o200))
 		}

@@ -229,7 +229,8 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 	rest := *buf
 	for _, c := range p.chunks {
 		if err := f.Store.Put(f.Job, c.Digest, rest[:c.Size]); err != nil {
-			if !errors.Is(err, staging.ErrWrongBytes) { // stop downloading from all peers, because the error is local and another peer cannot fix it
+			// Stop downloading from all peers, because the error is local and another peer cannot fix it.
+			if !errors.Is(err, staging.ErrWrongBytes) {
 				f.leave(err)
 			}
 			return err

@@ -130,7 +130,8 @@ func (u *upload) send(ctx context.Context, n int) error {
 		if err != nil {
 			return wire.WriteFrame(u.out, &wire.Piece{Piece: n, Error: wire.Text(err.Error())})
 		}
-		rest = rest[copy(rest[:c.Size], data):] // the copy has no effect, unless Blob returned its own memory instead of filling the buffer
+		// The copy has no effect, unless Blob returned its own memory instead of filling the buffer.
+		rest = rest[copy(rest[:c.Size], data):]
 	}
 	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
 		return err

@@ -83,7 +83,9 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 	m := ranged.FindStringSubmatch(id)
 	if m == nil {
 		if strings.ContainsAny(id, "+[") {
-			return nil // ignore heterogeneous jobs and truncated task lists, which never belong to jobs that this package submitted
+			// Ignore heterogeneous jobs and truncated task lists, which never belong to jobs that this
+			// package submitted.
+			return nil
 		}
 		return fmt.Errorf("squeue printed the invalid job ID %.80q", id)
 	}

@@ -225,14 +225,16 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 		s.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute
-	case in.state == serving && d.Min > 1 && s.expectsPilots(): // not idle: the job cannot start until other instances have booted
+	case in.state == serving && d.Min > 1 && s.expectsPilots():
+		// Not idle: the job cannot start until other instances have booted.
 		in.since = now
 	case in.state == serving && waited >= s.cfg.Idle && !s.needed(in, serving):
 		if !in.worked {
 			s.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
 		}
 		s.finish(now, in)
-	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute): // the pilot was asked to exit, but has not done so in time
+	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute):
+		// The pilot was asked to exit, but has not done so in time.
 		in.state = relaying
 	case in.state == relaying && !s.needed(in, finishing):
 		s.end(in)
@@ -251,7 +253,8 @@ func (s *Planner) finish(now time.Time, in *Instance) {
 // shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
 // work, and last the one that runs the hub. It never interrupts a running worker.
 func (s *Planner) shrink(now time.Time, d Demand) {
-	spare, spareNow := s.room(d)-d.Want, d.Others-d.Want // surplus capacity in workers, with and without the pilots that have not joined yet
+	// Surplus capacity in workers, with and without the pilots that have not joined yet.
+	spare, spareNow := s.room(d)-d.Want, d.Others-d.Want
 	for _, site := range s.budget.sites {
 		for _, in := range site.live {
 			if in.state == serving {

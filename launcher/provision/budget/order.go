@@ -217,7 +217,8 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 			o.lastCall = now
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
-	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute: // do not close the order yet: the provider may have accepted it without listing it so far
+	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute:
+		// Do not close the order yet: the provider may have accepted it without listing it so far.
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
 		// Close the order only when all its instances are gone. Removing its fleet (the provider's group
 		// of instances) earlier would either terminate the instances or cancel their expiry time.

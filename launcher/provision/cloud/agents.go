@@ -18,7 +18,8 @@ import (
 func Configure(rec *boot.Record, site *sites.Site) {
 	rec.Lease = min(rec.Lease, boot.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
 	if rec.Idle > 0 {
-		rec.Idle = boot.Duration(core.Forever) // disable the pilot's idle timeout, because idle instances are released separately
+		// Disable the pilot's idle timeout, because idle instances are released separately.
+		rec.Idle = boot.Duration(core.Forever)
 	}
 	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile

@@ -152,7 +152,8 @@ func (c *Client) clean(ctx context.Context, run *record.Dir, onListing func(iaas
 		}
 	}
 	err := c.removeAll(ctx, w)
-	for _, m := range run.Ledger.Open() { // record partial progress, so that a retry need not wait for these resources to be listed
+	// Record partial progress, so that a retry need not wait for these resources to be listed.
+	for _, m := range run.Ledger.Open() {
 		if t, ok := w.removed[m.Details.ID]; err != nil && ok && t.Kind != iaas.KindInstance {
 			err = errors.Join(err, run.Ledger.Remove(m.Seq, "removed"))
 		}

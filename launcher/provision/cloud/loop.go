@@ -33,7 +33,8 @@ func (s *Renter) Loop(ctx context.Context) {
 	defer s.running.Unlock()
 	signal(s.wake)
 	for last := time.Now().Round(0); !s.finished && awaitSignal(ctx, time.Second, s.wake); {
-		if time.Since(last).Abs() > time.Minute && !s.list(ctx) { // this machine was suspended, so its estimate of the provider's time is stale
+		// This machine was suspended, so its estimate of the provider's time is stale.
+		if time.Since(last).Abs() > time.Minute && !s.list(ctx) {
 			backoff.Sleep(ctx, 5*time.Second)
 		}
 		last = time.Now().Round(0)
@@ -45,7 +46,8 @@ func (s *Renter) Loop(ctx context.Context) {
 		var count int
 		var loginFailed bool
 		s.locked(func(now time.Time) {
-			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) { // order nothing until all cloud sites have started, because a cheaper one may be among them
+			// Order nothing until all cloud sites have started, because a cheaper one may be among them.
+			if !slices.ContainsFunc(s.account.sites, func(o *Renter) bool { return !o.started }) {
 				fx = s.plan.Tick(now, d)
 			}
 			count, err = s.plan.Count(), s.plan.Err()

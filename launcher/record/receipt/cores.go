@@ -108,7 +108,9 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 	}
 	for _, site := range slices.Collect(maps.Keys(used)) {
 		u := used[site]
-		u.Allocated = max(u.Allocated, u.Used) // used time can exceed allocated time, because a worker's end may be reported just after its pilot's
+		// Used time can exceed allocated time, because a worker's end may be reported just after its
+		// pilot's.
+		u.Allocated = max(u.Allocated, u.Used)
 		u.Idle = u.Allocated - u.Used
 		used[site] = u
 	}

@@ -102,7 +102,8 @@ func (b *catalog) unit(rank uint32) *unit {
 func (b *catalog) add(rank uint32, p *point) {
 	u := b.unit(rank)
 	u.points, u.order = append(u.points, p), max(u.order, p.order)
-	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) }) // sort, because a hub may report an older checkpoint late
+	// Sort, because a hub may report an older checkpoint late.
+	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) })
 	b.added++
 	u.inGang = u.inGang || b.ranks > 1 && p.step != wire.NoStep
 	if !p.atStop {
@@ -190,7 +191,9 @@ func (b *catalog) decide(u *unit) *point {
 	}
 	u.bound, u.start.decided, u.start.point = 0, true, p
 	b.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
-	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 { // keep old checkpoints sorted before the new attempt's, because a launcher that takes over restarts the attempt numbers
+	// Keep old checkpoints sorted before the new attempt's, because a launcher that takes over restarts
+	// the attempt numbers.
+	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 {
 		u.order = min(u.order, first)
 		for _, q := range u.points {
 			q.order = min(q.order, first)

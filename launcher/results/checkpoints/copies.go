@@ -209,7 +209,9 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 		} else {
 			p.volatile = true
 		}
-		if to == launcher && p.at(peer) && u.order > p.order { // the link is too slow for all checkpoints, so pause and leave most of its time to other transfers
+		// The link is too slow for all checkpoints, so pause and leave most of its time to other
+		// transfers.
+		if to == launcher && p.at(peer) && u.order > p.order {
 			s.notBefore = time.Now().Add(3 * took)
 		}
 	}

@@ -149,7 +149,9 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	}
-	if m.Last && p.atLauncher() && !p.durable() && !p.unwritten && !u.inGang { // do not wait for ranks that resume together, because only a step that all of them have is written to disk
+	// Do not wait for ranks that resume together, because only a step that all of them have is written to
+	// disk.
+	if m.Last && p.atLauncher() && !p.durable() && !p.unwritten && !u.inGang {
 		select {
 		case k.urgent <- struct{}{}:
 		default:
@@ -276,7 +278,9 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	if p := u.newest(func(p *point) bool { return p.site != site && k.forbidsCopies(p.site) }); p != nil {
 		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
 		for _, other := range k.units {
-			if u.inGang && other.inGang && other != u { // this rank cannot restart from the beginning, because the other rank would resume from its checkpoint
+			// This rank cannot restart from the beginning, because the other rank would resume from its
+			// checkpoint.
+			if u.inGang && other.inGang && other != u {
 				return hint.Errorf(errors.New(why), "run the job with --site %s and no other site", p.site)
 			}
 		}

@@ -284,7 +284,8 @@ func (p *putter) compare(f *result) bool {
 		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
 	}
 	done := p.Placed[f.path].Done
-	ownedByOtherTask := done != "" && !slices.Contains(f.dirs(), done) // an earlier run created the file for a task that is done
+	// An earlier run created the file for a task that is done.
+	ownedByOtherTask := done != "" && !slices.Contains(f.dirs(), done)
 	switch {
 	case f.removes() && f.edited:
 		p.summary.notRemoved(f.path, ReasonEdited)

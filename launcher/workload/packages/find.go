@@ -136,7 +136,8 @@ func (o *Options) find() (source, error) {
 		return o.conda()
 	case o.uv.Is && !o.uv.Tool && script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
-	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python: // only if the command itself is uv: a shell may run other programs too
+	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python:
+		// Only if the command itself is uv: a shell may run other programs too.
 		return &pythonSource{o: o, kind: commandLine}, nil
 	}
 	if path := o.nearest("uv.lock", "pylock.toml", "requirements.txt"); path != "" && language != javascript {

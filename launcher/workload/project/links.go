@@ -41,7 +41,8 @@ func (p *Project) route(typed string) (file string, direct bool) {
 			break
 		}
 		file = filepath.Join(target, slashed(from, file))
-		if filepath.Base(from) == lastResults { // do not send the link zorilla-last, which will point to the results of the new run
+		// Do not send the link zorilla-last, which will point to the results of the new run.
+		if filepath.Base(from) == lastResults {
 			direct = false
 			continue
 		}

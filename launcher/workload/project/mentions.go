@@ -112,7 +112,8 @@ func (p *Project) mentionedNames() func(name string, loosely bool) bool {
 func (p *Project) Variables(names []string) []string {
 	found := make(map[string]bool)
 	for _, name := range names {
-		found[name] = strings.Contains(name, "SEED") // assume that a random seed is read, possibly by an interpreter or a library
+		// Assume that a random seed is read, possibly by an interpreter or a library.
+		found[name] = strings.Contains(name, "SEED")
 	}
 	search := func(text []byte) {
 		for token := range tokens(text, "") {

@@ -18,7 +18,8 @@ func (p *Project) pattern(word, file string, portable bool) (to string, ok bool)
 	}
 	dir, rest := doublestar.SplitPattern(filepath.ToSlash(file))
 	dir = filepath.FromSlash(dir)
-	if real := Real(dir); !in(p.Root, real) && (isSystem(real) || real == filepath.Dir(real)) { // leave the argument unchanged: it may be program text, such as /a*/ for awk
+	// Leave the argument unchanged: it may be program text, such as /a*/ for awk.
+	if real := Real(dir); !in(p.Root, real) && (isSystem(real) || real == filepath.Dir(real)) {
 		return word, true
 	}
 	found := matches(dir, rest)

@@ -182,7 +182,8 @@ func splitList(text string) ([]string, error) {
 			if text[i] == ',' && len(open) == 0 {
 				from = i
 			}
-		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0): // a quote that opens a value, not an apostrophe as in it's
+		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0):
+			// A quote that opens a value, not an apostrophe as in it's.
 			i = closingQuote(text, i)
 			if i < 0 {
 				return nil, unmatched(c)

@@ -65,7 +65,8 @@ func (w *World) attack(n *node) {
 func (r *attacker) renew() {
 	c := r.node.card
 	r.seq++
-	c.Seq = uint64(time.Hour) + r.seq // higher than the sequence number of any description that the node's honest gossip.Sampler signs
+	// Higher than the sequence number of any description that the node's honest gossip.Sampler signs.
+	c.Seq = uint64(time.Hour) + r.seq
 	c.Signature = r.node.sign(c.AppendSigned(nil))
 	r.card = &c
 }

@@ -49,7 +49,8 @@ type Mux struct {
 // the client. Closing the Mux closes conn.
 func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	config := yamux.DefaultConfig()
-	config.EnableKeepAlive = false // package transport detects dead connections itself, by the time since the last received byte
+	// Package transport detects dead connections itself, by the time since the last received byte.
+	config.EnableKeepAlive = false
 	config.AcceptBacklog = acceptBacklog
 	config.MaxStreamWindowSize = window
 	config.ConnectionWriteTimeout = sendTimeout

@@ -142,7 +142,8 @@ func (j *Allocation) setPBS() error {
 	setenv("PBS_NUM_PPN", j.Cores)
 	threads := cmp.Or(j.ProcessCores, max(1, j.Cores/max(j.Processes, 1)))
 	setenv("NCPUS", threads)
-	if j.ProcessCores > 0 || j.Processes <= 1 { // set no default for several processes: Torque's ppn may count processes or threads
+	// Set no default for several processes: Torque's ppn may count processes or threads.
+	if j.ProcessCores > 0 || j.Processes <= 1 {
 		setDefault("OMP_NUM_THREADS", threads)
 	}
 	if j.Array.Count > 0 {
@@ -217,7 +218,9 @@ func (j *Allocation) setMPI() {
 		setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
 		setDefault("I_MPI_PIN", "off")
 	}
-	if j.Scheduler != wire.Slurm { // disable mpirun's support for the other schedulers, which it would contact; for Slurm it only reads variables
+	// Disable mpirun's support for the other schedulers, which it would contact; for Slurm it only reads
+	// variables.
+	if j.Scheduler != wire.Slurm {
 		setenv("OMPI_MCA_ras OMPI_MCA_plm PRTE_MCA_ras PRTE_MCA_plm", "^tm,pbs,lsf,gridengine")
 		if j.hostSlots() > 1 {
 			setenv("OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile", j.file(hostsName))

@@ -110,7 +110,9 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 		}
 		conns = append(conns, c)
 	}
-	for i, c := range conns { // the lowest rank comes first, because the host's other workers use the directory link that it creates
+	// The lowest rank comes first, because the host's other workers use the directory link that it
+	// creates.
+	for i, c := range conns {
 		var ready bool
 		if err := cmp.Or(wire.WriteValue(c, new(m.place(ranks, others[i]))), wire.ReadValue(c, maxMessage, &ready)); err != nil {
 			return fmt.Errorf("%w: worker %d: %w", ErrOther, others[i], err)

@@ -161,7 +161,8 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 // g.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
 	c.size, c.first = int(g.Size), min(c.first, g.Seq)
-	if c.changes == 0 || c.files == filesNone { // after a change of the managing node, keep using the files that were already fetched
+	// After a change of the managing node, keep using the files that were already fetched.
+	if c.changes == 0 || c.files == filesNone {
 		c.program = &g.Program
 	}
 	if c.program.Network != "" {
@@ -308,7 +309,8 @@ func (c *Pilot) Needed() bool {
 	if c.closing || c.queue == nil {
 		return !c.closing && len(c.workers) > 0
 	}
-	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0 // a sweep's workers can be idle, so they count only while another node stands in for the launcher
+	// A sweep's workers can be idle, so they count only while another node stands in for the launcher.
+	return !c.queue.Empty() || c.Managed() && len(c.workers) > 0
 }
 
 // Empty reports whether the job has no workers here, including ended ones, and no tasks or task results.

@@ -86,7 +86,9 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	}
 	switch {
 	case len(m.Batches) == 0:
-	case first || q.seen == seen: // acknowledge at once: the sender is measuring the round trip, or has missed the last acknowledgement
+	case first || q.seen == seen:
+		// Acknowledge at once: the sender is measuring the round trip, or has missed the last
+		// acknowledgement.
 		q.ackAt = max(now, 1)
 	case q.ackAt == 0:
 		q.ackAt = now + quietPause

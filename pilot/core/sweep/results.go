@@ -260,7 +260,9 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
 				p.assigned--
 				d.left--
-				if !d.spec.Manager { // on a node that stands in for the launcher this is no failure, because the launcher runs the task later
+				// On a node that stands in for the launcher this is no failure, because the launcher runs
+				// the task later.
+				if !d.spec.Manager {
 					d.fails++
 				}
 				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Why: why}})

@@ -102,7 +102,9 @@ func (s *Shells) query(ctx context.Context, shell string, interactive bool, env 
 	cmd := exec.Command(shell)
 	csh := strings.HasSuffix(shell, "csh")
 	switch {
-	case csh && interactive: // send the command on stdin: with -c, csh sets no prompt, which startup files use to detect an interactive shell
+	case csh && interactive:
+		// Send the command on stdin: with -c, csh sets no prompt, which startup files use to detect an
+		// interactive shell.
 		cmd.Args = []string{"-" + filepath.Base(shell), "-i"}
 		cmd.Stdin = strings.NewReader(command + "\n")
 	case csh: // request a login shell with a dash in argv[0], because csh does not accept -l with -c

@@ -167,7 +167,8 @@ func ResultsMain(path, lease string) error {
 	if err != nil || d < 0 || d > maxRetention || !filepath.IsAbs(path) || !strings.HasPrefix(filepath.Base(dir), resultsPrefix) || disk.CheckDir(dir) != nil {
 		return errors.New("this internal command can be started only by a pilot or a hub")
 	}
-	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // these signals are meant for the pilot or hub that started this process
+	// These signals are meant for the pilot or hub that started this process.
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	// Use the clock that keeps running while the machine is suspended.
 	for end := clock.Now() + d; clock.Now() < end; {
 		if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {

@@ -105,7 +105,8 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 		w.joined.Store(true)
 	}
 	entries, _ := w.server.read(w.history)
-	if a.Event > uint64(len(entries)) { // the event is not in the stored history, because the pilot has dropped the job and received it again
+	// The event is not in the stored history, because the pilot has dropped the job and received it again.
+	if a.Event > uint64(len(entries)) {
 		return refused(wire.RefusedEnded)
 	}
 	return &response{statusOK, entries[a.Event-1].line}
@@ -122,7 +123,9 @@ func (w *Worker) stream(c net.Conn, after int) {
 	out := bufio.NewWriter(c)
 	writeHead(out, statusOK, "Content-Type: application/jsonl")
 	me := w.member()
-	for next := 0; ; { // scan from the first event, because the event that ends the stream may have a number below the parameter after
+	// Scan from the first event, because the event that ends the stream may have a number below the
+	// parameter after.
+	for next := 0; ; {
 		entries, grown := w.server.read(w.history)
 		for ; next < len(entries); next++ {
 			e := &entries[next]

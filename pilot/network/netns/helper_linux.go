@@ -26,7 +26,8 @@ const (
 // Helper is the main function of the process that holds a worker's namespaces. It has one thread in each
 // network namespace. It starts in the inner one, and exits when the pilot closes its connections.
 func Helper(rank int, device string) error {
-	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2) // a scheduler sends these to all processes of a job
+	// A scheduler sends these to all processes of a job.
+	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2)
 	runtime.LockOSThread()
 	addr, thread := roster.Addr(rank), unix.Gettid()
 	// Without ARP a device sends to its own hardware address, so both ends of the veth pair get the same

@@ -86,7 +86,8 @@ func (w *Worker) bind(c *call) error {
 	switch {
 	case everywhere && a.Port() == 0: // keep the wildcard address, because the socket may be about to connect to any host
 		err = s.bind(a.Addr(), 0)
-	case everywhere && s.onlyV6(): // no worker connects to an IPv6-only socket, so any port will do if another worker has this one
+	case everywhere && s.onlyV6():
+		// No worker connects to an IPv6-only socket, so any port will do if another worker has this one.
 		if s.tcp && !w.reserve(a.Port()) || s.bind(a.Addr(), a.Port()) != nil {
 			err = s.bind(a.Addr(), 0)
 		}
@@ -126,7 +127,8 @@ func (w *Worker) reserve(port uint16) bool {
 // root, or if a program of the host has bound it on all addresses.
 func (w *Worker) bindOwn(s socket, port uint16) error {
 	own := w.net.loopback(w.addr)
-	if b, ok := w.bound(s.udp, port); ok { // try the earlier binding's real port; the kernel reports whether that socket still exists
+	// Try the earlier binding's real port; the kernel reports whether that socket still exists.
+	if b, ok := w.bound(s.udp, port); ok {
 		return s.bind(own, b.actual.Port())
 	}
 	err := s.bind(own, port)

@@ -236,7 +236,8 @@ func signals(thread int) (own, shared bool) {
 	field := status(thread)
 	open := ^field("SigBlk", 16)
 	shared = field("ShdPnd", 16)&open != 0
-	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared // the kernel prefers the main thread for a signal to the whole process
+	// The kernel prefers the main thread for a signal to the whole process.
+	return field("SigPnd", 16)&open != 0 || shared && field("Tgid", 10) == uint64(thread), shared
 }
 
 // status reads /proc/THREAD/status and returns a function that parses its numeric fields.

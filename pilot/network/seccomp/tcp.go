@@ -138,7 +138,9 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 			if !w.claimPending(from, &to) || w.refuse(socketOf(thread, number), cookie) {
 				return
 			}
-			if conn, err := accept(); err == nil { // the program has moved the socket to another descriptor, so accept and reset the connection instead
+			// The program has moved the socket to another descriptor, so accept and reset the connection
+			// instead.
+			if conn, err := accept(); err == nil {
 				tunnel.Reset(conn)
 			}
 		},

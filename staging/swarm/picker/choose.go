@@ -12,7 +12,9 @@ import (
 // assign decides which quarters of the file set may be requested from each peer, so that the same data
 // enters a site only once. The package comment has the rules.
 func (p *Picker) assign(now time.Duration) {
-	var atSite, atSeniorSites wire.Quarters // quarters of the file set that responsive neighbours will provide, at this site and at sites that joined earlier
+	// Quarters of the file set that responsive neighbours will provide, at this site and at sites that
+	// joined earlier.
+	var atSite, atSeniorSites wire.Quarters
 	for _, s := range p.peers {
 		switch {
 		case !s.isWorking(now):
