@@ -146,6 +146,9 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	if err != nil {
 		return err
 	}
+	if in.cfg.Site.Kind.Here && h.Behind == "" {
+		data.Gzip = nil // on this machine, compressing takes much longer than copying
+	}
 	if h.Behind != "" {
 		select {
 		case in.uploads <- struct{}{}:

@@ -18,8 +18,8 @@ import (
 // pilotBinary is a pilot for one platform.
 type pilotBinary struct {
 	Raw    []byte
-	Digest string // SHA-256, hexadecimal
-	Gzip   func() ([]byte, error)
+	Digest string                 // SHA-256, hexadecimal
+	Gzip   func() ([]byte, error) // nil to send the binary uncompressed
 }
 
 // upload copies the pilot binary into the session's directory on the host. If keep is set, it copies the
@@ -31,7 +31,7 @@ func (h *Host) upload(ctx context.Context, session wire.SessionID, lease time.Du
 		dir, name = h.Base, "pilot-"+b.Digest
 	}
 	data, mode, err := b.Raw, "raw", error(nil)
-	if h.Gzip {
+	if h.Gzip && b.Gzip != nil {
 		mode = "gzip"
 		if data, err = b.Gzip(); err != nil {
 			return err
