@@ -31,11 +31,13 @@ func tools() map[string]Program {
 			return 0
 		},
 		"env": func(_ context.Context, p *Proc) int {
-			value, ok := p.getenv(p.Args[1])
-			if !ok {
-				value = "unset"
+			for _, name := range p.Args[1:] {
+				value, ok := p.getenv(name)
+				if !ok {
+					value = "unset"
+				}
+				fmt.Fprint(p.Stdout, value, "\x00")
 			}
-			fmt.Fprint(p.Stdout, value)
 			return 0
 		},
 		"pwd": func(_ context.Context, p *Proc) int {

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"io"
 	"path"
+	"strconv"
 	"testing"
 	"time"
 
@@ -232,6 +233,16 @@ var awkward = []string{
 	`'`, `''`, `"`, `it's "quoted"`, `\`, `\\`, `\n`, `a\ b`, "$HOME", "${HOME}", "$(echo no)", "`echo no`", "$$",
 	"!", "!!", "!$", "*", "?", "[a-z]", "~", "~root", "#no comment", "-n", "--", "-e", "a;b", "a&b", "a|b", "<in", ">out",
 	"(sub)", "{a,b}", "%s%n", "%PATH%", "^", "=", "A=B", "naïve", "日本語", "😀", "\xff\xfe", "\x01\x1b[31m\x7f",
+}
+
+// variables returns an environment with one variable for each value, and the names of the variables.
+func variables(values []string) (names, env []string) {
+	for i, value := range values {
+		name := "GATTEST_V" + strconv.Itoa(i)
+		names = append(names, name)
+		env = append(env, name+"="+value)
+	}
+	return names, env
 }
 
 func list(args []string) string {

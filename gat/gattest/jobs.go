@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -21,20 +22,15 @@ var jobTests = map[string]func(*site){
 	},
 
 	"environment": func(s *site) {
-		outs := make(map[string]string)
-		var ids []gat.JobID
-		for _, value := range awkward {
-			if strings.Contains(value, "\x01") || strings.Contains(value, "\xff") {
-				continue // a scheduler may refuse environment values that contain the byte 0x01 or 0xff
-			}
-			outs[value] = s.file()
-			ids = append(ids, s.submit(gat.JobSpec{Argv: s.Tool(ToolEnv, "GATTEST_V"), Env: []string{"GATTEST_V=" + value}, Stderr: outs[value]})...)
-		}
-		s.awaitEnd(ids)
-		for value, out := range outs {
-			if got, err := s.read(out); err != nil || string(got) != value {
-				s.Errorf("environment value %q arrives as %q (%v)", value, got, err)
-			}
+		// A scheduler may refuse environment values that contain the byte 0x01 or 0xff.
+		values := slices.DeleteFunc(slices.Clone(awkward), func(value string) bool {
+			return strings.Contains(value, "\x01") || strings.Contains(value, "\xff")
+		})
+		names, env := variables(values)
+		out := s.file()
+		s.awaitEnd(s.submit(gat.JobSpec{Argv: s.Tool(ToolEnv, names...), Env: env, Stderr: out}))
+		if got, err := s.read(out); err != nil || string(got) != list(values) {
+			s.Errorf("environment values arrive as\n%q (%v), want\n%q", got, err, list(values))
 		}
 	},
 

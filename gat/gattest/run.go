@@ -11,23 +11,21 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// bulk is the number of bytes that the bulk tests send through a process in each direction.
-const bulk = 10 << 20
+// bulk is the number of bytes that the bulk tests send through a process in each direction. It
+// exceeds the sum of SSH's two windows, and the longest line of the plugin protocol.
+const bulk = 5 << 20
 
 var runTests = map[string]func(*site){
 	"arguments": testArguments,
 	"bulk":      testBulk,
 
 	"environment and directory": func(s *site) {
-		for _, value := range awkward {
-			r, err := s.run(gat.Command{
-				Argv: s.Tool(ToolEnv, "GATTEST_V"), Env: []string{"GATTEST_V=" + value}, Dir: s.Dir,
-			}, nil)
-			if err != nil || string(r.out) != value {
-				s.Errorf("environment value %q arrives as %q (%v)", value, r.out, err)
-			}
+		names, env := variables(awkward)
+		r, err := s.run(gat.Command{Argv: s.Tool(ToolEnv, names...), Env: env, Dir: s.Dir}, nil)
+		if err != nil || string(r.out) != list(awkward) {
+			s.Errorf("environment values arrive as\n%q (%v), want\n%q", r.out, err, list(awkward))
 		}
-		r, err := s.run(gat.Command{Argv: s.Tool(ToolPwd), Dir: s.Dir}, nil)
+		r, err = s.run(gat.Command{Argv: s.Tool(ToolPwd), Dir: s.Dir}, nil)
 		if err != nil || string(r.out) != s.Dir+"\n" {
 			s.Errorf("directory is %q (%v), want %q", r.out, err, s.Dir)
 		}

@@ -11,7 +11,7 @@ import (
 // Unix; a site in memory implements them itself.
 const (
 	ToolArgs   = "args"   // args A...: prints each argument and a NUL byte
-	ToolEnv    = "env"    // env NAME: prints a variable's value, or "unset"
+	ToolEnv    = "env"    // env NAME...: prints each variable's value, or "unset", and a NUL byte
 	ToolPwd    = "pwd"    // pwd: prints the working directory and a newline
 	ToolCat    = "cat"    // cat: copies its input to its output
 	ToolSplit  = "split"  // split A B: prints A to the output, B to the error output
@@ -29,7 +29,7 @@ const (
 
 var scripts = map[string]string{
 	ToolArgs:   `for a; do printf '%s\0' "$a"; done`,
-	ToolEnv:    `eval "printf %s \"\${$1-unset}\""`,
+	ToolEnv:    `for a; do eval "a=\${$a-unset}"; printf '%s\0' "$a"; done`,
 	ToolPwd:    `pwd -P`,
 	ToolCat:    `exec cat`,
 	ToolSplit:  `printf %s "$1"; printf %s "$2" >&2`,
