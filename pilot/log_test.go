@@ -20,7 +20,7 @@ func TestLogIsBounded(t *testing.T) {
 	}
 	defer l.Close()
 	line := func(i int) string { return fmt.Sprintf("line %07d %s\n", i, strings.Repeat("x", 80)) }
-	const lines = 50_000
+	const lines = 25_000 // enough to fill the log three times
 	for i := range lines {
 		if n, err := l.Write([]byte(line(i))); err != nil || n != len(line(i)) {
 			t.Fatalf("write: %d, %v", n, err)

@@ -48,6 +48,7 @@ func custom(t *testing.T, cfg gat.CustomDialect) *batch.Dialect {
 }
 
 func TestCustomConformance(t *testing.T) {
+	t.Parallel()
 	batchtest.Slurm(t, custom(t, customSlurm()), local.Backend{}).Conformance(t)
 }
 

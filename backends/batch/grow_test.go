@@ -23,6 +23,7 @@ import (
 
 // TestGrow submits, lists and cancels jobs with the scripts that Grow returns, as a hub does.
 func TestGrow(t *testing.T) {
+	t.Parallel()
 	for name, fake := range map[string]func(testing.TB, *batch.Dialect, gat.Backend) *batchtest.Fake{"slurm": batchtest.Slurm, "sge": batchtest.SGE, "pbs": batchtest.PBS} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

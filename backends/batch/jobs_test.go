@@ -129,24 +129,28 @@ func TestNoDirectory(t *testing.T) {
 	golden.Check(t, "", st.Reason)
 }
 
-// Two hundred jobs are one submission and one cancellation.
+// Many jobs are one submission and one cancellation.
 func TestManyJobs(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	q.Write(t, "hold", "")
-	ids := q.submit(gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}, Count: 200, Name: "many"})
-	if len(ids) != 200 || ids[0] != "1_1" || ids[199] != "1_200" {
+	count := 30
+	if os.Getenv("ZORILLA_LONG") != "" {
+		count = 200
+	}
+	ids := q.submit(gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}, Count: count, Name: "many"})
+	if len(ids) != count || ids[0] != "1_1" || string(ids[count-1]) != fmt.Sprint("1_", count) {
 		t.Fatalf("%d identifiers from %s to %s", len(ids), ids[0], ids[len(ids)-1])
 	}
 	found, err := q.Login.(gat.Finder).Find(t.Context(), "many", time.Time{})
-	if err != nil || len(found) != 200 || found[1].ID != "1_2" {
-		t.Fatalf("Find returned %d jobs, %v; want 200", len(found), err)
+	if err != nil || len(found) != count || found[1].ID != "1_2" {
+		t.Fatalf("Find returned %d jobs, %v; want %d", len(found), err, count)
 	}
 	if err := q.Cancel(t.Context(), ids...); err != nil {
 		t.Fatal(err)
 	}
 	q.Remove(t, "hold")
-	q.until(ids[199], gat.Cancelled)
+	q.until(ids[count-1], gat.Cancelled)
 	all, err := q.Status(t.Context(), ids...)
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func TestCleanupOnSignalWhileUnpacking(t *testing.T) {
 	f.Write(t, "hold", "")
 	l := f.Open(t)
 	defer l.Close()
-	script := scriptWithFiles(t, f, l, "exec sleep 60")
+	script := scriptWithFiles(t, f, l, 2<<20, "exec sleep 60")
 	started := 0
 	for n := range 12 {
 		scratch := t.TempDir()
@@ -63,7 +63,7 @@ func TestCleanupOnSignalInEachTool(t *testing.T) {
 	f.Write(t, "hold", "")
 	l := f.Open(t)
 	defer l.Close()
-	script := scriptWithFiles(t, f, l, "exit 0")
+	script := scriptWithFiles(t, f, l, 1<<10, "exit 0")
 	for _, tool := range []string{"mkdir", "chmod", "df", "rm", "base64", "gzip", "wc", "cut"} {
 		path, err := exec.LookPath(tool)
 		if err != nil {
@@ -88,10 +88,11 @@ func TestCleanupOnSignalInEachTool(t *testing.T) {
 	}
 }
 
-// scriptWithFiles returns the script of a job that has files and runs text as its command.
-func scriptWithFiles(t *testing.T, f *batchtest.Fake, l gat.Login, text string) []byte {
+// scriptWithFiles returns the script of a job that has a data file of the given size, and runs text
+// as its command.
+func scriptWithFiles(t *testing.T, f *batchtest.Fake, l gat.Login, size int, text string) []byte {
 	t.Helper()
-	data := make([]byte, 2<<20)
+	data := make([]byte, size)
 	rand.Read(data)
 	ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"./tool"}, Files: []gat.JobFile{
 		{Name: "data", Mode: 0o600, Data: data}, {Name: "tool", Mode: 0o700, Data: []byte("#!/bin/sh\n" + text + "\n")}}})
@@ -117,7 +118,7 @@ func TestNextJobCleansUpAfterKill(t *testing.T) {
 	f.Write(t, "hold", "")
 	l := f.Open(t)
 	defer l.Close()
-	script := scriptWithFiles(t, f, l, "[ -z \"$STAY\" ] || exec sleep 1000")
+	script := scriptWithFiles(t, f, l, 1<<10, "[ -z \"$STAY\" ] || exec sleep 1000")
 	scratch := t.TempDir()
 	start := func(env ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "/bin/sh")

@@ -24,6 +24,7 @@ import (
 // job, of mpirun, and of the user's output filters. Neither the commands nor the new job may inherit
 // those. Variables that configure the scheduler must reach both.
 func TestHostileEnvironment(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("the fake queues need Linux")
 	}

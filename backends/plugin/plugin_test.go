@@ -33,10 +33,14 @@ func TestMain(m *testing.M) {
 }
 
 // The example plugin in Python passes the conformance suite.
-func TestExample(t *testing.T) { conformance(t, example(t), true) }
+func TestExample(t *testing.T) {
+	t.Parallel()
+	conformance(t, example(t), true)
+}
 
 // If a signal interrupts a write to a full pipe, the example plugin writes the remaining data.
 func TestExampleInterrupted(t *testing.T) {
+	t.Parallel()
 	l, err := plugin.Backend{Scheme: "test", Path: example(t)}.Open(t.Context(), target)
 	if err != nil {
 		t.Fatal(err)
@@ -72,6 +76,7 @@ func example(t *testing.T) string {
 
 // A plugin with all optional abilities passes the conformance suite.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -207,7 +212,9 @@ export MARK=`+mark+`; sleep 1000 & (sleep 1000 >&- 2>&- &); echo '{"id": 1}'; re
 
 func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(gattest.Timeout); !holds(); {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(gattest.Timeout); !holds(); <-tick.C {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s (%v)", what, gattest.Timeout)
 		}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -212,16 +213,18 @@ func TestRefused(t *testing.T) {
 		t.Errorf("status %d, %v", code, err)
 	}
 	p.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	never := login(t, &here{refuse: 1 << 30})
-	if _, err := never.Status(ctx, "1.1.1"); err == nil {
-		t.Error("Status succeeded with a cancelled context")
-	}
-	_, err = never.Run(t.Context(), gat.Command{Argv: []string{"true"}})
-	if gat.ClassOf(err) != gat.Transient || !errors.Is(err, shell.ErrRefused) || !strings.Contains(err.Error(), "MaxSessions") {
-		t.Errorf("%v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		never := login(t, &here{refuse: 1 << 30})
+		if _, err := never.Status(ctx, "1.1.1"); err == nil {
+			t.Error("Status succeeded with a cancelled context")
+		}
+		_, err := never.Run(t.Context(), gat.Command{Argv: []string{"true"}})
+		if gat.ClassOf(err) != gat.Transient || !errors.Is(err, shell.ErrRefused) || !strings.Contains(err.Error(), "MaxSessions") {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 func TestExpired(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 // TestWrongKinds has a hub send every kind of message on every kind of stream to the launcher.
 func TestWrongKinds(t *testing.T) {
+	t.Parallel()
 	cfg := Config{State: filepath.Join(t.TempDir(), "state")}
 	keys := new(record.Keys) // the test needs the session's CA
 	rec, err := createRecord(&cfg, record.Header{Run: string(session.NewID())}, keys, nil)

@@ -292,6 +292,7 @@ func TestQueueResultsSurvivePreemption(t *testing.T) {
 // If the launcher can never write the results, the head node retains them for the lease, with or without a
 // preemption. The report has their location, and gc removes them.
 func TestQueueRetainsUndeliveredResults(t *testing.T) {
+	t.Parallel()
 	for name, preempted := range map[string]bool{"preempted": true, "not preempted": false} {
 		t.Run(name, func(t *testing.T) { testRetainedResults(t, preempted) })
 	}

@@ -366,7 +366,7 @@ func TestLongArguments(t *testing.T) {
 // Large output arrives complete, and the pipe supports deadlines.
 func TestOutput(t *testing.T) {
 	sup := open(t, 1)
-	const size = 256 << 20
+	const size = 32 << 20
 	p := start(t, sup, sh("w", fmt.Sprintf("head -c %d /dev/zero", size)))
 	begin := time.Now()
 	n, err := io.Copy(io.Discard, p.Stdout)

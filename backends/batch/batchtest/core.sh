@@ -59,7 +59,9 @@ enqueue() {
 	shift
 	setsid env "$@" /bin/sh -c "$change"'
 		t=$1 hold=$2 script=$3
-		while [ -e "$hold" ]; do sleep 0.2; done
+		if [ -e "$hold" ]; then # only the task that has the lock polls
+			{ flock 8; while [ -e "$hold" ]; do sleep 0.1; done; } 8<"${hold%/*}"
+		fi
 		trap : TERM
 		echo $$ >"$t/pid"
 		change PENDING "RUNNING 0" || exit
