@@ -45,6 +45,10 @@ func newBuilder(ec2 bool) (*builder, error) {
 	if err != nil {
 		return nil, err
 	}
+	logf("the first build takes several minutes; later builds are faster")
+	if ec2 {
+		logf("%s", hint.Add("including the EC2 backend", "if you do not use EC2, add --no-ec2 to save about half of the time"))
+	}
 	finder := binary.New(binary.Options{Dir: ".", Log: func(text string) { logf("%s", text) }})
 	return &builder{ec2: ec2, tmp: tmp, finder: finder}, nil
 }

@@ -111,6 +111,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		Verbose:      c.Bool("verbose"),
 		OnBrokenPipe: cancel,
 	})
+	if st.Sweep != nil && !c.Bool("quiet") && !c.Bool("json") {
+		screen.Printf("%s", hint.Add("following run "+info.Header.Run, "see the output of finished tasks with zorilla logs "+info.Header.Run))
+	}
 	screen.Start()
 	redialled := make(chan struct{})
 	go func() {

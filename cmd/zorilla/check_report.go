@@ -178,7 +178,7 @@ func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
 
 func printQueues(out io.Writer, queues []check.QueueLimit) {
 	var b strings.Builder
-	table := terminal.NewTable(&b, "QUEUE", "LIMIT", "NODES", "FREE", "SLOTS", "USABLE")
+	table := terminal.NewTable(&b, "QUEUE", "LIMIT", "NODES", "FREE SLOTS", "ALL SLOTS", "USABLE")
 	for _, q := range queues {
 		name, why := terminal.CutTo(q.Name, reportWidth/3), yesNo(q.Usable)
 		if q.Default {

@@ -280,7 +280,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		if own := runsIn(o, runs); len(own) > 0 {
 			state, command = stateOf(own[len(own)-1]), commandText(own[0].Header.Command)
 		} else if o.Report != nil {
-			state, command = terminal.OutcomeText(o.Report.Outcome, false), commandText(o.Report.Command)
+			state, command = record.OutcomeText(o.Report.Outcome, false), commandText(o.Report.Command)
 		}
 		table.Row(terminal.ShortPath(o.Path), bytesize.Format(sizes[o.Path]), terminal.Since(o.Modified, time.Now()), state, command)
 	}
@@ -353,7 +353,7 @@ func confirmClean(c *cli.Context, screen *terminal.Screen, what string) bool {
 		screen.Printf("%s", hint.Add("nothing was removed, because there is no terminal for a confirmation", "add --yes to remove "+what))
 		return false
 	}
-	answer, err := terminal.NewAsker(screen).Ask(c.Context, "", "Remove "+what+"? [y/N]", false)
+	answer, err := terminal.NewAsker(screen).Ask(c.Context, "", "Remove "+what+", including all results? [y/N]", false)
 	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
 		screen.Printf("nothing was removed")
 		return false

@@ -155,9 +155,12 @@ func gc(c *cli.Context, stderr *os.File) error {
 		screen.Printf("site %s caches %s for later runs (%s)", k.Site, k.Details.Path, expiry)
 	}
 	if c.Bool("packages") {
+		_, before := packages.CacheSize("")
 		if err := packages.Clear(""); err != nil {
 			return fmt.Errorf("empty the package cache of this machine: %w", err)
 		}
+		_, after := packages.CacheSize("")
+		screen.Printf("removed %s from the package cache", bytesize.Format(max(0, before-after)))
 	}
 	if dir, size := packages.CacheSize(""); size > 0 {
 		limit := bytesize.Format(packages.MaxCache + packages.MaxInstalled)
@@ -177,9 +180,9 @@ func gc(c *cli.Context, stderr *os.File) error {
 		return exitStatus(record.ExitUsage)
 	case len(report.Runs)+len(report.Alone)+len(report.Elsewhere)+len(rented) == 0:
 		if len(report.Kept) > 0 {
-			screen.Printf("nothing else is left behind")
+			screen.Printf("nothing else is left behind at the sites")
 		} else {
-			screen.Printf("nothing is left behind")
+			screen.Printf("nothing is left behind at the sites")
 		}
 	}
 	return nil

@@ -50,6 +50,9 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 			if err != nil {
 				return err
 			}
+			if _, err := os.Stat(info.Header.Out); errors.Is(err, os.ErrNotExist) {
+				return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", info.Header.Run)
+			}
 			if isSweep(info) {
 				return taskLogs(c, info, number, terminal.NewScreen(stdout, stderr, false))
 			}

@@ -20,7 +20,7 @@ import (
 )
 
 // psWidth is the width of the narrowest terminal on which ps shows all its columns.
-const psWidth = 110
+const psWidth = 115
 
 func psCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
@@ -39,7 +39,9 @@ func psCommand(stdout, stderr *os.File) *cli.Command {
    on MACHINE         started on another machine with this home directory,
                       where it may still be running
 
-LEFT counts the resources that may still be at the sites; "zorilla gc" removes them. A run
+A rerun has its own row, with the directory of the run that it continues.
+
+LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" removes them. A run
 that left nothing is forgotten after 30 days.
 
 Below the table, ps lists the sites that need "zorilla attach", queued pilots with the
@@ -74,7 +76,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 			if err != nil {
 				return err
 			}
-			t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFT", "DIRECTORY", "COMMAND")
+			t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
 			var notes []string
 			anyLeft := false
 			for _, r := range runs {
@@ -127,7 +129,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 			if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
 				t.Drop("RUNNING")
 				if !anyLeft {
-					t.Drop("LEFT")
+					t.Drop("LEFTOVERS")
 				}
 			}
 			if err := t.Flush(); err != nil {
@@ -175,7 +177,7 @@ func stateOf(r record.RunInfo) string {
 	case r.Running:
 		return string(record.RunRunning)
 	case r.Ended:
-		return terminal.OutcomeText(r.Status.Outcome, r.Status.NotStarted)
+		return record.OutcomeText(r.Status.Outcome, r.Status.NotStarted)
 	}
 	return string(record.RunDead)
 }

@@ -43,7 +43,7 @@ func (c *SiteCheck) inUse(site *sites.Site, s hostProperties) {
 	if !traits.Remote || !traits.LoginRunsPilots {
 		return
 	}
-	left := hint.Add(", and runs leave them to other users", "to use them, add --set "+site.Name+".use=all")
+	left := hint.Add(", and runs prefer the free ones", "to use all of them, add --set "+site.Name+".use=all to zorilla run")
 	report := c.warn
 	if site.UseAll {
 		report = c.note

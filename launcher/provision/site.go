@@ -12,7 +12,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -336,8 +335,7 @@ func freeText(site string, o wire.Offer, cores int, tasks bool) string {
 	case o.Busy == 0:
 		return ""
 	case free < each:
-		text := fmt.Sprintf("%d of %d %s are free: without --set use=all, one worker runs at the lowest priority", free, all, what)
-		return hint.Add(text, UseAllHint(site))
+		return fmt.Sprintf("%d of %d %s are free, so one worker runs at the lowest priority unless you add --set %s.use=all", free, all, what, site)
 	}
 	one := "worker"
 	if tasks {

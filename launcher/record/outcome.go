@@ -18,3 +18,21 @@ const (
 	ExitSites       = job.ExitSites
 	ExitInterrupted = job.ExitInterrupted
 )
+
+// OutcomeText returns how a run ended, as a short phrase for the user. See [RunEnded] for
+// notStarted.
+func OutcomeText(outcome Outcome, notStarted bool) string {
+	switch {
+	case outcome == OutcomeOK:
+		return "done"
+	case outcome == OutcomeInterrupted:
+		return "interrupted"
+	case outcome == OutcomeLimit:
+		return "stopped at limit"
+	case notStarted:
+		return "failed to start"
+	case outcome == OutcomeSites:
+		return "site failed"
+	}
+	return "failed"
+}

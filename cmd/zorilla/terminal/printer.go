@@ -246,7 +246,7 @@ func (p *Printer) line(e record.Event) string {
 		case d.Step != "":
 			return fmt.Sprintf("packages from %s: %s", d.From, d.Step)
 		default:
-			return fmt.Sprintf("packages from %s: %s", d.From, bytesize.Format(d.Bytes))
+			return fmt.Sprintf("packages from %s: %s, including any tools that install them", d.From, bytesize.Format(d.Bytes))
 		}
 	case record.RunEnded:
 		switch {
@@ -360,7 +360,7 @@ func (p *Printer) endLine(d record.RunEnded) string {
 	p.mu.Unlock()
 	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, format.Plural(st.Workers, "worker"), Seconds(d.Wall))
 	if d.Outcome != record.OutcomeOK {
-		text += fmt.Sprintf(" (%s, exit %d)", OutcomeText(d.Outcome, d.NotStarted), d.Exit)
+		text += fmt.Sprintf(" (%s, exit %d)", record.OutcomeText(d.Outcome, d.NotStarted), d.Exit)
 	}
 	hours := 0.0
 	for _, site := range st.Sites {

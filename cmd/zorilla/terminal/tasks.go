@@ -140,7 +140,7 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 		return fmt.Sprintf("taking over from a launcher that was killed; %d of %d results are already on this machine", d.Done, d.Tasks)
 	}
 	if left := d.Tasks - d.Done; d.EarlierRun != "" {
-		return fmt.Sprintf("%d of %d tasks, starting with: %s", left, d.Tasks, d.First)
+		return fmt.Sprintf("rerunning %d of %d tasks, starting with: %s", left, d.Tasks, d.First)
 	}
 	return fmt.Sprintf("%d %s, starting with: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
 }

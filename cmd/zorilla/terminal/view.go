@@ -61,15 +61,21 @@ func workersLine(st record.Status, now time.Time) string {
 func siteLine(s record.SiteStatus, name int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %-*s ", name, s.Site)
-	b.WriteString(cmp.Or(string(s.State), "waiting"))
+	state := cmp.Or(string(s.State), "waiting")
+	switch {
+	case s.Wanted == 0:
+		b.WriteString(state)
+	case s.State != record.SiteUp: // the number of pilots already shows that a site is up
+		b.WriteString(state + ", ")
+	}
 	switch {
 	case s.Wanted == 0:
 	case s.Up == s.Wanted:
-		fmt.Fprintf(&b, ", %d %s up", s.Up, format.Plural(s.Up, "pilot"))
+		fmt.Fprintf(&b, "%d %s up", s.Up, format.Plural(s.Up, "pilot"))
 	case s.Queued > 0:
-		fmt.Fprintf(&b, ", %d of %d %s up, %s", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), queued(s.SiteChanged))
+		fmt.Fprintf(&b, "%d of %d %s up, %s", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), queued(s.SiteChanged))
 	default:
-		fmt.Fprintf(&b, ", %d of %d %s up (%d submitted)", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), s.Submitted)
+		fmt.Fprintf(&b, "%d of %d %s up (%d submitted)", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), s.Submitted)
 	}
 	switch {
 	case s.Tasks > 0:

@@ -86,7 +86,7 @@ func (w *receiptWriter) head(r Receipt) {
 		if r.Tasks > 0 {
 			n, what = r.Tasks, "task"
 		}
-		w.row(0, "", "application %s, %d %s", printable(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
+		w.row(0, "", "program %s, %d %s", printable(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
 	}
 	if r.User != "" || r.Machine != "" {
 		w.row(0, "Who", "%s on the machine %s%s", cmp.Or(printable(r.User), "an unknown user"), cmp.Or(printable(r.Machine), "(unknown)"), dirText(r.Dir))
@@ -142,7 +142,7 @@ func outcomeText(r Receipt) string {
 	case record.RunState(record.OutcomeOK):
 		return "succeeded"
 	}
-	text := fmt.Sprintf("%s, exit status %d", r.State, r.Exit)
+	text := fmt.Sprintf("%s, exit status %d", record.OutcomeText(record.Outcome(r.State), false), r.Exit)
 	if r.Error != "" {
 		text += ": " + printable(r.Error)
 	}
