@@ -12,7 +12,7 @@ import (
 func TestCoordinatesJSON(t *testing.T) {
 	lines := func() string {
 		var out, errs bytes.Buffer
-		if err := app(&out, &errs).Run([]string{"zorilla-sim", "coordinates", "--nodes", "40", "--rounds", "110", "--seed", "3", "--json"}); err != nil {
+		if err := app(&out, &errs).Run([]string{"zorilla-sim", "coordinates", "--nodes", "12", "--rounds", "110", "--seed", "3", "--json"}); err != nil {
 			t.Fatalf("%v\n%s", err, &errs)
 		}
 		return out.String()

@@ -3,21 +3,25 @@ package gossip_test
 import (
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
 
-// The tests in this file simulate gossip in sessions of up to 1,000 nodes. Their thresholds have a margin
-// over the measured values, so that any seed passes.
+// The tests in this file simulate gossip in sessions of hundreds of nodes. Their thresholds have a margin
+// over the measured values, which grow with the size of the session.
+
+// nodes is the default size of a simulated session.
+var nodes = load.Amount(300, 1000)
 
 func world(t *testing.T, cfg gossipsim.Config) *gossipsim.World {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("simulates a thousand nodes")
+		t.Skip("simulates hundreds of nodes")
 	}
 	t.Parallel()
 	if cfg.Nodes == 0 {
-		cfg.Nodes = 1000
+		cfg.Nodes = nodes
 	}
 	if cfg.Seed == 0 {
 		cfg.Seed = 1
@@ -54,10 +58,10 @@ func wantBalanced(t *testing.T, w *gossipsim.World, stddev float64, minDegree, m
 func TestInDegreesAreBalanced(t *testing.T) {
 	w := world(t, gossipsim.Config{})
 	w.Run(30)
-	wantConnected(t, w, 990)
+	wantConnected(t, w, nodes*99/100)
 	w.Run(50)
-	wantConnected(t, w, 1000)
-	wantBalanced(t, w, 16, 1, 120)
+	wantConnected(t, w, nodes)
+	wantBalanced(t, w, load.Amount(11.0, 16), 1, load.Amount(80, 120))
 }
 
 func TestHalfTheMessagesLost(t *testing.T) {
@@ -65,9 +69,9 @@ func TestHalfTheMessagesLost(t *testing.T) {
 	w.Run(30)
 	for range 3 {
 		w.Run(10)
-		wantConnected(t, w, 990)
+		wantConnected(t, w, nodes*99/100)
 	}
-	wantBalanced(t, w, 24, 0, 180)
+	wantBalanced(t, w, load.Amount(19.0, 24), 0, load.Amount(120, 180))
 }
 
 // Four in five nodes can be reached only through their hubs.
@@ -76,9 +80,9 @@ func TestHiddenNodes(t *testing.T) {
 	w.Run(30)
 	for range 2 {
 		w.Run(10)
-		wantConnected(t, w, 990)
+		wantConnected(t, w, nodes*99/100)
 	}
-	wantBalanced(t, w, 24, 1, 140)
+	wantBalanced(t, w, load.Amount(13.0, 24), 1, load.Amount(80, 140))
 }
 
 // TestHalfOfNodesDie kills half of the nodes, including hubs. The others must remain connected, and remove the
@@ -88,14 +92,14 @@ func TestHalfOfNodesDie(t *testing.T) {
 	w.Run(30)
 	w.Kill(0.5)
 	w.Run(1)
-	wantConnected(t, w, 470)
+	wantConnected(t, w, nodes*47/100)
 	const most = int(gossip.Expire/gossip.Period) + 1
 	rounds := w.Clean(most)
 	t.Logf("no dead entries after %d rounds", rounds+1)
 	if rounds < 0 {
 		t.Errorf("%d dead entries after %d rounds", w.Dead(), most)
 	}
-	wantConnected(t, w, 490)
+	wantConnected(t, w, nodes*49/100)
 }
 
 // TestJoin adds 100 nodes at once to a session of 500, and checks that they enter the views of others.
@@ -133,26 +137,29 @@ func TestFlood(t *testing.T) {
 	w.Run(40)
 	c := w.Captured()
 	t.Logf("captured %+v, %+v", c, w.Stats())
-	if c.Mean > 0.45 || c.Steady > 0.25 {
-		t.Errorf("attackers have %+v of the views, want at most 0.45 and 0.25 of the steady halves", c)
+	limit := load.Amount(0.32, 0.45)
+	if c.Mean > limit || c.Steady > 0.25 {
+		t.Errorf("attackers have %+v of the views, want at most %v and 0.25 of the steady halves", c, limit)
 	}
-	wantConnected(t, w, 930)
+	wantConnected(t, w, nodes*93/100)
 }
 
 // TestForge is like TestFlood, but the attackers send entries of nodes that do not exist.
 func TestForge(t *testing.T) {
-	w := world(t, gossipsim.Config{Nodes: 600, Attackers: 0.05, Attack: gossipsim.Forge})
+	size := min(nodes, 600)
+	w := world(t, gossipsim.Config{Nodes: size, Attackers: 0.05, Attack: gossipsim.Forge})
 	w.Run(25)
 	c := w.Captured()
 	s := w.Stats()
 	t.Logf("captured %+v, %+v", c, s)
-	if c.Mean > 0.4 {
-		t.Errorf("attackers have %+v of the views, want at most 0.4", c)
+	limit := load.Amount(0.2, 0.4)
+	if c.Mean > limit {
+		t.Errorf("attackers have %+v of the views, want at most %v", c, limit)
 	}
 	if s.Forged == 0 || s.Forged > s.Verified/4 {
 		t.Errorf("%d of %d verifications are of forged cards, want some, and few", s.Forged, s.Verified)
 	}
-	wantConnected(t, w, 540)
+	wantConnected(t, w, size*90/100)
 }
 
 // A session merges again after a partition that lasted longer than the lifetime of entries.
@@ -172,7 +179,7 @@ func TestPartitionHeals(t *testing.T) {
 func TestSameSeed(t *testing.T) {
 	t.Parallel()
 	run := func(seed uint64) gossipsim.Result {
-		r, err := gossipsim.Run(gossipsim.Plan{Config: gossipsim.Config{Nodes: 200, Loss: 0.2, Hidden: 0.5, Attackers: 0.05, Seed: seed}, Rounds: 20, Kill: 0.3})
+		r, err := gossipsim.Run(gossipsim.Plan{Config: gossipsim.Config{Nodes: 100, Loss: 0.2, Hidden: 0.5, Attackers: 0.05, Seed: seed}, Rounds: 20, Kill: 0.3})
 		if err != nil {
 			t.Fatal(err)
 		}

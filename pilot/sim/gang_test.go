@@ -25,6 +25,7 @@ func gang(t *testing.T, cfg sim.GangConfig) sim.Gang {
 // A gang finds slots that are near each other. It needs little more than one claim and one grant per
 // worker.
 func TestGang(t *testing.T) {
+	t.Parallel()
 	g := gang(t, sim.GangConfig{Nodes: 360, Sites: 12, Free: 60, Want: 16, Seed: 1})
 	if limit := 16*2 + 16 + 2; g.Granted != 16 || g.Messages > limit || g.Ratio > 1.25 || g.Seconds > 3 {
 		t.Errorf("want 16 workers granted within 3 s with at most %d messages, and a mean round-trip time of at most 1.25 times the best", limit)
@@ -37,6 +38,7 @@ func TestGang(t *testing.T) {
 
 // Gangs that together need four times the available slots all run, in turn and with little idle time.
 func TestGangs(t *testing.T) {
+	t.Parallel()
 	g, err := sim.RunGangs(sim.GangsConfig{Nodes: 50, Sites: 5, Jobs: 10, Want: 20, Seed: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ var update = flag.Bool("update", false, "rewrite the expected output of the scen
 // TestScenarios runs the built-in scenarios. All their expectations must hold, and the list of
 // expectations must match the golden file.
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	for _, name := range sim.Scenarios() {
 		if name == "starved" && os.Getenv("ZORILLA_SIM_LONG") == "" {
 			continue // it simulates ten hours

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -35,27 +36,34 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-// TestSeeds runs complete sessions under faults. Add every seed that finds a bug to its list.
+// TestSeeds runs complete sessions under faults. Add every seed that finds a bug to the seeds that
+// always run.
 func TestSeeds(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
-	seeds := []uint64{1, 2, 3, 36, 60}
+	seeds := append([]uint64{36, 60}, load.Amount(nil, []uint64{1, 2, 3})...)
 	for _, seed := range seeds {
-		r := run(t, sim.Config{Nodes: 120, Seconds: 120, Seed: seed})
-		if r.Faults < 10 || len(r.Jobs) < 3 {
-			t.Errorf("seed %d: only %d faults and %d jobs, too few for a useful test", seed, r.Faults, len(r.Jobs))
-		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			r := run(t, sim.Config{Nodes: 120, Seconds: 120, Seed: seed})
+			if r.Faults < 10 || len(r.Jobs) < 3 {
+				t.Errorf("only %d faults and %d jobs, too few for a useful test", r.Faults, len(r.Jobs))
+			}
+		})
 	}
 }
 
 // With this seed, a fault schedules a new pilot for a minute after the session's end. That pilot must not
 // start.
 func TestNoBootAfterTheEnd(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
 	run(t, sim.Config{Nodes: 200, Seconds: 60, Seed: 267164423})
 }
 
 func TestSameDigestTwice(t *testing.T) {
-	cfg := sim.Config{Nodes: 100, Seconds: 60, Seed: 7}
+	t.Parallel()
+	cfg := sim.Config{Nodes: load.Amount(30, 100), Seconds: 60, Seed: 7}
 	a, b := run(t, cfg), run(t, cfg)
 	if d := cmp.Diff(a, b); d != "" {
 		t.Errorf("two runs with the same seed differ (-first +second):\n%s", d)
@@ -68,7 +76,8 @@ func TestSameDigestTwice(t *testing.T) {
 
 // Without faults, no worker is lost and none outlives its job.
 func TestNothingLostWithoutFaults(t *testing.T) {
-	for seed := range uint64(4) {
+	t.Parallel()
+	for seed := range load.Amount[uint64](2, 4) {
 		r := run(t, sim.Config{Nodes: 60, Seconds: 60, Seed: seed, Calm: true})
 		for _, j := range r.Jobs {
 			if j.Lost > 0 && j.Outcome == "ok" {
@@ -80,14 +89,17 @@ func TestNothingLostWithoutFaults(t *testing.T) {
 
 // TestSmallSessions runs many small sessions, in which single nodes matter more.
 func TestSmallSessions(t *testing.T) {
+	t.Parallel()
 	skipIfShort(t)
-	for seed := range uint64(30) {
+	step := load.Amount[uint64](4, 1)
+	for seed := uint64(0); seed < 30; seed += step {
 		run(t, sim.Config{Nodes: 6 + int(seed), Seconds: 120, Seed: seed})
 	}
 }
 
 // TestFreshSeed runs a new seed each time. On failure it prints the command that replays the run.
 func TestFreshSeed(t *testing.T) {
+	t.Parallel()
 	run(t, sim.Config{Nodes: 60, Seconds: 90, Seed: uint64(time.Now().UnixNano())})
 }
 
@@ -104,8 +116,9 @@ func TestSweep(t *testing.T) {
 
 // A simulation has the same digest in another process, where memory addresses and map order differ.
 func TestSameDigestInAnotherProcess(t *testing.T) {
+	t.Parallel()
 	const child = "ZORILLA_SIM_DIGEST"
-	cfg := sim.Config{Nodes: 60, Seconds: 30, Seed: 11}
+	cfg := sim.Config{Nodes: load.Amount(30, 60), Seconds: 30, Seed: 11}
 	if os.Getenv(child) != "" {
 		fmt.Printf("digest %s\n", run(t, cfg).Digest)
 		return
@@ -124,6 +137,7 @@ func TestSameDigestInAnotherProcess(t *testing.T) {
 // The state of an idle node, including its information about other nodes, takes at most 16 KiB. If the
 // test fails, take a heap profile of [sim.IdleBytes] with -memprofilerate 1 to see what has grown.
 func TestIdleNode(t *testing.T) {
+	// The test is not parallel, because it measures the heap of the whole process.
 	skipIfShort(t)
 	const limit = 16 << 10
 	b := sim.IdleBytes(150)

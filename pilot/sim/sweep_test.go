@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -26,6 +27,7 @@ func runSweep(t *testing.T, cfg sim.SweepConfig) sim.Sweep {
 // With one-second tasks and a round-trip time of 100 ms, a sweep keeps its slots busy and needs few
 // messages.
 func TestSweepKeepsSlotsBusy(t *testing.T) {
+	t.Parallel()
 	s := runSweep(t, sim.SweepConfig{Tasks: 30_000, Slots: 600, Seed: 1})
 	if s.Runs != s.Tasks || s.Outcome != "ok" || s.Most > s.Slots {
 		t.Errorf("%d tasks ran, %d at once: %s", s.Runs, s.Most, s.Outcome)
@@ -37,7 +39,8 @@ func TestSweepKeepsSlotsBusy(t *testing.T) {
 
 // Every task of a sweep is done exactly once, despite faults.
 func TestSweepUnderFaults(t *testing.T) {
-	for seed := range uint64(6) {
+	t.Parallel()
+	for seed := range load.Amount[uint64](2, 6) {
 		s := runSweep(t, sim.SweepConfig{Tasks: 2000, Slots: 100, Cores: 8, Took: 3 * time.Second, Fails: 0.01 * float64(seed%2), Seed: seed, Faults: true})
 		if want := []string{"ok", "app"}[seed%2]; s.Outcome != want {
 			t.Errorf("seed %d: %s, want %s", seed, s.Outcome, want)
@@ -47,6 +50,7 @@ func TestSweepUnderFaults(t *testing.T) {
 
 // The pilots of a sweep continue while the launcher sleeps, and their results count.
 func TestSweepWhileLauncherSleeps(t *testing.T) {
+	t.Parallel()
 	s := runSweep(t, sim.SweepConfig{Tasks: 6000, Slots: 50, Cores: 8, Took: 10 * time.Second, Away: 15 * time.Minute, Seed: 1})
 	if s.Runs > s.Tasks || s.Busy < 0.9 {
 		t.Errorf("%d tasks ran, slots were busy %.1f %% of %.0f s", s.Runs, 100*s.Busy, s.Seconds)
