@@ -38,7 +38,24 @@ func TestMain(m *testing.M) {
 		os.Exit(runMain(os.Args, os.Stdout, os.Stderr))
 	}
 	load.Oversubscribe()
-	testscript.Main(m, map[string]func(){"zorilla": func() {}})
+	testscript.Main(suite{m}, map[string]func(){"zorilla": func() {}})
+}
+
+// A suite runs the tests with the directory pilotCache, and removes it afterwards.
+type suite struct{ m *testing.M }
+
+func (s suite) Run() int {
+	var err error
+	pilotCache, err = os.MkdirTemp("", "zorilla-test-pilots-")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(pilotCache)
+	if signal.Ignored(syscall.SIGHUP) { // under nohup; child processes must not inherit the ignored signal
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
+	return s.m.Run()
 }
 
 // waitTimeout limits each wait in a script.
@@ -64,7 +81,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			"await":  cmdAwait,
 			"clean":  cmdClean,
 			"queue":  cmdQueue,
-			"pilot":  cmdPilot(t),
+			"pilot":  cmdPilot,
 		},
 		Condition: func(cond string) (bool, error) {
 			switch cond {
@@ -75,6 +92,8 @@ func params(t *testing.T, dir string) testscript.Params {
 			case "loop": // a file can be mounted as an ext4 file system
 				probe := `truncate -s 8M "$1/disk" && mkfs.ext4 -q "$1/disk" && mount -o loop "$1/disk" "$1" && command -v perl`
 				return os.Getenv("ZORILLA_TESTBED") != "" && exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
+			case "long": // slow tests are enabled
+				return os.Getenv("ZORILLA_LONG") != "", nil
 			case "registry": // packages may be downloaded
 				return os.Getenv("ZORILLA_TESTBED") == "install", nil
 			}
@@ -85,20 +104,40 @@ func params(t *testing.T, dir string) testscript.Params {
 }
 
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS == "windows" {
 		t.Skip("the scripts need a POSIX shell")
 	}
-	if signal.Ignored(syscall.SIGHUP) { // under nohup; child processes must not inherit the ignored signal
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	testscript.Run(t, params(t, "testdata"))
+}
+
+// TestWaitingScripts runs the scripts that spend most of their time waiting for Zorilla's timers. They all
+// start immediately, regardless of the limit on parallel tests, so that they overlap with the other scripts.
+func TestWaitingScripts(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("the scripts need a POSIX shell")
 	}
-	scripts, err := filepath.Glob(filepath.Join("testdata", "*.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := params(t, "")
-	// messages.txt is the package's golden file, not a script.
-	p.Files = slices.DeleteFunc(scripts, func(path string) bool { return filepath.Base(path) == "messages.txt" })
-	testscript.Run(t, p)
+	p := params(t, filepath.Join("testdata", "waiting"))
+	p.Deadline, _ = t.Deadline()
+	var scripts sync.WaitGroup
+	testscript.RunT(eagerT{t, &scripts}, p)
+	scripts.Wait()
+}
+
+// An eagerT is a [testscript.T] that starts each subtest immediately, in a goroutine.
+type eagerT struct {
+	*testing.T
+	subtests *sync.WaitGroup
+}
+
+func (t eagerT) Parallel()     {}
+func (t eagerT) Verbose() bool { return testing.Verbose() }
+
+func (t eagerT) Run(name string, f func(testscript.T)) {
+	t.subtests.Go(func() {
+		t.T.Run(name, func(sub *testing.T) { f(eagerT{sub, t.subtests}) })
+	})
 }
 
 // cmdStatus implements "status N PROGRAM [ARG...]", which requires the program to exit with status N.
@@ -160,26 +199,24 @@ func cmdQueue(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv("GAT_QUEUE", queue)
 }
 
-// cmdPilot returns the command "pilot", which sets ZORILLA_PILOT to a real pilot binary. The binary is
-// built once, in a temporary directory of t.
-func cmdPilot(t *testing.T) func(*testscript.TestScript, bool, []string) {
-	path := sync.OnceValues(func() (string, error) {
-		f := binary.New(binary.Options{Cache: t.TempDir()})
-		defer f.Close()
-		b, err := f.Find(context.Background(), "linux/amd64")
-		if err != nil {
-			return "", err
-		}
-		return b.Path, nil
-	})
-	return func(ts *testscript.TestScript, neg bool, args []string) {
-		if neg || len(args) != 0 {
-			ts.Fatalf("usage: pilot")
-		}
-		p, err := path()
-		ts.Check(err)
-		ts.Setenv("ZORILLA_PILOT", p)
+// pilotCache is the directory in which buildPilot stores the binary.
+var pilotCache string
+
+// buildPilot builds a real pilot binary, once for all scripts.
+var buildPilot = sync.OnceValues(func() (*binary.Binary, error) {
+	f := binary.New(binary.Options{Cache: pilotCache})
+	defer f.Close()
+	return f.Find(context.Background(), "linux/amd64")
+})
+
+// cmdPilot implements "pilot", which sets ZORILLA_PILOT to a real pilot binary.
+func cmdPilot(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 0 {
+		ts.Fatalf("usage: pilot")
 	}
+	b, err := buildPilot()
+	ts.Check(err)
+	ts.Setenv("ZORILLA_PILOT", b.Path)
 }
 
 // cmdClean implements "clean", which waits until the temporary directory is empty and no process has the
@@ -192,11 +229,14 @@ func cmdClean(ts *testscript.TestScript, neg bool, args []string) {
 	defer tick.Stop()
 	for deadline := time.Now().Add(waitTimeout); ; <-tick.C {
 		left := leftoverFiles(ts.Getenv("TMPDIR"))
-		left = append(left, leftoverProcesses(ts.Getenv("WORK"))...)
+		expired := time.Now().After(deadline)
+		if len(left) == 0 || expired { // reading the environment of every process is expensive
+			left = append(left, leftoverProcesses(ts.Getenv("WORK"))...)
+		}
 		if len(left) == 0 {
 			return
 		}
-		if time.Now().After(deadline) {
+		if expired {
 			ts.Fatalf("left behind:\n%s", strings.Join(left, "\n"))
 		}
 	}
@@ -235,6 +275,7 @@ func leftoverProcesses(work string) (left []string) {
 
 // Each example dialect is valid, and produces a job script and shell commands.
 func TestExampleDialects(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob(filepath.Join("..", "..", "examples", "dialects", "*.toml"))
 	if err != nil || len(files) < 4 {
 		t.Fatalf("%d files, %v", len(files), err)
@@ -277,11 +318,13 @@ func TestExampleDialects(t *testing.T) {
 
 // TestExamples runs the script of each example, which follows that example's README.
 func TestExamples(t *testing.T) {
+	t.Parallel()
 	if runtime.GOOS == "windows" {
 		t.Skip("the scripts need a POSIX shell")
 	}
 	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "pool", "sites", "sweep", "uv"} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			dir, err := filepath.Abs(filepath.Join("..", "..", "examples", name))
 			if err != nil {
 				t.Fatal(err)

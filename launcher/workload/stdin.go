@@ -29,6 +29,11 @@ const maxStdin = 1_000_000_000
 // ReadStdin turns j.StdinFrom into a named file, j.Stdin, which every attempt of every worker can read.
 // That is the user's own file if possible, else a copy at copyPath, which the caller removes.
 func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
+	return j.readStdin(ctx, copyPath, maxStdin)
+}
+
+// readStdin is ReadStdin for a copy of at most limit bytes.
+func (j *Job) readStdin(ctx context.Context, copyPath string, limit int64) error {
 	f := j.StdinFrom
 	if f == nil {
 		return nil
@@ -63,7 +68,7 @@ func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 	// A read from a pipe cannot be interrupted. If ctx is canceled, this goroutine keeps running until the
 	// pipe is closed.
 	go func() {
-		n, err := io.Copy(copied, io.LimitReader(from, maxStdin+1))
+		n, err := io.Copy(copied, io.LimitReader(from, limit+1))
 		done <- end{n, errors.Join(err, copied.Close())}
 	}()
 	select {
@@ -71,8 +76,8 @@ func (j *Job) ReadStdin(ctx context.Context, copyPath string) error {
 		switch {
 		case e.err != nil:
 			return fmt.Errorf("save standard input: %w", e.err)
-		case e.n > maxStdin:
-			return hint.Errorf(fmt.Errorf("standard input is larger than %s", bytesize.Format(maxStdin)), "save it to a file, and use --stdin FILE")
+		case e.n > limit:
+			return hint.Errorf(fmt.Errorf("standard input is larger than %s", bytesize.Format(limit)), "save it to a file, and use --stdin FILE")
 		}
 	case <-ctx.Done():
 		return ctx.Err()
