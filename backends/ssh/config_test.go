@@ -116,7 +116,7 @@ func TestInvalidConfiguration(t *testing.T) {
 		_, tg := setup(t, "h")
 		configure(t, tg.Home, "Match exec \"sleep 1000\"\n  User x\n")
 		began := time.Now()
-		refused(t, ssh.Backend{Config: sshconfig.Resolver{Limit: 300 * time.Millisecond}}, tg, gat.Permanent, "300ms", "Match exec")
+		refused(t, ssh.Backend{Config: sshconfig.Resolver{Limit: 300 * time.Millisecond}}, tg, gat.Permanent, "300ms", "-G h")
 		if d := time.Since(began); d > load.Stretch(10*time.Second) {
 			t.Errorf("the login failed only after %v", d)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -44,7 +45,7 @@ func (d difference) withheld() bool {
 }
 
 // ignoredFile is checked by a direct run without the file; see [subject.compare].
-var ignoredFile = class{"ignored file", "left out:", func(difference) bool { return false }}
+var ignoredFile = class{"ignored file", project.OmittedPrefix, func(difference) bool { return false }}
 
 var permitted = []class{
 	ignoredFile,

@@ -7,9 +7,10 @@ jobs=$GAT_QUEUE/jobs
 # status, and the rest is the error output.
 fault() {
 	[ -f "$GAT_QUEUE/fault-$1" ] || return 0
-	read -r code <"$GAT_QUEUE/fault-$1"
-	sed 1d "$GAT_QUEUE/fault-$1" >&2
-	exit "$code"
+	# Read the file once, because the test may be creating or removing it.
+	fault_text=$(cat "$GAT_QUEUE/fault-$1" 2>/dev/null) && [ -n "$fault_text" ] || return 0
+	printf '%s\n' "$fault_text" | sed 1d >&2
+	exit "${fault_text%%[!0-9]*}"
 }
 
 # lost NAME: simulates a lost reply to a successful submission. Each line of the file

@@ -2,7 +2,6 @@ package pbs_test
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -201,14 +200,16 @@ func TestTorque(t *testing.T) {
 func TestOtherSystem(t *testing.T) {
 	t.Parallel()
 	for want, f := range map[string]*batchtest.Fake{
-		"with sge+": batchtest.SGE(t, pbs.Dialect(), local.Backend{}),
-		"with pbs+": batchtest.PBS(t, sge.Dialect(), local.Backend{}),
+		"sge+": batchtest.SGE(t, pbs.Dialect(), local.Backend{}),
+		"pbs+": batchtest.PBS(t, sge.Dialect(), local.Backend{}),
 	} {
 		l := f.Open(t)
 		defer l.Close()
-		if _, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}}); gat.ClassOf(err) != gat.Invalid || !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("another system: %v, want class invalid and %q", err, want)
+		_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+		if gat.ClassOf(err) != gat.Invalid {
+			t.Errorf("another system: %v, want class invalid", err)
 		}
+		golden.Check(t, want, err)
 	}
 }
 

@@ -264,7 +264,7 @@ func TestMatchExecHangs(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), " 2s") {
 		t.Errorf("error %v", err)
 	}
-	if e, ok := errors.AsType[*sshconfig.Error](err); !ok || !strings.Contains(e.Hint, "Match exec") {
+	if e, ok := errors.AsType[*sshconfig.Error](err); !ok || !strings.Contains(e.Hint, "-G h") {
 		t.Errorf("error %#v", err)
 	}
 	select {

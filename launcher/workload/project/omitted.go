@@ -16,6 +16,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
+// OmittedPrefix starts the message that lists the files which are not sent to the workers.
+const OmittedPrefix = "files left out: "
+
 // omittedEntry is a file or directory below Root that is not sent.
 type omittedEntry struct {
 	at       string
@@ -81,7 +84,7 @@ func (p *Project) Omitted() (line string, likely bool) {
 		if len(flags) > 1 {
 			pronoun = "them"
 		}
-		parts = append(parts, "files left out: "+strings.Join(names, ", "))
+		parts = append(parts, OmittedPrefix+strings.Join(names, ", "))
 		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}
 	if n := len(p.unreadable); n > 0 {
