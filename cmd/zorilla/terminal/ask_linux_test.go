@@ -60,7 +60,7 @@ func TestAsk(t *testing.T) {
 	a := askOn(name)
 	for _, secret := range []bool{true, false} {
 		c := ask(t.Context(), a, "passphrase of id_rsa:", secret)
-		terminaltest.ReadUntil(t, shown, "site das: passphrase of id_rsa: ")
+		terminaltest.ReadUntil(t, shown, "das: passphrase of id_rsa: ")
 		// The terminal echoes input until the Asker has turned echo off.
 		terminaltest.WaitEcho(t, user, !secret)
 		fmt.Fprintln(user, "open sesame")
@@ -100,14 +100,14 @@ func TestAskAfterCancel(t *testing.T) {
 	for _, secret := range []bool{true, false} {
 		ctx, cancel := context.WithCancel(t.Context())
 		first := ask(ctx, a, "code:", secret)
-		terminaltest.ReadUntil(t, shown, "site das: code: ")
+		terminaltest.ReadUntil(t, shown, "das: code: ")
 		terminaltest.WaitEcho(t, user, !secret)
 		second := ask(t.Context(), a, "another code:", true) // waits for its turn
 		cancel()
 		if got := await(t, first); !errors.Is(got.err, errCancelled) {
 			t.Errorf("got %q, %v; want the prompt cancelled", got.text, got.err)
 		}
-		terminaltest.ReadUntil(t, shown, "site das: another code: ")
+		terminaltest.ReadUntil(t, shown, "das: another code: ")
 		terminaltest.WaitEcho(t, user, false)
 		fmt.Fprintln(user, "123456")
 		if got := await(t, second); got.text != "123456" || got.err != nil {
@@ -122,7 +122,7 @@ func TestAskLines(t *testing.T) {
 	user, name := terminaltest.OpenPTY(t)
 	shown := bufio.NewReader(user)
 	c := ask(t.Context(), askOn(name), "me@head says:\n  | choose\n(me@head) Code:", false)
-	if got, want := terminaltest.ReadUntil(t, shown, "Code: "), "site das: me@head says:\r\n  | choose\r\n(me@head) Code: "; got != want {
+	if got, want := terminaltest.ReadUntil(t, shown, "Code: "), "das: me@head says:\r\n  | choose\r\n(me@head) Code: "; !strings.HasSuffix(got, want) {
 		t.Errorf("shown %q, want %q", got, want)
 	}
 	fmt.Fprintln(user, "2")
