@@ -25,14 +25,7 @@ import (
 func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *atomic.Int64) *transport.Endpoint {
 	w.t.Helper()
 	ctx := w.t.Context()
-	conn, kind, err := dialAddress(ctx, address)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	id, _, err := transport.Join(ctx, conn, kind, ca.JoinRequest{Pin: w.authority.Pin(), Token: token.Name, Secret: token.Secret})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	id := w.join(address, token)
 	sink := func(_ context.Context, s *transport.Stream) {
 		buf := make([]byte, 256<<10)
 		for {
@@ -50,7 +43,8 @@ func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *a
 	var wg sync.WaitGroup
 	wg.Go(func() { answerPings(ep) })
 	w.t.Cleanup(func() { ep.Close(); wg.Wait() })
-	if conn, kind, err = dialAddress(ctx, address); err != nil {
+	conn, kind, err := dialAddress(ctx, address)
+	if err != nil {
 		w.t.Fatal(err)
 	}
 	if _, err := ep.Connect(ctx, conn, kind, transport.Options{}); err != nil {
@@ -58,6 +52,29 @@ func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *a
 	}
 	ep.SetDefaultRoute(hub)
 	return ep
+}
+
+// join gets an identity from the hub at address. It retries, as a pilot does, because the token may still
+// be on its way to the hub.
+func (w *world) join(address string, token wire.Token) *ca.Identity {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
+	defer cancel()
+	for {
+		conn, kind, err := dialAddress(ctx, address)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		id, _, err := transport.Join(ctx, conn, kind, ca.JoinRequest{Pin: w.authority.Pin(), Token: token.Name, Secret: token.Secret})
+		if err == nil {
+			return id
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			w.t.Fatal(err)
+		}
+	}
 }
 
 // members joins one node for each counter to a hub. The last node uses the hub's Unix socket, and the
