@@ -141,6 +141,9 @@ func (s *Session) Closing() bool { return s.closing.Load() }
 
 // giveUp ends a job for which the sites have no room.
 func (s *Session) giveUp(id wire.JobID) {
+	if s.closing.Load() {
+		return // the sites failed because their logins were cancelled, and Close ends the jobs itself
+	}
 	s.Agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, id, job.Sites, false) })
 }
 
