@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/access"
 )
 
-// maxForwarded limits the connections to one forwarded port. It is half of what the launcher accepts on
+// maxForwarded limits the concurrent connections to one forwarded port. It is half of the connection limit of
 // the run's access socket.
 const maxForwarded = 512
 

@@ -43,7 +43,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	}
 }
 
-// limitToRemaining reduces the number of pilots to what the remaining tasks of a sweep can use.
+// limitToRemaining reduces r.Pilots so that no more pilots are requested than a sweep's unfinished tasks need.
 func limitToRemaining(r *sites.PilotRequest, n sites.Needs) {
 	if n.Remaining == 0 || r.Pilots == 0 {
 		return

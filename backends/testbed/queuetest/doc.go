@@ -1,6 +1,6 @@
 // Package queuetest is the test suite for scheduler backends. Every dialect must pass it against the real
 // daemons of a [testbed.Cluster]. While [github.com/zorilla-grid/zorilla/gat/gattest] checks normal
-// operation, this package also checks what the user sees when something goes wrong:
+// operation, this package also checks the errors and job states that are reported for these failures:
 //   - a job exceeds a limit, which one scheduler rejects and another leaves pending forever;
 //   - banners surround a job ID;
 //   - the status command prints garbage;

@@ -217,7 +217,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		cat = b.Prices(site.URLs[0])
 	}
 	o, err := offerOf(r, job, cat)
-	if limit == 0 { // without a spending cap, show what the job would need with unlimited money
+	if limit == 0 { // the user has set no spending cap, so choose the instances as if the cap were unlimited
 		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
 	}
 	if err != nil {

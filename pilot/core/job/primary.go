@@ -63,7 +63,7 @@ type Primary struct {
 	endedAt      time.Duration
 }
 
-// A View is what a [Primary] needs to know about its node and the overlay network. The functions are
+// A View gives the manager of a job, a [Primary], information about its node and the other nodes. The functions are
 // optional.
 type View struct {
 	Self  wire.NodeID
