@@ -114,11 +114,12 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 func (cfg *Config) target(list []*sites.Site) workload.Target {
 	hasSetup := func(s *sites.Site) bool { return len(s.Setup) > 0 }
 	t := workload.Target{
-		Machines:   cfg.Machines,
-		Schedulers: func() []string { return schedulersOf(list) },
-		Remote:     slices.ContainsFunc(list, provision.IsRemote),
-		OwnDirs:    cfg.ownDirs(),
-		Packages:   new(workload.PackageCache),
+		Machines:     cfg.Machines,
+		Schedulers:   func() []string { return schedulersOf(list) },
+		Remote:       slices.ContainsFunc(list, provision.IsRemote),
+		PackageSites: runner.PackageSites(list),
+		OwnDirs:      cfg.ownDirs(),
+		Packages:     new(workload.PackageCache),
 	}
 	t.SamePath = len(list) > 0 && !t.Remote && !slices.ContainsFunc(list, hasSetup)
 	if cfg.Stdin != nil {

@@ -126,11 +126,13 @@ func (s *Session) target() workload.Target {
 	var t workload.Target
 	if s.client == nil {
 		t = s.cfg.target(s.runner.Sites())
+		t.MoreSites = true // see AddSite
 	} else {
 		t = s.cfg.target(nil)
 		t.Session = s.first.Name
 		t.Sites = s.sites
 		t.Remote = s.first.Remote
+		t.PackageSites = s.first.PackageSites
 		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
 			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)
 			return schedulersOf(list)
@@ -143,7 +145,7 @@ func (s *Session) target() workload.Target {
 }
 
 // AddSite adds a site to a session from [Open], and logs in there in the background. Jobs that are
-// already running can use it. The site is given as in Config.Sites: by its name in the sites file, by
+// already running can use it, but do not get the packages of its key "with". The site is given as in Config.Sites: by its name in the sites file, by
 // a URL, or by a host name. The settings have the form of Config.Set, which itself applies only to the
 // sites that the session was opened with.
 func (s *Session) AddSite(site string, settings ...string) error {

@@ -72,6 +72,7 @@ func jobFlags(r *workload.Request) boundFlags {
 
 		bindList(&s.Env, &cli.StringSliceFlag{Name: "env", Category: groupSoftware, Usage: "set a variable `K=V`; a plain K passes on its value"}),
 		bindName(&s.Packages, &cli.StringFlag{Name: "packages", Category: groupSoftware, Usage: "install packages from `FILE`, conda or none"}),
+		bindList(&s.With, &cli.StringSliceFlag{Name: "with", Category: groupSoftware, Usage: "add the conda package `SPEC`, such as r-base=4.4"}),
 		bindBool(&s.Build, &cli.BoolFlag{Name: "build", Category: groupSoftware, Usage: "allow building packages and running install scripts"}),
 		bindString(&s.Runtime, &cli.StringFlag{Name: "runtime", Value: "auto", Category: groupSoftware, Usage: "`TYPE` of COMMAND: auto, command, native or jvm"}),
 		bindList(&s.JVM, &cli.StringSliceFlag{Name: "jvm-opt", Category: groupSoftware, Usage: "pass `OPTION` to java"}),

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A Follower is the client's end of a [StreamRoute]. All fields are optional.
@@ -22,7 +23,7 @@ type Follower struct {
 	// Ask and PreparePackages answer the methods of [Stream] with the same names. Several calls may
 	// run at once. The context of a call ends when its question is withdrawn or the stream ends.
 	Ask             gat.Asker
-	PreparePackages func(ctx context.Context, platform string, lacks []string) error
+	PreparePackages func(ctx context.Context, layer wire.Digest, platform string, lacks []string) error
 
 	// Closing Stop asks the server for a graceful stop, and closing StopNow for an immediate one. The
 	// server's handler receives the request through [Stream.Stop] or [Stream.StopNow].
@@ -106,7 +107,7 @@ func (c *conversation) answer(ctx context.Context, question message) {
 		reply.Answer, err = c.Ask(ctx, p.Site, p.Text, p.Secret)
 	case question.Packages != nil && c.PreparePackages != nil:
 		p := question.Packages
-		err = c.PreparePackages(ctx, p.Platform, p.Lacks)
+		err = c.PreparePackages(ctx, p.Layer, p.Platform, p.Lacks)
 	default:
 		err = errors.New("this command cannot prompt the user")
 	}

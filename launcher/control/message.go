@@ -1,6 +1,10 @@
 package control
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
 
 // A message is a line of a stream that is not an event. Its type determines which fields are set.
 type message struct {
@@ -43,6 +47,7 @@ type prompt struct {
 
 // A packageRequest asks the client to put a job's packages for one platform into the package cache.
 type packageRequest struct {
-	Platform string   `json:"platform"`
-	Lacks    []string `json:"lacks,omitempty"`
+	Layer    wire.Digest `json:"layer"`
+	Platform string      `json:"platform"`
+	Lacks    []string    `json:"lacks,omitempty"`
 }

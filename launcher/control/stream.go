@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A Stream is the server's end of a [StreamRoute]. It is safe for concurrent use.
@@ -73,10 +74,10 @@ func (s *Stream) Ask(ctx context.Context, site, question string, secret bool) (s
 	return s.ask(ctx, message{Prompt: &prompt{Site: site, Text: question, Secret: secret}})
 }
 
-// PreparePackages waits until the client has put the job's packages for a platform into the cache.
-// Only the client has the registry settings and logins of the user's environment.
-func (s *Stream) PreparePackages(ctx context.Context, platform string, lacks []string) error {
-	_, err := s.ask(ctx, message{Packages: &packageRequest{Platform: platform, Lacks: lacks}})
+// PreparePackages waits until the client has put a layer of the job's packages for a platform into the
+// cache. Only the client has the registry settings and logins of the user's environment.
+func (s *Stream) PreparePackages(ctx context.Context, layer wire.Digest, platform string, lacks []string) error {
+	_, err := s.ask(ctx, message{Packages: &packageRequest{Layer: layer, Platform: platform, Lacks: lacks}})
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -202,7 +203,7 @@ func (c *Client) process() (pid int, ok bool) {
 // session.
 type submittedJob struct {
 	events   func(record.Event) // receives the job's events; may be nil
-	packages *packages.Packages
+	packages packages.List
 
 	mu  sync.Mutex // serializes the calls of events
 	run string     // the run name from the first event
@@ -219,12 +220,16 @@ func (j *submittedJob) event(e record.Event) {
 	}
 }
 
-func (j *submittedJob) preparePackages(ctx context.Context, platform string, lacks []string) error {
+func (j *submittedJob) preparePackages(ctx context.Context, name wire.Digest, platform string, lacks []string) error {
+	layer := j.packages.Named(name)
+	if layer == nil {
+		return errors.New("the job has no such packages")
+	}
 	ctx = progress.WithReporter(ctx, func(u progress.Update) {
 		j.event(record.Event{Time: time.Now(), Data: record.Progressed(u)})
 	})
-	_, err := j.packages.Prepare(ctx, platform, lacks, func(doing string) {
-		j.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: j.packages.From(), Step: doing}})
+	_, err := layer.Prepare(ctx, platform, lacks, func(doing string) {
+		j.event(record.Event{Time: time.Now(), Data: record.PackagesFound{From: layer.From, Step: doing}})
 	})
 	return err
 }

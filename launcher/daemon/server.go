@@ -78,9 +78,7 @@ func (srv *server) submit(ctx context.Context, request submission, stream *contr
 	if err != nil {
 		return result{}, err
 	}
-	if job.Packages != nil {
-		job.Packages.Delegate(stream.PreparePackages)
-	}
+	job.Packages.Delegate(stream.PreparePackages)
 	// A job continues when the submitting command exits. An unlisted job is cancelled instead, because
 	// "zorilla ps" does not show it and the user could not find it again.
 	if !job.Unlisted {

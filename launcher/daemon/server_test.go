@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 const testVersion = "v1"
@@ -353,12 +354,12 @@ func TestPackagesComeFromTheCommand(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := startTestServer(t, func(ctx context.Context, job workload.Job, _ runner.Options, _ runner.Stopper) runner.Result {
-			_, err := job.Packages.Prepare(ctx, "linux_x86_64", []string{"tool"}, nil)
+			_, err := job.Packages[0].Prepare(ctx, "linux_x86_64", []string{"tool"}, nil)
 			return runner.Result{Err: err}
 		})
 		offline := errors.New("offline")
-		prepare := func(_ context.Context, platform string, lacks []string) error {
-			if platform != "linux_x86_64" || !cmp.Equal(lacks, []string{"tool"}) {
+		prepare := func(_ context.Context, layer wire.Digest, platform string, lacks []string) error {
+			if layer != found[0].Name || platform != "linux_x86_64" || !cmp.Equal(lacks, []string{"tool"}) {
 				t.Errorf("asked for %s without %v", platform, lacks)
 			}
 			return offline

@@ -59,7 +59,7 @@ type SitePlan struct {
 	// Ports describes the ports that the run opens, and who may use them.
 	Ports []string `json:"ports"`
 
-	Packages *PackagesPlan `json:"packages,omitempty"` // nil if the job has no packages
+	Packages []PackagesPlan `json:"packages,omitempty"` // one for each layer of the job's packages
 
 	Hub    *HubPlan `json:"hub,omitempty"`    // nil if the site has no hub
 	Policy string   `json:"policy,omitempty"` // the limits that the host's administrator has set, if known
@@ -112,8 +112,8 @@ type PlanOptions struct {
 	BinarySize int64         // the size of the pilot binary in bytes; 0 if it must be built first
 	Walltime   time.Duration // the wall time of a worker; 0 means no limit
 
-	// Packages describes the job's packages at a site. It is nil if the job has none.
-	Packages func(*sites.Site) *PackagesPlan
+	// Packages describes the job's packages at a site. It may be nil.
+	Packages func(*sites.Site) []PackagesPlan
 }
 
 // placeholderSession stands for the session's ID in a plan.
@@ -183,7 +183,9 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 	}
 	if p.opts.Packages != nil {
 		p.Packages = p.opts.Packages(site)
-		p.step("%s", p.Packages)
+	}
+	for _, layer := range p.Packages {
+		p.step("%s", &layer)
 	}
 	pilot := p.cfg.bootRecord(r, wire.RolePilot)
 	if len(pilot.Programs) > 0 && p.traits.Remote {
@@ -282,11 +284,12 @@ func (p *sitePlanner) keptText() string {
 	return ""
 }
 
-// A PackagesPlan describes the job's packages at a site.
+// A PackagesPlan describes one layer of the job's packages at a site.
 type PackagesPlan struct {
-	From  string `json:"from"`            // the file that lists the packages, such as "uv.lock"
-	Bytes int64  `json:"bytes,omitempty"` // size of the packages on each host in bytes; 0 means unknown
-	Error string `json:"error,omitempty"` // why the packages are not available at the site
+	From    string `json:"from"`               // the file that lists the packages, such as "uv.lock"
+	Bytes   int64  `json:"bytes,omitempty"`    // size of the packages on each host in bytes; 0 means unknown
+	InPlace bool   `json:"in_place,omitempty"` // the packages are already installed on this machine
+	Error   string `json:"error,omitempty"`    // why the packages are not available at the site
 }
 
 // String returns a sentence for the user.
@@ -294,6 +297,8 @@ func (p *PackagesPlan) String() string {
 	switch {
 	case p.Error != "":
 		return "the packages cannot be installed at this site: " + p.Error
+	case p.InPlace:
+		return fmt.Sprintf("use the packages of %s that are installed on this machine", p.From)
 	case p.Bytes > 0:
 		return fmt.Sprintf("install the packages of %s (%s) once on each host", p.From, bytesize.Format(p.Bytes))
 	}

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,80 +27,128 @@ import (
 // defaultWheelPlatform is the platform assumed for a remote site until its pilots report theirs.
 const defaultWheelPlatform = "manylinux_2_28_x86_64"
 
-// packageSets holds a job's packages as file sets for pilots to fetch, one set for each platform.
+// packageSets holds a job's packages as file sets for pilots to fetch, one set for each layer and
+// platform.
 type packageSets struct {
 	mu       sync.Mutex // held while a set is built
 	sets     map[string]staging.Name
-	reported bool
+	reported map[wire.Digest]bool // layers whose size has been reported
+	warned   map[string]bool      // warnings that have been emitted
+}
+
+// PackageSites describes sites for [packages.Find].
+func PackageSites(list []*sites.Site) (described []packages.Site) {
+	for _, site := range list {
+		described = append(described, packages.Site{Name: site.Name, Local: !provision.IsRemote(site), With: site.With})
+	}
+	return described
 }
 
 // preparePackages prepares the job's packages for the expected platforms, so that errors appear early and
-// the packages are on this machine when the first pilot requests them. It returns an error only if all
-// platforms fail.
+// the packages are on this machine when the first pilot requests them. It returns an error only if they
+// fail for all sites.
 func (j *jobRun) preparePackages(ctx context.Context) error {
-	if j.job.Packages == nil {
-		return nil
+	j.packed.mu.Lock()
+	defer j.packed.mu.Unlock()
+	type key struct {
+		layer    wire.Digest
+		platform string
 	}
-	wanted := make(map[string]bool)
-	for _, site := range j.cfg.Sites {
-		wanted[platformOf(site)] = true
-	}
+	results := make(map[key]error)
 	var errs []error
-	for _, platform := range slices.Sorted(maps.Keys(wanted)) {
-		set, err := j.job.Packages.Prepare(ctx, platform, nil, j.reportPackageStep)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("packages: %w", err))
+	usable := false
+	for _, site := range j.cfg.Sites {
+		if !j.job.AllowsSite(site.Name) {
 			continue
 		}
-		j.reportPackages(set)
+		var failed error
+		for _, layer := range j.job.Packages.UsedAt(site.Name).ToInstall() {
+			k := key{layer.Name, platformOf(site)}
+			if _, tried := results[k]; !tried {
+				_, err := j.prepareLayer(ctx, layer, k.platform, nil)
+				results[k] = err
+				if err != nil {
+					errs = append(errs, fmt.Errorf("packages: %w", err))
+				}
+			}
+			failed = cmp.Or(failed, results[k])
+		}
+		usable = usable || failed == nil
 	}
-	if len(errs) == len(wanted) {
+	if !usable && len(errs) > 0 {
 		return &usageError{errors.Join(errs...)}
 	}
-	for _, err := range errs { // only warn, because sites with other platforms can still run workers
+	for _, err := range errs { // only warn, because other sites can still run workers
 		j.events.Emit(record.Warned{Text: format.OneLine(err)})
 	}
 	return nil
 }
 
-// describePackages returns a phrase that describes the job's packages. If they are already on this machine,
-// the phrase includes their size, and reportPackages emits nothing later.
+// prepareLayer calls [packages.Layer.Prepare], and emits the size of the layer and its warnings once for the
+// job. The caller must hold j.packed.mu.
+func (j *jobRun) prepareLayer(ctx context.Context, layer *packages.Layer, platform string, lacks []string) (*packages.Set, error) {
+	set, err := layer.Prepare(ctx, platform, lacks, func(doing string) {
+		j.events.Emit(record.PackagesFound{From: layer.From, Step: doing})
+	})
+	if err != nil {
+		return nil, err
+	}
+	if firstTime(&j.packed.reported, layer.Name) {
+		j.events.Emit(record.PackagesFound{From: layer.From, Bytes: set.Bytes})
+	}
+	for _, text := range set.Warnings {
+		if firstTime(&j.packed.warned, text) {
+			j.events.Emit(record.Warned{Text: text})
+		}
+	}
+	return set, nil
+}
+
+// firstTime adds key to the set seen, and reports whether it was new.
+func firstTime[K comparable](seen *map[K]bool, key K) bool {
+	if (*seen)[key] {
+		return false
+	}
+	if *seen == nil {
+		*seen = make(map[K]bool)
+	}
+	(*seen)[key] = true
+	return true
+}
+
+// describePackages returns a phrase that describes the packages that hosts install. If they are already on
+// this machine, the phrase includes their size, and prepareLayer does not report it again.
 func (j *jobRun) describePackages() string {
-	if j.job.Packages == nil {
-		return ""
+	var phrases []string
+	for _, layer := range j.job.Packages.ToInstall() {
+		i := slices.IndexFunc(j.cfg.Sites, func(site *sites.Site) bool { return layer.UsedAt(site.Name) })
+		if i < 0 {
+			continue
+		}
+		text := layer.String()
+		if set := layer.Ready(platformOf(j.cfg.Sites[i])); set != nil {
+			firstTime(&j.packed.reported, layer.Name)
+			text += ", " + bytesize.Format(set.Bytes)
+		}
+		phrases = append(phrases, text)
 	}
-	text := j.job.Packages.String()
-	if set := j.job.Packages.Ready(platformOf(j.cfg.Sites[0])); set != nil {
-		j.packed.reported = true
-		text += ", " + bytesize.Format(set.Bytes)
-	}
-	return text
+	return strings.Join(phrases, "; ")
 }
 
-func (j *jobRun) reportPackageStep(doing string) {
-	j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Step: doing})
-}
-
-// reportPackages emits an event with the source and size of the packages, at most once for the job.
-func (j *jobRun) reportPackages(set *packages.Set) {
-	j.packed.mu.Lock()
-	defer j.packed.mu.Unlock()
-	if !j.packed.reported {
-		j.packed.reported = true
-		j.events.Emit(record.PackagesFound{From: j.job.Packages.From(), Bytes: set.Bytes})
+// packageSet returns the name of the file set with the packages that a pilot or hub of a site requests. It
+// builds and offers the set on the first request.
+func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.PackagesWanted) (staging.Name, error) {
+	layer := j.job.Packages.UsedAt(site).Named(want.Layer)
+	if layer == nil {
+		return staging.Name{}, errors.New("the job has no such packages for this site")
 	}
-}
-
-// packageSet returns the name of the file set with the requested packages. It builds and offers the set on
-// the first request.
-func (j *jobRun) packageSet(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
-	key := fmt.Sprintf("%s %q", want.Platform, want.Lacks)
+	key := fmt.Sprintf("%v %s %q", want.Layer, want.Platform, want.Lacks)
 	j.packed.mu.Lock()
 	defer j.packed.mu.Unlock()
 	if name, ok := j.packed.sets[key]; ok {
 		return name, nil
 	}
-	made, err := j.job.Packages.Prepare(ctx, want.Platform, want.Lacks, j.reportPackageStep)
+	made, err := j.prepareLayer(ctx, layer, want.Platform, want.Lacks)
 	if err != nil {
 		return staging.Name{}, err
 	}
@@ -133,12 +181,12 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 		return
 	}
 	j := r.jobs.get(want.Job)
-	if j == nil || !shared || j.job.Packages == nil {
+	if j == nil || !shared {
 		transport.Reply(st, &wire.Packages{Error: "the job has no packages for this node"})
 		return
 	}
 	answerWithSet(ctx, st, func() (staging.Name, error) {
-		name, err := j.packageSet(j.work, want)
+		name, err := j.packageSet(j.work, st.Peer().Site, want)
 		if err != nil {
 			return name, cmp.Or(context.Cause(j.work), err)
 		}
@@ -176,14 +224,19 @@ func answerWithSet(ctx context.Context, st *transport.Stream, build func() (stag
 	}
 }
 
-// planPackages describes the packages that would be sent to a site.
-func planPackages(ctx context.Context, p *packages.Packages, site *sites.Site) *provision.PackagesPlan {
-	plan := &provision.PackagesPlan{From: p.From()}
-	var err error
-	if plan.Bytes, err = p.Plan(ctx, platformOf(site)); err != nil {
-		plan.Error = format.OneLine(err)
+// planPackages describes the packages that workers at a site would get.
+func planPackages(ctx context.Context, list packages.List, site *sites.Site) (plans []provision.PackagesPlan) {
+	for _, layer := range list.UsedAt(site.Name) {
+		plan := provision.PackagesPlan{From: layer.From, InPlace: layer.InPlace()}
+		if !plan.InPlace {
+			var err error
+			if plan.Bytes, err = layer.Plan(ctx, platformOf(site)); err != nil {
+				plan.Error = format.OneLine(err)
+			}
+		}
+		plans = append(plans, plan)
 	}
-	return plan
+	return plans
 }
 
 // platformOf returns the platform assumed for a site until its pilots report theirs.

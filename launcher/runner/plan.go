@@ -83,9 +83,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		return nil, err
 	}
 	planOpts := provision.PlanOptions{Backends: cfg.Backends, Cloud: pilots.Cloud, BinarySize: p.Pilot, Walltime: j.job.Walltime}
-	if job.Packages != nil {
-		planOpts.Packages = func(site *sites.Site) *provision.PackagesPlan { return planPackages(ctx, job.Packages, site) }
-	}
+	planOpts.Packages = func(site *sites.Site) []provision.PackagesPlan { return planPackages(ctx, job.Packages, site) }
 	p.Sites, p.Scripts, err = provision.Describe(pilots.Settings(id, cfg.leases()), cfg.Sites, planOpts)
 	if err != nil {
 		return nil, err

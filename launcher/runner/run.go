@@ -91,14 +91,12 @@ func (j *jobRun) dedicatedPilots() session.Pilots {
 		Needs:      j.job.Needs(),
 		Programs:   j.programs(),
 		Paths:      j.remotePaths(),
+		PackageDir: j.job.Packages.StoreDir(),
 		JobNetwork: mayHaveNetwork(&j.job, len(j.cfg.Sites)),
 		Cloud:      j.account(),
 	}
 	if j.sweep != nil {
 		pilots.Needs.Remaining = j.sweep.remaining
-	}
-	if j.job.Packages != nil {
-		pilots.PackageDir = j.job.Packages.Installed()
 	}
 	return pilots
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -223,15 +224,16 @@ func (r *Runner) forgetSweep(run string) {
 
 // Info is the state of a session: its sites, pilots and jobs.
 type Info struct {
-	Name, Run   string
-	Cores, GPUs int      // resources per worker that the session was started with
-	Remote      bool     // some site is another machine
-	RemoteSites []string // the names of the sites that are other machines
-	Sites       []record.SiteChanged
-	Addresses   map[string]string // the [sites.Site.Address] of each site, by name
-	Pilots      []wire.Peer       // the pilots that are up
-	Jobs        []JobInfo         // the jobs that have not ended, oldest first
-	Ended       int               // the number of jobs that have ended
+	Name, Run    string
+	Cores, GPUs  int      // resources per worker that the session was started with
+	Remote       bool     // some site is another machine
+	RemoteSites  []string // the names of the sites that are other machines
+	Sites        []record.SiteChanged
+	PackageSites []packages.Site   // the properties of each site that determine its packages
+	Addresses    map[string]string // the [sites.Site.Address] of each site, by name
+	Pilots       []wire.Peer       // the pilots that are up
+	Jobs         []JobInfo         // the jobs that have not ended, oldest first
+	Ended        int               // the number of jobs that have ended
 }
 
 // Slots returns the number of slots of all pilots that are up.
@@ -263,6 +265,7 @@ func (r *Runner) Info() Info {
 		Remote: hasRemoteSite(list),
 		Pilots: r.supply.Pilots(),
 	}
+	info.PackageSites = PackageSites(list)
 	info.Addresses = sites.Addresses(list)
 	info.RemoteSites = sites.NamesOf(list, provision.IsRemote)
 	var jobs []*jobRun

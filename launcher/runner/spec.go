@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -70,7 +69,7 @@ func largeArguments(job *workload.Job) (w wire.Arguments, err error) {
 // programs returns the commands that must be on the PATH at the workers' sites. It omits a command that
 // the job's packages may provide.
 func (j *jobRun) programs() (list []string) {
-	if j.app.Kind == runtimes.Command && (j.job.Packages == nil || !command.Packaged(j.app.Path)) {
+	if j.app.Kind == runtimes.Command && !j.job.PackagesMayProvide(j.app.Path) {
 		list = append(list, j.app.Path)
 	}
 	return list
@@ -111,6 +110,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		WorkerOptions: want.WorkerOptions,
 		Runtime:       j.app.Kind.String(),
 		Java:          uint32(j.app.Java),
+		Packages:      want.Packages.Wire(),
 		Root:          set.Root(),
 		Times:         set.Name().Times,
 		Size:          set.Size(),
@@ -126,9 +126,6 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		p.ResumeBelow = uint32(want.Sweep.Count())
 	} else if want.EarlierRun != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
-	}
-	if want.Packages != nil {
-		p.Packages = want.Packages.Name()
 	}
 	if j.largeArgs.Size() > 0 {
 		p.Argv, p.Env, p.ArgumentsFile = p.Argv[:1], nil, argumentsName

@@ -55,12 +55,12 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 			Job:      j.jobID,
 			Env:      j.job.Env,
 			Stdin:    j.job.Stdin,
-			Packages: spec.Program.Packages,
+			Packages: j.job.Packages.Digest(),
 			Command:  command,
 			Secret:   j.secret,
 		})
 	}
-	if keys.Sweeps[j.name].Packages != spec.Program.Packages {
+	if keys.Sweeps[j.name].Packages != j.job.Packages.Digest() {
 		j.events.Emit(record.Warned{Text: "the packages have changed since the run began, and new pilots will get the new versions"})
 	}
 	return nil
@@ -73,9 +73,7 @@ func (s *sweepRun) resumable() bool { return s.j.keys != nil && s.managed() && !
 func (m *managers) served(site string, p hub.Packages) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	same := func(old hub.Packages) bool {
-		return old.Wanted.Platform == p.Wanted.Platform && slices.Equal(old.Wanted.Lacks, p.Wanted.Lacks)
-	}
+	same := func(old hub.Packages) bool { return old.Wanted.Same(&p.Wanted) }
 	if m.packages == nil {
 		m.packages = make(map[string][]hub.Packages)
 	}
@@ -113,19 +111,32 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 			p.Batch.Ranges = append(p.Batch.Ranges, wire.Range{First: i, Count: 1})
 		}
 		a.Inputs, err = s.prepare(ctx, p)
-	case q.Platform != "" && j.job.Packages != nil:
-		j.managers.mu.Lock()
-		a.Packages = slices.Clone(j.managers.packages[site])
-		j.managers.mu.Unlock()
-		if len(a.Packages) == 0 { // no pilot has asked yet: assume the platform of the head node
-			p := hub.Packages{Wanted: wire.PackagesWanted{Platform: q.Platform}}
-			p.Set, err = j.packageSet(ctx, &p.Wanted)
-			a.Packages = append(a.Packages, p)
-		}
+	case q.Platform != "":
+		a.Packages, err = j.packagesForHub(ctx, site, q.Platform)
 	default:
 		s.reportManagerState(site, wire.Text(q.Trouble))
 	}
 	return a, err
+}
+
+// packagesForHub returns the package sets that the pilots of a site have requested. For a layer that no
+// pilot has requested yet, it assumes the platform of the hub.
+func (j *jobRun) packagesForHub(ctx context.Context, site, platform string) ([]hub.Packages, error) {
+	j.managers.mu.Lock()
+	list := slices.Clone(j.managers.packages[site])
+	j.managers.mu.Unlock()
+	for _, layer := range j.job.Packages.UsedAt(site).ToInstall() {
+		if slices.ContainsFunc(list, func(p hub.Packages) bool { return p.Wanted.Layer == layer.Name }) {
+			continue
+		}
+		want := wire.PackagesWanted{Layer: layer.Name, Platform: platform}
+		set, err := j.packageSet(ctx, site, &want)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, hub.Packages{Wanted: want, Set: set})
+	}
+	return list, nil
 }
 
 // reportManagerState emits an event when a site becomes able or unable to continue without this machine. An

@@ -14,6 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
@@ -59,11 +61,11 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 	if job.Packages == nil {
 		return saved
 	}
-	if now, err := job.PackagesFrom.Find(); err == nil && now != nil && now.Name() == job.Packages.Name() {
+	if now, err := packages.Find(job.PackagesFrom); err == nil && now.Digest() == job.Packages.Digest() {
 		job.Packages = now
 		return saved
 	}
-	job.Packages.Delegate(func(_ context.Context, platform string, _ []string) error { // the cache has the packages for the platforms seen so far
+	job.Packages.Delegate(func(_ context.Context, _ wire.Digest, platform string, _ []string) error { // the cache has the packages for the platforms seen so far
 		return hint.Errorf(fmt.Errorf("the packages have changed since the run began, and the original ones are not cached for %s", platform),
 			"restore the file that lists the packages")
 	})

@@ -239,6 +239,15 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Setup, s.SetupAt = f.lines(), f.at() },
 	},
 	{
+		Name:    "with",
+		Type:    Lines,
+		Example: "r-base",
+		Default: "none",
+		For:     forAll,
+		Doc:     "Conda packages that the workers of every job get at this site, as with --with.",
+		read:    func(f *siteField, s *Site) { s.With = f.texts("r-base", true) },
+	},
+	{
 		Name:    "scratch",
 		Type:    Text,
 		Example: "/scratch/me",

@@ -80,6 +80,7 @@ type Site struct {
 	After   time.Duration // use the site only after the job has lacked slots for this long
 	Setup   []string      // lines for bash (or else sh) whose environment workers inherit, such as "module load java"; the pilot fails if one fails
 	SetupAt string        // position of Setup in the file, such as "sites.toml:12"
+	With    []string      // conda packages that every job gets at the site
 
 	Bandwidth    int64 // bytes per second of inputs and packages to the site, and from it to other sites; 0 means no limit
 	HubBandwidth int64 // bytes per second of the hub's bulk transfers; 0 means no limit

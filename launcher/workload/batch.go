@@ -2,6 +2,7 @@ package workload
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -62,17 +63,24 @@ func (r *resolver) resolveBatch() (err error) {
 		}
 		j.Inputs = append(j.Inputs, in)
 	}
-	// Send no packages to local workers, which can use this machine's Python environment. The exception is
-	// an environment inside the project, which the worker's copy of the project hides.
-	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && r.spec.Packages == "" {
-		return nil
+	query := packages.Options{
+		Command: []string{"sh"},
+		Dir:     submitted.Root,
+		Prefix:  submitted.Environment,
+		Choice:  r.spec.Packages,
+		With:    r.spec.With,
+		Build:   r.spec.Build,
+		Sites:   slices.Clone(r.target.PackageSites),
 	}
-	j.Packages, err = r.target.Packages.find(packageKey{
-		root:        submitted.Root,
-		environment: submitted.Environment,
-		choice:      r.spec.Packages,
-		build:       r.spec.Build,
-	})
+	// Local workers can use this machine's Python environment. The exception is an environment inside the
+	// project, which the worker's copy of the project hides.
+	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" {
+		query.Choice = packages.None
+	}
+	for i := range query.Sites {
+		query.Sites[i].Local = false
+	}
+	j.Packages, j.Warnings, err = r.target.Packages.find(query)
 	return err
 }
 
@@ -89,30 +97,24 @@ const packageCacheTime = 2 * time.Second
 // ones. The zero value is an empty cache. It is safe for concurrent use.
 type PackageCache struct {
 	mu       sync.Mutex
-	key      packageKey
+	key      string
 	found    time.Time
-	packages *packages.Packages
+	packages packages.List
+	warnings []string
 	err      error
 }
 
-type packageKey struct {
-	root, environment, choice string
-	build                     bool
-}
-
-func (c *PackageCache) find(key packageKey) (*packages.Packages, error) {
+// find calls [packages.Find], or returns its recent result for the same query.
+func (c *PackageCache) find(query packages.Options) (list packages.List, warnings []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	key := fmt.Sprintf("%#v", query)
 	if c.key != key || time.Since(c.found) > packageCacheTime {
-		c.packages, c.err = packages.Find(packages.Options{
-			Command: []string{"sh"},
-			Dir:     key.root,
-			Prefix:  key.environment,
-			Choice:  key.choice,
-			Build:   key.build,
-		})
+		c.warnings = nil
+		query.Warn = func(text string) { c.warnings = append(c.warnings, text) }
+		c.packages, c.err = packages.Find(query)
 		c.key = key
 		c.found = time.Now()
 	}
-	return c.packages, c.err
+	return c.packages, slices.Clone(c.warnings), c.err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -78,10 +79,10 @@ type Job struct {
 	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
 	Project *project.Project
 	Inputs  []Input
-	// Packages are installed for the workers. Nil means none.
-	Packages *packages.Packages
+	// Packages are installed for the workers.
+	Packages packages.List
 	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.
-	PackagesFrom PackageQuery
+	PackagesFrom packages.Options
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
 	// warned if the program appears to read one of them.
 	Unsent []string
@@ -151,6 +152,12 @@ func (j *Job) AllowsSite(name string) bool {
 	return len(j.Sites) == 0 || slices.Contains(j.Sites, name)
 }
 
+// PackagesMayProvide reports whether the job's packages may contain the named program.
+func (j *Job) PackagesMayProvide(program string) bool {
+	programs := j.Packages.Programs()
+	return programs == packages.AnyProgram || programs == packages.LanguagePrograms && command.Packaged(program)
+}
+
 // TypedCommand returns the command as the user wrote it.
 func (j *Job) TypedCommand() []string { return j.Request.Spec.Command }
 
@@ -177,27 +184,4 @@ func (j *Job) Locate() {
 			j.Inputs[i].Src = j.Path(in.Src)
 		}
 	}
-}
-
-// A PackageQuery is the part of [packages.Options] that comes from the user's request, as plain data.
-type PackageQuery struct {
-	Command   []string
-	Calls     [][]string
-	Starts    []string
-	Dir, Root string
-	Choice    string
-	Build     bool
-}
-
-// Find calls [packages.Find].
-func (q PackageQuery) Find() (*packages.Packages, error) {
-	return packages.Find(packages.Options{
-		Command: q.Command,
-		Calls:   q.Calls,
-		Starts:  q.Starts,
-		Dir:     q.Dir,
-		Root:    q.Root,
-		Choice:  q.Choice,
-		Build:   q.Build,
-	})
 }

@@ -25,7 +25,7 @@ func (r *resolver) resolvePool() {
 	j.Channel = pool.Channel
 	j.App = "python3" // the worker script looks for the right version
 	env := []string{"OMP_NUM_THREADS=" + strconv.Itoa(max(1, j.Cores))}
-	if !remote && j.Packages == nil {
+	if !remote && len(j.Packages.ToInstall()) == 0 {
 		dir, name := filepath.Split(pool.Python)
 		j.App = name
 		env = append(env, "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -29,6 +30,10 @@ type Target struct {
 	// SamePath is set if all workers have the PATH of this process. A missing program is then an
 	// error of Resolve.
 	SamePath bool
+	// PackageSites describes each site, so that it gets the right packages.
+	PackageSites []packages.Site
+	// MoreSites is set if sites may be added while the job runs.
+	MoreSites bool
 
 	// Session is the name of the session in the background, if the job runs in one.
 	Session string
@@ -88,7 +93,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		return nil, err
 	}
 	r.job.Unsent = unsentVariables(r.job, os.Environ())
-	r.job.Warnings = r.command.Notes
+	r.job.Warnings = slices.Concat(r.command.Notes, r.job.Warnings)
 	if r.script != nil {
 		r.job.Warnings = append(r.job.Warnings, r.script.warnings...)
 	}
@@ -215,25 +220,31 @@ func CheckReversePorts(ports []uint16) error {
 // findPackages finds the packages that the command needs.
 func (r *resolver) findPackages() (err error) {
 	j := r.job
-	query := PackageQuery{
-		Command: append([]string{j.App}, j.Args...),
-		Calls:   r.command.Calls(),
-		Starts:  append(r.command.Programs(), j.Name),
-		Dir:     j.Request.Spec.Dir,
-		Choice:  r.spec.Packages,
-		Build:   r.spec.Build,
+	query := packages.Options{
+		Command:   append([]string{j.App}, j.Args...),
+		Calls:     r.command.Calls(),
+		Starts:    append(r.command.Programs(), j.Name),
+		Dir:       j.Request.Spec.Dir,
+		Choice:    r.spec.Packages,
+		With:      r.spec.With,
+		Build:     r.spec.Build,
+		Sites:     r.target.PackageSites,
+		MoreSites: r.target.MoreSites,
 	}
 	if j.Project != nil {
 		query.Root = j.Project.Root
 		query.Dir = filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
 	j.PackagesFrom = query
-	if j.Packages, err = query.Find(); err != nil {
+	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
+	if j.Packages, err = packages.Find(query); err != nil {
 		return fmt.Errorf("packages: %w", err)
 	}
-	if j.Packages != nil && j.Project != nil && j.Packages.Archive() != "" {
-		// Exclude the archive from the project's files, because it is sent with the packages.
-		j.Project.AddPerTask(j.Packages.Archive())
+	if j.Project != nil {
+		// Exclude the archives from the project's files, because they are sent with the packages.
+		for _, archive := range j.Packages.Archives() {
+			j.Project.AddPerTask(archive)
+		}
 	}
 	return nil
 }

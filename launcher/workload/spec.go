@@ -80,6 +80,8 @@ type Spec struct {
 	// Packages is a file that lists the packages to install, "conda" or "none". Empty means the
 	// packages of the project.
 	Packages string `json:"packages,omitempty"`
+	// With lists conda packages to install in addition, such as "r-base" or "openmpi>=5".
+	With []string `json:"with,omitempty"`
 	// Build allows packages to be built from source and to run their install scripts.
 	Build bool `json:"build,omitempty"`
 

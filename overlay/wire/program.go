@@ -2,6 +2,7 @@ package wire
 
 import (
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 )
@@ -28,9 +29,9 @@ type Program struct {
 	// Table is the manifest path of the file with the tasks' arguments. If it is set, the job is a sweep:
 	// workers run the program once for each task assigned to their pilot.
 	Table string `cbor:"18,keyasint,omitempty"`
-	// Packages identifies the packages that each host installs before its first worker starts. Zero means
-	// none. Pilots request them with [PackagesWanted] from the node that manages the job.
-	Packages Digest `cbor:"17,keyasint,omitzero"`
+	// Packages lists the layers that hosts install before their first worker starts, in the order of
+	// activation.
+	Packages []Layer `cbor:"90,keyasint,omitempty"`
 
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
@@ -96,7 +97,7 @@ func (p *Program) Validate() error {
 	if len(p.Argv) == 0 || p.Argv[0] == "" {
 		return invalidf("program has no name")
 	}
-	if total := textSize(p.Argv) + p.textSize(); total > MaxProgram {
+	if total := textSize(p.Argv) + p.textSize() + layersSize(p.Packages); total > MaxProgram {
 		return invalidf("arguments and options of the program are too large: %d bytes", total)
 	}
 	if p.ArgumentsFile != "" && (!fs.ValidPath(p.ArgumentsFile) || len(p.ArgumentsFile) > MaxPath) {
@@ -134,6 +135,7 @@ func (p *Program) Validate() error {
 		p.ReversePorts.validate(),
 		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
+		checkLayers(p.Packages),
 		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
 		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
@@ -180,12 +182,18 @@ const (
 // MaxLacks limits the items that a pilot can list as missing on its host, in [PackagesWanted].Lacks.
 const MaxLacks = 8
 
-// PackagesWanted asks the launcher for a job's packages for one platform. It is the first frame of a
-// packages stream.
+// PackagesWanted asks the launcher for one [Layer] of a job's packages, for one platform. It is the first
+// frame of a packages stream.
 type PackagesWanted struct {
 	Job      JobID    `cbor:"1,keyasint"`
 	Platform string   `cbor:"2,keyasint"`           // wheel platform tag, such as "manylinux_2_36_x86_64"
 	Lacks    []string `cbor:"3,keyasint,omitempty"` // items that the pilot's host lacks, named as in the packages' installation instructions
+	Layer    Digest   `cbor:"4,keyasint"`
+}
+
+// Same reports whether both messages ask for the same file set.
+func (m *PackagesWanted) Same(other *PackagesWanted) bool {
+	return m.Layer == other.Layer && m.Platform == other.Platform && slices.Equal(m.Lacks, other.Lacks)
 }
 
 // Kind implements [Message].

@@ -9,7 +9,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -35,8 +34,8 @@ type launch struct {
 	// feature.
 	gpus     []int // indexes into Config.GPUs
 	dir      *process.WorkDir
-	root     string // path of the job's directory as the worker's commands see it
-	packages *install.Place
+	root     string  // path of the job's directory as the worker's commands see it
+	layers   []layer // the packages, in the order of activation
 	baseline *staging.Baseline
 	follower *replica.Follower
 	peers    *peers

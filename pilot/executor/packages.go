@@ -38,10 +38,25 @@ type installs struct {
 
 // installation is the state of one job's packages.
 type installation struct {
-	lock    chan struct{} // semaphore, held by the attempt that installs
-	place   *install.Place
-	err     error       // why the packages cannot be installed on this host
-	primary wire.NodeID // the job's managing node when err occurred; another managing node may have the packages
+	lock    chan struct{}    // semaphore, held by the attempt that installs
+	layers  []layer          // the layers that are ready; nil until all are
+	places  []*install.Place // the locked directories of the layers
+	err     error            // why the packages cannot be installed on this host
+	primary wire.NodeID      // the job's managing node when err occurred; another managing node may have the packages
+}
+
+// A layer is a [wire.Layer] that is ready for use on this host.
+type layer struct {
+	env   []string // variables that activate the layer; see [install.Environ]
+	links []wire.Link
+}
+
+// release unlocks the directories of the layers.
+func (i *installation) release() {
+	for _, place := range i.places {
+		place.Close()
+	}
+	i.places = nil
 }
 
 func (s *installs) of(job wire.JobID) *installation {
@@ -62,8 +77,8 @@ func (s *installs) of(job wire.JobID) *installation {
 func (s *installs) drop(job wire.JobID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := s.jobs[job]; i != nil && i.place != nil {
-		i.place.Close()
+	if i := s.jobs[job]; i != nil {
+		i.release()
 	}
 	delete(s.jobs, job)
 }
@@ -73,49 +88,54 @@ func (s *installs) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range s.jobs {
-		if i.place != nil {
-			i.place.Close()
-		}
+		i.release()
 	}
 	clear(s.jobs)
 }
 
 // installPackages installs the job's packages, and makes the links by which programs find them in
 // the worker's directory. The packages remain until the job is dropped.
-func installPackages(ctx context.Context, l *launch) (func(), error) {
-	place, err := l.attempt.packages(ctx)
-	if place == nil || err != nil {
+func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
+	if l.layers, err = l.attempt.packages(ctx); err != nil {
 		return nil, err
 	}
-	l.packages = place
-	root := l.dir.Root()
-	for from, to := range place.Links() {
-		_ = root.Remove(from) // the job's files may have an empty placeholder directory here
-		if err := root.MkdirAll(filepath.Dir(from), 0o777); err != nil {
-			return nil, fmt.Errorf("link packages into the working directory: %w", err)
-		}
-		if err := root.Symlink(to, from); err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, fmt.Errorf("link packages into the working directory: %w", err)
+	for _, layer := range l.layers {
+		for _, link := range layer.links {
+			if err := createLink(l.dir.Root(), link); err != nil {
+				return nil, fmt.Errorf("link packages into the working directory: %w", err)
+			}
 		}
 	}
 	return nil, nil
 }
 
+// createLink creates a link in root, unless one of the job's files has its path.
+func createLink(root *os.Root, link wire.Link) error {
+	_ = root.Remove(link.Path) // the job's files may have an empty placeholder directory here
+	if err := root.MkdirAll(filepath.Dir(link.Path), 0o777); err != nil {
+		return err
+	}
+	if err := root.Symlink(link.Target, link.Path); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
 // activatePackages adds the job's packages to the environment.
 func activatePackages(_ context.Context, l *launch) (func(), error) {
-	if l.packages != nil {
-		l.spec.Env = l.packages.Environ(l.spec.Env)
-	} else if s := l.submitted(); s != nil && s.Environment != "" { // the host has the Python environment itself
+	for _, layer := range l.layers {
+		l.spec.Env = install.Environ(l.spec.Env, layer.env)
+	}
+	if s := l.submitted(); s != nil && s.Environment != "" && len(l.layers) == 0 { // the host has the Python environment itself
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
 	return nil, nil
 }
 
-// packages returns the installed packages of the attempt's job, or nil if it has none. The job's
-// first worker installs them, while the others wait.
-func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
-	name := t.start.Program.Packages
-	if name.IsZero() {
+// packages returns the layers that the attempt's job uses on this host. The job's first worker installs
+// them, while the others wait.
+func (t *attempt) packages(ctx context.Context) ([]layer, error) {
+	if len(t.start.Program.Packages) == 0 {
 		return nil, nil
 	}
 	i := t.x.installs.of(t.start.Key.Job)
@@ -125,23 +145,49 @@ func (t *attempt) packages(ctx context.Context) (*install.Place, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if i.place != nil || i.err != nil && i.primary == t.primary().Primary {
-		return i.place, i.err
+	if i.layers != nil || i.err != nil && i.primary == t.primary().Primary {
+		return i.layers, i.err
 	}
 	i.primary, i.err = t.primary().Primary, nil
-	place, err := t.install(ctx, name)
+	layers, err := t.installLayers(ctx, i)
 	if err != nil {
+		i.release()
 		err = fmt.Errorf("install packages: %w", err)
 		if ctx.Err() == nil {
 			i.err = err
 		}
 		return nil, err
 	}
-	i.place = place
-	return place, nil
+	i.layers = layers
+	return layers, nil
 }
 
-// install installs a set of packages, unless this host has them already.
+// installLayers installs the layers that this host needs, and adds their directories to i. The result is not
+// nil if it succeeds.
+func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, error) {
+	layers := []layer{}
+	for _, wanted := range t.start.Program.Packages {
+		switch {
+		case !wanted.UsedAt(t.x.Site):
+		case wanted.Name.IsZero():
+			layers = append(layers, layer{wanted.Env, wanted.Links})
+		default:
+			place, err := t.install(ctx, wanted.Name)
+			if err != nil {
+				return nil, err
+			}
+			i.places = append(i.places, place)
+			installed := layer{env: place.Env()}
+			for path, target := range place.Links() {
+				installed.links = append(installed.links, wire.Link{Path: path, Target: target})
+			}
+			layers = append(layers, installed)
+		}
+	}
+	return layers, nil
+}
+
+// install installs a layer, unless this host has it already.
 func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
@@ -155,7 +201,7 @@ func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Pla
 			err = errors.Join(err, place.Close())
 		}
 	}()
-	want := &wire.PackagesWanted{Job: t.start.Key.Job, Platform: platform}
+	want := &wire.PackagesWanted{Job: t.start.Key.Job, Layer: name, Platform: platform}
 	for {
 		err := t.installSet(ctx, place, want)
 		lacking, ok := errors.AsType[*install.LackingError](err)
@@ -181,7 +227,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 		return err
 	}
 	slot := t.start.Slots[0]
-	id := fmt.Sprintf("packages-%s-%d", want.Job.Short(), len(want.Lacks))
+	id := fmt.Sprintf("packages-%s-%.8s-%d", want.Job.Short(), want.Layer, len(want.Lacks))
 	workDir, err := t.x.supervisor.NewWorkDir(slot, id)
 	if err != nil {
 		return err

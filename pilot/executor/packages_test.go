@@ -57,8 +57,8 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 }
 
 // worker installs or finds the job's packages for a worker in the given slot.
-func (p *packagesTest) worker(slot int) (*install.Place, error) {
-	program := &wire.Program{Argv: []string{"x"}, Packages: wire.Digest{9}}
+func (p *packagesTest) worker(slot int) ([]layer, error) {
+	program := &wire.Program{Argv: []string{"x"}, Packages: []wire.Layer{{Name: wire.Digest{9}, Except: true}}}
 	t, ctx := newAttempt(p.Context(), p.x, core.Start{Key: wire.Key{Job: wire.JobID{7}, Rank: uint32(slot), Attempt: 1}, Slots: []int{slot}, Program: program, Primary: wire.NodeID{1}})
 	return t.packages(ctx)
 }
@@ -79,11 +79,12 @@ func shell(line string) install.Step {
 func TestPackages(t *testing.T) {
 	p := newPackagesTest(t, shell(`echo . >"$1/file"`))
 	for slot := range 2 {
-		place, err := p.worker(slot)
+		layers, err := p.worker(slot)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if env := place.Environ([]string{"PATH=/bin"}); env[0] != "PATH="+place.Tree()+":/bin" {
+		tree := p.x.installs.of(wire.JobID{7}).places[0].Tree()
+		if env := install.Environ([]string{"PATH=/bin"}, layers[0].env); env[0] != "PATH="+tree+":/bin" {
 			t.Errorf("environment %v", env)
 		}
 	}

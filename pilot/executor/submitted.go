@@ -95,8 +95,8 @@ func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error
 	for i, path := range s.Inputs {
 		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(dir, wire.InputName(i))})
 	}
-	if l.packages != nil && s.Environment != "" {
-		env := l.packages.Environ(nil)
+	if len(l.layers) > 0 && s.Environment != "" {
+		env := l.layers[len(l.layers)-1].env // the project's environment is activated last
 		prefix := cmp.Or(valueOf(env, "VIRTUAL_ENV"), valueOf(env, "CONDA_PREFIX"))
 		relative, inProject := strings.CutPrefix(s.Environment, s.Root+"/")
 		switch {

@@ -151,7 +151,7 @@ func (s *sweepCache) request(set staging.Name, holders ...wire.NodeID) staging.R
 
 // fetchProgram fetches the job's files and packages.
 func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
-	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || p.Packages.IsZero() {
+	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || len(p.Packages) == 0 {
 		return err
 	}
 	answer, err := s.ask(ctx, Query{Platform: install.Platform()})
@@ -193,7 +193,7 @@ func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.packages {
-		if p.Wanted.Platform == want.Platform && slices.Equal(p.Wanted.Lacks, want.Lacks) {
+		if p.Wanted.Same(want) {
 			return p.Set, true
 		}
 	}

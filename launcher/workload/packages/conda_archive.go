@@ -29,6 +29,17 @@ func (s *condaSource) label() string {
 	return "the conda environment " + filepath.Base(s.prefix)
 }
 
+func (s *condaSource) programs() Programs { return AnyProgram }
+
+// installed implements [installedSource].
+func (s *condaSource) installed() (*installation, error) {
+	if s.archive != "" {
+		return nil, nil
+	}
+	env := []string{"PATH=" + filepath.Join(s.prefix, "bin") + string(os.PathListSeparator) + "{PATH}", "CONDA_PREFIX=" + s.prefix}
+	return &installation{Dirs: []string{s.prefix}, Env: env}, nil
+}
+
 // conda returns the active conda environment if it should be sent, or nil. It is sent if the command runs
 // a program from it, or if the user chose [Conda]. The base environment is active in every shell, so it is
 // sent only if the user chose it.

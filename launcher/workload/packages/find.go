@@ -2,14 +2,13 @@ package packages
 
 import (
 	"cmp"
-	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -22,7 +21,8 @@ const (
 	Conda = "conda" // send the active conda environment, even the base one
 )
 
-// Options describe the command for which [Find] looks for packages.
+// Options describe the command for which [Find] looks for packages. They can be encoded with gob, which
+// omits the functions.
 type Options struct {
 	Command []string   // the program and its arguments
 	Calls   [][]string // the simple commands in the shell command line or shell script
@@ -33,38 +33,36 @@ type Options struct {
 	Prefix  string     // a virtual or conda environment to send if Choice is empty
 	Build   bool       // run install scripts, and build packages that have no wheel
 	Cache   string     // cache directory; empty means the user's default
-	Getenv  func(string) string
+	With    []string   // conda packages to add, such as "r-base=4.4"
+
+	// Sites lists the sites at which the job may run. If it is empty, they are assumed to be other machines.
+	Sites []Site
+	// MoreSites is set if other machines may be added to the job later.
+	MoreSites bool
+
+	Getenv func(string) string // nil means [os.Getenv]
+	Warn   func(string)        // receives warnings for the user; may be nil
 
 	uv uvRun
 }
 
-// Packages describes the packages that a command needs.
-type Packages struct {
-	opts   Options
-	source source
-	name   [32]byte
-	cache  *Cache
-
-	delegate func(ctx context.Context, on string, lacks []string) error // asks another process to download the packages; nil if this process does it
+// A Site describes a site of the job.
+type Site struct {
+	Name  string
+	Local bool     // the site is this machine
+	With  []string // conda packages that workers at the site get in addition to [Options.With]
 }
 
-// A source is a file or environment that specifies packages.
-type source interface {
-	// label returns a short name for the user, such as "uv.lock".
-	label() string
-	// identify writes to w everything that determines which packages are installed, except the platform.
-	identify(w io.Writer) error
-	// prepare collects the files and installation steps that a host of one platform needs.
-	prepare(p *preparation) error
-}
-
-// Find detects the packages that a command needs. It returns nil if there are none.
-func Find(o Options) (*Packages, error) {
-	if o.Choice == None || len(o.Command) == 0 {
+// Find detects the packages that a command needs. It downloads nothing, and changes nothing in the project.
+func Find(o Options) (List, error) {
+	if len(o.Command) == 0 {
 		return nil, nil
 	}
 	if o.Getenv == nil {
 		o.Getenv = os.Getenv
+	}
+	if o.Warn == nil {
+		o.Warn = func(string) {}
 	}
 	var err error
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
@@ -75,45 +73,44 @@ func Find(o Options) (*Packages, error) {
 	if !o.uv.Is {
 		o.uv = uvRunOf(o.Calls)
 	}
+	var list List
+	for _, find := range []func() (List, error){
+		o.withLayers,
+		o.projectLayers,
+	} {
+		layers, err := find()
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, layers...)
+	}
+	return list, nil
+}
+
+// projectLayers returns the layers for the project's own environment. Workers on this machine use it in
+// place if it is installed.
+func (o *Options) projectLayers() (List, error) {
+	if o.Choice == None {
+		return nil, nil
+	}
 	s, err := o.find()
 	if err != nil || s == nil {
 		return nil, err
 	}
-	p := &Packages{opts: o, source: s}
-	if p.cache, err = OpenCache(o.Cache); err != nil {
-		return nil, err
+	var here *installation
+	if s, ok := s.(installedSource); ok {
+		if here, err = s.installed(); err != nil {
+			return nil, err
+		}
 	}
-	h := sha256.New()
-	fmt.Fprintf(h, "2 %s %v\n", s.label(), o.Build)
-	if err := s.identify(h); err != nil {
-		return nil, err
-	}
-	h.Sum(p.name[:0])
-	return p, nil
-}
-
-// Name returns a digest that identifies the packages. It is equal only for equal packages.
-func (p *Packages) Name() [32]byte { return p.name }
-
-// String describes the packages by their source, such as "packages of uv.lock".
-func (p *Packages) String() string { return "packages of " + p.From() }
-
-// Installed returns the directory in which the packages of jobs on this machine are installed.
-func (p *Packages) Installed() string { return p.cache.Installed() }
-
-// From returns the name of the packages' source, such as "uv.lock".
-func (p *Packages) From() string { return p.source.label() }
-
-// Archive returns the path of the packed environment that the packages come from, or "" if they do not
-// come from one.
-func (p *Packages) Archive() string {
-	switch s := p.source.(type) {
-	case *condaSource:
-		return s.archive
-	case *pixiSource:
-		return s.archive
-	}
-	return ""
+	inPlace := func(site Site) bool { return site.Local && here != nil }
+	key := func(site Site) string { return strconv.FormatBool(inPlace(site)) }
+	return o.layersBySite(key, func(site Site) (*Layer, error) {
+		if inPlace(site) {
+			return inPlaceLayer(s, here), nil
+		}
+		return o.newLayer(s)
+	})
 }
 
 // find returns the file or environment that specifies the command's packages, or nil if there is none.

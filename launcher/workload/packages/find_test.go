@@ -80,7 +80,7 @@ func TestFind(t *testing.T) {
 			}
 			got := ""
 			if p != nil {
-				got = p.From()
+				got = p[0].From
 				got = got[strings.LastIndex(got, " ")+1:]
 			}
 			if got != c.want {

@@ -73,7 +73,7 @@ func newHost(t *testing.T) *host {
 }
 
 // install prepares the packages, installs them on the host, and returns the installation.
-func (h *host) install(p *Packages) (*install.Place, error) {
+func (h *host) install(p *Layer) (*install.Place, error) {
 	h.t.Helper()
 	var lacks []string
 	for {
@@ -95,7 +95,7 @@ func (h *host) install(p *Packages) (*install.Place, error) {
 		if err != nil {
 			return nil, err
 		}
-		name := p.Name()
+		name := p.Name
 		place, err := h.store.Open(h.t.Context(), fmt.Sprintf("%x", name[:8]))
 		if err != nil {
 			return nil, err
@@ -146,7 +146,7 @@ func (h *host) run(place *install.Place, dir string, argv ...string) string {
 	}
 	cmd := exec.Command("env", argv...)
 	cmd.Dir = worker
-	cmd.Env = append(place.Environ(h.env), "ZORILLA_SCRATCH="+worker)
+	cmd.Env = append(install.Environ(h.env, place.Env()), "ZORILLA_SCRATCH="+worker)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -157,7 +157,7 @@ func (h *host) run(place *install.Place, dir string, argv ...string) string {
 }
 
 // find calls [Find] for a command in dir, and fails the test if it finds no packages.
-func find(t *testing.T, dir, command string, change func(*Options)) *Packages {
+func find(t *testing.T, dir, command string, change func(*Options)) *Layer {
 	t.Helper()
 	o := Options{Command: strings.Fields(command), Dir: dir, Cache: filepath.Join(t.TempDir(), "cache"), Getenv: func(string) string { return "" }}
 	if change != nil {
@@ -167,10 +167,10 @@ func find(t *testing.T, dir, command string, change func(*Options)) *Packages {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p == nil {
-		t.Fatalf("Find found no packages for %s", command)
+	if len(p) != 1 {
+		t.Fatalf("Find found %d layers for %s, want 1", len(p), command)
 	}
-	return p
+	return p[0]
 }
 
 // writeWheel writes a wheel with one module whose main function prints word. It returns the wheel's file name

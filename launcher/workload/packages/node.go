@@ -24,7 +24,8 @@ type nodeSource struct {
 	path string
 }
 
-func (s *nodeSource) label() string { return filepath.Base(s.path) }
+func (s *nodeSource) label() string      { return filepath.Base(s.path) }
+func (s *nodeSource) programs() Programs { return LanguagePrograms }
 
 // A nodeLock is a parsed package-lock.json. It keeps all fields, including those that this package does
 // not use.

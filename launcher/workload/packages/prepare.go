@@ -23,11 +23,14 @@ type File struct{ Src, Dst string }
 type Set struct {
 	Files []File
 	Bytes int64 // total size of the files
+	// Warnings describe how the installed packages will differ from those that the command uses on this
+	// machine. They apply to every run that uses the set.
+	Warnings []string
 }
 
 // A preparation is the state of building one [Set].
 type preparation struct {
-	*Packages
+	*Layer
 	ctx      context.Context
 	uv       *tool // set for Python packages
 	logins   logins
@@ -50,79 +53,82 @@ const setFileName = "set.json"
 // packages. It downloads and generates them unless they are already in the cache. The lacks argument lists
 // the programs that such a host was found to lack. The report function is called with a description of
 // each slow step.
-func (p *Packages) Prepare(ctx context.Context, on string, lacks []string, report func(string)) (*Set, error) {
+func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report func(string)) (*Set, error) {
 	target, err := parsePlatform(on)
 	if err != nil {
 		return nil, err
 	}
 	lacks = slices.Sorted(slices.Values(lacks))
-	dir := p.setDir(target, lacks)
-	if s := p.cache.useSet(dir); s != nil {
+	dir := l.setDir(target, lacks)
+	if s := l.cache.useSet(dir); s != nil {
 		return s, nil
 	}
-	if p.delegate != nil {
-		if err := p.delegate(ctx, on, lacks); err != nil {
+	if l.delegate != nil {
+		if err := l.delegate(ctx, l.Name, on, lacks); err != nil {
 			return nil, err
 		}
 	}
-	lock, err := p.cache.lock(ctx)
+	lock, err := l.cache.lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer lock.Close()
-	if s := p.cache.useSet(dir); s != nil {
+	if s := l.cache.useSet(dir); s != nil {
 		return s, nil
 	}
-	temp, err := os.MkdirTemp(p.cache.join(setsName), "new-")
+	temp, err := os.MkdirTemp(l.cache.join(setsName), "new-")
 	if err != nil {
 		return nil, err
 	}
 	defer removeDir(temp)
-	work := &preparation{Packages: p, ctx: ctx, platform: target, lacks: lacks, report: report, dir: temp}
-	if err := p.source.prepare(work); err != nil {
-		return nil, fmt.Errorf("%s: %w", p.source.label(), err)
+	work := &preparation{Layer: l, ctx: ctx, platform: target, lacks: lacks, report: report, dir: temp}
+	if err := l.source.prepare(work); err != nil {
+		return nil, fmt.Errorf("%s: %w", l.source.label(), err)
 	}
 	if err := work.finish(dir); err != nil {
 		return nil, err
 	}
-	return &work.set, p.cache.prune(MaxCache)
+	return &work.set, l.cache.prune(MaxCache)
 }
 
 // setDir returns the cache directory of the set for a platform.
-func (p *Packages) setDir(on platform, lacks []string) string {
+func (l *Layer) setDir(on platform, lacks []string) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%x %s %q", p.name, on.uv(), lacks)
-	return p.cache.join(setsName, hex.EncodeToString(h.Sum(nil))[:32])
+	fmt.Fprintf(h, "%x %s %q", l.Name[:], on.uv(), lacks)
+	return l.cache.join(setsName, hex.EncodeToString(h.Sum(nil))[:32])
 }
 
 // Ready returns the [Set] of installation files for a platform if it is already in the cache, and nil
 // otherwise.
-func (p *Packages) Ready(on string) *Set {
+func (l *Layer) Ready(on string) *Set {
 	target, err := parsePlatform(on)
 	if err != nil {
 		return nil
 	}
-	return readSet(p.setDir(target, nil))
+	return readSet(l.setDir(target, nil))
 }
 
 // Plan returns the size in bytes of the packages for a platform, as far as that is known without
 // downloading them. It returns an error if some package is not available for the platform.
-func (p *Packages) Plan(ctx context.Context, on string) (int64, error) {
+func (l *Layer) Plan(ctx context.Context, on string) (int64, error) {
 	target, err := parsePlatform(on)
 	if err != nil {
 		return 0, err
 	}
-	dir, err := os.MkdirTemp(p.cache.join(setsName), "new-")
+	dir, err := os.MkdirTemp(l.cache.join(setsName), "new-")
 	if err != nil {
 		return 0, err
 	}
 	defer removeDir(dir)
-	work := &preparation{Packages: p, ctx: ctx, platform: target, report: func(string) {}, dir: dir, planOnly: true}
-	if err := p.source.prepare(work); err != nil {
-		return 0, fmt.Errorf("%s: %w", p.source.label(), err)
+	work := &preparation{Layer: l, ctx: ctx, platform: target, report: func(string) {}, dir: dir, planOnly: true}
+	if err := l.source.prepare(work); err != nil {
+		return 0, fmt.Errorf("%s: %w", l.source.label(), err)
 	}
 	return work.set.Bytes, nil
 }
+
+// warn adds a warning to the set.
+func (w *preparation) warn(text string) { w.set.Warnings = append(w.set.Warnings, text) }
 
 // add adds the local file src to the set as dst.
 func (w *preparation) add(src, dst string) { w.set.Files = append(w.set.Files, File{src, dst}) }

@@ -48,6 +48,8 @@ func (s *pythonSource) label() string {
 	return filepath.Base(s.path)
 }
 
+func (s *pythonSource) programs() Programs { return LanguagePrograms }
+
 // text returns the content of the file that lists the packages. For a virtual environment, it returns the
 // list of dist-info directories.
 func (s *pythonSource) text() ([]byte, error) {

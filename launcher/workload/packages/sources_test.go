@@ -27,7 +27,7 @@ func sh(t *testing.T, dir, lines string) {
 }
 
 // checkOutput installs the packages on a new host, and checks the output of their command there.
-func checkOutput(t *testing.T, p *Packages, want string) {
+func checkOutput(t *testing.T, p *Layer, want string) {
 	t.Helper()
 	h := newHost(t)
 	h.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "TMPDIR=" + t.TempDir()}
@@ -40,7 +40,7 @@ func checkOutput(t *testing.T, p *Packages, want string) {
 	}
 }
 
-func checkPrepareError(t *testing.T, p *Packages, on, want string) {
+func checkPrepareError(t *testing.T, p *Layer, on, want string) {
 	t.Helper()
 	if _, err := p.Prepare(t.Context(), on, nil, func(string) {}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Prepare() = %v, want an error that contains %q", err, want)
@@ -71,9 +71,9 @@ func TestUVInAScript(t *testing.T) {
 func TestIncludedRequirementsChangeName(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{".python-version": "3.12", "requirements.txt": "-r more/a.txt\n", "more/a.txt": "-r ../requirements.txt\n-c b.txt\n", "more/b.txt": "x==1"})
-	before := find(t, dir, "python3", nil).Name()
+	before := find(t, dir, "python3", nil).Name
 	writeFiles(t, dir, map[string]string{"more/b.txt": "x==2"})
-	if find(t, dir, "python3", nil).Name() == before {
+	if find(t, dir, "python3", nil).Name == before {
 		t.Error("Name did not change after an included requirements file changed")
 	}
 }

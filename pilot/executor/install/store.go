@@ -131,8 +131,8 @@ func (p *Place) Ready() bool { return p.ready != nil }
 // Tree returns the path at which the packages are installed.
 func (p *Place) Tree() string { return filepath.Join(p.path, treeName) }
 
-// Environ returns env with the variables that a program needs to find the packages.
-func (p *Place) Environ(env []string) []string { return Environ(env, p.ready.Env) }
+// Env returns the variables that a program needs to find the packages, in the form that [Environ] applies.
+func (p *Place) Env() []string { return p.ready.Env }
 
 // Links returns the links to create in each worker's directory. See [Recipe.Links].
 func (p *Place) Links() map[string]string { return p.ready.Links }

@@ -77,7 +77,7 @@ func TestInstalledOnce(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			env := p.Environ([]string{"PATH=/bin", "GONE=1", "HOME=/h"})
+			env := install.Environ([]string{"PATH=/bin", "GONE=1", "HOME=/h"}, p.Env())
 			slices.Sort(env)
 			if got, want := strings.Join(env, " "), "HOME=/h PATH="+p.Tree()+"/bin:/bin"; got != want {
 				t.Errorf("environment is %s, want %s", got, want)

@@ -1,0 +1,72 @@
+package wire
+
+import "slices"
+
+// Limits on the layers of a program.
+const (
+	MaxLayers     = 64
+	maxLayerSites = 1024
+	maxLayerItems = 256 // variables, or links
+)
+
+// A Layer is a group of packages that a host installs as a whole, such as those of one lock file. A job may
+// have several layers, and each site may get different ones.
+type Layer struct {
+	// Name identifies the packages. Pilots request them with [PackagesWanted] from the node that manages the
+	// job. Zero means that they are already installed on the host, where Env and Links activate them.
+	Name Digest `cbor:"1,keyasint,omitzero"`
+
+	// Sites lists the sites that use the layer. If Except is set, it lists those that do not.
+	Sites  []string `cbor:"2,keyasint,omitempty"`
+	Except bool     `cbor:"3,keyasint,omitempty"`
+
+	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
+	Env   []string `cbor:"4,keyasint,omitempty"`
+	Links []Link   `cbor:"5,keyasint,omitempty"`
+}
+
+// A Link is a symbolic link to create in each worker's directory.
+type Link struct {
+	Path   string `cbor:"1,keyasint"` // slash-separated, and relative to the worker's directory
+	Target string `cbor:"2,keyasint"`
+}
+
+// UsedAt reports whether workers at the named site use the layer.
+func (l *Layer) UsedAt(site string) bool { return slices.Contains(l.Sites, site) != l.Except }
+
+// layersSize returns the number of bytes of text in layers.
+func layersSize(layers []Layer) (total int) {
+	for _, l := range layers {
+		total += textSize(l.Sites, l.Env)
+		for _, link := range l.Links {
+			total += len(link.Path) + len(link.Target)
+		}
+	}
+	return total
+}
+
+func checkLayers(layers []Layer) error {
+	if len(layers) > MaxLayers {
+		return invalidf("too many layers of packages: %d", len(layers))
+	}
+	for _, l := range layers {
+		if err := l.validate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Layer) validate() error {
+	if len(l.Links) > maxLayerItems {
+		return invalidf("too many links to packages: %d", len(l.Links))
+	}
+	for _, link := range l.Links {
+		if !ValidPath(link.Path) || link.Target == "" || len(link.Target) > MaxPath {
+			return invalidf("invalid link %.64q to packages", link.Path)
+		}
+	}
+	return firstError(
+		checkList("sites of a layer", l.Sites, maxLayerSites, MaxName),
+		checkList("variables of a layer", l.Env, maxLayerItems, MaxText))
+}
