@@ -1,0 +1,98 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+)
+
+// TestBareHost runs the scripts that need only small packages and the tools of a fresh machine.
+func TestBareHost(t *testing.T) { atBareHost(t, "bare") }
+
+// requireLong skips a test unless ZORILLA_LONG is set.
+func requireLong(t *testing.T) {
+	t.Helper()
+	if !e2e.Long() {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+}
+
+// atBareHost runs the scripts in testdata/dir, with the additional variables in env. Each script gets its own
+// SSH host without internet, Java, R, Python, Node.js or conda tools, and fails if it leaves anything there.
+// The host is the site "bare", and the only site in the default sites file. Zorilla itself can reach the
+// package registries. The scripts have this additional command:
+//
+//	bare LINE   runs a shell command as the user on the host
+//
+// A test for a tool that a fresh machine lacks passes the tool's directory, and its script adds $PIXI/bin to
+// the PATH:
+//
+//	requireLong(t)
+//	atBareHost(t, "environments/pixi", "PIXI="+testbed.Conda(t, "pixi", "pixi"))
+func atBareHost(t *testing.T, dir string, env ...string) {
+	testbed.Require(t)
+	t.Parallel()
+	pilot, err := buildPilot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := params(t, filepath.Join("testdata", dir))
+	p.Cmds["bare"] = func(ts *testscript.TestScript, neg bool, args []string) {
+		if neg || len(args) != 1 {
+			ts.Fatalf("usage: bare LINE")
+		}
+		host := ts.Value(bareHostKey{}).(*testbed.Host)
+		out, err := host.ExecAs(t.Context(), host.User, "sh", "-c", args[0])
+		ts.Stdout().Write(out)
+		ts.Check(err)
+	}
+	setup := p.Setup
+	p.Setup = func(e *testscript.Env) error {
+		if err := setup(e); err != nil {
+			return err
+		}
+		e.Vars = slices.Concat(e.Vars, registrySettings(), env)
+		e.Setenv("ZORILLA_PILOT", pilot.Path)
+		return startBareHost(e)
+	}
+	testscript.Run(t, p)
+}
+
+// bareHostKey is the key of a script's host in [testscript.Env.Values].
+type bareHostKey struct{}
+
+// startBareHost starts the host of one script, and writes the script's SSH configuration and sites file.
+func startBareHost(e *testscript.Env) error {
+	t := e.T().(testing.TB)
+	net := testbed.BareHosts(t, "bare")
+	host := net.Host("bare")
+	e.Values[bareHostKey{}] = host
+	e.Defer(func() { net.NoLeftovers(t) })
+	e.Defer(func() { killLeftovers(e.WorkDir) })
+	net.InstallKeys(t, e.WorkDir)
+	config := fmt.Sprintf("Host bare\nHostName 127.0.0.1\nPort %d\nHostKeyAlias bare\nUser %s\n", net.ForwardSSH(t, host), host.User)
+	sites := filepath.Join(e.Getenv("XDG_CONFIG_HOME"), "zorilla", "sites.toml")
+	return errors.Join(
+		os.WriteFile(filepath.Join(e.WorkDir, ".ssh", "config"), []byte(config), 0o600),
+		os.MkdirAll(filepath.Dir(sites), 0o700),
+		os.WriteFile(sites, []byte("[site.bare]\nurl = 'ssh://bare'\nuse = 'all'\n"), 0o600),
+	)
+}
+
+// registrySettings returns the variables of the test's environment that tools need to reach their registries.
+func registrySettings() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(variable), "=")
+		isPartOfName := func(part string) bool { return strings.Contains(name, part) }
+		return !slices.ContainsFunc([]string{"SSL_", "_CA_", "_PROXY", "PIP_", "NPM_CONFIG_"}, isPartOfName)
+	})
+}
