@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -43,7 +42,8 @@ type Options struct {
 	Getenv func(string) string // nil means [os.Getenv]
 	Warn   func(string)        // receives warnings for the user; may be nil
 
-	uv uvRun
+	uv      uvRun
+	project source // the project's own environment; nil if there is none
 }
 
 // A Site describes a site of the job.
@@ -73,6 +73,11 @@ func Find(o Options) (List, error) {
 	if !o.uv.Is {
 		o.uv = uvRunOf(o.Calls)
 	}
+	if o.Choice != None {
+		if o.project, err = o.find(); err != nil {
+			return nil, err
+		}
+	}
 	var list List
 	for _, find := range []func() (List, error){
 		o.withLayers,
@@ -87,27 +92,37 @@ func Find(o Options) (List, error) {
 	return list, nil
 }
 
-// projectLayers returns the layers for the project's own environment. Workers on this machine use it in
-// place if it is installed.
+// projectLayers returns the layers for the project's own environment.
 func (o *Options) projectLayers() (List, error) {
-	if o.Choice == None {
+	if o.project == nil {
 		return nil, nil
 	}
-	s, err := o.find()
-	if err != nil || s == nil {
-		return nil, err
-	}
+	return o.layersOf(o.project)
+}
+
+// layersOf returns the layers for a source. Workers on this machine use its packages in place if they are
+// installed, unless the source must be extended by the packages of --with.
+func (o *Options) layersOf(s source) (_ List, err error) {
 	var here *installation
 	if s, ok := s.(installedSource); ok {
 		if here, err = s.installed(); err != nil {
 			return nil, err
 		}
 	}
-	inPlace := func(site Site) bool { return site.Local && here != nil }
-	key := func(site Site) string { return strconv.FormatBool(inPlace(site)) }
+	added := func(site Site) []string {
+		if s != o.project || !o.projectTakesWith() {
+			return nil
+		}
+		return o.withSpecs(site)
+	}
+	inPlace := func(site Site) bool { return site.Local && here != nil && len(added(site)) == 0 }
+	key := func(site Site) string { return fmt.Sprintf("%v %q", inPlace(site), added(site)) }
 	return o.layersBySite(key, func(site Site) (*Layer, error) {
-		if inPlace(site) {
+		switch {
+		case inPlace(site):
 			return inPlaceLayer(s, here), nil
+		case len(added(site)) > 0:
+			return o.newLayer(s.(extensibleSource).extended(added(site)))
 		}
 		return o.newLayer(s)
 	})
@@ -118,7 +133,7 @@ func (o *Options) find() (source, error) {
 	switch o.Choice {
 	case "":
 		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
-			return &condaSource{prefix: o.Prefix}, nil
+			return o.condaEnvironment(o.Prefix), nil
 		} else if o.Prefix != "" {
 			return &pythonSource{o: o, kind: environment, path: o.Prefix}, nil
 		}

@@ -204,9 +204,7 @@ func (list List) Archives() (paths []string) {
 	for _, l := range list {
 		switch s := l.source.(type) {
 		case *condaSource:
-			if s.archive != "" {
-				paths = append(paths, s.archive)
-			}
+			paths = append(paths, s.archive)
 		case *pixiSource:
 			paths = append(paths, s.archive)
 		}

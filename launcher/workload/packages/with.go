@@ -12,18 +12,45 @@ import (
 // A withSource is a list of conda packages from --with and from a site's key "with".
 type withSource struct{ specs []string }
 
+// An extensibleSource is a source of conda packages. If the project has such a source, the packages of --with
+// are installed in the same environment.
+type extensibleSource interface {
+	source
+	// extended returns a source that also has the packages specs. It keeps the versions of the other packages.
+	extended(specs []string) source
+}
+
+// projectTakesWith reports whether the packages of --with are installed in the project's own environment.
+func (o *Options) projectTakesWith() bool {
+	_, ok := o.project.(extensibleSource)
+	return ok
+}
+
+// labelWith returns the label of a source that is extended by the packages specs, which may be empty.
+func labelWith(label string, specs []string) string {
+	if len(specs) == 0 {
+		return label
+	}
+	return label + " with " + strings.Join(specs, ", ")
+}
+
+// withSpecs returns the conda packages that are added to the command at a site.
+func (o *Options) withSpecs(site Site) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(site.With, o.With))))
+}
+
 // withLayers returns the layers for the conda packages that are added to the command. The packages of a
 // site are resolved together with those of the command, so that they are in one environment.
 func (o *Options) withLayers() (List, error) {
-	specs := func(site Site) []string {
-		return slices.Compact(slices.Sorted(slices.Values(slices.Concat(site.With, o.With))))
+	if o.projectTakesWith() {
+		return nil, nil
 	}
-	key := func(site Site) string { return strings.Join(specs(site), "\n") }
+	key := func(site Site) string { return strings.Join(o.withSpecs(site), "\n") }
 	return o.layersBySite(key, func(site Site) (*Layer, error) {
-		if len(specs(site)) == 0 {
+		if len(o.withSpecs(site)) == 0 {
 			return nil, nil
 		}
-		return o.newLayer(&withSource{specs(site)})
+		return o.newLayer(&withSource{o.withSpecs(site)})
 	})
 }
 
