@@ -23,6 +23,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 )
@@ -61,7 +62,8 @@ type Binary struct {
 	Static   bool   // needs no dynamic loader
 	Source   string // how it was found, for display
 
-	data []byte // the content, if Path is empty
+	data  []byte // the content, if Path is empty
+	cache string // see [Options.Cache]
 
 	gzipOnce sync.Once
 	gzipped  []byte
@@ -81,8 +83,8 @@ func (b *Binary) Open() (io.ReadCloser, error) {
 }
 
 // Gzip returns the compressed content, which the caller must not modify. The content is compressed only
-// once and the result is cached. Gzip returns an error if the content has changed since the binary was
-// found. It is safe for concurrent use.
+// once, and the result is cached in memory and on disk. Gzip returns an error if the content has changed
+// since the binary was found. It is safe for concurrent use.
 func (b *Binary) Gzip() ([]byte, error) {
 	b.gzipOnce.Do(func() { b.gzipped, b.gzipErr = b.gzip() })
 	return b.gzipped, b.gzipErr
@@ -94,26 +96,37 @@ func (b *Binary) gzip() ([]byte, error) {
 		return nil, err
 	}
 	defer r.Close()
+	content, err := io.ReadAll(io.LimitReader(r, maxSize+1))
+	if err != nil {
+		return nil, fmt.Errorf("read pilot binary %s: %w", b.Path, err)
+	}
+	sum := sha256.Sum256(content)
+	if hex.EncodeToString(sum[:]) != b.Digest {
+		return nil, fmt.Errorf("pilot binary %s changed while it was in use", b.Path)
+	}
+	dir, err := cacheDir(b.cache)
+	if err != nil {
+		return compress(content), nil // the cache only saves time
+	}
+	path := filepath.Join(dir, b.Digest+".gz")
+	if packed := readCompressed(path); packed != nil {
+		return packed, nil
+	}
+	packed := compress(content)
+	storeCompressed(path, packed)
+	return packed, nil
+}
+
+// compress returns content in the gzip format.
+func compress(content []byte) []byte {
 	var out bytes.Buffer
 	// Use the fastest compression level, because the first worker waits for the compression. For a pilot
 	// that compresses to 8 MB, BestSpeed takes 0.2 s. Level 6 takes 0.8 s and saves 6 % of the bytes,
 	// which pays off only on links slower than 6 Mbit/s.
-	z, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
-	if err != nil {
-		return nil, err
-	}
-	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(z, sum), io.LimitReader(r, maxSize+1))
-	if err == nil {
-		err = z.Close()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("compress pilot binary %s: %w", b.Path, err)
-	}
-	if n != b.Size || hex.EncodeToString(sum.Sum(nil)) != b.Digest {
-		return nil, fmt.Errorf("pilot binary %s changed while it was in use", b.Path)
-	}
-	return out.Bytes(), nil
+	z, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed)
+	z.Write(content) //nolint:errcheck // writing to a buffer cannot fail
+	z.Close()
+	return out.Bytes()
 }
 
 // NotFoundError reports that no source provided a pilot binary.
@@ -182,6 +195,9 @@ func (f *Finder) start(platform string) *search {
 		defer close(s.done)
 		defer cancel()
 		s.binary, s.err = f.search(ctx, platform)
+		if s.binary != nil {
+			s.binary.cache = f.opts.Cache
+		}
 	})
 	return s
 }

@@ -95,6 +95,30 @@ func TestExplicit(t *testing.T) {
 		t.Errorf("the second call of Gzip compressed the binary again: %v", err)
 	}
 
+	// A later run uses the compressed copy on disk, unless that is damaged.
+	cached := filepath.Join(cache, b.Digest+".gz")
+	for _, damaged := range []bool{false, true} {
+		if damaged {
+			if err := os.Truncate(cached, 1000); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before, err := os.Stat(cached)
+		if err != nil {
+			t.Fatal(err)
+		}
+		later, err := find(t, binary.Options{Pilot: path, Cache: cache}, "linux/arm64")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if again, err := later.Gzip(); err != nil || !bytes.Equal(again, packed) {
+			t.Errorf("damaged = %v: Gzip returned %d bytes, %v; want the %d of the first run", damaged, len(again), err, len(packed))
+		}
+		if after, err := os.Stat(cached); err != nil || os.SameFile(before, after) == damaged {
+			t.Errorf("damaged = %v: want the cached file to be replaced only if it is damaged (%v)", damaged, err)
+		}
+	}
+
 	t.Setenv("ZORILLA_PILOT", path)
 	if b, err := find(t, binary.Options{Cache: cache}, "linux/arm64"); err != nil || b.Path != path {
 		t.Errorf("named by the environment: %+v, %v", b, err)

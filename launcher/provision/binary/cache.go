@@ -19,24 +19,32 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
-// maxCached is the maximum number of pilot binaries in the cache. The least recently used is evicted
-// first.
-const maxCached = 8
+// maxCached is the maximum number of files in the cache, which are pilot binaries and their compressed
+// copies. The least recently used is evicted first.
+const maxCached = 16
 
 // cachePath returns the path in the cache of this build's binary for a platform. It creates the cache
 // directory if necessary.
 func (f *Finder) cachePath(platform string) (string, error) {
-	dir := f.opts.Cache
+	dir, err := cacheDir(f.opts.Cache)
+	if err != nil {
+		return "", err
+	}
+	id, err := buildID()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(dir, id+"-"+fileName(platform)), nil
+}
+
+// cacheDir creates the cache directory if necessary, and returns its path. See [Options.Cache] for dir.
+func cacheDir(dir string) (string, error) {
 	if dir == "" {
 		base, err := os.UserCacheDir()
 		if err != nil {
 			return "", hint.Errorf(err, "set XDG_CACHE_HOME to a writable directory")
 		}
 		dir = filepath.Join(base, "zorilla", "pilots")
-	}
-	id, err := buildID()
-	if err != nil {
-		return "", err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
@@ -48,7 +56,32 @@ func (f *Finder) cachePath(platform string) (string, error) {
 	if !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
 		return "", hint.Errorf(fmt.Errorf("other users can write to %s (mode %04o)", dir, info.Mode().Perm()), "run chmod 700 %s", dir)
 	}
-	return filepath.Join(dir, id+"-"+fileName(platform)), nil
+	return dir, nil
+}
+
+// storeCompressed caches a compressed binary at path. The file starts with the SHA-256 of the rest, so that
+// a file that a power failure has damaged is never uploaded.
+func storeCompressed(path string, packed []byte) {
+	sum := sha256.Sum256(packed)
+	_ = store(path, func(w io.Writer) error { // best effort: the next run compresses the binary again
+		_, err := w.Write(slices.Concat(sum[:], packed))
+		return err
+	})
+}
+
+// readCompressed returns the data that [storeCompressed] has cached at path, or nil if it is missing or
+// damaged.
+func readCompressed(path string) []byte {
+	data, err := os.ReadFile(path)
+	if err != nil || len(data) < sha256.Size {
+		return nil
+	}
+	sum, packed := [sha256.Size]byte(data), data[sha256.Size:]
+	if sum != sha256.Sum256(packed) {
+		return nil
+	}
+	touch(path)
+	return packed
 }
 
 // buildID identifies the build of this program. It changes whenever a source file of the program changes.
