@@ -95,6 +95,7 @@ func locked(t *testing.T, f *testbed.Farm, passphrase string) string {
 }
 
 func TestPassphrase(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	key := locked(t, f, "open sesame")
 	b := client(t, f)
@@ -150,6 +151,7 @@ func isolatedHome(t *testing.T, f *testbed.Farm, config ...string) string {
 }
 
 func TestHostKey(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	b := client(t, f)
 	config := hostOf("mine", f.Bastion, "IdentityFile "+f.Key)
@@ -213,6 +215,7 @@ func hostKey(t *testing.T, f *testbed.Farm, h *testbed.Host) string {
 // The user types one code for all operations of a login. A login through the user's own open master needs
 // no code.
 func TestSecondFactor(t *testing.T) {
+	t.Parallel()
 	odd := testbed.OddHosts(t, testbed.Factor{Code: "123456"}.Oddity("factor"), testbed.Factor{Code: "123456", Expired: true}.Oddity("expired"))
 	f := &testbed.Farm{Net: odd.Net}
 	b := client(t, f)
@@ -259,6 +262,7 @@ func TestSecondFactor(t *testing.T) {
 
 // Cancelling a login cancels its open prompt.
 func TestCancelWithdrawsPrompt(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	key := locked(t, f, "open sesame")
 	to := target("mine", isolatedHome(t, f, hostOf("mine", f.Bastion, "IdentityFile "+key)))

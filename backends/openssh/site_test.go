@@ -61,6 +61,7 @@ func hostname(t *testing.T, s *gat.Site) string {
 // If one of the two ssh backends cannot reach the host, the site uses the other one. This holds for either
 // order of the URLs and for every operation.
 func TestFallbackBetweenBackends(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	old := openssh.Backend{Program: script(t, "echo OpenSSH_5.3p1 >&2")}
 	config, path := master(t, f, "mine", f.Bastion)
@@ -150,6 +151,13 @@ func TestSessionLimit(t *testing.T) {
 	odd := testbed.OddHosts(t, testbed.Oddity{Name: "one", SSHD: limit}, factor)
 	f := &testbed.Farm{Net: odd.Net}
 	b := client(t, f)
+	// The test lists the control sockets in the temporary directory, so no other test may use it.
+	temp, err := os.MkdirTemp("", "cm") //nolint:usetesting // t.TempDir is too long for a socket path
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(temp) })
+	t.Setenv("TMPDIR", temp)
 	hold := func(t *testing.T, l gat.Login) {
 		t.Helper()
 		p, err := l.(gat.Runner).Run(t.Context(), gat.Command{Argv: []string{"cat"}})

@@ -88,6 +88,7 @@ func open(t testing.TB, b openssh.Backend, to gat.Target) gat.Login {
 }
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	b := client(t, f)
 	gattest.Test(t, gattest.Harness{
@@ -108,6 +109,7 @@ func TestConformance(t *testing.T) {
 
 // Without connection sharing, each command logs in separately but has the same result.
 func TestWithoutConnectionSharing(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	b := client(t, f)
 	b.Single = true
@@ -170,6 +172,7 @@ func endMaster(f *testbed.Farm, path string) error {
 }
 
 // A login uses the user's open master, needs no key and no prompt, and leaves the master open.
+// The test counts the logins of a shared host, so it does not run in parallel.
 func TestUsesOpenMaster(t *testing.T) {
 	f := testbed.Shared(t)
 	config, path := master(t, f, "mine", f.Bastion)
@@ -235,6 +238,7 @@ func TestUsesOpenMaster(t *testing.T) {
 
 // If no master responds at the configured ControlPath, the backend starts its own.
 func TestUnresponsiveMasterIsIgnored(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	dir, err := os.MkdirTemp("", "cm") //nolint:usetesting // t.TempDir is too long for a socket path
 	if err != nil {
@@ -270,6 +274,7 @@ func TestUnresponsiveMasterIsIgnored(t *testing.T) {
 
 // The master exits when the process that logged in is killed.
 func TestMasterExitsWithKilledProcess(t *testing.T) {
+	t.Parallel()
 	const role = "ZORILLA_OPENSSH_KILLED"
 	if where := os.Getenv(role); where != "" {
 		program, rest, _ := strings.Cut(where, "\n")
@@ -324,6 +329,7 @@ func eventually(t testing.TB, what string, holds func() bool) {
 }
 
 func TestClose(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	l := open(t, client(t, f), target("bastion", home(t, f)))
 	path, _ := openssh.Socket(l)
@@ -342,6 +348,7 @@ func TestClose(t *testing.T) {
 }
 
 func TestForward(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	b := client(t, f)
 	l := open(t, b, target("bastion", home(t, f)))
@@ -421,6 +428,7 @@ c.sendall(data.upper())
 
 // Cancelling an operation while the server is unreachable does not break the login.
 func TestCancelledOperationKeepsLogin(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	l := open(t, client(t, f), target("plain", home(t, f)))
 	gattest.Output(t, l, "true")
@@ -445,6 +453,7 @@ func TestCancelledOperationKeepsLogin(t *testing.T) {
 
 // The login detects a network outage, and the job continues to run.
 func TestNetworkOutage(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	b := client(t, f)
 	b.KeepAlive = time.Second

@@ -16,6 +16,7 @@ import (
 
 // TestRealSecondFactor logs in to OpenSSH servers that prompt for a code through PAM.
 func TestRealSecondFactor(t *testing.T) {
+	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Factor{Code: "123456"}.Oddity("both"),
 		testbed.Factor{Code: "123456", Keyless: true}.Oddity("code"),
 		testbed.Factor{Code: "123456", Expired: true}.Oddity("expired"))

@@ -57,10 +57,12 @@ func open(t testing.TB, target gat.Target) gat.Login {
 }
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	home := farmHome(t, f)
 	for name, host := range map[string]*testbed.Host{"noisy": f.Plain, "quiet": f.Bastion} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			var mu sync.Mutex
 			conns := map[gat.Login]net.Conn{}
 			h := gattest.Harness{
@@ -166,6 +168,7 @@ func TestFarmDenied(t *testing.T) {
 }
 
 func TestFarmNetworkOutage(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	target := farmTarget(t, f, f.Plain, farmHome(t, f))
 	b := ssh.Backend{Limits: shell.Limits{KeepAlive: time.Second, Timeout: 4 * time.Second}}
@@ -203,6 +206,7 @@ func TestFarmNetworkOutage(t *testing.T) {
 }
 
 func TestFarmDiskFull(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	f.Bastion.Scratch(t, "/full", 1<<20, false)
 	home := farmHome(t, f)

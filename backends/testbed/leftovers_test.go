@@ -10,6 +10,7 @@ import (
 )
 
 func TestLeftovers(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	f.NoLeftovers(t)
 
@@ -70,6 +71,7 @@ setsid perl -MSocket -e 'socket(A,AF_INET,SOCK_STREAM,0); bind(A,sockaddr_in(444
 
 // The processes of an open session count as leftovers, but its sshd process does not.
 func TestLeftoversOfSession(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	c := client(t, f, f.Bastion, "alice")
 	if left, err := f.Bastion.Leftovers(t.Context()); err != nil || len(left) != 0 {

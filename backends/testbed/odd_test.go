@@ -15,6 +15,7 @@ import (
 
 // TestOdditiesTakeEffect logs in to hosts with oddities and checks that each oddity is in effect.
 func TestOdditiesTakeEffect(t *testing.T) {
+	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "plain"}, testbed.Linux310("old"),
 		testbed.Oddity{Name: "fish", Shell: "/usr/bin/fish", SSHD: "SetEnv ODD=yes\n", Setup: "echo made >/etc/odd"})
 	// This command calls pidfd_open, which was added in Linux 5.3, and prints the error number.

@@ -13,6 +13,7 @@ func poppy() testbed.Spec {
 }
 
 func TestSGE(t *testing.T) {
+	t.Parallel()
 	started := time.Now()
 	c := testbed.SharedCluster(t, poppy())
 	t.Logf("starting the cluster took %v", time.Since(started))
@@ -62,6 +63,7 @@ EOF
 
 // Crashes and restarts of hosts are tested with the backends, in package queuetest.
 func TestSGEFull(t *testing.T) {
+	t.Parallel()
 	c := testbed.SharedCluster(t, poppy())
 	state := func(want string) {
 		t.Helper()

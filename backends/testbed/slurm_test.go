@@ -30,6 +30,7 @@ func must(t *testing.T, h *testbed.Host, script string) string {
 }
 
 func TestSlurm(t *testing.T) {
+	t.Parallel()
 	started := time.Now()
 	c := testbed.SharedCluster(t, tulip())
 	t.Logf("starting the cluster took %v", time.Since(started))
@@ -90,6 +91,7 @@ func TestSlurm(t *testing.T) {
 
 // Crashes and restarts of hosts are tested with the backends, in package queuetest.
 func TestSlurmFaults(t *testing.T) {
+	t.Parallel()
 	c := testbed.SharedCluster(t, tulip())
 	t.Run("full", func(t *testing.T) {
 		free := c.Fill(t, time.Minute)
@@ -126,6 +128,7 @@ func TestSlurmFaults(t *testing.T) {
 }
 
 func TestWalledAndShared(t *testing.T) {
+	t.Parallel()
 	c := testbed.SharedCluster(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2, Firewalled: true, Shared: "/shared"})
 	if out, err := as(t, c.Nodes[0], "timeout 1 bash -c 'exec 3<>/dev/tcp/"+c.Head.InnerAddr+"/22'"); err == nil {
 		t.Errorf("a node connected to its head node through the firewall: %s", out)

@@ -107,6 +107,7 @@ func output(t *testing.T, c *ssh.Client, command string) string {
 }
 
 func TestOpenSSH(t *testing.T) {
+	t.Parallel()
 	f := testbed.Shared(t)
 	for _, h := range f.Hosts() {
 		if h == f.Inner3 {
@@ -278,6 +279,7 @@ ls -l /dev/fd/ >/dev/null; echo x >/dev/null; head -c1 /dev/urandom >/dev/null; 
 }
 
 func TestCutAndRestore(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	for _, h := range []*testbed.Host{f.Plain, f.Bastion} {
 		c := client(t, f, h, "alice")
@@ -326,6 +328,7 @@ func TestCutAndRestore(t *testing.T) {
 }
 
 func TestKill(t *testing.T) {
+	t.Parallel()
 	f := testbed.SSH(t)
 	c := client(t, f, f.Bastion, "alice")
 	closed := make(chan error, 1)

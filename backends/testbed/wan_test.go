@@ -251,6 +251,7 @@ func TestWANLines(t *testing.T) {
 
 // The border routers allow and translate connections as their Places specify.
 func TestWANBorders(t *testing.T) {
+	t.Parallel()
 	place := func(name string, way testbed.Outbound) testbed.Place {
 		return testbed.Place{Name: name, Inner: 2, Outbound: way}
 	}

@@ -48,6 +48,6 @@ func TestRealQueue(t *testing.T) {
 	}
 	h.Warned = &gat.Resources{Walltime: 30 * time.Second, Warning: 25 * time.Second}
 	h.Dead = nil // Grid Engine waits for a dead node to return
-	h.MoreClusters = 2
+	h.MoreClusters = 3
 	queuetest.Test(t, h)
 }
