@@ -142,6 +142,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		screen.Printf("skipped run %s: %s", r.Header.Run, otherMachineText(r))
 	}
 	for _, m := range report.Emptied {
+		provision.ForgetPackages(m.Site)
 		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.Details.Path, ":"))
 	}
 	for _, k := range report.Kept {

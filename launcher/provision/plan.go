@@ -283,24 +283,3 @@ func (p *sitePlanner) keptText() string {
 	}
 	return ""
 }
-
-// A PackagesPlan describes one layer of the job's packages at a site.
-type PackagesPlan struct {
-	From    string `json:"from"`               // the file that lists the packages, such as "uv.lock"
-	Bytes   int64  `json:"bytes,omitempty"`    // size of the packages on each host in bytes; 0 means unknown
-	InPlace bool   `json:"in_place,omitempty"` // the packages are already installed on this machine
-	Error   string `json:"error,omitempty"`    // why the packages are not available at the site
-}
-
-// String returns a sentence for the user.
-func (p *PackagesPlan) String() string {
-	switch {
-	case p.Error != "":
-		return "the packages cannot be installed at this site: " + p.Error
-	case p.InPlace:
-		return fmt.Sprintf("use the packages of %s that are installed on this machine", p.From)
-	case p.Bytes > 0:
-		return fmt.Sprintf("install the packages of %s (%s) once on each host", p.From, bytesize.Format(p.Bytes))
-	}
-	return fmt.Sprintf("install the packages of %s once on each host", p.From)
-}

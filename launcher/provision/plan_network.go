@@ -1,10 +1,8 @@
 package provision
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -39,20 +37,10 @@ func describeMethod(method string) string {
 // NoteNetwork caches the method with which a site's login node can give a job a private network:
 // "seccomp", "namespaces" or "none". Later plans show it.
 func NoteNetwork(site *sites.Site, method string) {
-	file := networkFile(site)
-	if !IsRemote(site) || file == "" || describeMethod(method) == "" {
-		return
-	}
-	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-		os.WriteFile(file, []byte(method), 0o600) //nolint:errcheck // without the file, plans report the method as unknown
+	if IsRemote(site) && describeMethod(method) != "" {
+		writeNote(networkFile(site), []byte(method))
 	}
 }
 
 // networkFile returns the path of a site's cache file, or "" if the user has no cache directory.
-func networkFile(site *sites.Site) string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(dir, "zorilla", "networks", fmt.Sprintf("%.8x", sha256.Sum256([]byte(site.URLs[0].Host))))
-}
+func networkFile(site *sites.Site) string { return noteFile("networks", site.URLs[0].Host) }

@@ -151,6 +151,7 @@ const (
 	WarnPilotRestarted  WarningCode = "pilot-restarted"  // a pilot on a host has ended, and the launcher starts another
 	WarnHostReinstalled WarningCode = "host-reinstalled" // the session's files have disappeared from a host, and are uploaded again
 	WarnHubUnreachable  WarningCode = "hub-unreachable"  // compute nodes cannot reach the hub, so pilots connect through the scheduler
+	WarnPackagesDiffer  WarningCode = "packages-differ"  // workers have other packages than this machine, or than another site
 	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
 )
 
@@ -166,16 +167,6 @@ func WorkerWarning(site string, rank int, text string) Warned {
 
 // EventType implements [EventData].
 func (Warned) EventType() string { return "warning" }
-
-// PackagesFound reports the packages that are sent with a job.
-type PackagesFound struct {
-	From  string `json:"from"`            // the source that lists the packages, such as "uv.lock"
-	Step  string `json:"doing,omitempty"` // description of the slow step in progress, if any
-	Bytes int64  `json:"bytes,omitempty"` // size of the packages for one host in bytes, once they are on this machine
-}
-
-// EventType implements [EventData].
-func (PackagesFound) EventType() string { return "packages" }
 
 // Noted reports information for the user, such as a choice that was made automatically and how to override
 // it.

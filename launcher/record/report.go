@@ -40,6 +40,9 @@ type Report struct {
 	Leftovers []Leftover     `json:"leftovers"`
 
 	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
+
+	// Packages has one entry for each distinct list of packages that workers had.
+	Packages []PackagesReport `json:"packages,omitempty"`
 }
 
 // SweepReport summarizes a sweep. The result of each task is in the sweep's table, tasks.csv.

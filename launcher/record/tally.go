@@ -76,6 +76,7 @@ type Tally struct {
 	workers     map[int]*WorkerReport // by rank
 	tasks       *tasksTally           // nil unless the run is a sweep
 	checkpoints checkpoints
+	packages    []PackagesReport
 }
 
 // Add updates the tally with the next event.
@@ -122,6 +123,8 @@ func (t *Tally) Add(e Event) {
 		}
 	case Checkpoint:
 		t.checkpoints[d.Of] = d
+	case PackagesInstalled:
+		t.addPackages(d)
 	case RunEnded:
 		t.end, t.ended = &d, e.Time
 	}
@@ -239,6 +242,7 @@ func (t *Tally) Report() Report {
 		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, EarlierRun: t.tasks.EarlierRun}
 	}
 	r.Checkpoints = t.checkpoints.list(true)
+	r.Packages = slices.Clone(t.packages)
 	var first, last time.Time
 	var busy time.Duration
 	for _, rank := range slices.Sorted(maps.Keys(t.workers)) {

@@ -104,6 +104,7 @@ type jobInputs struct {
 	saving   sync.WaitGroup         // waits until the snapshot is written to disk
 	late     lateInputs
 	packed   packageSets
+	lists    packageLists
 	exports  session.Exports
 	sent     session.Watch
 	sending  session.Sending
@@ -339,6 +340,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := <-answer; err != nil {
 		return &usageError{err}
 	}
+	j.lists.reading.Go(j.reportInPlace)
 	j.countTasks()
 	j.demand.Open()
 	standby := sites.NamesOf(j.cfg.Sites, func(s *sites.Site) bool { return provision.TraitsOf(s).Deferred })
@@ -389,6 +391,7 @@ func (j *jobRun) close() {
 	j.agent.Library().Drop(j.jobID)
 	j.closeSweep()
 	j.saving.Wait()
+	j.lists.reading.Wait()
 	if j.snapshot != nil {
 		if err := j.snapshot.Close(); err != nil {
 			j.log.Warn("cannot remove the input snapshot", "error", err)

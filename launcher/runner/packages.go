@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -24,16 +25,22 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// defaultWheelPlatform is the platform assumed for a remote site until its pilots report theirs.
+// defaultWheelPlatform is the platform assumed for a remote site until its pilots have reported theirs.
 const defaultWheelPlatform = "manylinux_2_28_x86_64"
 
 // packageSets holds a job's packages as file sets for pilots to fetch, one set for each layer and
 // platform.
 type packageSets struct {
 	mu       sync.Mutex // held while a set is built
-	sets     map[string]staging.Name
+	sets     map[string]packageSet
 	reported map[wire.Digest]bool // layers whose size has been reported
 	warned   map[string]bool      // warnings that have been emitted
+}
+
+// A packageSet is the file set of one layer for one platform.
+type packageSet struct {
+	name  staging.Name
+	files []string // the keys of [packages.Estimate].Files
 }
 
 // PackageSites describes sites for [packages.Find].
@@ -135,22 +142,22 @@ func (j *jobRun) describePackages() string {
 	return strings.Join(phrases, "; ")
 }
 
-// packageSet returns the name of the file set with the packages that a pilot or hub of a site requests. It
+// packageSet returns the file set with the packages that a pilot or hub of a site requests. It
 // builds and offers the set on the first request.
-func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.PackagesWanted) (staging.Name, error) {
+func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.PackagesWanted) (packageSet, error) {
 	layer := j.job.Packages.UsedAt(site).Named(want.Layer)
 	if layer == nil {
-		return staging.Name{}, errors.New("the job has no such packages for this site")
+		return packageSet{}, errors.New("the job has no such packages for this site")
 	}
 	key := fmt.Sprintf("%v %s %q", want.Layer, want.Platform, want.Lacks)
 	j.packed.mu.Lock()
 	defer j.packed.mu.Unlock()
-	if name, ok := j.packed.sets[key]; ok {
-		return name, nil
+	if set, ok := j.packed.sets[key]; ok {
+		return set, nil
 	}
 	made, err := j.prepareLayer(ctx, layer, want.Platform, want.Lacks)
 	if err != nil {
-		return staging.Name{}, err
+		return packageSet{}, err
 	}
 	inputs := make([]staging.Input, len(made.Files))
 	for i, f := range made.Files {
@@ -160,14 +167,14 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests(), Progress: step.Add})
 	step.End()
 	if err != nil {
-		return staging.Name{}, err
+		return packageSet{}, err
 	}
 	j.agent.Offer(j.jobID, set.Set)
 	if j.packed.sets == nil {
-		j.packed.sets = make(map[string]staging.Name)
+		j.packed.sets = make(map[string]packageSet)
 	}
-	j.packed.sets[key] = set.Name()
-	return set.Name(), nil
+	j.packed.sets[key] = packageSet{set.Name(), slices.Collect(maps.Keys(layer.Describe(made).Files))}
+	return j.packed.sets[key], nil
 }
 
 // waitEvery is the interval between "wait" replies to a pilot while its file set is built.
@@ -186,12 +193,14 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 		return
 	}
 	answerWithSet(ctx, st, func() (staging.Name, error) {
-		name, err := j.packageSet(j.work, st.Peer().Site, want)
+		site := st.Peer().Site
+		set, err := j.packageSet(j.work, site, want)
 		if err != nil {
-			return name, cmp.Or(context.Cause(j.work), err)
+			return staging.Name{}, cmp.Or(context.Cause(j.work), err)
 		}
-		j.managers.served(st.Peer().Site, hub.Packages{Wanted: *want, Set: name})
-		return name, nil
+		j.managers.served(site, hub.Packages{Wanted: *want, Set: set.name})
+		j.installing(site, j.job.Packages.Named(want.Layer), set.files)
+		return set.name, nil
 	})
 }
 
@@ -224,25 +233,11 @@ func answerWithSet(ctx context.Context, st *transport.Stream, build func() (stag
 	}
 }
 
-// planPackages describes the packages that workers at a site would get.
-func planPackages(ctx context.Context, list packages.List, site *sites.Site) (plans []provision.PackagesPlan) {
-	for _, layer := range list.UsedAt(site.Name) {
-		plan := provision.PackagesPlan{From: layer.From, InPlace: layer.InPlace()}
-		if !plan.InPlace {
-			var err error
-			if plan.Bytes, err = layer.Plan(ctx, platformOf(site)); err != nil {
-				plan.Error = format.OneLine(err)
-			}
-		}
-		plans = append(plans, plan)
-	}
-	return plans
-}
-
-// platformOf returns the platform assumed for a site until its pilots report theirs.
+// platformOf returns the platform that is expected at a site. For a remote site, it is the platform that a
+// pilot reported in an earlier run.
 func platformOf(site *sites.Site) string {
 	if !provision.IsRemote(site) {
 		return packages.LocalPlatform()
 	}
-	return defaultWheelPlatform
+	return cmp.Or(provision.KnownPackages(site).Platform, defaultWheelPlatform)
 }

@@ -73,6 +73,10 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	for _, text := range append(j.job.Warnings, j.inputWarnings(set)...) {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
+	layers, warnings := planPackages(ctx, job.Packages, cfg.Sites)
+	for _, text := range warnings {
+		p.Notes = append(p.Notes, "warning: "+text)
+	}
 	p.Room, p.AllKnown = p.Capacity.Workers()
 	finder := binary.New(binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot, Go: "none"})
 	defer finder.Close()
@@ -83,7 +87,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		return nil, err
 	}
 	planOpts := provision.PlanOptions{Backends: cfg.Backends, Cloud: pilots.Cloud, BinarySize: p.Pilot, Walltime: j.job.Walltime}
-	planOpts.Packages = func(site *sites.Site) []provision.PackagesPlan { return planPackages(ctx, job.Packages, site) }
+	planOpts.Packages = func(site *sites.Site) []provision.PackagesPlan { return layers[site.Name] }
 	p.Sites, p.Scripts, err = provision.Describe(pilots.Settings(id, cfg.leases()), cfg.Sites, planOpts)
 	if err != nil {
 		return nil, err

@@ -43,6 +43,8 @@ type Runner struct {
 	jobs     *jobTable
 	replicas *replica.Node // holds checkpoints and live files; jobs read it after the session has closed
 
+	installed installedLayers
+
 	// startSites adds the sites of cfg to the session. Only the first call has an effect.
 	startSites func() error
 	adding     sync.Mutex // serializes AddSite, so that keys and session list the sites in the same order
@@ -116,6 +118,7 @@ func (r *Runner) streams() session.Streams {
 		wire.StreamInputs:       transport.HandleStream(r.serveInputs),
 		wire.StreamOutput:       transport.HandleStream(r.serveOutput),
 		wire.StreamPackages:     transport.HandleStream(r.servePackages),
+		wire.StreamInventory:    transport.HandleStream(r.serveInventory),
 		wire.StreamAccess:       r.serveReversePort,
 		wire.StreamManagerFiles: transport.Handle(r.serveManagerFiles),
 	}
@@ -229,11 +232,12 @@ type Info struct {
 	Remote       bool     // some site is another machine
 	RemoteSites  []string // the names of the sites that are other machines
 	Sites        []record.SiteChanged
-	PackageSites []packages.Site   // the properties of each site that determine its packages
-	Addresses    map[string]string // the [sites.Site.Address] of each site, by name
-	Pilots       []wire.Peer       // the pilots that are up
-	Jobs         []JobInfo         // the jobs that have not ended, oldest first
-	Ended        int               // the number of jobs that have ended
+	PackageSites []packages.Site          // the properties of each site that determine its packages
+	Addresses    map[string]string        // the [sites.Site.Address] of each site, by name
+	Installed    map[string][]wire.Digest // by site: the layers of packages that some pilot that is up has installed
+	Pilots       []wire.Peer              // the pilots that are up
+	Jobs         []JobInfo                // the jobs that have not ended, oldest first
+	Ended        int                      // the number of jobs that have ended
 }
 
 // Slots returns the number of slots of all pilots that are up.
@@ -265,6 +269,7 @@ func (r *Runner) Info() Info {
 		Remote: hasRemoteSite(list),
 		Pilots: r.supply.Pilots(),
 	}
+	info.Installed = r.installed.bySite(info.Pilots)
 	info.PackageSites = PackageSites(list)
 	info.Addresses = sites.Addresses(list)
 	info.RemoteSites = sites.NamesOf(list, provision.IsRemote)

@@ -134,7 +134,7 @@ func (j *jobRun) packagesForHub(ctx context.Context, site, platform string) ([]h
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, hub.Packages{Wanted: want, Set: set})
+		list = append(list, hub.Packages{Wanted: want, Set: set.name})
 	}
 	return list, nil
 }

@@ -116,7 +116,7 @@ func (r *run) event(e record.Event) {
 			r.excluded = append(r.excluded, "site "+d.Site+": "+d.Text)
 		}
 	case record.PackagesFound:
-		r.q.warn("", fmt.Sprintf("packages of %s: %s", d.From, cmp.Or(d.Step, "sending them to the hosts")))
+		r.q.warn("", d.String())
 	}
 }
 

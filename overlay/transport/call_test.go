@@ -54,6 +54,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamHandover:     all,
 		wire.StreamRetain:       all,
 		wire.StreamPackages:     all,
+		wire.StreamInventory:    all,
 		wire.StreamFetch:        all,
 		wire.StreamSwarm:        all,
 		wire.StreamReplica:      all,

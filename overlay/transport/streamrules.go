@@ -84,11 +84,17 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 5 * time.Minute,
 		replyTimeout:   5 * time.Minute, // a hub may have to fetch the results first
 	},
-	// The caller must have the right to read the job's files. This also holds for StreamFetch and
-	// StreamSwarm.
+	// The caller must have the right to read the job's files. This also holds for StreamInventory,
+	// StreamFetch and StreamSwarm.
 	wire.StreamPackages: {
 		callers:        members,
 		requestTimeout: time.Minute,
+		replyTimeout:   time.Minute,
+	},
+	wire.StreamInventory: {
+		callers:        members,
+		maxReply:       32,
+		requestTimeout: 30 * time.Second,
 		replyTimeout:   time.Minute,
 	},
 	wire.StreamFetch: {

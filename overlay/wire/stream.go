@@ -35,6 +35,8 @@ const (
 	StreamVersions StreamKind = 18 // one request about checkpoints, or about files that are sent while the program runs; to or from a launcher
 	StreamReplica  StreamKind = 19 // chunks of a snapshot of a running program's files
 
+	StreamInventory StreamKind = 20 // the list of packages that a pilot has installed for a job, to the launcher
+
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 

@@ -31,6 +31,8 @@ type attempt struct {
 	killer killer
 	gate   gate
 
+	reported <-chan struct{} // see [installation]; nil if the attempt need not wait for it
+
 	// The following fields remain valid after the worker has exited.
 	workDir   *process.WorkDir
 	outputs   []*output // stdout and stderr
@@ -85,6 +87,7 @@ func (t *attempt) run(ctx context.Context) {
 	if err != nil {
 		result = t.startFailure(err)
 	}
+	t.awaitInventory()
 	t.collected.Store(true)
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
 		os.Symlink(t.workDir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links

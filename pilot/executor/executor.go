@@ -129,6 +129,7 @@ func New(cfg Config) (*Executor, error) {
 			timeout: install.MaxTime,
 			minFree: install.MinFreeBytes,
 			request: (*attempt).askForPackages,
+			report:  (*attempt).sendInventory,
 		},
 		membership:   newMembershipServer(cfg.Agent),
 		reversePorts: access.ReversePorts{Open: cfg.Agent.OpenAccess},

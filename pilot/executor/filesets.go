@@ -34,7 +34,7 @@ type jobFiles struct {
 	fetching        sync.WaitGroup
 	previousRemoved <-chan struct{} // closed when the job's earlier files are removed; nil if there were none
 	dropped         bool
-	cacheInputs     sync.Once             // ensures that only the job's first file set, its inputs, is cached; later sets are of no use to other runs
+	cacheInputs     sync.Once             // ensures that only the job's first file set, its inputs, is cached; the inputs of tasks are of no use to other runs
 	holders         []wire.NodeID         // nodes that have the files, according to the first fetch
 	sets            map[staging.Name]bool // file sets that have been fetched
 }
@@ -86,11 +86,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	if err := s.store.FetchWith(j.ctx, request, opts); err != nil {
 		return err
 	}
-	j.cacheInputs.Do(func() {
-		if err := s.store.AddToCache(f.Job); err != nil {
-			s.log.Warn("cannot add input files to the file cache", "error", err)
-		}
-	})
+	j.cacheInputs.Do(func() { s.addToCache(f.Job) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if j.dropped {
@@ -101,6 +97,13 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	}
 	j.sets[set] = true
 	return nil
+}
+
+// addToCache adds the files that have been fetched for a job to the host's file cache, if it has one.
+func (s *fileSets) addToCache(job wire.JobID) {
+	if err := s.store.AddToCache(job); err != nil {
+		s.log.Warn("cannot add files to the file cache", "error", err)
+	}
 }
 
 // holders returns the nodes that have the files of a job.

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -31,6 +32,8 @@ type installs struct {
 	// request asks the job's managing node for the file set with the packages. Outside tests it is
 	// (*attempt).askForPackages.
 	request func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
+	// report sends the list of an installed layer to the launcher. Outside tests it is (*attempt).sendInventory.
+	report func(t *attempt, ctx context.Context, r inventory.Report, list inventory.List) error
 
 	mu   sync.Mutex
 	jobs map[wire.JobID]*installation
@@ -43,12 +46,17 @@ type installation struct {
 	places  []*install.Place // the locked directories of the layers
 	err     error            // why the packages cannot be installed on this host
 	primary wire.NodeID      // the job's managing node when err occurred; another managing node may have the packages
+
+	reported <-chan struct{} // closed when the launcher has the lists of the layers; nil until they are being sent
 }
 
 // A layer is a [wire.Layer] that is ready for use on this host.
 type layer struct {
 	env   []string // variables that activate the layer; see [install.Environ]
 	links []wire.Link
+
+	report   inventory.Report // zero for a layer that is used in place
+	packages inventory.List
 }
 
 // release unlocks the directories of the layers.
@@ -145,6 +153,7 @@ func (t *attempt) packages(ctx context.Context) ([]layer, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+	defer t.reportLayers(i)
 	if i.layers != nil || i.err != nil && i.primary == t.primary().Primary {
 		return i.layers, i.err
 	}
@@ -170,14 +179,16 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 		switch {
 		case !wanted.UsedAt(t.x.Site):
 		case wanted.Name.IsZero():
-			layers = append(layers, layer{wanted.Env, wanted.Links})
+			layers = append(layers, layer{env: wanted.Env, links: wanted.Links})
 		default:
-			place, err := t.install(ctx, wanted.Name)
+			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
+			place, err := t.install(ctx, &report)
 			if err != nil {
 				return nil, err
 			}
 			i.places = append(i.places, place)
-			installed := layer{env: place.Env()}
+			report.CachedFor = place.ExpiresIn()
+			installed := layer{env: place.Env(), report: report, packages: place.Packages()}
 			for path, target := range place.Links() {
 				installed.links = append(installed.links, wire.Link{Path: path, Target: target})
 			}
@@ -187,21 +198,22 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 	return layers, nil
 }
 
-// install installs a layer, unless this host has it already.
-func (t *attempt) install(ctx context.Context, name wire.Digest) (_ *install.Place, err error) {
+// install installs the layer that the report names, unless this host has it already. It sets report.Took.
+func (t *attempt) install(ctx context.Context, report *inventory.Report) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
-	platform := install.Platform()
-	place, err := t.x.installs.store.Open(ctx, name.String()[:24]+"-"+platform)
+	place, err := t.x.installs.store.Open(ctx, install.NameOf(report.Layer, report.Platform))
 	if err != nil || place.Ready() {
 		return place, err
 	}
+	began := time.Now()
 	defer func() {
+		report.Took = time.Since(began)
 		if err != nil {
 			err = errors.Join(err, place.Close())
 		}
 	}()
-	want := &wire.PackagesWanted{Job: t.start.Key.Job, Layer: name, Platform: platform}
+	want := &wire.PackagesWanted{Job: report.Job, Layer: report.Layer, Platform: report.Platform}
 	for {
 		err := t.installSet(ctx, place, want)
 		lacking, ok := errors.AsType[*install.LackingError](err)
@@ -226,6 +238,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err := fetch(); err != nil {
 		return err
 	}
+	t.x.files.addToCache(want.Job) // after a change of the packages, only the new ones are downloaded
 	slot := t.start.Slots[0]
 	id := fmt.Sprintf("packages-%s-%.8s-%d", want.Job.Short(), want.Layer, len(want.Lacks))
 	workDir, err := t.x.supervisor.NewWorkDir(slot, id)

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -25,6 +27,13 @@ type packagesTest struct {
 	*testing.T
 	x     *Executor
 	asked []string // the missing prerequisites in each request to the launcher
+
+	reports chan sentReport
+}
+
+type sentReport struct {
+	inventory.Report
+	packages inventory.List
 }
 
 func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
@@ -43,10 +52,14 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 	}
 	origin := new(staging.Library)
 	origin.Add(wire.JobID{7}, set)
-	p := &packagesTest{T: t, x: newExecutor(t, 2)}
+	p := &packagesTest{T: t, x: newExecutor(t, 2), reports: make(chan sentReport, 8)}
 	p.x.installs.request = func(_ *attempt, _ context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 		p.asked = append(p.asked, strings.Join(want.Lacks, ","))
 		return set.Name(), nil
+	}
+	p.x.installs.report = func(_ *attempt, _ context.Context, r inventory.Report, list inventory.List) error {
+		p.reports <- sentReport{r, list}
+		return nil
 	}
 	p.x.files.open = func(context.Context, wire.NodeID) (staging.Stream, error) {
 		ours, theirs := net.Pipe()
@@ -90,6 +103,27 @@ func TestPackages(t *testing.T) {
 	}
 	if len(p.asked) != 1 {
 		t.Errorf("%d requests to the launcher, want 1", len(p.asked))
+	}
+}
+
+// The pilot reports a layer once for each job, also if the host had the layer already.
+func TestPackagesAreReported(t *testing.T) {
+	p := newPackagesTest(t, shell(`mkdir "$1/conda-meta"; : >"$1/conda-meta/lua-5.4-h1.json"`))
+	want := inventory.List{{Ecosystem: inventory.Conda, Name: "lua", Version: "5.4", Build: "h1"}}
+	for _, cached := range []bool{false, true} {
+		for slot := range 2 {
+			if _, err := p.worker(slot); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-p.x.installs.of(wire.JobID{7}).reported
+		if len(p.reports) != 1 {
+			t.Fatalf("cached %v: %d reports, want 1", cached, len(p.reports))
+		}
+		if got := <-p.reports; !slices.Equal(got.packages, want) || (got.Took == 0) != cached {
+			t.Errorf("cached %v: got %+v, want the packages %v", cached, got, want)
+		}
+		p.x.installs.drop(wire.JobID{7})
 	}
 }
 

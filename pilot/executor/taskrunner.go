@@ -90,7 +90,9 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		l.initTask(worker, next)
 		began := time.Now()
 		exit, err := t.runTask(ctx, l)
-		if err := t.finishTask(ctx, l, exit, time.Since(began), err); err != nil {
+		ran := time.Since(began)
+		t.awaitInventory()
+		if err := t.finishTask(ctx, l, exit, ran, err); err != nil {
 			return wire.Result{}, err
 		}
 	}

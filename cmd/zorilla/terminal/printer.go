@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
@@ -47,11 +46,12 @@ type Printer struct {
 	steps      steps
 	stderrTail stderrTail
 
-	lastLine   map[string]string // the last line shown, by site
-	lastReason map[string]string // the last failure shown, by site
-	repeats    repeats
-	running    map[int]bool     // ranks whose current attempt has started its program
-	end        *record.RunEnded // nil until the end of the run was shown
+	lastLine     map[string]string // the last line shown, by site
+	lastReason   map[string]string // the last failure shown, by site
+	repeats      repeats
+	packageLines format.Once
+	running      map[int]bool     // ranks whose current attempt has started its program
+	end          *record.RunEnded // nil until the end of the run was shown
 
 	session  bool  // the events are those of a session, not of a job
 	writeErr error // first error from writing to standard output
@@ -241,12 +241,12 @@ func (p *Printer) line(e record.Event) string {
 			return text
 		}
 	case record.PackagesFound:
-		switch {
-		case p.o.Quiet:
-		case d.Step != "":
-			return fmt.Sprintf("packages from %s: %s", d.From, d.Step)
-		default:
-			return fmt.Sprintf("packages from %s: %s, including any tools that install them", d.From, bytesize.Format(d.Bytes))
+		if !p.o.Quiet && p.packageLines.First(d.String()) { // the steps repeat for each platform
+			return d.String()
+		}
+	case record.PackagesInstalled:
+		if !p.o.Quiet {
+			return installedLine(d)
 		}
 	case record.RunEnded:
 		switch {

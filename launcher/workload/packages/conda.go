@@ -73,9 +73,7 @@ func (w *preparation) addConda(list []condaPackage, prefix string) error {
 		files = append(files, p.artefact())
 	}
 	if w.planOnly {
-		for _, a := range files {
-			w.set.Bytes += a.Size
-		}
+		w.planFetch(files)
 		return nil
 	}
 	if err := w.fetch(files); err != nil {

@@ -19,6 +19,7 @@ type description struct {
 	Layer       wire.Layer
 	From, Cache string
 	Programs    Programs
+	Dirs        []string
 }
 
 func (d description) label() string            { return d.From }
@@ -30,7 +31,7 @@ func (d description) prepare(*preparation) error {
 
 // GobEncode describes the layer to another process of this machine.
 func (l *Layer) GobEncode() ([]byte, error) {
-	d := description{Layer: l.Layer, From: l.From, Programs: l.Programs}
+	d := description{Layer: l.Layer, From: l.From, Programs: l.Programs, Dirs: l.Dirs}
 	if l.cache != nil {
 		d.Cache = l.cache.Dir
 	}
@@ -43,6 +44,6 @@ func (l *Layer) GobEncode() ([]byte, error) {
 func (l *Layer) GobDecode(data []byte) error {
 	var d description
 	err := gob.NewDecoder(bytes.NewReader(data)).Decode(&d)
-	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Programs, source: d, cache: &Cache{d.Cache}}
+	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Programs, Dirs: d.Dirs, source: d, cache: &Cache{d.Cache}}
 	return err
 }

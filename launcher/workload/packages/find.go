@@ -124,7 +124,11 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 		case len(added(site)) > 0:
 			return o.newLayer(s.(extensibleSource).extended(added(site)))
 		}
-		return o.newLayer(s)
+		l, err := o.newLayer(s)
+		if err == nil && here != nil {
+			l.Dirs = here.Dirs
+		}
+		return l, err
 	})
 }
 

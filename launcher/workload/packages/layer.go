@@ -22,6 +22,9 @@ type Layer struct {
 	From string
 	// Programs says which programs the layer may provide.
 	Programs Programs
+	// Dirs lists the directories on this machine that hold the same packages. It is empty if they are not
+	// installed here. The workers' list of packages is compared with the list in these directories.
+	Dirs []string
 
 	opts   *Options
 	source source
@@ -70,8 +73,8 @@ const (
 // prepared or sent for such a layer.
 func (l *Layer) InPlace() bool { return l.Name.IsZero() }
 
-// String describes the layer by its source, such as "packages of uv.lock".
-func (l *Layer) String() string { return "packages of " + l.From }
+// String describes the layer by its source, such as "packages from uv.lock".
+func (l *Layer) String() string { return "packages from " + l.From }
 
 // newLayer returns the layer that hosts install for a source.
 func (o *Options) newLayer(s source) (*Layer, error) {
@@ -91,7 +94,7 @@ func (o *Options) newLayer(s source) (*Layer, error) {
 
 // inPlaceLayer returns the layer that uses an installation of the source's packages.
 func inPlaceLayer(s source, in *installation) *Layer {
-	return &Layer{Layer: wire.Layer{Env: in.Env, Links: in.Links}, From: s.label(), Programs: s.programs(), source: s}
+	return &Layer{Layer: wire.Layer{Env: in.Env, Links: in.Links}, From: s.label(), Programs: s.programs(), Dirs: in.Dirs, source: s}
 }
 
 // layersBySite creates one layer for each group of sites that have the same key. The build function gets one
@@ -179,7 +182,7 @@ func (list List) Digest() (d wire.Digest) {
 	return d
 }
 
-// String describes the layers by their sources, such as "packages of uv.lock and --with".
+// String describes the layers by their sources, such as "packages from uv.lock and --with".
 func (list List) String() string {
 	var sources []string
 	for _, l := range list {
@@ -187,7 +190,7 @@ func (list List) String() string {
 			sources = append(sources, l.From)
 		}
 	}
-	return "packages of " + strings.Join(sources, " and ")
+	return "packages from " + strings.Join(sources, " and ")
 }
 
 // StoreDir returns the directory in which the layers are installed on this machine, or "" if no layer is

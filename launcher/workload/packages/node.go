@@ -165,7 +165,8 @@ func (s *nodeSource) prepare(w *preparation) error {
 		}
 	}
 	if w.planOnly {
-		return nil // the total size remains unknown, because package-lock.json has no sizes
+		w.planFetch(list)
+		return nil
 	}
 	w.logins.readNPM(filepath.Dir(s.path))
 	if err := w.fetch(list); err != nil {

@@ -38,7 +38,8 @@ type preparation struct {
 	lacks    []string
 	report   func(string)
 	dir      string // temporary directory for the files that are generated
-	planOnly bool   // compute only the size, for a plan
+	planOnly bool   // only estimate the set, for a plan; see [preparation.planFetch]
+	estimate Estimate
 	set      Set
 	recipe   install.Recipe
 }
@@ -106,25 +107,6 @@ func (l *Layer) Ready(on string) *Set {
 		return nil
 	}
 	return readSet(l.setDir(target, nil))
-}
-
-// Plan returns the size in bytes of the packages for a platform, as far as that is known without
-// downloading them. It returns an error if some package is not available for the platform.
-func (l *Layer) Plan(ctx context.Context, on string) (int64, error) {
-	target, err := parsePlatform(on)
-	if err != nil {
-		return 0, err
-	}
-	dir, err := os.MkdirTemp(l.cache.join(setsName), "new-")
-	if err != nil {
-		return 0, err
-	}
-	defer removeDir(dir)
-	work := &preparation{Layer: l, ctx: ctx, platform: target, report: func(string) {}, dir: dir, planOnly: true}
-	if err := l.source.prepare(work); err != nil {
-		return 0, fmt.Errorf("%s: %w", l.source.label(), err)
-	}
-	return work.set.Bytes, nil
 }
 
 // warn adds a warning to the set.

@@ -229,9 +229,7 @@ func (w *preparation) addPython(list []lockedPackage, own []localPackage, versio
 		return err
 	}
 	if w.planOnly {
-		for _, a := range wheels {
-			w.set.Bytes += a.Size
-		}
+		w.planFetch(wheels)
 		return nil
 	}
 	if err := w.fetch(wheels); err != nil {

@@ -6,7 +6,7 @@
 //
 //	DIR/NAME.lock     shared lock while in use, exclusive lock while installing
 //	DIR/NAME/tree     the output of the commands; read-only afterwards
-//	DIR/NAME/ready    marks the tree as complete, and has the variables and links for workers
+//	DIR/NAME/ready    marks the tree as complete, and has its list of packages and the variables and links for workers
 //
 // A tree is built at its final path, because installed programs contain that path. The next user of
 // an unfinished tree removes it. A [Store] that outlives its session has a size limit, and evicts

@@ -14,6 +14,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -49,6 +51,8 @@ type ready struct {
 	Links map[string]string `json:"links,omitempty"`
 	Bytes int64             `json:"bytes"`
 	Made  time.Time         `json:"made"`
+
+	Packages inventory.List `json:"packages,omitempty"`
 }
 
 // A Place is the locked directory of one set of packages, which may not be installed yet. No other process
@@ -58,6 +62,15 @@ type Place struct {
 	path  string
 	lock  *os.File
 	ready *ready
+}
+
+// NameOf returns the name in a [Store] of a layer of packages for a platform.
+func NameOf(layer wire.Digest, platform string) string { return layer.String()[:24] + "-" + platform }
+
+// Has reports whether the named set of packages is installed. It changes nothing.
+func (s *Store) Has(name string) bool {
+	p := &Place{store: s, path: filepath.Join(s.Dir, name)}
+	return p.read() != nil
 }
 
 // Open locks and returns the directory for the named set of packages. It waits while another process
@@ -137,6 +150,17 @@ func (p *Place) Env() []string { return p.ready.Env }
 // Links returns the links to create in each worker's directory. See [Recipe.Links].
 func (p *Place) Links() map[string]string { return p.ready.Links }
 
+// Packages returns the list of the installed packages.
+func (p *Place) Packages() inventory.List { return p.ready.Packages }
+
+// ExpiresIn returns the time until the store stops using the installation, or 0 if it has no age limit.
+func (p *Place) ExpiresIn() time.Duration {
+	if p.store.MaxAge == 0 {
+		return 0
+	}
+	return max(0, p.store.MaxAge-time.Since(p.ready.Made))
+}
+
 // Close releases the lock. It removes the tree if the installation has not finished.
 func (p *Place) Close() (err error) {
 	if p.lock == nil {
@@ -172,6 +196,7 @@ func (p *Place) begin() error {
 // finish makes the tree read-only, marks it as complete, and downgrades the lock to a shared one.
 func (p *Place) finish(r *Recipe, files string, more []string) error {
 	now := &ready{Env: append(p.expand(r.Env, files), more...), Made: time.Now()}
+	now.Packages = inventory.Read(p.Tree())
 	for from, to := range r.Links {
 		if now.Links == nil {
 			now.Links = make(map[string]string)

@@ -1,0 +1,224 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+)
+
+// maxSiteLists limits the distinct lists of one layer that are recorded for a site.
+const maxSiteLists = 8
+
+// packageLists holds the lists of packages that a job's workers have. It is safe for concurrent use.
+type packageLists struct {
+	reading sync.WaitGroup // waits for [jobRun.reportInPlace]
+
+	mu     sync.Mutex
+	layers map[*packages.Layer]*layerLists
+}
+
+// layerLists holds the lists of one layer.
+type layerLists struct {
+	here func() inventory.List // reads the list of this machine, once
+
+	mu        sync.Mutex
+	reference *reference                     // nil until the first list is recorded
+	recorded  map[wire.Digest]inventory.List // the lists that an event has reported
+	sites     map[string]*siteLists
+}
+
+// A reference is the list with which the other lists of a layer are compared.
+type reference struct {
+	name     string // see [record.PackageList].ComparedWith
+	platform string
+	list     inventory.List
+}
+
+// siteLists is the state of one layer at one site.
+type siteLists struct {
+	// turn is held while a pilot's report is handled. Pilots with the same list therefore send it only once,
+	// and a slow pilot delays only its own site. It protects lists.
+	turn  sync.Mutex
+	lists []wire.Digest
+
+	// The mutex of [layerLists] protects the following fields.
+	installing bool     // the start of the installation has been reported
+	files      []string // see [packageSet]
+}
+
+// at returns the state of a layer, and its state at a site.
+func (p *packageLists) at(layer *packages.Layer, site string) (*layerLists, *siteLists) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.layers == nil {
+		p.layers = make(map[*packages.Layer]*layerLists)
+	}
+	l := p.layers[layer]
+	if l == nil {
+		l = &layerLists{
+			here:     sync.OnceValue(func() inventory.List { return inventory.Read(layer.Dirs...) }),
+			recorded: make(map[wire.Digest]inventory.List),
+			sites:    make(map[string]*siteLists),
+		}
+		p.layers[layer] = l
+	}
+	if l.sites[site] == nil {
+		l.sites[site] = new(siteLists)
+	}
+	return l, l.sites[site]
+}
+
+// reportInPlace emits the lists of the layers that workers on this machine use in place.
+func (j *jobRun) reportInPlace() {
+	for _, layer := range j.job.Packages {
+		for _, site := range j.cfg.Sites {
+			if !layer.InPlace() || !layer.UsedAt(site.Name) || !j.job.AllowsSite(site.Name) {
+				continue
+			}
+			l, _ := j.lists.at(layer, site.Name)
+			report := inventory.Report{Platform: packages.LocalPlatform(), List: l.here().Digest()}
+			j.recordList(layer, site.Name, &report, l.here())
+		}
+	}
+}
+
+// installing reports, once for each site, that a pilot there has been offered the files of a layer.
+func (j *jobRun) installing(site string, layer *packages.Layer, files []string) {
+	l, s := j.lists.at(layer, site)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.files = files
+	if !s.installing {
+		s.installing = true
+		j.events.Emit(record.PackagesFound{From: layer.From, Step: "installing", Site: site})
+	}
+}
+
+// serveInventory receives a pilot's report of a layer that it has installed.
+func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, report *inventory.Report) {
+	pilot := st.Peer()
+	accepted := false
+	if queryNode(ctx, r.agent, func(n *core.Node) bool { return n.MayRead(report.Job, pilot.ID) }) {
+		r.jobs.with(ctx, report.Job, func(ctx context.Context, j *jobRun) {
+			err := j.receiveList(ctx, st, pilot.Site, report)
+			if err != nil {
+				r.log.Warn("refused a list of packages", "peer", pilot.ID.Short(), "error", err)
+			}
+			accepted = err == nil
+		})
+	}
+	if !accepted {
+		st.Reset()
+		return
+	}
+	r.installed.add(pilot.ID, report.Layer)
+	inventory.Confirm(st)
+}
+
+// receiveList records the list that a pilot of the site reports. It asks for the list only if it is unknown.
+func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, site string, report *inventory.Report) error {
+	layer := j.job.Packages.UsedAt(site).Named(report.Layer)
+	if layer == nil || packages.DescribePlatform(report.Platform) == "" {
+		return fmt.Errorf("%w: the job has no such packages for this site", wire.ErrInvalid)
+	}
+	l, s := j.lists.at(layer, site)
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {
+		return nil
+	}
+	list, known := l.find(report.List)
+	switch {
+	case known:
+	case report.Count > inventory.MaxPackages:
+		s.lists = append(s.lists, report.List)
+		j.events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("cannot compare or record the %s, because there are more than %d", layer, inventory.MaxPackages)})
+		return nil
+	default:
+		var err error
+		if list, err = report.ReceiveList(ctx, stream); err != nil {
+			return err
+		}
+	}
+	s.lists = append(s.lists, report.List)
+	j.recordList(layer, site, report, list)
+	j.noteInstalled(layer, site, report)
+	return nil
+}
+
+// find returns the list with the given digest, if this machine has it.
+func (l *layerLists) find(digest wire.Digest) (list inventory.List, ok bool) {
+	if l.here().Digest() == digest {
+		return l.here(), true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list, ok = l.recorded[digest]
+	return list, ok
+}
+
+// recordList emits the event for a site's list. The first time that it sees a list, it also compares the list
+// and warns of unexpected differences. The reference is this machine's list, or else the first one of any site.
+func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventory.Report, list inventory.List) {
+	l, _ := j.lists.at(layer, site)
+	here := l.here()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := record.PackagesInstalled{Site: site, Count: len(list), Took: report.Took.Seconds()}
+	e.PackageList = record.PackageList{From: layer.From, ID: report.List.String()[:16], Platform: report.Platform, InPlace: layer.InPlace()}
+	if _, seen := l.recorded[report.List]; seen {
+		j.events.Emit(e)
+		return
+	}
+	l.recorded[report.List] = list
+	e.Packages = list
+	if len(here) > 0 && !layer.InPlace() {
+		l.reference = &reference{"this machine", packages.LocalPlatform(), here}
+	}
+	if l.reference == nil {
+		l.reference = &reference{"site " + site, report.Platform, list}
+	} else {
+		e.ComparedWith = l.reference.name
+		e.Differences = inventory.Compare(l.reference.list, list, !packages.SameSystem(l.reference.platform, report.Platform))
+	}
+	j.events.Emit(e)
+	if unexpected := format.UnexpectedDifferences(e.Differences); unexpected != "" {
+		text := fmt.Sprintf("the %s differ from those of %s: %s", layer, e.ComparedWith, unexpected)
+		if !j.job.Unlisted { // an unlisted job has no report
+			path := shellquote.JoinReadable([]string{filepath.Join(j.out.Path, "report.json")})
+			text = hint.Add(text, "after the run, list all differences with jq '.packages[].differences' "+path)
+		}
+		j.events.Emit(record.Warned{Site: site, Text: text, Code: record.WarnPackagesDiffer})
+	}
+}
+
+// noteInstalled records a site's platform and the contents of its cache, for later plans and runs.
+func (j *jobRun) noteInstalled(layer *packages.Layer, site string, report *inventory.Report) {
+	i := slices.IndexFunc(j.session.Sites(), func(s *sites.Site) bool { return s.Name == site })
+	if i < 0 {
+		return
+	}
+	l, s := j.lists.at(layer, site)
+	l.mu.Lock()
+	cached := append(slices.Clip(s.files), install.NameOf(layer.Name, report.Platform))
+	l.mu.Unlock()
+	j.lists.mu.Lock() // the layers of a site share one file
+	defer j.lists.mu.Unlock()
+	provision.NotePackages(j.session.Sites()[i], report.Platform, cached, report.CachedFor)
+}

@@ -1,0 +1,133 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+)
+
+// planPackages describes the layers that workers would get, by the name of the site. It also returns the
+// warnings that a run would print about them.
+func planPackages(ctx context.Context, layers packages.List, list []*sites.Site) (plans map[string][]provision.PackagesPlan, warnings []string) {
+	type result struct {
+		packages.Estimate
+		err error
+	}
+	plans = make(map[string][]provision.PackagesPlan)
+	for _, layer := range layers {
+		results := make(map[string]result) // by platform
+		for _, site := range list {
+			if !layer.UsedAt(site.Name) {
+				continue
+			}
+			if layer.InPlace() {
+				plan := provision.PackagesPlan{From: layer.From, InPlace: true, Count: len(inventory.Read(layer.Dirs...))}
+				plans[site.Name] = append(plans[site.Name], plan)
+				continue
+			}
+			platform := platformOf(site)
+			r, planned := results[platform]
+			if !planned {
+				r.Estimate, r.err = layer.Plan(ctx, platform)
+				results[platform] = r
+			}
+			plan := planLayer(layer, r.Estimate, site, platform)
+			if r.err != nil {
+				plan.Error = format.OneLine(r.err)
+			}
+			plans[site.Name] = append(plans[site.Name], plan)
+			for _, text := range r.Warnings {
+				if !slices.Contains(warnings, text) {
+					warnings = append(warnings, text)
+				}
+			}
+		}
+	}
+	return plans, warnings
+}
+
+// planLayer describes a layer that a site installs, and how much of it the site has.
+func planLayer(layer *packages.Layer, e packages.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
+	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes}
+	if provision.IsRemote(site) {
+		known := provision.KnownPackages(site)
+		plan.Platform = packages.DescribePlatform(platform)
+		plan.Assumed = known.Platform == ""
+		plan.Installed = known.Has(install.NameOf(layer.Name, platform))
+		plan.Send = e.Bytes
+		for name, size := range e.Files {
+			if known.Has(name) {
+				plan.Send -= size
+			}
+		}
+	} else {
+		plan.Installed = layer.InstalledHere()
+	}
+	if plan.Installed {
+		plan.Send = 0
+	} else {
+		plan.Download = e.Download
+		plan.Unsized = e.Unsized
+	}
+	return plan
+}
+
+// DescribeInstalled returns one sentence for each of a job's layers that pilots of a session have installed.
+func DescribeInstalled(session Info, layers packages.List) (sentences []string) {
+	for _, layer := range layers.ToInstall() {
+		var names []string
+		for _, site := range slices.Sorted(maps.Keys(session.Installed)) {
+			if slices.Contains(session.Installed[site], layer.Name) {
+				names = append(names, site)
+			}
+		}
+		if len(names) > 0 {
+			sentences = append(sentences, fmt.Sprintf("session %s has already installed the %s at %s", session.Name, layer, strings.Join(names, ", ")))
+		}
+	}
+	return sentences
+}
+
+// installedLayers records which layers the pilots of a session have installed. It is safe for concurrent use.
+type installedLayers struct {
+	mu      sync.Mutex
+	byPilot map[wire.NodeID][]wire.Digest
+}
+
+// add records a pilot's layer.
+func (l *installedLayers) add(pilot wire.NodeID, layer wire.Digest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byPilot == nil {
+		l.byPilot = make(map[wire.NodeID][]wire.Digest)
+	}
+	if !slices.Contains(l.byPilot[pilot], layer) {
+		l.byPilot[pilot] = append(l.byPilot[pilot], layer)
+	}
+}
+
+// bySite returns the layers of the given pilots, by the name of their site.
+func (l *installedLayers) bySite(pilots []wire.Peer) map[string][]wire.Digest {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	layers := make(map[string][]wire.Digest)
+	for _, pilot := range pilots {
+		for _, layer := range l.byPilot[pilot.ID] {
+			if !slices.Contains(layers[pilot.Site], layer) {
+				layers[pilot.Site] = append(layers[pilot.Site], layer)
+			}
+		}
+	}
+	return layers
+}

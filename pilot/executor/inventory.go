@@ -1,0 +1,61 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+)
+
+// inventoryTimeout limits the time for sending the lists of a job's packages. It thereby limits how long an
+// unreachable launcher delays the result of a worker.
+const inventoryTimeout = 15 * time.Second
+
+// reportLayers starts to send the lists of the installed layers to the launcher, unless another worker of the
+// job has done so. It sends nothing while a hub manages the job. The caller must hold i.lock.
+func (t *attempt) reportLayers(i *installation) {
+	current := t.primary()
+	if i.reported == nil && len(i.places) > 0 && current.Primary == current.Launcher {
+		done := make(chan struct{})
+		i.reported = done
+		layers := i.layers
+		t.x.running.Go(func() {
+			defer close(done)
+			t.sendLayers(layers)
+		})
+	}
+	t.reported = i.reported
+}
+
+func (t *attempt) sendLayers(layers []layer) {
+	ctx, cancel := context.WithTimeout(t.ctx, inventoryTimeout)
+	defer cancel()
+	for _, l := range layers {
+		if l.report.Layer.IsZero() {
+			continue
+		}
+		if err := t.x.installs.report(t, ctx, l.report, l.packages); err != nil {
+			t.log.Warn("cannot send the list of installed packages", "error", err)
+		}
+	}
+}
+
+// sendInventory sends the list of one layer to the launcher.
+func (t *attempt) sendInventory(ctx context.Context, r inventory.Report, list inventory.List) error {
+	s, err := t.x.Agent.OpenStream(ctx, t.primary().Launcher, wire.StreamInventory)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return inventory.Send(ctx, s, r, list)
+}
+
+// awaitInventory waits until the lists of the job's packages have been sent. It is called before a result is
+// reported, because the job may end with that result.
+func (t *attempt) awaitInventory() {
+	if t.reported != nil {
+		<-t.reported
+		t.reported = nil
+	}
+}

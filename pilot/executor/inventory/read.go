@@ -1,0 +1,279 @@
+package inventory
+
+import (
+	"cmp"
+	"encoding/json"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	maxDepth    = 2       // levels below a directory in which Read searches for installations
+	maxFileSize = 4 << 20 // bytes that are read from one file
+)
+
+// Read lists the packages in dirs. Each directory is one of the following, or contains them at most two
+// levels down:
+//
+//   - a conda environment, with the Python and R packages in it;
+//   - a virtual environment, or a site-packages directory;
+//   - a node_modules directory;
+//   - an R library;
+//   - a Julia depot, or a Julia project with a manifest;
+//   - a Java runtime.
+//
+// Read skips files that it cannot read or parse.
+func Read(dirs ...string) List {
+	var list List
+	for _, dir := range dirs {
+		list = append(list, search(dir, maxDepth)...)
+	}
+	return list.normalized()
+}
+
+// search lists the packages of the installation in dir. If dir has none, it searches the subdirectories.
+func search(dir string, depth int) (list List) {
+	for _, read := range []func(dir string) List{
+		readConda,
+		readVenv,
+		readSitePackages,
+		readNodeModules,
+		readJava,
+		readJuliaDepot,
+		readJuliaManifest,
+		readRLibrary,
+	} {
+		if list = read(dir); len(list) > 0 {
+			return list
+		}
+	}
+	if depth == 0 {
+		return nil
+	}
+	for _, name := range names(dir) {
+		list = append(list, search(filepath.Join(dir, name), depth-1)...)
+	}
+	return list
+}
+
+// readConda lists the packages of a conda environment, whose records are named NAME-VERSION-BUILD.json.
+func readConda(prefix string) (list List) {
+	versions := make(map[string]string) // by the name that a Python package would have
+	for _, file := range names(filepath.Join(prefix, "conda-meta")) {
+		record, isRecord := strings.CutSuffix(file, ".json")
+		parts := strings.Split(record, "-")
+		n := len(parts)
+		if !isRecord || n < 3 {
+			continue
+		}
+		p := Package{Ecosystem: Conda, Name: strings.Join(parts[:n-2], "-"), Version: parts[n-2], Build: parts[n-1]}
+		versions[pythonName(p.Name)] = p.Version
+		list = append(list, p)
+	}
+	if list == nil {
+		return nil
+	}
+	for _, dir := range sitePackages(prefix) {
+		for _, name := range names(dir) {
+			p, ok := readDistribution(dir, name)
+			if ok && versions[p.Name] != p.Version && strings.TrimSpace(readText(dir, name, "INSTALLER")) != "conda" {
+				list = append(list, p)
+			}
+		}
+	}
+	return append(list, readRLibrary(filepath.Join(prefix, "lib", "R", "library"))...)
+}
+
+// readVenv lists the interpreter and the packages of a virtual environment.
+func readVenv(prefix string) List {
+	config := readText(prefix, "pyvenv.cfg")
+	if config == "" {
+		return nil
+	}
+	version := cmp.Or(field(config, "version", "="), field(config, "version_info", "="))
+	list := List{{Ecosystem: Python, Name: "python", Version: firstParts(version, 3)}}
+	for _, dir := range sitePackages(prefix) {
+		list = append(list, readSitePackages(dir)...)
+	}
+	return list
+}
+
+// sitePackages returns the directories in which an environment may have Python packages.
+func sitePackages(prefix string) []string {
+	dirs := []string{filepath.Join(prefix, "Lib", "site-packages")}
+	for _, name := range names(filepath.Join(prefix, "lib")) {
+		if strings.HasPrefix(name, "python") || strings.HasPrefix(name, "pypy") {
+			dirs = append(dirs, filepath.Join(prefix, "lib", name, "site-packages"))
+		}
+	}
+	return dirs
+}
+
+func readSitePackages(dir string) (list List) {
+	for _, name := range names(dir) {
+		if p, ok := readDistribution(dir, name); ok {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
+// readDistribution returns the Python package that the entry name of dir describes. Such an entry is named
+// NAME-VERSION.dist-info or NAME[-VERSION[-PYTHON]].egg-info.
+func readDistribution(dir, name string) (p Package, ok bool) {
+	extension := filepath.Ext(name)
+	if extension != ".dist-info" && extension != ".egg-info" {
+		return p, false
+	}
+	project, rest, _ := strings.Cut(strings.TrimSuffix(name, extension), "-")
+	version, _, _ := strings.Cut(rest, "-")
+	if version == "" {
+		version = field(readText(dir, name, "PKG-INFO"), "Version", ":")
+	}
+	p = Package{Ecosystem: Python, Name: pythonName(project), Version: version}
+	p.Implicit = slices.Contains([]string{"pip", "setuptools", "wheel"}, p.Name)
+	return p, true
+}
+
+// pythonName normalizes the name of a Python package.
+func pythonName(name string) string {
+	isSeparator := func(r rune) bool { return r == '-' || r == '_' || r == '.' }
+	return strings.Join(strings.FieldsFunc(strings.ToLower(name), isSeparator), "-")
+}
+
+// readNodeModules lists the packages in a node_modules directory, and in the ones that are nested in it.
+func readNodeModules(dir string) List {
+	if filepath.Base(dir) != "node_modules" {
+		return nil
+	}
+	return readNodePackages(dir, "")
+}
+
+// readNodePackages lists the packages in dir, whose names start with scope. It skips symbolic links, which
+// lead to the project's own workspaces.
+func readNodePackages(dir, scope string) (list List) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		if !entry.IsDir() {
+			continue
+		}
+		if strings.HasPrefix(entry.Name(), "@") {
+			list = append(list, readNodePackages(path, entry.Name()+"/")...)
+			continue
+		}
+		var manifest struct {
+			Version string
+			OS, CPU json.RawMessage
+		}
+		if json.Unmarshal([]byte(readText(path, "package.json")), &manifest) != nil {
+			continue
+		}
+		list = append(list, Package{
+			Ecosystem: NPM,
+			Name:      scope + entry.Name(),
+			Version:   manifest.Version,
+			Implicit:  manifest.OS != nil || manifest.CPU != nil,
+		})
+		list = append(list, readNodePackages(filepath.Join(path, "node_modules"), "")...)
+	}
+	return list
+}
+
+func readJava(home string) List {
+	version := field(readText(home, "release"), "JAVA_VERSION", "=")
+	if version == "" {
+		return nil
+	}
+	return List{{Ecosystem: Java, Name: "java", Version: version}}
+}
+
+// readJuliaDepot lists the packages of a depot, which are in packages/NAME/SLUG.
+func readJuliaDepot(depot string) (list List) {
+	packages := filepath.Join(depot, "packages")
+	for _, name := range names(packages) {
+		for _, slug := range names(filepath.Join(packages, name)) {
+			version := field(readText(packages, name, slug, "Project.toml"), "version", "=")
+			if version != "" {
+				list = append(list, Package{Ecosystem: Julia, Name: name, Version: version})
+			}
+		}
+	}
+	return list
+}
+
+// readJuliaManifest lists the packages of a project's manifest that a depot would contain. That excludes
+// standard libraries and packages at local paths.
+func readJuliaManifest(project string) (list List) {
+	manifest := cmp.Or(readText(project, "JuliaManifest.toml"), readText(project, "Manifest.toml"))
+	for _, table := range strings.Split("\n"+manifest, "\n[[")[1:] {
+		name, body, _ := strings.Cut(table, "]]")
+		if field(body, "git-tree-sha1", "=") != "" {
+			list = append(list, Package{Ecosystem: Julia, Name: strings.TrimPrefix(name, "deps."), Version: field(body, "version", "=")})
+		}
+	}
+	return list
+}
+
+// readRLibrary lists the packages of an R library. The version of the package "base" is that of R.
+func readRLibrary(dir string) (list List) {
+	for _, name := range names(dir) {
+		description := readText(dir, name, "DESCRIPTION")
+		if field(description, "Package", ":") != name {
+			continue
+		}
+		list = append(list, Package{
+			Ecosystem: R,
+			Name:      name,
+			Version:   field(description, "Version", ":"),
+			Implicit:  field(description, "Priority", ":") != "" || name == "translations" || name == "renv",
+		})
+	}
+	return list
+}
+
+// names returns the names in a directory, or nil if it cannot be read.
+func names(dir string) (list []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		list = append(list, entry.Name())
+	}
+	return list
+}
+
+// readText returns the content of the regular file whose path has the given elements, or "" if the file cannot
+// be read.
+func readText(elements ...string) string {
+	path := filepath.Join(elements...)
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	data, _ := io.ReadAll(io.LimitReader(f, maxFileSize))
+	return string(data)
+}
+
+// field returns the value in the first unindented line of text that has the form NAME SEPARATOR VALUE, without
+// quotes. It returns "" if there is no such line.
+func field(text, name, separator string) string {
+	for line := range strings.Lines(text) {
+		before, value, ok := strings.Cut(line, separator)
+		if ok && strings.TrimRight(before, " \t") == name {
+			return strings.Trim(value, "\" \t\r\n")
+		}
+	}
+	return ""
+}
+
+// firstParts returns the first n parts of a version whose parts are separated by dots.
+func firstParts(version string, n int) string {
+	parts := strings.Split(version, ".")
+	return strings.Join(parts[:min(n, len(parts))], ".")
+}
