@@ -135,10 +135,17 @@ func (p *eventPage) writeFields(prefix string, typ *doc.Type) {
 	}
 	jsonNames := make(map[string]string)
 	for _, f := range s.Fields.List {
+		if f.Names == nil {
+			continue
+		}
 		tag := reflect.StructTag(strings.Trim(f.Tag.Value, "`"))
 		jsonNames[f.Names[0].Name], _, _ = strings.Cut(tag.Get("json"), ",")
 	}
 	for _, f := range s.Fields.List {
+		if f.Names == nil { // JSON has the fields of an embedded struct at the same level
+			p.writeFields(prefix, p.types[types.ExprString(f.Type)])
+			continue
+		}
 		name := prefix + jsonNames[f.Names[0].Name]
 		comment := f.Comment
 		if comment == nil {

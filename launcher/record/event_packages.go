@@ -49,18 +49,18 @@ func (PackagesInstalled) EventType() string { return "installed" }
 // A PackageList describes the packages of one source that are installed on a host.
 type PackageList struct {
 	From     string `json:"from"`               // the source that lists the packages, such as "uv.lock"
-	ID       string `json:"id"`                 // equal for equal lists of packages
+	ID       string `json:"id"`                 // identifies the list of packages
 	Platform string `json:"platform"`           // the host's platform tag, such as "manylinux_2_36_x86_64"
 	InPlace  bool   `json:"in_place,omitempty"` // true if workers use the user's own environment
 
-	// Packages has the ecosystem, name, version and build of each package; only the first event with an ID has
-	// this field and the following ones
+	// Packages has the ecosystem, name, version and build of each package. Only the first event with an ID has
+	// this field and the next two.
 	Packages inventory.List `json:"packages,omitempty"`
 	// ComparedWith is "this machine" or, if the packages are not installed here, "site NAME"; omitted if there
 	// was nothing to compare with
 	ComparedWith string `json:"compared_with,omitempty"`
-	// Differences lists each package that differs: its change ("version", "build", "missing" or "extra"), the
-	// versions want and got, and for a harmless difference the cause expected
+	// Differences has an entry for each package that differs. Its "change" is "version", "build", "missing" or
+	// "extra", and "want" and "got" are the versions. A harmless difference has its cause in "expected".
 	Differences []inventory.Difference `json:"differences,omitempty"`
 }
 
