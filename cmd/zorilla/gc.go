@@ -155,6 +155,7 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 		screen.Printf("site %s caches %s for later runs (%s)", k.Site, k.Details.Path, expiry)
 	}
+	packages.Sweep("")
 	if c.Bool("packages") {
 		_, before := packages.CacheSize("")
 		if err := packages.Clear(""); err != nil {

@@ -159,6 +159,9 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 	if err != nil {
 		return packageSet{}, err
 	}
+	if made.Unfit != "" {
+		return packageSet{}, errors.New(made.Unfit)
+	}
 	inputs := make([]staging.Input, len(made.Files))
 	for i, f := range made.Files {
 		inputs[i] = staging.Input{Src: f.Src, Dst: f.Dst}

@@ -69,6 +69,7 @@ func (r *resolver) resolveBatch() (err error) {
 		Prefix:  submitted.Environment,
 		Choice:  r.spec.Packages,
 		With:    r.spec.With,
+		GPUs:    r.hasGPUs(),
 		Build:   r.spec.Build,
 		Sites:   slices.Clone(r.target.PackageSites),
 	}

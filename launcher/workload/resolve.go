@@ -217,6 +217,9 @@ func CheckReversePorts(ports []uint16) error {
 	return nil
 }
 
+// hasGPUs reports whether the workers get GPUs, by the job's own request or that of its session.
+func (r *resolver) hasGPUs() bool { return r.job.GPUs > 0 || r.target.GPUs > 0 }
+
 // findPackages finds the packages that the command needs.
 func (r *resolver) findPackages() (err error) {
 	j := r.job
@@ -227,6 +230,7 @@ func (r *resolver) findPackages() (err error) {
 		Dir:       j.Request.Spec.Dir,
 		Choice:    r.spec.Packages,
 		With:      r.spec.With,
+		GPUs:      r.hasGPUs(),
 		Build:     r.spec.Build,
 		Sites:     r.target.PackageSites,
 		MoreSites: r.target.MoreSites,

@@ -28,7 +28,18 @@ const (
 	setsName  = "sets"  // one directory for each [Set] of files that was prepared for a platform
 	toolsName = "tools" // uv and other downloaded tools
 	treesName = "installed"
+	// solutionsName has the resolved versions of conda packages.
+	solutionsName = "solutions"
 )
+
+// Lock files in the cache.
+const (
+	downloadLock = "lock"      // held exclusively by the process that downloads files
+	tempLock     = "temp.lock" // shared by the processes that have a temporary directory
+)
+
+// tempPrefix starts the names of unfinished files and directories in the cache's subdirectories.
+const tempPrefix = "new-"
 
 // A Cache is the user's directory for packages. It holds the downloaded artefacts and the packages
 // installed on this machine. Its mode is 0700.
@@ -45,11 +56,12 @@ func OpenCache(dir string) (*Cache, error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return nil, fmt.Errorf("open the package cache: %w", err)
 	}
-	for _, path := range []string{dir, c.join(filesName), c.join(usedName), c.join(setsName), c.join(toolsName)} {
+	for _, path := range []string{dir, c.join(filesName), c.join(usedName), c.join(setsName), c.join(toolsName), c.join(solutionsName)} {
 		if err := disk.SafeDir(path); err != nil {
 			return nil, fmt.Errorf("open the package cache: %w", err)
 		}
 	}
+	c.sweep()
 	return c, nil
 }
 
@@ -69,10 +81,57 @@ func (c *Cache) join(parts ...string) string {
 // Installed returns the directory in which the packages of jobs on this machine are installed.
 func (c *Cache) Installed() string { return c.join(treesName) }
 
-// lock prevents two runs from downloading the same files at once.
-func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
-	path := c.join("lock")
-	f, err := filelock.WaitPath(ctx, path, filelock.Exclusive)
+// tempDir creates a temporary directory in which a set can be built. [Cache.sweep] skips the directory until
+// remove is called.
+func (c *Cache) tempDir(ctx context.Context) (dir string, remove func(), err error) {
+	lock, err := filelock.WaitPath(ctx, c.join(tempLock), filelock.Shared)
+	if err != nil {
+		return "", nil, err
+	}
+	if dir, err = os.MkdirTemp(c.join(setsName), tempPrefix); err != nil {
+		filelock.Release(lock)
+		return "", nil, err
+	}
+	return dir, func() {
+		removeDir(dir)
+		filelock.Release(lock)
+	}, nil
+}
+
+// sweep removes the unfinished files of processes that were killed. It does nothing while another process
+// prepares packages.
+func (c *Cache) sweep() {
+	unfinished, _ := fs.Glob(os.DirFS(c.Dir), "*/"+tempPrefix+"*")
+	if len(unfinished) == 0 {
+		return
+	}
+	for _, name := range []string{downloadLock, tempLock} {
+		lock, err := filelock.TryPath(c.join(name), filelock.Exclusive)
+		if err != nil {
+			return
+		}
+		defer filelock.Release(lock)
+	}
+	for _, name := range unfinished {
+		removeDir(c.join(name))
+	}
+}
+
+// Sweep removes the unfinished files that killed processes have left in a cache. See [OpenCache] for dir.
+func Sweep(dir string) {
+	if path, err := cacheDir(dir); err == nil {
+		(&Cache{path}).sweep()
+	}
+}
+
+// lock prevents two runs from downloading the same files at once. It calls waiting if another run has the lock.
+func (c *Cache) lock(ctx context.Context, waiting func()) (io.Closer, error) {
+	path := c.join(downloadLock)
+	f, err := filelock.TryPath(path, filelock.Exclusive)
+	if errors.Is(err, filelock.ErrLocked) {
+		waiting()
+		f, err = filelock.WaitPath(ctx, path, filelock.Exclusive)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s is locked by another run: %w", path, err)
 	}
@@ -136,9 +195,8 @@ func (c *Cache) prune(limit int64) error {
 	}
 	sets, err := os.ReadDir(c.join(setsName))
 	for _, e := range sets {
-		info, err := e.Info()
-		if err != nil || strings.HasPrefix(e.Name(), "new-") && time.Since(info.ModTime()) < 24*time.Hour {
-			continue // keep a temporary directory that another run may still be filling
+		if strings.HasPrefix(e.Name(), tempPrefix) {
+			continue // another run may still be filling the directory
 		}
 		if dir := c.join(setsName, e.Name()); readSet(dir) == nil {
 			errs = append(errs, disk.Remove(dir))
@@ -188,7 +246,7 @@ func Clear(dir string) error {
 	c := &Cache{path}
 	busy, cancel := context.WithTimeoutCause(context.Background(), time.Second, errors.New("that run is downloading packages"))
 	defer cancel()
-	lock, err := c.lock(busy)
+	lock, err := c.lock(busy, func() {})
 	if err != nil {
 		return err
 	}
@@ -196,7 +254,7 @@ func Clear(dir string) error {
 	installed := install.Store{Dir: c.Installed()}
 	_, err = installed.Clear()
 	errs := []error{err}
-	for _, name := range []string{setsName, filesName, usedName, toolsName} {
+	for _, name := range []string{setsName, filesName, usedName, toolsName, solutionsName} {
 		errs = append(errs, disk.Remove(c.join(name)))
 	}
 	return errors.Join(errs...)

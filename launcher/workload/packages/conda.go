@@ -1,132 +1,261 @@
 package packages
 
 import (
-	"archive/tar"
-	"bytes"
-	"compress/bzip2"
-	"encoding/json"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A condaPackage is one build of a conda package. The JSON names are those of conda's package records.
-type condaPackage struct {
-	Name    string   `json:"name"`
-	Version string   `json:"version"`
-	Build   string   `json:"build"`
-	Subdir  string   `json:"subdir"` // the platform, such as "linux-64" or "noarch"
-	Depends []string `json:"depends"`
-	URL     string   `json:"url"`
-	SHA256  string   `json:"sha256"`
-	Size    int64    `json:"size"`
+type (
+	condaPackage = conda.Package
+	condaRequest = conda.Request
+)
+
+// defaultCUDA is the version of CUDA that GPU drivers are assumed to support. Builds for any CUDA 12 run with
+// every driver since 525.
+const defaultCUDA = "12.9"
+
+// cuda returns the version of CUDA for which conda packages are resolved, or "" for builds without CUDA. The
+// GPU of this machine is irrelevant.
+func (o *Options) cuda() string {
+	if o.GPUs {
+		return cmp.Or(o.Getenv("CONDA_OVERRIDE_CUDA"), defaultCUDA)
+	}
+	return o.Getenv("CONDA_OVERRIDE_CUDA")
 }
 
-func (p condaPackage) artefact() artefact {
-	return artefact{URL: p.URL, Size: p.Size, Hashes: map[string]string{"sha256": p.SHA256}}
+// identifyCondaSettings writes to w the settings that affect [preparation.solveConda]. A source that calls that
+// method calls this one in its identify method.
+func (o *Options) identifyCondaSettings(w io.Writer) {
+	conda.ReadSettings().Identify(w)
+	fmt.Fprintf(w, "%q", o.cuda())
 }
 
-// A condaRequest describes an environment to resolve.
-type condaRequest struct {
-	Specs    []string // such as "numpy>=2"
-	Channels []string // in order of priority; empty means the user's channels
+// condaSettings returns the user's settings for downloads from conda channels.
+func (w *preparation) condaSettings() *conda.Settings {
+	if w.conda == nil {
+		w.conda = conda.ReadSettings()
+	}
+	return w.conda
 }
 
-// solveConda resolves a request for the platform with the user's conda tool. It downloads no packages.
+// condaTarget returns conda's description of the platform, or an error if conda packages do not run there.
+func (w *preparation) condaTarget() (conda.Target, error) {
+	target := conda.Target{Subdir: w.platform.conda(), CUDA: w.opts.cuda()}
+	switch w.platform.family {
+	case "manylinux":
+		target.Glibc = w.platform.minor
+	case "macosx":
+		target.CUDA = ""
+	default:
+		return target, hint.Errorf(fmt.Errorf("conda packages need Linux with glibc or macOS, but the host runs %v", w.platform),
+			"choose other sites with --site NAME")
+	}
+	return target, nil
+}
+
+// solveConda resolves a request for the platform with the user's conda tool; see [conda.Resolver.Resolve]. It
+// downloads no packages.
 func (w *preparation) solveConda(r condaRequest) ([]condaPackage, error) {
-	tool, err := exec.LookPath("micromamba")
+	target, err := w.condaTarget()
 	if err != nil {
-		return nil, hint.Errorf(errors.New("conda packages need micromamba on this machine"), "install micromamba")
+		return nil, err
 	}
-	w.report("resolving versions")
-	args := []string{"create", "--dry-run", "--json", "--yes", "--prefix", w.dir + "/unused", "--platform", w.platform.conda()}
-	for _, channel := range append(slices.Clone(r.Channels), "conda-forge") {
-		args = append(args, "--channel", channel)
+	resolver := conda.Resolver{
+		Settings: w.condaSettings(),
+		Cache:    w.cache.join(solutionsName),
+		Temp:     w.dir,
+		Report:   w.report,
+		Warn:     w.warn,
 	}
-	cmd := exec.CommandContext(w.ctx, tool, append(args, r.Specs...)...)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("CONDA_OVERRIDE_GLIBC=%d.%d", w.platform.major, w.platform.minor))
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("micromamba: %s", errorMessage(stderr.String()+string(out), err))
-	}
-	var solution struct{ Actions struct{ Link []condaPackage } }
-	if err := json.Unmarshal(out, &solution); err != nil {
-		return nil, fmt.Errorf("read the output of micromamba: %w", err)
-	}
-	return solution.Actions.Link, nil
+	return resolver.Resolve(w.ctx, r, target)
 }
 
 // addConda downloads the packages, adds them to the set, and extends the recipe to install them in the
-// directory prefix of the host. It does not activate the environment; see [preparation.activateConda].
+// directory prefix of the host. It does not activate the environment; see [preparation.activateConda]. A later
+// call may add other packages to the same prefix.
+//
+// If a package needs a newer glibc than the platform has, addConda marks the set as unfit.
 func (w *preparation) addConda(list []condaPackage, prefix string) error {
-	var files []artefact
-	for _, p := range list {
-		files = append(files, p.artefact())
+	target, err := w.condaTarget()
+	if err != nil {
+		return err
+	}
+	list, err = w.completeConda(list)
+	if err != nil {
+		return err
+	}
+	if minor, name := conda.GlibcNeeded(list); target.Glibc > 0 && minor > target.Glibc {
+		w.set.Unfit = fmt.Sprintf("the conda package %s needs glibc 2.%d, but the host has 2.%d", name, minor, target.Glibc)
+	}
+	files, err := w.condaArtefacts(list)
+	if err != nil {
+		return err
 	}
 	if w.planOnly {
 		w.planFetch(files)
 		return nil
 	}
-	if err := w.fetch(files); err != nil {
+	if err := w.fetchConda(files); err != nil {
 		return err
 	}
-	installer, err := w.micromambaFor()
-	if err != nil {
+	if err := w.addCondaInstaller(); err != nil {
 		return err
 	}
-	w.add(installer, "micromamba")
-	explicit := []string{"@EXPLICIT"}
-	for i, a := range files {
-		dst := "conda/" + list[i].Subdir + "/" + a.fileName()
-		w.add(w.cache.fileOf(a), dst)
-		explicit = append(explicit, "./"+dst)
+	argv := []string{"sh", condaInstallScript, prefix, install.Temp}
+	for i, p := range list {
+		dst := "conda/" + p.FileName()
+		if !w.has(dst) {
+			w.add(w.cache.fileOf(files[i]), dst)
+		}
+		argv = append(argv, "./"+dst)
 	}
-	w.recipe.Steps = append(w.recipe.Steps, install.Step{
-		Argv: []string{"./micromamba", "create", "--quiet", "--yes", "--offline", "--no-rc", "--prefix", prefix, "--file", "conda.txt"},
-		Env:  []string{"MAMBA_ROOT_PREFIX=" + install.Files + "/mamba", "HOME=" + install.Files},
-	})
-	return w.write("conda.txt", []byte(strings.Join(explicit, "\n")+"\n"))
+	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: argv})
+	return nil
 }
 
-// micromambaFor returns the path of a micromamba that runs on the platform.
+// has reports whether the set has a file with the path dst.
+func (w *preparation) has(dst string) bool {
+	return slices.ContainsFunc(w.set.Files, func(f File) bool { return f.Dst == dst })
+}
+
+// completeConda returns complete records of the packages in the order of installation. It moves the
+// credentials in their URLs to the settings.
+func (w *preparation) completeConda(list []condaPackage) ([]condaPackage, error) {
+	var complete []condaPackage
+	for _, p := range list {
+		w.condaSettings().AddLogins(p.URL)
+		p, ok := p.Complete()
+		if !ok {
+			return nil, fmt.Errorf("%s is not the archive of a conda package", cmp.Or(p.URL, p.Path, p.Name))
+		}
+		if u, err := url.Parse(p.URL); err == nil && u.Scheme == "file" && p.Path == "" {
+			p.Path = filepath.FromSlash(u.Path)
+		}
+		if info, err := os.Stat(p.Path); err == nil {
+			p.Size = info.Size()
+		}
+		complete = append(complete, p)
+	}
+	return conda.InstallOrder(complete), nil
+}
+
+// condaArtefacts returns the archive of each package.
+func (w *preparation) condaArtefacts(list []condaPackage) (files []artefact, err error) {
+	for _, p := range list {
+		a := artefact{
+			Name:      p.FileName(),
+			URL:       w.condaSettings().Mirror(p.URL),
+			Path:      p.Path,
+			Size:      p.Size,
+			Hashes:    map[string]string{"sha256": p.SHA256, "md5": p.MD5},
+			allowWeak: true,
+		}
+		if p.Path != "" && p.SHA256+p.MD5 == "" { // a local archive may be rebuilt under the same name
+			if a.Hashes["sha256"], err = sha256OfArchive(p.Path); err != nil {
+				return nil, err
+			}
+		}
+		files = append(files, a)
+	}
+	return files, nil
+}
+
+// fetchConda is like [preparation.fetch], but uses the settings and credentials for conda channels.
+func (w *preparation) fetchConda(files []artefact) error {
+	d := newDownloader(&w.logins)
+	if base, ok := d.client.HTTPClient.Transport.(*http.Transport); ok {
+		defer base.CloseIdleConnections()
+		d.client.HTTPClient.Transport = w.condaSettings().Transport(base)
+	}
+	return w.fetchWith(d, files)
+}
+
+// sha256OfArchive returns the SHA-256 of a file in hexadecimal.
+func sha256OfArchive(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	h := sha256.New()
+	_, err = io.Copy(h, f)
+	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// condaInstallScript is the name of [conda.InstallScript] in a set.
+const condaInstallScript = "conda-install.sh"
+
+// addCondaInstaller adds micromamba and the script that runs it to the set, unless the set has them.
+func (w *preparation) addCondaInstaller() error {
+	if w.has(condaInstallScript) {
+		return nil
+	}
+	path, err := w.micromambaFor()
+	if err != nil {
+		return fmt.Errorf("get micromamba for the hosts: %w", err)
+	}
+	w.add(path, "micromamba")
+	return w.write(condaInstallScript, conda.InstallScript)
+}
+
+// micromambaFor returns the path of a micromamba that runs on the platform. That is the user's own if possible.
 func (w *preparation) micromambaFor() (string, error) {
 	path := w.cache.join(toolsName, "micromamba-"+w.platform.conda())
 	if isFile(path) {
 		return path, nil
 	}
-	list, err := w.solveConda(condaRequest{Specs: []string{"micromamba"}})
+	if own := conda.OwnInstaller(w.platform.conda()); own != "" {
+		return filepath.EvalSymlinks(own)
+	}
+	specs := []string{"micromamba"}
+	list, err := w.solveConda(condaRequest{Specs: specs, Channels: []string{"conda-forge"}})
+	if err != nil { // the user may reach only a mirror with another name
+		list, err = w.solveConda(condaRequest{Specs: specs})
+	}
 	if err != nil {
 		return "", err
 	}
-	a := list[0].artefact()
-	if err := w.fetch([]artefact{a}); err != nil {
+	list = slices.DeleteFunc(list, func(p condaPackage) bool { return p.Name != "micromamba" })
+	if len(list) != 1 {
+		return "", errors.New("the resolved packages do not include micromamba")
+	}
+	if list, err = w.completeConda(list); err != nil {
 		return "", err
 	}
-	f, err := os.Open(w.cache.fileOf(a))
+	archives, err := w.condaArtefacts(list)
 	if err != nil {
 		return "", err
 	}
-	defer f.Close()
-	for r := tar.NewReader(bzip2.NewReader(f)); ; {
-		h, err := r.Next()
-		if err != nil {
-			return "", err
-		}
-		if h.Name == "bin/micromamba" {
-			data, err := io.ReadAll(r)
-			if err != nil {
-				return "", err
-			}
-			return path, os.WriteFile(path, data, 0o755)
-		}
+	if err := w.fetchConda(archives); err != nil {
+		return "", err
 	}
+	temp := filepath.Join(w.dir, "micromamba")
+	f, err := os.OpenFile(temp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o755)
+	if err != nil {
+		return "", err
+	}
+	err = conda.ExtractInstaller(f, list[0], w.cache.fileOf(archives[0]))
+	if err = errors.Join(err, f.Close()); err != nil {
+		return "", err
+	}
+	return path, os.Rename(temp, path)
+}
+
+// activateConda extends the recipe to activate the conda environment in the directory prefix for workers.
+func (w *preparation) activateConda(prefix string) {
+	w.recipe.Env = append(w.recipe.Env, "PATH="+prefix+"/bin:{PATH}", "CONDA_PREFIX="+prefix, "CONDA_DEFAULT_ENV="+prefix, "VIRTUAL_ENV=", "PYTHONHOME=")
+	w.recipe.Activate = prefix + "/etc/conda/activate.d"
 }

@@ -65,15 +65,16 @@ func (s *condaSource) prepare(w *preparation) error {
 		// conda-unpack fixes the paths in the environment. Run it with the environment's own Python if
 		// there is one.
 		install.Step{Argv: []string{"sh", "-c", `[ ! -f "$1/bin/conda-unpack" ] || { PATH="$1/bin:$PATH"; "$(command -v python3 || echo python)" "$1/bin/conda-unpack"; }`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
+	w.compileBytecode(tree)
 	w.activateConda(tree)
 	return nil
 }
 
-// activateConda extends the installation recipe to compile the Python bytecode of the conda environment in
-// directory tree, and to activate that environment for workers.
-func (w *preparation) activateConda(tree string) {
-	w.recipe.Steps = append(w.recipe.Steps,
-		install.Step{Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
-	w.recipe.Env = append(w.recipe.Env, "PATH="+tree+"/bin:{PATH}", "CONDA_PREFIX="+tree, "CONDA_DEFAULT_ENV="+tree, "VIRTUAL_ENV=", "PYTHONHOME=")
-	w.recipe.Activate = tree + "/etc/conda/activate.d"
+// compileBytecode extends the recipe to compile the Python modules of the environment in the directory prefix.
+// Workers cannot do that, because the environment is read-only.
+func (w *preparation) compileBytecode(prefix string) {
+	w.recipe.Steps = append(w.recipe.Steps, install.Step{
+		Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", prefix},
+		Env:  []string{"PYTHONHOME=", "PYTHONPATH="},
+	})
 }

@@ -29,7 +29,7 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	if err != nil {
 		return "", err
 	}
-	lock, err := c.lock(ctx)
+	lock, err := c.lock(ctx, func() {})
 	if err != nil {
 		return "", err
 	}

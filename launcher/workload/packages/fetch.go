@@ -2,6 +2,7 @@ package packages
 
 import (
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/hex"
@@ -34,9 +35,13 @@ const (
 // fetch downloads the artefacts that are not in the cache, and verifies each against the hash in the lock
 // file.
 func (w *preparation) fetch(list []artefact) error {
+	return w.fetchWith(newDownloader(&w.logins), list)
+}
+
+// fetchWith is like fetch, but uses the given downloader.
+func (w *preparation) fetchWith(d *downloader, list []artefact) error {
 	g, ctx := errgroup.WithContext(w.ctx)
 	g.SetLimit(maxDownloads)
-	d := newDownloader(&w.logins)
 	d.step = progress.Start(ctx, "downloading packages", 0)
 	defer d.step.End()
 	for _, a := range list {
@@ -82,14 +87,15 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a artefact) error {
 	if n > maxArtefact {
 		return hint.Errorf(fmt.Errorf("the file exceeds the download limit of %d GiB", maxArtefact>>30), "download the file yourself, and give its local path")
 	}
-	if got := hex.EncodeToString(h.Sum(nil)); got != want {
+	if got := hex.EncodeToString(h.Sum(nil)); got != want && want != "" {
 		return fmt.Errorf("the download does not match the expected hash: got %.16s..., want %.16s...", got, want) //nolint:staticcheck // the dots mark a shortened hash
 	}
 	return os.Rename(f.Name(), to)
 }
 
 // digest returns a new hash that is strong enough to verify data from an untrusted source, and the sum
-// that the lock file has for it. The hash is nil if the lock file has neither a SHA-256 nor a SHA-512.
+// that the lock file has for it. The hash is nil if the lock file has neither a SHA-256 nor a SHA-512,
+// unless the artefact allows a weak hash. The sum of such an artefact is empty if it has no hash.
 func (a artefact) digest() (h hash.Hash, sum string) {
 	if sum := a.Hashes["sha256"]; len(sum) == 2*sha256.Size && isHex(sum) {
 		return sha256.New(), strings.ToLower(sum)
@@ -97,14 +103,23 @@ func (a artefact) digest() (h hash.Hash, sum string) {
 	if sum := a.Hashes["sha512"]; len(sum) == 2*sha512.Size && isHex(sum) {
 		return sha512.New(), strings.ToLower(sum)
 	}
-	return nil, "-"
+	if !a.allowWeak {
+		return nil, "-"
+	}
+	if sum := a.Hashes["md5"]; len(sum) == 2*md5.Size && isHex(sum) {
+		return md5.New(), strings.ToLower(sum)
+	}
+	return md5.New(), ""
 }
 
 func isHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefABCDEF") == "" }
 
-// fileOf returns the path of an artefact in the cache.
+// fileOf returns the path of an artefact in the cache. An artefact without a hash is identified by its URL.
 func (c *Cache) fileOf(a artefact) string {
 	_, sum := a.digest()
+	if sum == "" {
+		sum = fmt.Sprintf("url-%x", sha256.Sum256([]byte(a.URL)))
+	}
 	return c.join(filesName, sum)
 }
 
@@ -199,7 +214,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		cancel(nil)
 		err := fmt.Errorf("%s returned %s", req.URL.Host, res.Status)
 		if mayNeedLogin(res) {
-			err = hint.Errorf(err, "if the server needs a login, add it to ~/.netrc or to the settings of uv, pip or npm")
+			err = hint.Errorf(err, "if the server needs a login, add it to ~/.netrc or to the settings of uv, pip, npm or conda")
 		}
 		if res.StatusCode == http.StatusForbidden {
 			err = unreachable{err}

@@ -33,6 +33,7 @@ type Options struct {
 	Build   bool       // run install scripts, and build packages that have no wheel
 	Cache   string     // cache directory; empty means the user's default
 	With    []string   // conda packages to add, such as "r-base=4.4"
+	GPUs    bool       // the workers have GPUs, so they get the CUDA builds of conda packages
 
 	// Sites lists the sites at which the job may run. If it is empty, they are assumed to be other machines.
 	Sites []Site

@@ -95,6 +95,7 @@ func (s *pixiSource) prepare(w *preparation) error {
 		install.Step{Argv: []string{"tar", "-xf", "pack/environment.tar", "-C", "pack"}},
 		install.Step{Argv: []string{venv + "/bin/python", "-I", "pixi.py", prefix, strconv.FormatBool(w.opts.Build)}},
 		install.Step{Argv: []string{"sh", "-c", `set -- pack/pypi/*.whl; [ ! -f "$1" ] || ./uv pip install --no-deps --python "$0/bin/python" "$@"`, prefix}, Env: offline})
+	w.compileBytecode(prefix)
 	w.activateConda(prefix)
 	return w.write("pixi.py", pixiScript)
 }

@@ -3,7 +3,6 @@ package packages
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,11 +32,11 @@ func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 	if err != nil {
 		return Estimate{}, err
 	}
-	dir, err := os.MkdirTemp(l.cache.join(setsName), "new-")
+	dir, remove, err := l.cache.tempDir(ctx)
 	if err != nil {
 		return Estimate{}, err
 	}
-	defer removeDir(dir)
+	defer remove()
 	work := &preparation{Layer: l, ctx: ctx, platform: target, report: func(string) {}, dir: dir, planOnly: true}
 	work.estimate.Files = make(map[string]int64)
 	if err := l.source.prepare(work); err != nil {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -26,6 +27,9 @@ type Set struct {
 	// Warnings describe how the installed packages will differ from those that the command uses on this
 	// machine. They apply to every run that uses the set.
 	Warnings []string
+	// Unfit is the reason why hosts of the set's platform cannot use it, or empty. Such a set is not an error,
+	// because the platform of a site is only assumed until a host asks for the packages.
+	Unfit string
 }
 
 // A preparation is the state of building one [Set].
@@ -34,6 +38,7 @@ type preparation struct {
 	ctx      context.Context
 	uv       *tool // set for Python packages
 	logins   logins
+	conda    *conda.Settings // read on first use; see condaSettings
 	platform platform
 	lacks    []string
 	report   func(string)
@@ -69,7 +74,7 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 			return nil, err
 		}
 	}
-	lock, err := l.cache.lock(ctx)
+	lock, err := l.cache.lock(ctx, func() { report("waiting for another run that is preparing packages") })
 	if err != nil {
 		return nil, err
 	}
@@ -77,11 +82,11 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	if s := l.cache.useSet(dir); s != nil {
 		return s, nil
 	}
-	temp, err := os.MkdirTemp(l.cache.join(setsName), "new-")
+	temp, remove, err := l.cache.tempDir(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer removeDir(temp)
+	defer remove()
 	work := &preparation{Layer: l, ctx: ctx, platform: target, lacks: lacks, report: report, dir: temp}
 	if err := l.source.prepare(work); err != nil {
 		return nil, fmt.Errorf("%s: %w", l.source.label(), err)
@@ -95,7 +100,7 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 // setDir returns the cache directory of the set for a platform.
 func (l *Layer) setDir(on platform, lacks []string) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%x %s %q", l.Name[:], on.uv(), lacks)
+	fmt.Fprintf(h, "%x %s %q", l.Name[:], on, lacks)
 	return l.cache.join(setsName, hex.EncodeToString(h.Sum(nil))[:32])
 }
 

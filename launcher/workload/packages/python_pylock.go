@@ -49,6 +49,9 @@ type artefact struct {
 	Path   string            `toml:"path,omitempty"`
 	Size   int64             `toml:"size,omitempty"`
 	Hashes map[string]string `toml:"hashes"`
+
+	// allowWeak permits a file that has only an MD5 hash, or no hash. Conda's lock files often have no other.
+	allowWeak bool
 }
 
 // fileName returns the artefact's original file name.

@@ -6,11 +6,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
 // A withSource is a list of conda packages from --with and from a site's key "with".
-type withSource struct{ specs []string }
+type withSource struct {
+	o     *Options
+	specs []string
+}
 
 // An extensibleSource is a source of conda packages. If the project has such a source, the packages of --with
 // are installed in the same environment.
@@ -50,7 +55,7 @@ func (o *Options) withLayers() (List, error) {
 		if len(o.withSpecs(site)) == 0 {
 			return nil, nil
 		}
-		return o.newLayer(&withSource{o.withSpecs(site)})
+		return o.newLayer(&withSource{o, o.withSpecs(site)})
 	})
 }
 
@@ -59,8 +64,24 @@ func (s *withSource) programs() Programs { return AnyProgram }
 
 // identify implements [source].
 func (s *withSource) identify(w io.Writer) error {
-	fmt.Fprintf(w, "%q", s.specs)
+	fmt.Fprintf(w, "%q %v", s.specs, s.behindPython())
+	s.o.identifyCondaSettings(w)
 	return nil
+}
+
+// behindPython reports whether the command uses the Python of the project's own environment.
+func (s *withSource) behindPython() bool { return s.o.project != nil && s.o.language() == python }
+
+// pythonPackages returns the names of the packages in specs that are Python or need it. The list is the solution
+// for the specs.
+func pythonPackages(specs []string, list []condaPackage) (names []string) {
+	for _, p := range list {
+		requested := slices.ContainsFunc(specs, func(spec string) bool { return conda.NameOf(spec) == p.Name })
+		if requested && (p.Name == "python" || p.DependsOn("python")) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // prepare implements [source].
@@ -68,6 +89,10 @@ func (s *withSource) prepare(w *preparation) error {
 	list, err := w.solveConda(condaRequest{Specs: s.specs})
 	if err != nil {
 		return err
+	}
+	if hidden := pythonPackages(s.specs, list); len(hidden) > 0 && s.behindPython() {
+		text := fmt.Sprintf("the Python of the project comes first on the PATH, and does not see --with %s", strings.Join(hidden, ", "))
+		w.warn(hint.Add(text, "add Python packages to the project, or use only those of --with: add --packages none"))
 	}
 	const prefix = install.Tree + "/env"
 	if err := w.addConda(list, prefix); err != nil {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Limits on an installation.
@@ -37,7 +37,7 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 	if err := p.begin(); err != nil {
 		return err
 	}
-	for _, name := range []string{treeName, cacheName} {
+	for _, name := range []string{treeName, cacheName, tempName} {
 		if err := os.Mkdir(filepath.Join(p.path, name), 0o700); err != nil {
 			return fmt.Errorf("create the package directory: %w", err)
 		}
@@ -57,35 +57,8 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 	if err != nil {
 		return err
 	}
+	if err := disk.Remove(filepath.Join(p.path, tempName)); err != nil {
+		return err
+	}
 	return p.finish(r, files, more)
-}
-
-// activateScript is a shell script that saves the environment to $1, sources the scripts in directory $3, and
-// saves the environment to $2.
-const activateScript = `env -0 >"$1"; for script in "$3"/*.sh; do [ ! -f "$script" ] || . "$script"; done; env -0 >"$2"`
-
-// activate returns the environment variables that the recipe's activation scripts set.
-func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) (more []string, err error) {
-	if r.Activate == "" {
-		return nil, nil
-	}
-	before, after := filepath.Join(files, ".before"), filepath.Join(files, ".after")
-	if err := run(ctx, []string{"bash", "-c", activateScript, "bash", before, after, p.expand([]string{r.Activate}, files)[0]}, p.expand(r.Env, files)); err != nil {
-		return nil, err
-	}
-	had, err := os.ReadFile(before)
-	if err != nil {
-		return nil, err
-	}
-	has, err := os.ReadFile(after)
-	if err != nil {
-		return nil, err
-	}
-	old := strings.Split(string(had), "\x00")
-	for _, kv := range strings.Split(string(has), "\x00") {
-		if name, _, ok := strings.Cut(kv, "="); ok && name != "_" && name != "SHLVL" && name != "PATH" && !slices.Contains(old, kv) {
-			more = append(more, kv)
-		}
-	}
-	return more, nil
 }

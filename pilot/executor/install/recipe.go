@@ -17,6 +17,7 @@ const (
 	Tree  = "{tree}"  // final location of the packages
 	Files = "{files}" // location of the downloaded package files during the installation
 	Cache = "{cache}" // writable directory beside the installed packages
+	Temp  = "{temp}"  // directory on the file system of the packages that is removed after the installation
 )
 
 // maxSteps limits the steps of a recipe.
@@ -28,7 +29,8 @@ type Recipe struct {
 	Steps []Step `json:"steps"`
 	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
 	Env []string `json:"env,omitempty"`
-	// Activate is an optional directory of shell scripts that set further variables, as in conda packages.
+	// Activate is the optional directory etc/conda/activate.d of a conda environment. Its scripts run at the
+	// end of the installation. Workers get the variables that they set, and those that the environment declares.
 	Activate string `json:"activate,omitempty"`
 	// Links lists the symbolic links to create in each worker's directory. It maps a slash-separated path
 	// in that directory to the link's target.
@@ -69,7 +71,7 @@ func ReadRecipe(data []byte) (*Recipe, error) {
 
 // expand returns a copy of texts with the placeholders expanded.
 func (p *Place) expand(texts []string, files string) []string {
-	places := strings.NewReplacer(Tree, p.Tree(), Files, files, Cache, filepath.Join(p.path, cacheName))
+	places := strings.NewReplacer(Tree, p.Tree(), Files, files, Cache, filepath.Join(p.path, cacheName), Temp, filepath.Join(p.path, tempName))
 	list := make([]string, len(texts))
 	for i, s := range texts {
 		list[i] = places.Replace(s)
@@ -78,10 +80,13 @@ func (p *Place) expand(texts []string, files string) []string {
 }
 
 // Environ returns env with the variables in more applied. In the value of a variable K, {K} expands to the
-// previous value of K. An empty value removes the variable.
+// previous value of K. An empty value removes the variable. The form K?=V applies only if K has no value, and
+// K+=V applies only if it has one.
 func Environ(env, more []string) []string {
 	for _, kv := range more {
 		name, value, _ := strings.Cut(kv, "=")
+		name, ifEmpty := strings.CutSuffix(name, "?")
+		name, ifSet := strings.CutSuffix(name, "+")
 		old, kept := "", make([]string, 0, len(env)+1)
 		for _, had := range env {
 			if v, ok := strings.CutPrefix(had, name+"="); ok {
@@ -89,6 +94,9 @@ func Environ(env, more []string) []string {
 				continue
 			}
 			kept = append(kept, had)
+		}
+		if ifEmpty && old != "" || ifSet && old == "" {
+			continue
 		}
 		env = kept
 		value = strings.ReplaceAll(value, "{"+name+"}", old)

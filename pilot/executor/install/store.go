@@ -24,6 +24,7 @@ const (
 	readyName  = "ready"
 	treeName   = "tree"
 	cacheName  = "cache"
+	tempName   = "temp"
 )
 
 // MaxCacheBytes limits the size of the packages that a host caches for later sessions. 20 GB holds about

@@ -1,0 +1,42 @@
+# usage: sh install.sh PREFIX TEMP ARCHIVE...
+#
+# Installs conda packages in the environment PREFIX with ./micromamba, without a network. TEMP is a directory
+# on the file system of PREFIX that the caller removes. Packages are extracted there and then hard-linked, which
+# is faster than copying and preserves the file times that Python's bytecode depends on.
+set -e
+prefix=$1
+temp=$2
+shift 2
+
+# Programs in conda packages have room for a path of 255 bytes.
+if [ ${#prefix} -gt 255 ]; then
+	echo "the path of the environment has ${#prefix} bytes, but conda packages allow 255; choose a shorter one with --set scratch=DIR" >&2
+	exit 1
+fi
+
+# micromamba runs each post-link script with the first bash on the PATH, and ignores its exit status. This
+# wrapper records a failure, and uses sh on a host without bash.
+mkdir -p "$temp/bin"
+cat >"$temp/bin/bash" <<'END'
+#!/bin/sh
+PATH=${PATH#*"$HOME/bin:"}
+PATH=$PREFIX/bin:$PATH
+"$(command -v bash || echo sh)" "$@" >"$HOME/output" 2>&1 && exit
+echo "the post-link script of $PKG_NAME failed with status $?: $(tail -n 3 "$HOME/output")" >>"$HOME/failed"
+END
+chmod +x "$temp/bin/bash"
+
+printf '%s\n' @EXPLICIT "$@" >"$temp/explicit.txt"
+command=create
+if [ -d "$prefix/conda-meta" ]; then
+	command=install
+fi
+
+# The empty environment hides the host's own conda settings, and HOME keeps micromamba's files in TEMP.
+env -i PATH="$temp/bin:$PATH" HOME="$temp" TMPDIR="$temp" MAMBA_ROOT_PREFIX="$temp/root" \
+	./micromamba $command --quiet --yes --offline --no-rc --prefix "$prefix" --file "$temp/explicit.txt"
+
+if [ -f "$temp/failed" ]; then
+	cat "$temp/failed" >&2
+	exit 1
+fi

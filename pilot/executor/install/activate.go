@@ -1,0 +1,236 @@
+package install
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Activation scripts run during the installation, but they must extend the variables of each worker, whose
+// values are not known yet. The scripts therefore run twice. The first run shows which variables they change.
+// In the second run each of those variables has a marker as its value, which shows where the old value goes.
+
+// activationTimeout limits one run of all activation scripts.
+const activationTimeout = 2 * time.Minute
+
+// sourceScripts is a shell script that sources its arguments after the first, which is a directory. It saves the
+// environment in the files "before" and "after" there. The file "script" names the script that is running.
+//
+// Many scripts end with a test that is false. A nonzero status is therefore a failure only if the script has
+// also written to standard error.
+const sourceScripts = `_zorilla_dir=$1
+shift
+env -0 >"$_zorilla_dir/before"
+for _zorilla_script; do
+	printf %s "${_zorilla_script##*/}" >"$_zorilla_dir/script"
+	set +eu --
+	. "$_zorilla_script" 2>"$_zorilla_dir/stderr"
+	[ $? = 0 ] || [ ! -s "$_zorilla_dir/stderr" ] || exit 1
+done
+command -p env -0 >"$_zorilla_dir/after"`
+
+// preferBash is a shell script that runs the script $0 with bash, for which conda's scripts are written. It uses
+// sh on a host without bash.
+const preferBash = `exec "$(command -v bash || echo sh)" -c "$0" activate "$@"`
+
+// shellVariables are changed by the shell itself.
+var shellVariables = []string{"_", "SHLVL", "PWD", "OLDPWD"}
+
+// activate returns the variables with which a conda environment is activated, in the form that [Environ] applies.
+func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) ([]string, error) {
+	if r.Activate == "" {
+		return nil, nil
+	}
+	dir := p.expand([]string{r.Activate}, files)[0]
+	declared, err := declaredVariables(filepath.Join(dir, "..", "..", ".."))
+	if err != nil {
+		return nil, err
+	}
+	scripts := filesIn(dir, ".sh")
+	if len(scripts) == 0 {
+		return declared, nil
+	}
+	env := append(p.expand(r.Env, files), declared...)
+	plain, err := p.source(ctx, scripts, env, run)
+	if err != nil {
+		return nil, err
+	}
+	markers := filepath.Join(p.path, tempName, "markers")
+	for _, name := range slices.Concat(plain.changed(), unsetNames(scripts)) {
+		if name != "PATH" {
+			env = append(env, name+"="+marker(markers, name))
+		}
+	}
+	marked, err := p.source(ctx, scripts, env, run)
+	if err != nil && ctx.Err() == nil { // a script may reject a marker
+		marked = effect{}
+	} else if err != nil {
+		return nil, err
+	}
+	return append(declared, assignments(plain, marked, markers)...), nil
+}
+
+// filesIn returns the sorted paths of the files in dir that have the extension.
+func filesIn(dir, extension string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // most environments have no such directory
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) == extension {
+			paths = append(paths, filepath.Join(dir, entry.Name()))
+		}
+	}
+	return paths
+}
+
+// declaredVariables returns the variables that the conda environment in prefix declares: those of its packages,
+// and then those of "conda env config vars".
+func declaredVariables(prefix string) (env []string, err error) {
+	var state struct {
+		Values map[string]string `json:"env_vars"`
+	}
+	for _, file := range filesIn(filepath.Join(prefix, "etc", "conda", "env_vars.d"), ".json") {
+		err = errors.Join(err, readJSON(file, &state.Values))
+	}
+	err = errors.Join(err, readJSON(filepath.Join(prefix, "conda-meta", "state"), &state))
+	for _, name := range slices.Sorted(maps.Keys(state.Values)) {
+		if value := state.Values[name]; value != "***unset***" { // conda's mark for a removed declaration
+			env = append(env, name+"="+value)
+		}
+	}
+	return env, err
+}
+
+// readJSON decodes a file into v, if the file exists.
+func readJSON(file string, v any) error {
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, v)
+	}
+	if err != nil {
+		return fmt.Errorf("read the variables in %s: %w", filepath.Base(file), err)
+	}
+	return nil
+}
+
+// unsetNames returns the variables that the scripts may unset. A run does not show that for a variable that the
+// host lacks.
+func unsetNames(scripts []string) (names []string) {
+	const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789"
+	for _, script := range scripts {
+		text, _ := os.ReadFile(script) // the shell has reported an unreadable script
+		for line := range strings.Lines(string(text)) {
+			_, rest, _ := strings.Cut(line, "unset ")
+			for word := range strings.FieldsSeq(strings.ReplaceAll(rest, ";", " ")) {
+				if strings.Trim(word, nameCharacters) == "" {
+					names = append(names, word)
+				}
+			}
+		}
+	}
+	return names
+}
+
+// An effect holds the environment before and after one run of the activation scripts.
+type effect struct{ before, after map[string]string }
+
+// source runs the activation scripts with the additional variables in env.
+func (p *Place) source(ctx context.Context, scripts, env []string, run Run) (effect, error) {
+	dir, err := os.MkdirTemp(filepath.Join(p.path, tempName), "activate-")
+	if err != nil {
+		return effect{}, err
+	}
+	read := func(name string) string {
+		data, _ := os.ReadFile(filepath.Join(dir, name)) // a file is missing if the shell has ended early
+		return string(data)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, activationTimeout, fmt.Errorf("timed out after %v", activationTimeout))
+	defer cancel()
+	err = run(ctx, append([]string{"sh", "-c", preferBash, sourceScripts, dir}, scripts...), env)
+	output := strings.Join(strings.Fields(read("stderr")), " ")
+	const maxOutput = 300
+	switch {
+	case err == nil && read("after") != "":
+		return effect{variablesOf(read("before")), variablesOf(read("after"))}, nil
+	case ctx.Err() != nil:
+		err = context.Cause(ctx)
+	case output != "":
+		err = errors.New(output[max(0, len(output)-maxOutput):])
+	case err == nil:
+		err = errors.New("it ends the shell")
+	}
+	return effect{}, fmt.Errorf("the activation script %s failed: %w", read("script"), err)
+}
+
+// variablesOf parses the output of "env -0".
+func variablesOf(text string) map[string]string {
+	variables := make(map[string]string)
+	for kv := range strings.SplitSeq(text, "\x00") {
+		if name, value, ok := strings.Cut(kv, "="); ok && !slices.Contains(shellVariables, name) {
+			variables[name] = value
+		}
+	}
+	return variables
+}
+
+// changed returns the sorted names of the variables that were set, changed or removed.
+func (e effect) changed() []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(e.before)), maps.Keys(e.after))
+	names = slices.DeleteFunc(names, func(name string) bool { return e.before[name] == e.after[name] })
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// marker returns the value that stands for a worker's own value of a variable. It is a path in the temporary
+// directory dir, because a script may create the directory that a variable names.
+func marker(dir, name string) string { return dir + "/" + name + ".old" }
+
+// assignments returns the changes of the activation scripts in the form that [Environ] applies. The arguments
+// are the effects of a run with the host's values and of a run with the markers in dir.
+func assignments(plain, marked effect, dir string) (env []string) {
+	for _, name := range plain.changed() {
+		old, value, placeholder := plain.before[name], plain.after[name], "{"+name+"}"
+		pattern := strings.ReplaceAll(marked.after[name], marker(dir, name), placeholder)
+		switch {
+		case name == "PATH":
+			env = append(env, "PATH="+pathPattern(old, value))
+		case !strings.Contains(pattern, placeholder) || strings.Contains(pattern, dir):
+			env = append(env, name+"="+value)
+		case old == "":
+			env = append(env, name+"+="+pattern, name+"?="+value)
+		default:
+			alone := strings.NewReplacer(placeholder+":", "", ":"+placeholder, "", placeholder, "").Replace(pattern)
+			env = append(env, name+"+="+pattern, name+"?="+alone)
+		}
+	}
+	for _, name := range marked.changed() {
+		if marked.after[name] == "" && plain.after[name] == "" {
+			env = append(env, name+"=")
+		}
+	}
+	return env
+}
+
+// pathPattern returns the value for [Environ] that makes the change of the PATH from old to value. New
+// directories come before a worker's own, unless they follow all the old directories.
+func pathPattern(old, value string) string {
+	known := filepath.SplitList(old)
+	var first, pending []string
+	for _, dir := range filepath.SplitList(value) {
+		if slices.Contains(known, dir) {
+			first, pending = append(first, pending...), nil
+		} else {
+			pending = append(pending, dir)
+		}
+	}
+	return strings.Join(slices.Concat(first, []string{"{PATH}"}, pending), ":")
+}
