@@ -1,6 +1,7 @@
 package staging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type Collected struct {
 	Set *Set
 	// Unmatched are the output globs that matched no new or changed file.
 	Unmatched []string
+	// Environments are the directories that were left out because they hold installed packages.
+	Environments []string
 	// Skipped lists up to 10,000 entries that matched but cannot be transferred, in name order.
 	// SkippedCount counts all such entries. Lost counts those whose content the launcher will lack: see
 	// [wire.Absence.Lost].
@@ -41,6 +44,7 @@ const maxSkipped = 10_000
 
 // Collect makes a set of the files in a working directory that are new or changed since before. If there
 // are globs, it takes only the files that match at least one. If before is nil, all files count as new.
+// Otherwise environments that the program created are left out, unless a glob names them.
 //
 // If the mode of one of the user's files or directories prevents reading, Collect changes the mode on disk
 // and records the original mode in the file set. Hard links are preserved. So are symbolic links that point
@@ -53,9 +57,6 @@ const maxSkipped = 10_000
 // The program must have ended. A file that is still being written is read up to [changeTries] times, and
 // then listed as skipped.
 func Collect(ctx context.Context, root *os.Root, globs []string, before *Baseline) (*Collected, error) {
-	if before == nil {
-		before = new(Baseline)
-	}
 	list, err := glob.ParseList(globs)
 	if err != nil {
 		return nil, err
@@ -63,7 +64,9 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	c := &collector{
 		root:     root,
 		dirCache: new(disk.DirCache),
-		before:   before,
+		before:   cmp.Or(before, new(Baseline)),
+		envs:     newEnvironments(list),
+		keepEnvs: before == nil,
 		outputs:  newOutputGlobs(list),
 	}
 	defer func() {
@@ -82,6 +85,7 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	return &Collected{
 		Set:          set,
 		Unmatched:    c.outputs.unmatched(),
+		Environments: c.envs.leftOut,
 		Skipped:      c.skipped.list,
 		SkippedCount: c.skipped.count,
 		Lost:         c.skipped.lost,
@@ -96,6 +100,8 @@ type collector struct {
 	names    []string       // the absolute paths under which the working directory can be reached
 	before   *Baseline
 	outputs  *outputGlobs
+	envs     *environments
+	keepEnvs bool   // collect environments too
 	device   uint64 // device number of the file system that contains the working directory
 	maker    *maker
 	dirs     []parentDir // the directories that contain the current entry
@@ -177,6 +183,10 @@ func (c *collector) visit(f *walkEntry) error {
 	for n := len(c.dirs); n > 0 && !isBelow(f.path, c.dirs[n-1].file.Path); n-- {
 		c.dirs = c.dirs[:n-1]
 	}
+	old, known := c.before.files[f.path]
+	if !c.keepEnvs && c.envs.leavesOut(f, known && old.mode.IsDir() == f.info.IsDir()) {
+		return fs.SkipDir
+	}
 	mode := c.modeOf(f)
 	e := entry{file: wire.File{Path: f.path, Mode: mode}, mtime: nanos(f.info.ModTime())}
 	isDir := f.info.IsDir() && f.err == nil && disk.DeviceOf(f.info) == c.device
@@ -187,7 +197,7 @@ func (c *collector) visit(f *walkEntry) error {
 	if f.path != ChangesName && !c.outputs.selects(f.path) {
 		return nil
 	}
-	if old, ok := c.before.files[f.path]; ok && old == stampOf(f.info) {
+	if known && old == stampOf(f.info) {
 		return nil
 	}
 	switch {

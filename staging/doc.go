@@ -49,6 +49,7 @@
 //	spool      stdout and stderr of workers
 //	compress   compression for slow links
 //	glob       the patterns of --output
+//	envdir     recognizes installed environments, which are not results
 //
 // The package does not open connections or schedule work. It uses a [Stream] that its caller has
 // opened to an authenticated peer. Every path from another node is used through an [os.Root].

@@ -31,6 +31,7 @@ type reset struct {
 	resultsDir string // the directory that receives the results
 	device     uint64 // the file system of the workspace
 	outputs    *outputGlobs
+	envs       *environments
 
 	toMove      []string        // paths to move to the results directory
 	toRemove    []string        // paths that are not results and must be removed from the working directory
@@ -133,8 +134,14 @@ func (r *reset) enter(f *walkEntry) bool {
 func (r *reset) visit(f *walkEntry) error {
 	old, known := r.before.files[f.path]
 	now := stampOf(f.info)
-	r.changes.visit(f)
 	taskInput, isTaskInput := r.taskInputs[f.path]
+	if r.envs.leavesOut(f, isTaskInput || known && old.mode.IsDir() == f.info.IsDir()) {
+		if known { // the environment replaced a file or link
+			r.toRestore[f.path] = true
+		}
+		return cmp.Or(disk.Remove(r.path(f.path)), fs.SkipDir)
+	}
+	r.changes.visit(f)
 	same := known && old == now
 	if isTaskInput {
 		same = taskInput == now
@@ -153,10 +160,7 @@ func (r *reset) visit(f *walkEntry) error {
 	wanted := r.outputs.selects(f.path) && !isCache
 	isMount := f.info.IsDir() && disk.DeviceOf(f.info) != r.device
 	if isMount || isCache {
-		if err := disk.Remove(r.path(f.path)); err != nil {
-			return err
-		}
-		return fs.SkipDir
+		return cmp.Or(disk.Remove(r.path(f.path)), fs.SkipDir)
 	}
 	switch {
 	case r.movedWithParent(f.path): // nothing to do: the file is moved to the results together with a parent directory

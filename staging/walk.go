@@ -23,6 +23,14 @@ type walkEntry struct {
 	base string // the entry's file name within its parent directory
 	info fs.FileInfo
 	err  error // why a directory cannot be listed
+
+	names []string // the sorted entries of a directory that the walk enters
+}
+
+// has reports whether a directory has an entry of the given name.
+func (f *walkEntry) has(name string) bool {
+	_, found := slices.BinarySearch(f.names, name)
+	return found
 }
 
 // A walker walks a tree in the order of [wire.ComparePaths]. It does not follow symbolic links, and skips
@@ -79,12 +87,11 @@ func (w *walker) visitEntry(ctx context.Context, f *walkEntry, depth int) error 
 		return err
 	}
 	var sub *os.Root
-	var names []string
 	if f.info.IsDir() && (w.enter == nil || w.enter(f)) {
 		if depth >= maxDepth {
 			f.err = errTooDeep
 		} else if sub, f.err = f.dir.OpenRoot(f.base); f.err == nil {
-			names, f.err = list(sub)
+			f.names, f.err = list(sub)
 		}
 		if errors.Is(f.err, fs.ErrNotExist) {
 			f.err = nil // the directory was just removed, so treat it as empty
@@ -101,7 +108,7 @@ func (w *walker) visitEntry(ctx context.Context, f *walkEntry, depth int) error 
 	}
 	below := func() error {
 		defer sub.Close()
-		return w.names(ctx, sub, f.path, names, depth+1)
+		return w.names(ctx, sub, f.path, f.names, depth+1)
 	}
 	if w.helpers != nil && w.helpers.TryGo(below) {
 		return nil

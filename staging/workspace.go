@@ -116,24 +116,32 @@ func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filep
 // Reset moves the files that were made or changed since the last call to another directory on the
 // same file system, and restores the workspace. No program may run in it. The files keep their paths,
 // but stdout and stderr at the top are renamed as [Results.Fetch] renames them. Python's __pycache__
-// directories are removed, unless a glob names them.
+// directories and new environments are removed, unless a glob names them.
 //
 // After an error the workspace cannot be used.
 func (w *Workspace) Reset(ctx context.Context, to string) (ResetResult, error) {
-	r := &reset{Workspace: w, resultsDir: to, toRestore: make(map[string]bool), outputs: newOutputGlobs(w.globs)}
+	r := &reset{
+		Workspace:  w,
+		resultsDir: to,
+		toRestore:  make(map[string]bool),
+		outputs:    newOutputGlobs(w.globs),
+		envs:       newEnvironments(w.globs),
+	}
 	if err := r.run(ctx); err != nil {
 		return ResetResult{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
 	}
 	return ResetResult{
-		Any:       len(r.toMove)+len(r.createdDirs)+len(r.changes.list) > 0,
-		Unmatched: r.outputs.unmatched(),
+		Any:          len(r.toMove)+len(r.createdDirs)+len(r.changes.list) > 0,
+		Unmatched:    r.outputs.unmatched(),
+		Environments: r.envs.leftOut,
 	}, nil
 }
 
 // ResetResult describes the files that [Workspace.Reset] has moved.
 type ResetResult struct {
-	Any       bool     // at least one file or directory was moved or created among the results
-	Unmatched []string // the globs that matched nothing
+	Any          bool     // at least one file or directory was moved or created among the results
+	Unmatched    []string // the globs that matched nothing
+	Environments []string // the directories that were left out because they hold installed packages
 }
 
 // isClean reports whether a workspace that was empty at the start is still empty. This is the only work

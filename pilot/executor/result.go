@@ -26,7 +26,8 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		err = l.baseline.WriteChanges(t.ctx, l.dir.Root())
 	}
 	if all && err == nil {
-		globs = nil
+		// The other globs add only the environments that they name.
+		globs = slices.Concat([]string{"**"}, globs, l.program.Checkpoint)
 		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
 		// input. The input is not listed as removed, so the next attempt gets the original.
 		var removed bool
@@ -45,9 +46,10 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		result.Missing = 1
 		return
 	}
-	for _, glob := range found.Unmatched {
-		result.Warnings = append(result.Warnings, unmatchedWarning(glob))
+	if all {
+		found.Unmatched = nil // the next attempt may still write these files
 	}
+	result.Warnings = append(result.Warnings, outputWarnings(found.Unmatched, found.Environments)...)
 	result.Missing = uint32(min(found.Lost, math.MaxInt32))
 	for _, s := range found.Skipped {
 		if s.Reason.Lost() && len(result.Warnings) < wire.MaxWarnings {

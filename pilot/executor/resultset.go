@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -70,9 +73,24 @@ func unsentWarning(s staging.Skipped) string {
 	return fmt.Sprintf("output file %q cannot be sent: %s %s", name, s.Reason, s.Detail)
 }
 
-// unmatchedWarning returns the warning about a pattern of --output that matches no output file.
-func unmatchedWarning(pattern string) string {
-	return fmt.Sprintf("--output %s matches no file", pattern)
+// maxShownEnvironments is the maximum number of environments that a warning names.
+const maxShownEnvironments = 4
+
+// outputWarnings returns the warnings about the patterns of --output that match no output file, and about
+// the environments that were left out of the results.
+func outputWarnings(unmatched, environments []string) (warnings []string) {
+	for _, pattern := range unmatched {
+		warnings = append(warnings, fmt.Sprintf("--output %s matches no file", pattern))
+	}
+	if len(environments) == 0 {
+		return warnings
+	}
+	names := strings.Join(environments[:min(len(environments), maxShownEnvironments)], ", ")
+	if more := len(environments) - maxShownEnvironments; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	advice := "to get them too, add --output '**' --output " + shellquote.Readable(environments[0])
+	return append(warnings, hint.Add("installed packages left out of the results: "+names, advice))
 }
 
 // handoverBackoff paces the attempts to transfer results to a hub.

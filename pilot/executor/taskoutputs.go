@@ -92,9 +92,7 @@ func (o *taskOutputs) take(k task, files staging.ResetResult) (taskResult, error
 		result.dir = o.dir
 		o.created = false
 	}
-	for _, pattern := range files.Unmatched {
-		result.warnings = append(result.warnings, unmatchedWarning(pattern))
-	}
+	result.warnings = outputWarnings(files.Unmatched, files.Environments)
 	stdout, stdoutErr := o.stdout.finish()
 	stderr, stderrErr := o.stderr.finish()
 	packed := sweep.Output{Index: k.index, Attempt: k.attempt, Stdout: stdout, Stderr: stderr}

@@ -41,6 +41,35 @@ func (l List) Enters(dir string) bool {
 	return slices.ContainsFunc(l, func(g *Glob) bool { return slices.ContainsFunc(g.choices, enters) })
 }
 
+// Names reports whether a glob names the directory dir itself, or a path through it. The last element of dir
+// must match a pattern element other than "*" and "**". For example, "env/bin" and "**/env*" name env, but
+// "*" and "**/*.csv" do not. A glob that matches only a parent of dir does not name dir.
+func (l List) Names(dir string) bool {
+	elems := strings.Split(dir, "/")
+	return slices.ContainsFunc(l, func(g *Glob) bool {
+		return slices.ContainsFunc(g.choices, func(c choice) bool { return c.names(elems) })
+	})
+}
+
+func (c choice) names(elems []string) bool {
+	if len(c) == 0 {
+		return false
+	}
+	if c[0] == "**" {
+		for i := range elems {
+			if c[1:].names(elems[i:]) {
+				return true
+			}
+		}
+		return false
+	}
+	ok, _ := path.Match(c[0], elems[0])
+	if len(elems) == 1 {
+		return ok && c[0] != "*"
+	}
+	return ok && c[1:].names(elems[1:])
+}
+
 // AlsoIn returns a pattern that matches the same paths as the given one, and also those paths below the
 // directory dir.
 func AlsoIn(dir, pattern string) string {

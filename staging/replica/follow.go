@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -110,6 +111,9 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 func watchOtherFiles(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
 	matches, err := snapshot.PreviewFilter(p.Live, p.Outputs, p.Checkpoint)
 	if err != nil {
+		return nil, err
+	}
+	if cfg.Globs, err = glob.ParseList(slices.Concat(p.Live, p.Outputs)); err != nil {
 		return nil, err
 	}
 	return snapshot.NewFinal(cfg, matches)

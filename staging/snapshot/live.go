@@ -42,11 +42,14 @@ func NewLive(cfg Config) (*Live, error) {
 }
 
 // NewFinal is like [NewLive] for the files, anywhere in the directory, for which matches returns true.
-// They are captured once, by [Live.TakeAll]. NewFinal ignores cfg.Globs.
-func NewFinal(cfg Config, matches func(name string) bool) (l *Live, err error) {
-	if cfg.Globs, err = glob.ParseList([]string{"**"}); err != nil {
+// They are captured once, by [Live.TakeAll]. NewFinal uses cfg.Globs only to include the environments that
+// they name.
+func NewFinal(cfg Config, matches func(name string) bool) (*Live, error) {
+	everywhere, err := glob.ParseList([]string{"**"})
+	if err != nil {
 		return nil, err
 	}
+	cfg.Globs = slices.Concat(everywhere, cfg.Globs)
 	cfg.Poll = true
 	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isInternal(name) })
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err

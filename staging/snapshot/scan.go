@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/store"
 	"github.com/zorilla-grid/zorilla/staging/tree"
@@ -91,10 +92,11 @@ func (t *scanner) listen() {
 }
 
 // scan lists the matching files, links and directories, except for unchanged inputs. It does not follow
-// links or enter mounted file systems.
+// links or enter mounted file systems. It leaves out the environments that the globs do not name.
 func (t *scanner) scan() (map[string]stamp, error) {
 	found := make(map[string]stamp)
 	var device uint64
+	envs := envdir.Filter{Globs: t.Globs}
 	err := filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
 		name, top := filepath.ToSlash(at[min(len(at), len(t.Dir)+1):]), at == t.Dir
 		var info fs.FileInfo
@@ -108,7 +110,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 			return err
 		case top:
 			device = disk.DeviceOf(info)
-		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device):
+		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device || envs.LeavesOut(name, envdir.Entries(at))):
 			return fs.SkipDir
 		case info == nil || !t.matches(name) || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
 		case len(found) == maxFiles:

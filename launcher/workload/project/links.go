@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -186,14 +187,14 @@ func (p *Project) linksToRestricted(file string) bool {
 }
 
 // isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
-// private, and it is neither a virtual environment nor a special file.
+// private, and it is neither an environment nor a special file.
 func isSendable(file string) bool {
 	info, err := os.Lstat(file)
 	switch {
 	case err != nil, isPrivate(filepath.Dir(file), fs.FileInfoToDirEntry(info)):
 		return false
 	case info.IsDir():
-		return canRead(file) && !exists(filepath.Join(file, "pyvenv.cfg")) && !exists(filepath.Join(file, "conda-meta"))
+		return canRead(file) && !envdir.Is(filepath.ToSlash(file), envdir.Entries(file))
 	case info.Mode().IsRegular():
 		return info.Mode().Perm()&0o444 == 0o444 || canRead(file)
 	}

@@ -48,7 +48,7 @@ func (p *Project) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntr
 	name := d.Name()
 	switch {
 	case slices.Contains(vcsDirs, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isTemporaryResult(at):
-	case d.IsDir() && len(list) == 0, isEnvironment(list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
+	case d.IsDir() && len(list) == 0, p.isEnvironment(at, list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
 	default:
 		e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
 		isDotenv := strings.HasPrefix(name, ".env")

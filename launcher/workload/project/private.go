@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
 // vcsDirs lists the metadata directories of version control systems.
@@ -78,10 +79,15 @@ func isKey(dir, name string) bool {
 	return bytes.Contains(head[:n], []byte("PRIVATE KEY-----"))
 }
 
-// isEnvironment reports whether a directory with the given entries is a virtual environment. Such a
-// directory contains paths that are valid only on this machine.
-func isEnvironment(list []fs.DirEntry) bool {
-	return has(list, "pyvenv.cfg") || has(list, "conda-meta")
+// isEnvironment reports whether the directory at, with the given entries, holds installed packages. Workers
+// get those from package packages instead. A job of sbatch may run any program, so it also gets the
+// environments that still work as a copy.
+func (p *Project) isEnvironment(at string, list []fs.DirEntry) bool {
+	contains := func(name string) bool { return has(list, name) }
+	if p.all {
+		return envdir.IsPrefix(contains)
+	}
+	return len(list) > 0 && envdir.Is(at, contains)
 }
 
 func has(list []fs.DirEntry, name string) bool {

@@ -174,7 +174,7 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error 
 // defaultPart returns how much of an entry is sent if the command does not name it.
 func (p *Project) defaultPart(dir, at string, d fs.DirEntry, list []fs.DirEntry, in rule, r *rules) staging.Part {
 	switch {
-	case in == sendNamed, at == p.thin, p.all && isTemporaryResult(at), isPrivate(dir, d), isEnvironment(list), d.Name() == "__pycache__":
+	case in == sendNamed, at == p.thin, p.all && isTemporaryResult(at), isPrivate(dir, d), p.isEnvironment(at, list), d.Name() == "__pycache__":
 		return staging.None
 	case (d.IsDir() || d.Type()&fs.ModeSymlink != 0) && IsResults(filepath.Join(dir, d.Name())):
 		return staging.None

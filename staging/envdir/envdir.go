@@ -1,0 +1,74 @@
+// Package envdir recognizes the directories in which package managers install software, such as virtual
+// environments and node_modules.
+//
+// Such a directory is large, and works only on the host that created it. It is therefore neither sent as
+// part of a project nor returned as a result, unless the user names it.
+package envdir
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+// places lists the last path elements of the environments that are recognized by their location.
+var places = []string{
+	".pixi", "node_modules", "__pypackages__", ".julia", ".CondaPkg",
+	"renv/library", "renv/sandbox", "renv/staging", "packrat/lib",
+	// The rest of .nextflow is the history of runs, which "nextflow -resume" needs.
+	".nextflow/framework", ".nextflow/plugins", ".nextflow/capsule",
+	// Cargo's compiled dependencies. The programs that it builds beside them are results.
+	"target/debug/deps", "target/debug/build", "target/debug/incremental", "target/debug/.fingerprint",
+	"target/release/deps", "target/release/build", "target/release/incremental", "target/release/.fingerprint",
+}
+
+// Is reports whether the directory with the slash-separated path dir is an environment. The function has
+// reports whether the directory has an entry of the given name.
+func Is(dir string, has func(name string) bool) bool {
+	isPlace := func(place string) bool {
+		parent, ok := strings.CutSuffix(dir, place)
+		return ok && (parent == "" || strings.HasSuffix(parent, "/"))
+	}
+	isCondaCache := path.Base(dir) == "pkgs" && (has("urls.txt") || has("urls"))
+	isJuliaDepot := has("packages") && (has("registries") || has("compiled"))
+	return IsPrefix(has) || isCondaCache || isJuliaDepot || slices.ContainsFunc(places, isPlace)
+}
+
+// IsPrefix reports whether a directory is a virtual or conda environment. These contain their own absolute
+// path, so a copy does not work even on the same host. See [Is] for has.
+func IsPrefix(has func(name string) bool) bool { return has("pyvenv.cfg") || has("conda-meta") }
+
+// Entries returns the argument has of [Is] for a directory on disk.
+func Entries(dir string) func(name string) bool {
+	return func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err == nil
+	}
+}
+
+// A Filter finds the environments to leave out during one walk of a directory tree. The walk must visit a
+// directory before its contents.
+type Filter struct {
+	// Globs are the user's patterns. An environment that one of them names is not left out; see
+	// [glob.List.Names].
+	Globs glob.List
+
+	named []string // the environments that Globs name, each with a trailing slash
+}
+
+// LeavesOut reports whether to leave out a directory. The arguments are those of [Is].
+func (f *Filter) LeavesOut(dir string, has func(name string) bool) bool {
+	inNamed := slices.ContainsFunc(f.named, func(outer string) bool { return strings.HasPrefix(dir, outer) })
+	if inNamed || !Is(dir, has) {
+		return false
+	}
+	if f.Globs.Names(dir) {
+		f.named = append(f.named, dir+"/")
+		return false
+	}
+	return true
+}

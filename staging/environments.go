@@ -1,0 +1,46 @@
+package staging
+
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/staging/envdir"
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
+
+// environments finds the entries of a working directory that are not results because they belong to an
+// environment; see [envdir].
+type environments struct {
+	filter  envdir.Filter
+	inputs  []string // environments whose directory existed before the program started
+	leftOut []string // environments from which some result may have been left out
+}
+
+func newEnvironments(globs glob.List) *environments {
+	return &environments{filter: envdir.Filter{Globs: globs}}
+}
+
+// leavesOut reports whether to leave out an entry and everything below it. An input is never left out, so
+// that changes to it are returned. It must be called for each entry of a sequential walk.
+func (e *environments) leavesOut(f *walkEntry, isInput bool) bool {
+	i := slices.IndexFunc(e.inputs, func(dir string) bool { return isBelow(f.path, dir) })
+	isEnvironment := i < 0 && f.info.IsDir() && e.filter.LeavesOut(f.path, f.has)
+	switch {
+	case isEnvironment && isInput:
+		e.inputs = append(e.inputs, f.path)
+	case isEnvironment:
+		e.record(f.path)
+		return true
+	case i >= 0 && !isInput:
+		e.record(e.inputs[i])
+		return true
+	}
+	return false
+}
+
+// record adds an environment to e.leftOut, unless the globs select nothing in it.
+func (e *environments) record(dir string) {
+	globs := e.filter.Globs
+	if (len(globs) == 0 || globs.Enters(dir)) && !slices.Contains(e.leftOut, dir) {
+		e.leftOut = append(e.leftOut, dir)
+	}
+}
