@@ -6,7 +6,7 @@ import "slices"
 const (
 	MaxLayers     = 64
 	maxLayerSites = 1024
-	maxLayerItems = 256 // variables, or links
+	MaxLayerItems = 256 // variables, or links
 )
 
 // A Layer is a group of packages that a host installs as a whole, such as those of one lock file. A job may
@@ -58,7 +58,7 @@ func checkLayers(layers []Layer) error {
 }
 
 func (l *Layer) validate() error {
-	if len(l.Links) > maxLayerItems {
+	if len(l.Links) > MaxLayerItems {
 		return invalidf("too many links to packages: %d", len(l.Links))
 	}
 	for _, link := range l.Links {
@@ -68,5 +68,5 @@ func (l *Layer) validate() error {
 	}
 	return firstError(
 		checkList("sites of a layer", l.Sites, maxLayerSites, MaxName),
-		checkList("variables of a layer", l.Env, maxLayerItems, MaxText))
+		checkList("variables of a layer", l.Env, MaxLayerItems, MaxText))
 }

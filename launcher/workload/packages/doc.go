@@ -2,7 +2,7 @@
 // lock file, a list of requirements or the active environment.
 //
 // Only the artefacts that the lock file lists are sent to sites, and they are checked against its hashes.
-// Built environments are not sent. Each host installs the artefacts itself, offline, as described in
+// Built environments are not sent, except for node_modules. Each host installs the artefacts itself, offline, as described in
 // [github.com/zorilla-grid/zorilla/pilot/executor/install].
 //
 //	Find     detects the packages of the command's directory; quick, and downloads nothing

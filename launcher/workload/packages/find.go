@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 )
 
 // Values of [Options.Choice] that are not file names.
@@ -44,7 +45,8 @@ type Options struct {
 	Warn   func(string)        // receives warnings for the user; may be nil
 
 	uv      uvRun
-	project source // the project's own environment; nil if there is none
+	tool    *toolRun // nil unless the command uses Poetry or a similar tool
+	project source   // the project's own environment; nil if there is none
 }
 
 // A Site describes a site of the job.
@@ -75,12 +77,17 @@ func Find(o Options) (List, error) {
 		o.uv = uvRunOf(o.Calls)
 	}
 	if o.Choice != None {
+		if o.tool, err = o.readToolRun(); err != nil {
+			return nil, err
+		}
 		if o.project, err = o.find(); err != nil {
 			return nil, err
 		}
+		o.project = o.withStandIn(o.project)
 	}
 	var list List
 	for _, find := range []func() (List, error){
+		o.nodeLayers,
 		o.withLayers,
 		o.projectLayers,
 	} {
@@ -137,6 +144,9 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 func (o *Options) find() (source, error) {
 	switch o.Choice {
 	case "":
+		if o.tool != nil {
+			return o.toolProject()
+		}
 		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
 			return o.condaEnvironment(o.Prefix), nil
 		} else if o.Prefix != "" {
@@ -157,10 +167,7 @@ func (o *Options) find() (source, error) {
 		// Only if the command itself is uv: a shell may run other programs too.
 		return &pythonSource{o: o, kind: commandLine}, nil
 	}
-	if path := o.nearest("uv.lock", "pylock.toml", "requirements.txt"); path != "" && language != javascript {
-		return o.named(path)
-	}
-	if path := o.nearest("package-lock.json"); path != "" && language != python {
+	if path := o.nearest("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock", "requirements.txt"); path != "" && language != javascript {
 		return o.named(path)
 	}
 	switch project := o.nearest("pyproject.toml"); {
@@ -226,6 +233,8 @@ func (o *Options) named(path string) (source, error) {
 	switch base := filepath.Base(path); {
 	case base == "uv.lock":
 		return &pythonSource{o: o, kind: uvLock, path: path}, nil
+	case pytool.ForLockFile(base) != nil:
+		return o.namedToolLock(path)
 	case base == "package-lock.json":
 		return &nodeSource{o, path}, nil
 	case base == "pylock.toml" || strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml"):
@@ -238,7 +247,7 @@ func (o *Options) named(path string) (source, error) {
 		return &pythonSource{o: o, kind: requirements, path: path}, nil
 	}
 	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
-		"use uv.lock, pylock.toml, requirements.txt, package-lock.json, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
+		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, package-lock.json, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
 }
 
 // script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""

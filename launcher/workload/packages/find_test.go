@@ -42,6 +42,8 @@ func TestFind(t *testing.T) {
 		"no language":                           {map[string]string{"requirements.txt": ""}, "hostname", "", nil, ""},
 		"shell command":                         {map[string]string{"requirements.txt": ""}, "sh -c ./run", "", nil, "requirements.txt"},
 		"node":                                  {map[string]string{"requirements.txt": "", "package-lock.json": ""}, "node x.js", "", nil, "package-lock.json"},
+		"installed node packages":               {map[string]string{"node_modules/a/index.js": "", "yarn.lock": ""}, "node x.js", "", nil, "node_modules"},
+		"lock file of Poetry":                   {map[string]string{"poetry.lock": "", "requirements.txt": ""}, "python3 x.py", "", nil, "poetry.lock"},
 		"inline script metadata":                {map[string]string{"sub/x.py": list}, "python3 x.py", "", nil, "x.py"},
 		"lock file wins over inline metadata":   {map[string]string{"sub/x.py": list, "uv.lock": ""}, "python3 x.py", "", nil, "uv.lock"},
 		"uv run prefers inline metadata":        {map[string]string{"sub/x.py": list, "uv.lock": ""}, "uv run x.py", "", nil, "x.py"},

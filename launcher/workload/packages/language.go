@@ -18,10 +18,10 @@ const (
 var starters = []string{"sh", "bash", "zsh", "dash", "ksh", "fish", "make", "ninja", "just", "env", "time", "nice", "parallel", "xargs", "snakemake", "mpirun", "mpiexec", "srun"}
 
 // pythonPrograms are the programs that come with Python packages or run Python.
-var pythonPrograms = []string{"uv", "uvx", "pytest", "py.test", "ipython", "jupyter", "torchrun", "accelerate", "ray", "dask", "papermill", "tox", "nox", "mypy", "ruff"}
+var pythonPrograms = []string{"uv", "uvx", "poetry", "pipenv", "pdm", "hatch", "pytest", "py.test", "ipython", "jupyter", "torchrun", "accelerate", "ray", "dask", "papermill", "tox", "nox", "mypy", "ruff"}
 
 // nodePrograms are the programs that run JavaScript.
-var nodePrograms = []string{"node", "npm", "npx", "tsx", "ts-node", "vitest", "jest"}
+var nodePrograms = []string{"node", "npm", "npx", "yarn", "pnpm", "tsx", "ts-node", "vitest", "jest"}
 
 // languageOf returns the language whose packages a program may use, judging by its name. It returns "" if
 // the program uses none.

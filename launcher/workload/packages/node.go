@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A nodeSource is a package-lock.json.
+// A nodeSource is a package-lock.json. It is used if the packages are not installed; see [modulesSource].
 type nodeSource struct {
 	o    *Options
 	path string
@@ -52,6 +52,18 @@ func (s *nodeSource) read() (*nodeLock, error) {
 
 // identify implements [source].
 func (s *nodeSource) identify(w io.Writer) error {
+	if err := s.identifyLock(w); err != nil || !s.o.Build {
+		return err
+	}
+	lock, err := s.read()
+	if err != nil || len(s.ownScripts(lock)) == 0 {
+		return err
+	}
+	return s.identifyScripts(w)
+}
+
+// identifyLock writes the lock file, its package.json and the version of Node.js.
+func (s *nodeSource) identifyLock(w io.Writer) error {
 	for _, name := range []string{"package-lock.json", "package.json"} {
 		text, err := readSmall(filepath.Join(filepath.Dir(s.path), name))
 		if err != nil {
@@ -59,7 +71,8 @@ func (s *nodeSource) identify(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "%d\n%s", len(text), text)
 	}
-	return nil
+	fmt.Fprintln(w, slashRel(s.o.Root, s.path))
+	return nodeRuntime{s.o.nodeVersion()}.identify(w)
 }
 
 // node returns npm's names for the platform's operating system and processor.
@@ -102,8 +115,45 @@ func allows(list any, value string) bool {
 	return negative
 }
 
-// lacksNode is the name under which a host reports that it has no node program.
-const lacksNode = "Node.js"
+// entry returns the fields of the package at a path such as "node_modules/a", or nil if there is none.
+func (l *nodeLock) entry(at string) map[string]any {
+	p, _ := l.packages[at].(map[string]any)
+	return p
+}
+
+// nameOf returns the name under which the package at a path is published.
+func (l *nodeLock) nameOf(at string) string {
+	if alias, ok := l.entry(at)["name"].(string); ok {
+		return alias
+	}
+	_, name, _ := cutLast(at, "node_modules/")
+	return name
+}
+
+// placesFor returns the paths of the packages that npm downloads for a platform.
+func (l *nodeLock) placesFor(on platform) (places []string) {
+	system, machine := on.node()
+	libc := "glibc"
+	if on.family == "musllinux" {
+		libc = "musl"
+	}
+	for _, at := range slices.Sorted(maps.Keys(l.packages)) {
+		p := l.entry(at)
+		if p == nil || p["link"] == true || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
+			continue
+		}
+		if allows(p["os"], system) && allows(p["cpu"], machine) && (system != "linux" || allows(p["libc"], libc)) {
+			places = append(places, at)
+		}
+	}
+	return places
+}
+
+// The flags and variables with which npm runs on a host.
+var (
+	offlineNPM = []string{"--offline", "--no-audit", "--no-fund", "--cache", install.Files + "/cache"}
+	npmEnv     = []string{"NODE_ENV=", "npm_config_update_notifier=false"}
+)
 
 // prepare implements [source].
 func (s *nodeSource) prepare(w *preparation) error {
@@ -111,99 +161,115 @@ func (s *nodeSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
-	if slices.Contains(w.lacks, lacksNode) {
-		return hint.Errorf(errors.New("a host has no Node.js"), setupHint)
+	scripts := s.ownScripts(lock)
+	if s.o.Build && len(scripts) > 0 {
+		return s.prepareWithScripts(w)
 	}
-	system, machine := w.platform.node()
-	libc := "glibc"
-	if w.platform.family == "musllinux" {
-		libc = "musl"
+	places := lock.placesFor(w.platform)
+	for _, at := range places {
+		if p := lock.entry(at); p["hasInstallScript"] == true && p["optional"] != true {
+			scripts = append(scripts, fmt.Sprintf("%s %v", lock.nameOf(at), p["version"]))
+		}
 	}
+	if !s.o.Build && len(scripts) > 0 {
+		w.warn(hint.Add("install scripts skipped: "+strings.Join(scripts, ", "), "add --build, or run npm install first"))
+	}
+	archives, err := s.download(w, lock, places)
+	if err != nil || w.planOnly {
+		return err
+	}
+	for at, archive := range archives { // point the host's lock file to the files that are sent with it
+		lock.entry(at)["resolved"] = "file:" + archive
+	}
+	if err := s.addManifests(w, lock); err != nil {
+		return err
+	}
+	return s.addSteps(w, lock)
+}
+
+// download adds the archives of the packages at the given paths to the set. It returns the path of each
+// archive in the set. For a plan it downloads nothing.
+func (s *nodeSource) download(w *preparation, lock *nodeLock, places []string) (archives map[string]string, err error) {
+	dir := filepath.Dir(s.path)
+	archives = make(map[string]string)
+	files := make(map[string]artefact)
 	registry := ""
-	var list []artefact
-	for _, at := range slices.Sorted(maps.Keys(lock.packages)) {
-		p, _ := lock.packages[at].(map[string]any)
-		if at == "" || p == nil || p["link"] == true || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
-			continue
-		}
-		if !allows(p["os"], system) || !allows(p["cpu"], machine) || system == "linux" && !allows(p["libc"], libc) {
-			continue
-		}
-		_, name, _ := cutLast(at, "node_modules/")
-		if alias, ok := p["name"].(string); ok {
-			name = alias
-		}
-		version, _ := p["version"].(string)
-		if p["hasInstallScript"] == true && !s.o.Build && p["optional"] != true {
-			w.report(fmt.Sprintf("skipping the install script of %s %s, because --build is not set", name, version))
-		}
+	for _, at := range places {
+		p, name := lock.entry(at), lock.nameOf(at)
 		resolved, _ := p["resolved"].(string)
 		if resolved == "" { // npm may omit the URL
 			if registry == "" {
-				if registry, err = registryOf(w, filepath.Dir(s.path)); err != nil {
-					return err
+				if registry, err = registryOf(w, dir); err != nil {
+					return nil, err
 				}
 			}
-			resolved = fmt.Sprintf("%s/%s/-/%s-%s.tgz", registry, name, path.Base(name), version)
+			resolved = fmt.Sprintf("%s/%s/-/%s-%v.tgz", registry, name, path.Base(name), p["version"])
 		}
 		if !strings.HasPrefix(resolved, "https://") && !strings.HasPrefix(resolved, "http://") && !strings.HasPrefix(resolved, "file:") {
-			return hint.Errorf(fmt.Errorf("%s would have to be built from %s", name, resolved), "use a published version of the package, or remove it")
+			return nil, hint.Errorf(fmt.Errorf("%s is not published, so it must be built", name), "run npm install first")
 		}
 		integrity, _ := p["integrity"].(string)
 		a := artefact{URL: resolved, Hashes: integrityOf(integrity)}
 		if file, ok := strings.CutPrefix(resolved, "file:"); ok {
-			a.URL, a.Path = "", filepath.Join(filepath.Dir(s.path), filepath.FromSlash(file))
+			a.URL, a.Path = "", filepath.Join(dir, filepath.FromSlash(file))
 		}
-		list = append(list, a)
-		if !w.planOnly {
-			// In the lock file for the host, point to the files that are sent with it.
-			dst := fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.cache.fileOf(a)))
-			if !slices.ContainsFunc(w.set.Files, func(f File) bool { return f.Dst == dst }) {
-				w.add(w.cache.fileOf(a), dst)
-			}
-			p["resolved"] = "file:" + dst
-		}
+		archives[at] = fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.cache.fileOf(a)))
+		files[archives[at]] = a
 	}
 	if w.planOnly {
-		w.planFetch(list)
-		return nil
+		w.planFetch(slices.Collect(maps.Values(files)))
+		return nil, nil
 	}
-	w.logins.readNPM(filepath.Dir(s.path))
-	if err := w.fetch(list); err != nil {
-		return err
+	for _, dst := range slices.Sorted(maps.Keys(files)) {
+		w.add(w.cache.fileOf(files[dst]), dst)
+	}
+	w.logins.readNPM(dir)
+	return archives, w.fetch(slices.Collect(maps.Values(files)))
+}
+
+// addManifests adds the lock file, and the package.json of the project and of each workspace member.
+func (s *nodeSource) addManifests(w *preparation, lock *nodeLock) error {
+	for _, dir := range append([]string{"."}, lock.members()...) {
+		if !filepath.IsLocal(dir) {
+			return hint.Errorf(fmt.Errorf("the package in %s is outside the project", dir), "run npm install first")
+		}
+		manifest, err := readSmall(filepath.Join(filepath.Dir(s.path), dir, "package.json"))
+		if err != nil {
+			return err
+		}
+		if err := w.write(path.Join(dir, "package.json"), manifest); err != nil {
+			return err
+		}
 	}
 	text, err := json.Marshal(lock.all)
 	if err != nil {
 		return err
 	}
-	manifest, err := readSmall(filepath.Join(filepath.Dir(s.path), "package.json"))
+	return w.write("package-lock.json", text)
+}
+
+// addSteps extends the recipe to install the packages with npm, and to link them into each worker's directory.
+func (s *nodeSource) addSteps(w *preparation, lock *nodeLock) error {
+	nodeEnv, err := nodeRuntime{s.o.nodeVersion()}.add(w, true)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(w.write("package-lock.json", text), w.write("package.json", manifest)); err != nil {
-		return err
-	}
-	below, err := filepath.Rel(s.o.Root, filepath.Dir(s.path))
-	if err != nil {
-		return err
-	}
-	members, err := s.addMembers(w, lock)
-	if err != nil {
-		return err
-	}
-	installArgs := []string{"npm", "ci", "--offline", "--include=dev", "--no-audit", "--no-fund", "--cache", install.Files + "/cache"}
+	// Start npm with env, which searches the PATH of the step.
+	installArgs := append([]string{"env", "npm", "ci", "--include=dev"}, offlineNPM...)
 	if !s.o.Build {
 		installArgs = append(installArgs, "--ignore-scripts")
 	}
-	const modules = install.Tree + "/node_modules"
+	const move = `for d; do mkdir -p "./$d/node_modules" "$0/$d"; mv "./$d/node_modules" "$0/$d"; done`
+	members := lock.members()
 	w.recipe.Steps = append(w.recipe.Steps,
-		install.Step{Argv: []string{"node", "--version"}, Lacks: lacksNode},
-		install.Step{Argv: installArgs, Env: []string{"NODE_ENV=", "npm_config_update_notifier=false"}},
-		install.Step{Argv: append([]string{"sh", "-ec", `for d; do mkdir -p "./$d/node_modules" "$0/$d"; mv "./$d/node_modules" "$0/$d"; done`, install.Tree, "."}, members...)})
+		install.Step{Argv: installArgs, Env: slices.Concat(nodeEnv, npmEnv)},
+		install.Step{Argv: append([]string{"sh", "-ec", move, install.Tree, "."}, members...)})
+	const modules = install.Tree + "/node_modules"
+	below := slashRel(s.o.Root, filepath.Dir(s.path))
 	w.recipe.Env = append(w.recipe.Env, "PATH="+modules+"/.bin:{PATH}", "NODE_PATH="+modules)
-	w.recipe.Links = map[string]string{path.Join(filepath.ToSlash(below), "node_modules"): modules}
+	w.recipe.Links = map[string]string{path.Join(below, "node_modules"): modules}
 	if len(members) > 0 {
-		w.recipe.Links = lock.workspaceLinks(filepath.ToSlash(below))
+		w.recipe.Links = lock.workspaceLinks(below)
 	}
 	return nil
 }

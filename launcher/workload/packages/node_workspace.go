@@ -4,34 +4,17 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// addMembers adds the package.json of each workspace member to the set, and returns the members'
-// directories.
-func (s *nodeSource) addMembers(w *preparation, lock *nodeLock) (members []string, err error) {
-	for _, at := range slices.Sorted(maps.Keys(lock.packages)) {
-		if at == "" || strings.Contains(at, "node_modules/") {
-			continue
-		}
-		if !filepath.IsLocal(at) {
-			return nil, hint.Errorf(fmt.Errorf("the package in %s is outside the project", at), "run npm pack in that directory, and install the resulting file instead")
-		}
-		manifest, err := readSmall(filepath.Join(filepath.Dir(s.path), at, "package.json"))
-		if err == nil {
-			err = w.write(at+"/package.json", manifest)
-		}
-		if err != nil {
-			return nil, err
-		}
-		members = append(members, at)
-	}
-	return members, nil
+// members returns the directories of the workspace members.
+func (l *nodeLock) members() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.packages)), func(at string) bool {
+		return at == "" || strings.Contains(at, "node_modules/")
+	})
 }
 
 // workspaceLinks returns the symbolic links for the packages of a workspace, which is at the path below in

@@ -36,6 +36,8 @@ type pythonSource struct {
 	o    *Options
 	kind pythonKind
 	path string
+
+	toolLock *toolLock // set if a standardLock is the lock file of Poetry or a similar tool
 }
 
 func (s *pythonSource) label() string {
@@ -75,6 +77,9 @@ func (s *pythonSource) identify(w io.Writer) error {
 	own, err := s.localPackages()
 	if err != nil {
 		return err
+	}
+	if s.toolLock != nil {
+		s.toolLock.identify(w)
 	}
 	uv := s.o.uv
 	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
@@ -118,6 +123,9 @@ func (s *pythonSource) version() string {
 	}
 	if version == "" {
 		version = cmp.Or(s.o.pythonVersion(), defaultPython)
+	}
+	if s.toolLock != nil {
+		return supportedPython(version, s.toolLock.Python)
 	}
 	text, _ := s.text()
 	if m := minPython.FindSubmatch(text); m != nil && minorOf(string(m[1])) > minorOf(version) {

@@ -23,6 +23,9 @@ func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, er
 	case uvLock:
 		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--frozen", "--format", "pylock.toml"}, s.selection())...)
 	case standardLock:
+		if s.toolLock != nil {
+			return s.toolLock.packages(w, version)
+		}
 		data, err = readSmall(s.path)
 	case scriptList:
 		w.report("resolving versions")

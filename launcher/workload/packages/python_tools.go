@@ -1,0 +1,231 @@
+package packages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
+)
+
+// A toolRun describes how the command uses Poetry or a similar tool; see [pytool].
+type toolRun struct {
+	*pytool.Tool
+	dir      string       // the project's directory
+	manifest []byte       // the content of the tool's manifest
+	install  *pytool.Call // the call that installs the packages first; nil if there is none
+}
+
+// readToolRun returns the command's use of "poetry run" or the like, or nil if there is none. It returns an
+// error if workers cannot do what the tool would do.
+func (o *Options) readToolRun() (*toolRun, error) {
+	var run *toolRun
+	var installCall *pytool.Call
+	for dir, words := range o.callsWithDirs() {
+		call := pytool.ReadCall(dir, withoutStarters(words))
+		if call != nil && call.Installs() {
+			installCall = call
+		}
+		if call == nil || call.Subcommand != "run" {
+			continue
+		}
+		file := o.nearestTo(call.Dir, call.Tool.Manifest)
+		if file == "" {
+			return nil, hint.Errorf(fmt.Errorf("%s run: the project has no %s in %s", call.Tool.Name, call.Tool.Manifest, call.Dir),
+				"add --dir DIR, with the directory that contains %s", call.Tool.Manifest)
+		}
+		next, err := newToolRun(call.Tool, filepath.Dir(file))
+		if err != nil {
+			return nil, err
+		}
+		if part := call.Unsupported(next.manifest); part != "" {
+			return nil, hint.Errorf(fmt.Errorf("%s run: workers do not support %s", next.Name, part),
+				"run zorilla in the environment, and name the program: %s run zorilla run PROGRAM", next.Name)
+		}
+		if run != nil && (run.Tool != next.Tool || run.dir != next.dir) {
+			return nil, hint.Errorf(fmt.Errorf("the command uses two environments: %s in %s, and %s in %s", run.Name, run.dir, next.Name, next.dir),
+				"start a separate zorilla run for each")
+		}
+		run = next
+	}
+	if run != nil {
+		run.install = installCall
+	}
+	return run, nil
+}
+
+func newToolRun(tool *pytool.Tool, dir string) (*toolRun, error) {
+	manifest, err := readIfExists(filepath.Join(dir, tool.Manifest))
+	return &toolRun{Tool: tool, dir: dir, manifest: manifest}, err
+}
+
+// withoutStarters returns a simple command from the name of a tool on, if a program such as srun or timeout
+// starts that tool. Otherwise it returns the whole command.
+func withoutStarters(words []string) []string {
+	starter := filepath.Base(words[0])
+	if !slices.Contains(starters, starter) && !slices.Contains([]string{"exec", "timeout", "nohup", "stdbuf"}, starter) {
+		return words
+	}
+	i := slices.IndexFunc(words, func(word string) bool { return pytool.ReadCall("", []string{word}) != nil })
+	return words[max(i, 0):]
+}
+
+// toolProject returns the source for a command that uses a tool, or nil for another command. The tool's
+// environment decides. The lock file decides if that environment is missing or empty, or if the command itself
+// installs the packages.
+func (o *Options) toolProject() (source, error) {
+	run := o.tool
+	if run == nil {
+		return nil, nil
+	}
+	if run.Name == "pipenv" && isFile(filepath.Join(run.dir, ".env")) {
+		o.Warn(hint.Add("workers do not get the variables that pipenv run reads from .env", "run pipenv run zorilla run --env NAME PROGRAM"))
+	}
+	lockFile := filepath.Join(run.dir, run.LockFile)
+	if run.install != nil && isFile(lockFile) {
+		return o.lockOfTool(run, lockFile)
+	}
+	prefix, err := o.environmentOf(run)
+	switch {
+	case err != nil:
+		return nil, err
+	case isDir(filepath.Join(prefix, "conda-meta")) && prefix != "":
+		return o.condaEnvironment(prefix), nil
+	case prefix != "" && (hasPackages(prefix) || !listsPackages(run, lockFile)):
+		return o.virtualEnvironment(prefix), nil
+	case isFile(lockFile):
+		return o.lockOfTool(run, lockFile)
+	}
+	return nil, hint.Errorf(fmt.Errorf("%s run: the project in %s has neither an environment nor a lock file", run.Name, run.dir), "run %s", run.Install)
+}
+
+// environmentOf returns the directory of the environment that a tool would use, or "" if there is none.
+func (o *Options) environmentOf(run *toolRun) (string, error) {
+	prefix, err := run.Environment(context.Background(), run.dir)
+	candidates := []string{prefix}
+	if errors.Is(err, exec.ErrNotFound) { // all tools use these by default
+		candidates = []string{o.Getenv("VIRTUAL_ENV"), filepath.Join(run.dir, ".venv")}
+	} else if err != nil {
+		return "", err
+	}
+	for _, dir := range candidates {
+		if dir != "" && envdir.IsPrefix(envdir.Entries(dir)) {
+			return dir, nil
+		}
+	}
+	return "", nil
+}
+
+// hasPackages reports whether something was installed in a virtual environment. Commands such as "poetry lock"
+// create an environment without packages.
+func hasPackages(prefix string) bool {
+	return slices.ContainsFunc(distInfos(prefix), func(info string) bool {
+		name, _, _ := strings.Cut(filepath.Base(info), "-")
+		return !slices.Contains([]string{"pip", "setuptools", "wheel"}, name)
+	})
+}
+
+// listsPackages reports whether a tool's lock file exists, and has at least one package.
+func listsPackages(run *toolRun, file string) bool {
+	if !isFile(file) {
+		return false
+	}
+	lock, err := run.readLock(file)
+	return err != nil || len(lock.Packages) > 0
+}
+
+// namedToolLock returns the source for a tool's lock file that the user named or the project has. A shell
+// script or makefile may call the tool in ways that [Options.readToolRun] does not find, so it is assumed to
+// do so.
+func (o *Options) namedToolLock(file string) (source, error) {
+	run, err := newToolRun(pytool.ForLockFile(filepath.Base(file)), filepath.Dir(file))
+	if err != nil {
+		return nil, err
+	}
+	if o.Choice == "" && o.language() == either {
+		o.tool = run
+		return o.toolProject()
+	}
+	return o.lockOfTool(run, file)
+}
+
+// A standInSource adds the script of [pytool.Tool.StandIn] to the packages of another source.
+type standInSource struct {
+	source
+	o      *Options
+	name   string
+	script []byte
+}
+
+// withStandIn returns s, extended by the script that replaces the command's tool, if the command has one.
+func (o *Options) withStandIn(s source) source {
+	if o.tool == nil || s == nil {
+		return s
+	}
+	return &standInSource{source: s, o: o, name: o.tool.Name, script: o.tool.StandIn(o.tool.manifest)}
+}
+
+// identify implements [source].
+func (s *standInSource) identify(w io.Writer) error {
+	fmt.Fprintln(w, sumOf(s.script))
+	return s.source.identify(w)
+}
+
+// installed implements [installedSource].
+func (s *standInSource) installed() (*installation, error) {
+	inner, ok := s.source.(installedSource)
+	if !ok {
+		return nil, nil
+	}
+	in, err := inner.installed()
+	if in == nil || err != nil {
+		return nil, err
+	}
+	dir, err := s.store()
+	in.Env = append(in.Env, "PATH="+dir+string(os.PathListSeparator)+"{PATH}")
+	return in, err
+}
+
+// store writes the script to a directory of the cache, and returns that directory.
+func (s *standInSource) store() (string, error) {
+	cache, err := OpenCache(s.o.Cache)
+	if err != nil {
+		return "", err
+	}
+	dir := cache.join(toolsName, fmt.Sprintf("%s-%.16s", s.name, sumOf(s.script)))
+	if isDir(dir) {
+		return dir, nil
+	}
+	temp, err := os.MkdirTemp(cache.join(toolsName), "new-")
+	if err != nil {
+		return "", err
+	}
+	defer removeDir(temp)
+	if err := os.WriteFile(filepath.Join(temp, s.name), s.script, 0o700); err != nil {
+		return "", err
+	}
+	if err := os.Rename(temp, dir); err != nil && !isDir(dir) { // another run may have stored it first
+		return "", err
+	}
+	return dir, nil
+}
+
+// prepare implements [source].
+func (s *standInSource) prepare(w *preparation) error {
+	if err := s.source.prepare(w); err != nil {
+		return err
+	}
+	const dir = install.Tree + "/stand-in"
+	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-ec", `mkdir "$0"; chmod +x "$1"; cp "$1" "$0"`, dir, s.name}})
+	w.recipe.Env = append(w.recipe.Env, "PATH="+dir+":{PATH}")
+	return w.write(s.name, s.script)
+}

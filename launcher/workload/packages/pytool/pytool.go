@@ -1,0 +1,196 @@
+// Package pytool describes the Python project managers that have a "run" command, other than uv: Poetry,
+// Pipenv, PDM and Hatch.
+//
+// These tools find a project's environment by the project's path, so they cannot find it from a worker's
+// directory. Most sites do not have them either. The launcher therefore asks the tool on this machine for the
+// environment, or reads its lock file, and workers get a small script in place of the tool ([Tool.StandIn]).
+package pytool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A Tool is a project manager.
+type Tool struct {
+	Name     string // the program
+	Manifest string // the file that marks a project
+	LockFile string // empty if the tool has none
+	Install  string // the command that creates the environment
+
+	query     string // arguments that print the path of the environment, and never create it
+	pointer   string // a file in the project with the path of the interpreter; used if there is no query
+	verify    string // arguments that fail if the lock file is stale
+	scripts   string // the table in the manifest that defines names for "run"
+	dirFlags  bool   // the tool has Poetry's flags -C and -P
+	runsFiles bool   // "run x.py" starts Python
+	read      func(lock, manifest []byte, choice Choice) (*Lock, error)
+}
+
+// Tools lists the supported tools.
+var Tools = []*Tool{
+	{
+		Name:     "poetry",
+		Manifest: "pyproject.toml",
+		LockFile: "poetry.lock",
+		Install:  "poetry install",
+		query:    "env info --path",
+		dirFlags: true,
+		read:     readPoetry,
+	},
+	{
+		Name:     "pipenv",
+		Manifest: "Pipfile",
+		LockFile: "Pipfile.lock",
+		Install:  "pipenv install",
+		query:    "--venv",
+		verify:   "verify",
+		scripts:  "scripts",
+		read:     readPipenv,
+	},
+	{
+		Name:      "pdm",
+		Manifest:  "pyproject.toml",
+		LockFile:  "pdm.lock",
+		Install:   "pdm install",
+		pointer:   ".pdm-python", // "pdm info" would create an environment
+		verify:    "lock --check",
+		scripts:   "tool.pdm.scripts",
+		runsFiles: true,
+		read:      readPDM,
+	},
+	{
+		Name:     "hatch",
+		Manifest: "pyproject.toml",
+		Install:  "hatch env create",
+		query:    "env find",
+		scripts:  "tool.hatch.envs.default.scripts",
+	},
+}
+
+// ForLockFile returns the tool whose lock file has the given name, or nil.
+func ForLockFile(name string) *Tool {
+	return first(func(t *Tool) bool { return t.LockFile == name })
+}
+
+func first(match func(*Tool) bool) *Tool {
+	if i := slices.IndexFunc(Tools, match); i >= 0 {
+		return Tools[i]
+	}
+	return nil
+}
+
+// A Call is a command that runs a tool.
+type Call struct {
+	Tool       *Tool
+	Subcommand string   // such as "run"
+	Args       []string // the words after the subcommand; for "run", the program and its arguments
+	Dir        string   // the directory in which the tool searches the project
+	Unknown    string   // the first flag that workers cannot follow; empty if there is none
+}
+
+// neutralFlags change neither the environment nor the program.
+var neutralFlags = strings.Fields("-q --quiet -v -vv -vvv --verbose -n --no-interaction --non-interactive --ansi --no-ansi --no-color --no-plugins --no-cache --")
+
+// ReadCall parses a simple command that starts in the absolute directory dir. It returns nil if the command
+// does not run a tool.
+func ReadCall(dir string, words []string) *Call {
+	name := strings.TrimSuffix(filepath.Base(words[0]), ".exe")
+	c := &Call{Tool: first(func(t *Tool) bool { return t.Name == name }), Dir: dir}
+	if c.Tool == nil {
+		return nil
+	}
+	project := ""
+	for words = words[1:]; len(words) > 0; words = words[1:] {
+		flag, value := splitFlag(words[0])
+		isDirFlag := c.Tool.dirFlags && slices.Contains([]string{"-C", "--directory", "-P", "--project"}, flag)
+		if isDirFlag && flag == words[0] && len(words) > 1 {
+			words = words[1:]
+			value = words[0]
+		}
+		switch {
+		case isDirFlag && (flag == "-C" || flag == "--directory"):
+			c.Dir = join(dir, value)
+		case isDirFlag:
+			project = value
+		case slices.Contains(neutralFlags, words[0]):
+		case c.Subcommand == "" && flag == "":
+			c.Subcommand = words[0]
+		case c.Subcommand != "" && (c.Subcommand != "run" || flag == ""):
+			c.Args = words
+			words = words[len(words)-1:]
+		default:
+			c.Unknown = flag
+			if slices.Contains(words, "run") {
+				c.Subcommand = "run"
+			}
+			return c
+		}
+	}
+	c.Dir = join(c.Dir, project)
+	return c
+}
+
+// splitFlag splits "--flag=value" or "-fvalue". The flag is empty if word is not a flag.
+func splitFlag(word string) (flag, value string) {
+	switch {
+	case strings.HasPrefix(word, "--"):
+		flag, value, _ = strings.Cut(word, "=")
+	case strings.HasPrefix(word, "-") && len(word) >= 2:
+		flag, value = word[:2], word[2:]
+	}
+	return flag, value
+}
+
+// join resolves path against dir.
+func join(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+// Installs reports whether the call installs the packages of the lock file.
+func (c *Call) Installs() bool { return c.Subcommand == "install" || c.Subcommand == "sync" }
+
+// timeout is the timeout for a question to a tool.
+const timeout = time.Minute
+
+// ask runs the tool in the project dir, and returns its standard output.
+func (t *Tool) ask(ctx context.Context, dir, args string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, t.Name, strings.Fields(args)...)
+	cmd.Dir = dir
+	cmd.WaitDelay = time.Second
+	out, err := cmd.Output()
+	if ctx.Err() != nil {
+		err = fmt.Errorf("%s %s: %w", t.Name, args, context.Cause(ctx))
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+// Environment returns the directory of the environment that the tool would use for the project in dir. The
+// directory may not exist, and is empty if the tool names none. If the tool is not installed, the error is
+// [exec.ErrNotFound].
+func (t *Tool) Environment(ctx context.Context, dir string) (string, error) {
+	if t.query == "" {
+		python, err := os.ReadFile(filepath.Join(dir, t.pointer))
+		if err != nil {
+			return "", exec.ErrNotFound
+		}
+		return filepath.Dir(filepath.Dir(join(dir, strings.TrimSpace(string(python))))), nil
+	}
+	out, err := t.ask(ctx, dir, t.query)
+	if _, failed := errors.AsType[*exec.ExitError](err); failed { // Poetry and Pipenv fail if there is no environment
+		return "", nil
+	}
+	return out[strings.LastIndexByte(out, '\n')+1:], err
+}
