@@ -55,8 +55,9 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	if err != nil {
 		return err
 	}
-	// Install no packages, because local workers run in the Python program's own environment.
-	if !info.Remote && r.Spec.Packages == "" {
+	// Install no packages, because local workers run in the Python program's own environment. With --with,
+	// that environment must be a layer, so that it stays first on the PATH.
+	if !info.Remote && r.Spec.Packages == "" && len(r.Spec.With) == 0 {
 		r.Spec.Packages = packages.None
 	}
 	pool := &python.Pool{

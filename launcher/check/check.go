@@ -192,6 +192,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			if o.Binaries != nil && traits.Remote {
 				checks[i].findPilots(ctx, o.Binaries)
 			}
+			checks[i].resolveWith(ctx, site)
 			if o.Probe != nil && traits.NeedsPublicHub {
 				checks[i].warn("no test job was submitted, because the site needs the public hub of another site")
 			} else if o.Probe != nil && traits.Paid {

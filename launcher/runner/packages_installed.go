@@ -57,6 +57,8 @@ type siteLists struct {
 	turn  sync.Mutex
 	lists []wire.Digest
 
+	waiting sync.Once // reports that a pilot waits for another installation
+
 	// The mutex of [layerLists] protects the following fields.
 	installing bool     // the start of the installation has been reported
 	files      []string // see [packageSet]
@@ -127,7 +129,9 @@ func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, repor
 		st.Reset()
 		return
 	}
-	r.installed.add(pilot.ID, report.Layer)
+	if !report.Waiting {
+		r.installed.add(pilot.ID, report.Layer)
+	}
 	inventory.Confirm(st)
 }
 
@@ -140,6 +144,12 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, sit
 	l, s := j.lists.at(layer, site)
 	s.turn.Lock()
 	defer s.turn.Unlock()
+	if report.Waiting {
+		s.waiting.Do(func() {
+			j.events.Emit(record.PackagesFound{From: layer.From, Step: "waiting for another run or pilot to install", Site: site})
+		})
+		return nil
+	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {
 		return nil
 	}

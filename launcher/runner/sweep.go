@@ -335,6 +335,9 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 			if script := s.j.job.Script; script != nil && script.Join {
 				text.lastError = cmp.Or(text.lastError, text.result)
 			}
+			if text := notFoundWarning(t.Exit, text.lastError); text != "" {
+				s.j.warnings.add(s.j.events, warning{aboutTask, text}, one.Task, e.Peer.Site)
+			}
 			one.Reason = format.Shortened(cmp.Or(format.Reason(t.Exit.Why), text.lastError), maxEventText)
 			one.FromStderr = t.Exit.Why.IsZero() && text.lastError != "" && s.j.job.Script == nil
 			if one.Reason == "" && t.Exit.Signal != 0 {
@@ -384,7 +387,7 @@ func exitOf(e wire.Exit) int {
 	case e.Reason == wire.ExitLimit:
 		return 124 // like timeout(1)
 	case e.Reason == wire.ExitStartFailed:
-		return 127
+		return exitNotFound
 	}
 	return record.ExitSites
 }

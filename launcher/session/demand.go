@@ -168,6 +168,9 @@ func (d *Demand) fit(p wire.Peer) int {
 // explain returns an error that describes why there is no room for the job.
 func (d *Demand) explain(room, need int) error {
 	text := "no site has room for a worker"
+	if len(d.excluded) > 0 {
+		text = "no site can start a worker"
+	}
 	if room > 0 {
 		text = fmt.Sprintf("the sites have room for only %d of the %d required workers", room, need)
 		text = hint.Add(text, sites.FewerWorkersHint(room, d.job.Whole))

@@ -17,7 +17,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 )
 
 // hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
@@ -384,6 +386,19 @@ func (f *siteField) lines() []string {
 		return nil
 	}
 	return out
+}
+
+func (f *siteField) condaSpecs() []string {
+	specs := f.texts("r-base", true)
+	for _, spec := range specs {
+		if err := conda.CheckSpec(spec); err != nil {
+			text, hints := hint.Split(err.Error())
+			f.errorf("%s", text)
+			f.hintf("%s", strings.Join(hints, "; "))
+			return nil
+		}
+	}
+	return specs
 }
 
 func (f *siteField) hosts() []string {

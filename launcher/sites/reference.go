@@ -245,7 +245,7 @@ var keys = []Key{
 		Default: "none",
 		For:     forAll,
 		Doc:     "Conda packages that the workers of every job get at this site, as with --with.",
-		read:    func(f *siteField, s *Site) { s.With = f.texts("r-base", true) },
+		read:    func(f *siteField, s *Site) { s.With = f.condaSpecs() },
 	},
 	{
 		Name:    "scratch",

@@ -74,8 +74,8 @@ func (r *resolver) resolveBatch() (err error) {
 		Sites:   slices.Clone(r.target.PackageSites),
 	}
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
-	// project, which the worker's copy of the project hides.
-	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" {
+	// project, which the worker's copy of the project hides. Packages of --with would also hide it.
+	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" && len(query.With) == 0 {
 		query.Choice = packages.None
 	}
 	for i := range query.Sites {

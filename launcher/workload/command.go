@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -119,7 +120,7 @@ func (r *resolver) checkProgram() error {
 		program = j.Path(program)
 	}
 	if _, err := exec.LookPath(program); err != nil {
-		return fmt.Errorf("%s is neither a local file nor a program on the PATH", j.App)
+		return hint.Errorf(fmt.Errorf("%s is neither a local file nor a program on the PATH", j.App), "%s", format.WithHint(filepath.Base(j.App)))
 	}
 	return nil
 }

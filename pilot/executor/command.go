@@ -78,9 +78,10 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 		return nil, err
 	}
 	if kind == runtimes.Command {
-		command.Argv[0], err = runtimes.FindProgram(command.Argv[0], valueOf(l.spec.Env, "PATH"))
+		name := command.Argv[0]
+		command.Argv[0], err = runtimes.FindProgram(name, valueOf(l.spec.Env, "PATH"))
 		if err != nil {
-			return nil, err
+			return nil, unfit(missingProgram{err, name})
 		}
 	}
 	l.spec.Argv = command.Argv
@@ -92,6 +93,19 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	l.spec.LowPriority = l.attempt.start.LowPriority
 	l.entry.LowPriority = l.attempt.start.LowPriority
 	return nil, nil
+}
+
+// missingProgram is the error for a program that is not on a worker's PATH.
+type missingProgram struct {
+	error
+	name string
+}
+
+func (e missingProgram) Unwrap() error { return e.error }
+
+// Reason implements [wire.ReasonedError].
+func (e missingProgram) Reason() wire.Reason {
+	return wire.Reason{Code: wire.ReasonMissingProgram, Name: e.name}
 }
 
 // resolve returns the program's runtime, and the command that runs argv with it in the worker's

@@ -41,6 +41,16 @@ func (t *attempt) sendLayers(layers []layer) {
 	}
 }
 
+// reportWaiting informs the launcher that another process is installing the layer of the report on this host.
+func (t *attempt) reportWaiting(ctx context.Context, r inventory.Report) {
+	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
+	defer cancel()
+	r.Waiting = true
+	if err := t.x.installs.report(t, ctx, r, nil); err != nil {
+		t.log.Warn("cannot report the wait for an installation", "error", err)
+	}
+}
+
 // sendInventory sends the list of one layer to the launcher.
 func (t *attempt) sendInventory(ctx context.Context, r inventory.Report, list inventory.List) error {
 	s, err := t.x.Agent.OpenStream(ctx, t.primary().Launcher, wire.StreamInventory)

@@ -273,7 +273,7 @@ func (o *once) firstSite() (name string, here bool) {
 func (o *once) mpiMismatch(own, first string) error {
 	site, here := o.firstSite()
 	err := fmt.Errorf("this host has %s, but worker 0 at site %s has %s", own, site, first)
-	err = hint.Errorf(err, "load the same MPI at every site, for example with --set '%s.setup=module load NAME'", o.l.x.Site)
+	err = hint.Errorf(err, "install the same MPI on every host with --with openmpi, or load it with --set '%s.setup=module load NAME'", o.l.x.Site)
 	if here {
 		return unfit(err)
 	}

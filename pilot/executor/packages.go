@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -163,6 +165,7 @@ func (t *attempt) packages(ctx context.Context) ([]layer, error) {
 		i.release()
 		err = fmt.Errorf("install packages: %w", err)
 		if ctx.Err() == nil {
+			err = unfit(err) // the installation is not repeated for this job
 			i.err = err
 		}
 		return nil, err
@@ -202,7 +205,11 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 func (t *attempt) install(ctx context.Context, report *inventory.Report) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
-	place, err := t.x.installs.store.Open(ctx, install.NameOf(report.Layer, report.Platform))
+	name := install.NameOf(report.Layer, report.Platform)
+	if t.x.installs.store.Installing(name) {
+		t.reportWaiting(ctx, *report)
+	}
+	place, err := t.x.installs.store.Open(ctx, name)
 	if err != nil || place.Ready() {
 		return place, err
 	}
@@ -305,6 +312,15 @@ const installDiskCheckInterval = time.Second
 // errDiskFull stops an installation that would leave too little free disk space.
 var errDiskFull = errors.New("the disk is almost full")
 
+// checkDisk returns an error that matches errDiskFull if the disk of the directory tree has too little space.
+func (s *installs) checkDisk(tree string) error {
+	free, err := disk.Free(tree)
+	if err != nil || free >= s.minFree {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has %s free", errDiskFull, s.store.Dir, bytesize.Format(free))
+}
+
 // runStep runs one command of a package installation in the worker's slot. If the command fails, the error
 // includes the end of its output.
 func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) error {
@@ -333,14 +349,20 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 			<-p.Done()
 			ended = true
 		case <-diskCheck.C:
-			if free, err := disk.Free(tree); err == nil && free < t.x.installs.minFree && cause == nil {
-				cause = fmt.Errorf("%w at %s", errDiskFull, tree)
+			if err := t.x.installs.checkDisk(tree); err != nil && cause == nil {
+				cause = err
 				p.Kill(0)
 			}
 		}
 	}
 	reading.Wait()
 	exit := p.Exit()
+	if cause == nil && !exit.Success() { // an installer may fail on a full disk before the next check
+		cause = t.x.installs.checkDisk(tree)
+	}
+	if errors.Is(cause, errDiskFull) {
+		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.scratch=DIR", t.x.Site)
+	}
 	if cause != nil {
 		return fmt.Errorf("run %s: %w", spec.Argv[0], cause)
 	}

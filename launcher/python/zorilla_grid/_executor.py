@@ -18,7 +18,7 @@ from ._scheduler import FIRST_WORKERS, Scheduler
 # Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
 OPTIONS = frozenset(
     "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit lease pilot "
-    "dir input env packages build quiet verbose".split()
+    "dir input env packages with with_ build quiet verbose".split()
 )
 
 _schedulers = weakref.WeakSet()
@@ -42,7 +42,7 @@ def _flags(options):
     for name, value in options.items():
         if name not in OPTIONS:
             raise TypeError(f"Executor() got an unexpected keyword argument {name!r}")
-        flag = "--in" if name == "session" else "--" + name.replace("_", "-")
+        flag = "--in" if name == "session" else "--" + name.rstrip("_").replace("_", "-")
         if name == "set" and isinstance(value, dict):
             value = [_setting(key, one) for key, one in value.items()]
         if value is True:
@@ -98,7 +98,7 @@ class Executor(concurrent.futures.Executor):
     requested from a scheduler. initializer(*initargs) runs once in each process.
 
     Other keywords are flags of "zorilla run", such as site=["lab", "das"], gpus=1, memory="4GB",
-    env=["TOKEN"] or max_cost=5. session="NAME" stands for --in NAME.
+    env=["TOKEN"] or max_cost=5. session="NAME" stands for --in NAME, and with_=["r-base"] for --with r-base.
     set={"queue": "long"} or set=["das.cores=16"] overrides keys of the sites file.
 
     If a host dies, its calls run again. A call that exits its process raises WorkerDied. After a module of the

@@ -47,6 +47,11 @@ func (o *Options) withSpecs(site Site) []string {
 // withLayers returns the layers for the conda packages that are added to the command. The packages of a
 // site are resolved together with those of the command, so that they are in one environment.
 func (o *Options) withLayers() (List, error) {
+	for _, spec := range o.With {
+		if err := conda.CheckSpec(spec); err != nil {
+			return nil, fmt.Errorf("--with: %w", err)
+		}
+	}
 	if o.projectTakesWith() {
 		return nil, nil
 	}

@@ -92,6 +92,12 @@ func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 	}
 }
 
+// Installing reports whether a process is installing the named set of packages, so that [Store.Open] would wait.
+func (s *Store) Installing(name string) bool {
+	held, _ := filelock.Held(filepath.Join(s.Dir, name) + lockSuffix)
+	return held
+}
+
 func (s *Store) createDir() error {
 	if err := os.MkdirAll(filepath.Dir(s.Dir), 0o700); err != nil {
 		return fmt.Errorf("create the package directory: %w", err)

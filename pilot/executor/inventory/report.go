@@ -29,6 +29,10 @@ type Report struct {
 
 	Took      time.Duration // duration of the download and installation; 0 if the host had the layer already
 	CachedFor time.Duration // how much longer later sessions can use the installation; 0 if they cannot or it never expires
+
+	// Waiting means that the layer is not installed yet, because the pilot waits for another process that
+	// installs it. Such a report has no list.
+	Waiting bool
 }
 
 // Validate checks a report that came from the network.

@@ -47,7 +47,7 @@ func CheckSpec(spec string) error {
 	case NameOf(spec) == "" || strings.HasPrefix(spec, "-") || strings.ContainsFunc(spec, unicode.IsControl):
 		return hint.Errorf(fmt.Errorf("%q is not a conda package", spec), "write NAME, NAME=VERSION or CHANNEL::NAME, such as r-base=4.4")
 	case twoPackages.MatchString(rest):
-		return hint.Errorf(fmt.Errorf("%q is not a single conda package", spec), "give each package separately, as in --with r-base --with r-data.table")
+		return hint.Errorf(fmt.Errorf("%q is not a single conda package", spec), "give each package separately: --with a --with b, or with = [\"a\", \"b\"] for a site")
 	}
 	return nil
 }
