@@ -7,11 +7,18 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 )
 
 // pythonPath matches the absolute path of a Python interpreter, or of the script that activates its
 // environment.
 var pythonPath = lazyregexp.New(`(?:^|[\s"'=!])(/[^\s"']*)/bin/(python|activate)`)
+
+// Commands in a job script.
+var (
+	runsPython    = lazyregexp.New(`(?m)^[^#\n]*\bpython[\d.]*\s`)
+	preparesShell = lazyregexp.New(`(?m)^[^#\n]*\b(module|ml|activate|conda|mamba|micromamba|uv|pixi)\s`)
+)
 
 // environmentOf returns the directory of a job's Python environment, or "" if there is none. It prefers
 // the environment that the script names, then the first one on the PATH of sbatch, then the project's
@@ -26,9 +33,13 @@ func (q *Queue) environmentOf(script, path, root string) string {
 		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}
 	for _, bin := range append(filepath.SplitList(path), filepath.Join(root, ".venv", "bin")) {
-		// Skip conda's base environment, which is on the PATH of every shell.
-		if dir := filepath.Dir(filepath.Clean(bin)); filepath.IsAbs(dir) && isEnvironment(dir) && !exists(dir, "condabin") {
+		dir := filepath.Dir(filepath.Clean(bin))
+		switch {
+		case !filepath.IsAbs(dir) || !isEnvironment(dir):
+		case !condaenv.IsBase(dir):
 			return dir
+		case filepath.Base(bin) == "bin" && runsPython.MatchString(script) && !preparesShell.MatchString(script):
+			return dir // conda's base environment is on the PATH of every shell, so the script must use it
 		}
 	}
 	return ""

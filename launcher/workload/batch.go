@@ -29,6 +29,8 @@ type Batch struct {
 	// that no directory is restricted in this way.
 	ThinDir   string   `json:"thin_dir,omitempty"`
 	ThinPaths []string `json:"thin_paths,omitempty"`
+	// CondaCalls lists the commands by which the script selects conda environments.
+	CondaCalls [][]string `json:"conda_calls,omitempty"`
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
@@ -65,6 +67,7 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 	query := packages.Options{
 		Command: []string{"sh"},
+		Calls:   batch.CondaCalls,
 		Dir:     submitted.Root,
 		Prefix:  submitted.Environment,
 		Choice:  r.spec.Packages,

@@ -38,6 +38,9 @@ func (r *resolver) findProject() error {
 		if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
 			return word // the argument differs from task to task
 		}
+		if to, ok := c.CondaWord(word); ok {
+			return to
+		}
 		return p.AddArg(word)
 	})
 	j.Args = c.Args

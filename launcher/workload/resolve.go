@@ -232,6 +232,7 @@ func (r *resolver) findPackages() (err error) {
 		With:      r.spec.With,
 		GPUs:      r.hasGPUs(),
 		Build:     r.spec.Build,
+		Variables: variableNames(j.Env),
 		Sites:     r.target.PackageSites,
 		MoreSites: r.target.MoreSites,
 	}

@@ -44,6 +44,8 @@ type Command struct {
 	line     int    // index in Args of the shell command line; 0 if there is none
 	shell    string // the shell that runs that line
 	lineOnly bool   // the shell command line was the user's only argument
+
+	condaPrograms []string // the paths that [Command.CondaWord] has replaced by names
 }
 
 // Literal returns a command whose first argument is not interpreted. That argument is the name of a

@@ -42,11 +42,11 @@ func isSystem(path string) bool {
 	return slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, filepath.Dir(path))
 }
 
-// isInstalled reports whether path is a program in a Python virtual environment. Such a program contains
-// paths of this machine, so the sites get their own copy by installing the packages.
+// isInstalled reports whether path is a program in a Python virtual environment or a conda environment. Such
+// a program contains paths of this machine, so the sites get their own copy by installing the packages.
 func isInstalled(path string) bool {
 	_, err := os.Stat(filepath.Join(path, "..", "..", "pyvenv.cfg"))
-	return err == nil && filepath.Base(filepath.Dir(path)) == "bin"
+	return err == nil && filepath.Base(filepath.Dir(path)) == "bin" || isCondaProgram(path)
 }
 
 // interpreterByExtension maps a file extension to the interpreter for a script that does not name one.

@@ -58,10 +58,11 @@ func parse(shell, line string) (*syntax.File, error) {
 	return f, nil
 }
 
-// shellFor returns the shell for a command line: sh, unless only bash can parse the line.
+// shellFor returns the shell for a command line. That is sh, unless only bash can parse the line, or the line
+// activates a conda environment.
 func shellFor(line string) (string, error) {
-	_, err := parse("sh", line)
-	if err == nil {
+	f, err := parse("sh", line)
+	if err == nil && !activatesConda(f) {
 		return "sh", nil
 	}
 	if _, err := parse("bash", line); err == nil {

@@ -3,6 +3,7 @@ package command
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
@@ -25,6 +26,9 @@ func (c *Command) Programs() (list []string) {
 	for _, words := range c.Calls() {
 		list = append(list, programsIn(words)...)
 	}
+	for _, path := range c.condaPrograms {
+		list = append(slices.DeleteFunc(list, func(name string) bool { return name == filepath.Base(path) }), path)
+	}
 	return list
 }
 
@@ -45,6 +49,11 @@ func (c *Command) Calls() [][]string {
 	if err != nil {
 		return list
 	}
+	return append(list, callsOf(f)...)
+}
+
+// callsOf returns the simple commands of a script; see [Command.Calls].
+func callsOf(f *syntax.File) (list [][]string) {
 	syntax.Walk(f, func(node syntax.Node) bool {
 		switch n := node.(type) {
 		case *syntax.IfClause, *syntax.CaseClause: // skip conditional commands, which may run in only one of the workers

@@ -1,7 +1,6 @@
 package packages
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,22 +17,6 @@ type condaSource struct{ archive string }
 func (s *condaSource) label() string      { return filepath.Base(s.archive) }
 func (s *condaSource) programs() Programs { return AnyProgram }
 
-// conda returns the active conda environment if it should be sent, or nil. It is sent if the command runs
-// a program from it, or if the user chose [Conda]. The base environment is active in every shell, so it is
-// sent only if the user chose it.
-func (o *Options) conda() (source, error) {
-	prefix, named := o.Getenv("CONDA_PREFIX"), o.Choice == Conda
-	switch {
-	case prefix == "" && named:
-		return nil, hint.Errorf(errors.New("--packages conda: no conda environment is active"), "run conda activate NAME first")
-	case prefix == "" || !named && (o.Getenv("CONDA_DEFAULT_ENV") == "base" || isDir(filepath.Join(prefix, "condabin"))):
-		return nil, nil
-	case !named && !o.runsFrom(prefix):
-		return nil, nil
-	}
-	return o.condaEnvironment(prefix), nil
-}
-
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
@@ -47,6 +30,16 @@ func (s *condaSource) identify(w io.Writer) error {
 	}
 	return err
 }
+
+// condaUnpack is the script that fixes the paths in the unpacked environment $1. The first line of conda-unpack
+// usually names python, which many hosts have only as python3.
+const condaUnpack = `PATH="$1/bin:$PATH"
+script=$1/bin/conda-unpack
+[ -f "$script" ] || exit 0
+case $(head -n 1 "$script") in
+*python*) exec "$(command -v python3 || echo python)" "$script" ;;
+*) exec "$script" ;;
+esac`
 
 // prepare implements [source].
 func (s *condaSource) prepare(w *preparation) error {
@@ -62,10 +55,7 @@ func (s *condaSource) prepare(w *preparation) error {
 	const tree = install.Tree
 	w.recipe.Steps = append(w.recipe.Steps,
 		install.Step{Argv: []string{"tar", "-xzf", "environment.tar.gz", "-C", tree}},
-		// conda-unpack fixes the paths in the environment. Run it with the environment's own Python if
-		// there is one.
-		install.Step{Argv: []string{"sh", "-c", `[ ! -f "$1/bin/conda-unpack" ] || { PATH="$1/bin:$PATH"; "$(command -v python3 || echo python)" "$1/bin/conda-unpack"; }`, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
-	w.compileBytecode(tree)
+		install.Step{Argv: []string{"sh", "-c", condaUnpack, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
 	w.activateConda(tree)
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 // Values of [Options.Choice] that are not file names.
 const (
 	None  = "none"  // send no packages; each site uses its own
-	Conda = "conda" // send the active conda environment, even the base one
+	Conda = "conda" // send the active conda environment, even if the command does not seem to use it
 )
 
 // Options describe the command for which [Find] looks for packages. They can be encoded with gob, which
@@ -36,6 +36,9 @@ type Options struct {
 	With    []string   // conda packages to add, such as "r-base=4.4"
 	GPUs    bool       // the workers have GPUs, so they get the CUDA builds of conda packages
 
+	// Variables lists the names of the variables that the user sets with --env.
+	Variables []string
+
 	// Sites lists the sites at which the job may run. If it is empty, they are assumed to be other machines.
 	Sites []Site
 	// MoreSites is set if other machines may be added to the job later.
@@ -46,7 +49,8 @@ type Options struct {
 
 	uv      uvRun
 	tool    *toolRun // nil unless the command uses Poetry or a similar tool
-	project source   // the project's own environment; nil if there is none
+	conda   condaUse
+	project source // the project's own environment; nil if there is none
 }
 
 // A Site describes a site of the job.
@@ -76,6 +80,7 @@ func Find(o Options) (List, error) {
 	if !o.uv.Is {
 		o.uv = uvRunOf(o.Calls)
 	}
+	o.conda = o.findConda()
 	if o.Choice != None {
 		if o.tool, err = o.readToolRun(); err != nil {
 			return nil, err
@@ -87,6 +92,7 @@ func Find(o Options) (List, error) {
 	}
 	var list List
 	for _, find := range []func() (List, error){
+		o.condaLayers,
 		o.nodeLayers,
 		o.withLayers,
 		o.projectLayers,
@@ -148,19 +154,24 @@ func (o *Options) find() (source, error) {
 			return o.toolProject()
 		}
 		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
-			return o.condaEnvironment(o.Prefix), nil
+			return o.submittedConda(), nil
 		} else if o.Prefix != "" {
 			return &pythonSource{o: o, kind: environment, path: o.Prefix}, nil
 		}
 	case Conda:
-		return o.conda()
+		return o.chosenConda()
 	default:
 		return o.named(o.Choice)
+	}
+	for _, rule := range []func() (source, error){o.condaCommand, o.activeConda} {
+		if s, err := rule(); s != nil || err != nil {
+			return s, err
+		}
 	}
 	language, script := o.language(), o.script()
 	switch {
 	case language == "":
-		return o.conda()
+		return nil, nil
 	case o.uv.Is && !o.uv.Tool && script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
 	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python:
@@ -172,14 +183,11 @@ func (o *Options) find() (source, error) {
 	}
 	switch project := o.nearest("pyproject.toml"); {
 	case language == javascript:
-		return o.conda()
+		return nil, nil
 	case script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
 	case o.uv.Is && project != "":
 		return o.named(project)
-	}
-	if s, err := o.conda(); !o.uv.Is && (s != nil || err != nil) {
-		return s, err
 	}
 	if dir := o.environment(); dir != "" {
 		return &pythonSource{o: o, kind: environment, path: dir}, nil

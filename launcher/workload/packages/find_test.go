@@ -60,7 +60,7 @@ func TestFind(t *testing.T) {
 		"conda":                                 {map[string]string{"c/conda-meta/a.json": ""}, "python3 x.py", "conda", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},
 		"program from conda":                    {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},
 		"program from outside conda":            {map[string]string{"c/conda-meta/a.json": ""}, "/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, ""},
-		"conda base environment":                {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c", "CONDA_DEFAULT_ENV": "base"}, ""},
+		"conda base environment":                {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c", "CONDA_DEFAULT_ENV": "base"}, "c"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -308,7 +308,7 @@ func TestRegistry(t *testing.T) {
 	}
 }
 
-// An active conda environment works after it is unpacked elsewhere, and its activation scripts run.
+// An active conda environment works after its packages are installed elsewhere, and its activation scripts run.
 func TestConda(t *testing.T) {
 	t.Parallel()
 	needRegistry(t)
@@ -331,7 +331,7 @@ func TestConda(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := newHost(t).run(place, t.TempDir(), "mytool"), place.Tree()+" "+place.Tree()+"/share"; got != want {
+	if got, want := newHost(t).run(place, t.TempDir(), "mytool"), place.Tree()+"/env "+place.Tree()+"/env/share"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if _, err := p.Prepare(t.Context(), "manylinux_2_28_aarch64", nil, func(string) {}); err == nil || !strings.Contains(err.Error(), "aarch64") {

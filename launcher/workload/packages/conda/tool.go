@@ -76,6 +76,12 @@ type toolError struct {
 
 func (e *toolError) Error() string { return e.text }
 
+// IsUnsolvable reports whether an error of [Resolver.Resolve] is the tool's refusal of the request.
+func IsUnsolvable(err error) bool {
+	_, ok := errors.AsType[*toolError](err)
+	return ok
+}
+
 // run runs the tool in dir with additional variables, and decodes its output into result unless that is nil.
 // If the tool fails, the error is a [*toolError].
 func (t tool) run(ctx context.Context, dir string, env []string, result any, args ...string) error {

@@ -1,0 +1,279 @@
+package packages
+
+import (
+	"bytes"
+	"encoding/csv"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// addPip adds the Python packages that pip installed into the environment, or into its virtual environment.
+// It returns the changes that those packages do not explain.
+func (s *condaEnvSource) addPip(w *preparation, changes []condaenv.Change) ([]condaenv.Change, error) {
+	if s.venv != "" { // the environment's own pip packages are then sent as files
+		return changes, w.addInstalledPython(s.venv, func(string) bool { return true }, condaEnvPrefix)
+	}
+	infos := make(map[string]bool)
+	files := make(map[string]bool)
+	for _, c := range changes {
+		dir, name := path.Split(c.Path)
+		if c.Removed || name != "RECORD" || !strings.HasSuffix(dir, ".dist-info/") || path.Base(path.Dir(path.Clean(dir))) != "site-packages" {
+			continue
+		}
+		record, err := readSmall(filepath.Join(s.prefix, c.Path))
+		if err != nil {
+			return nil, err
+		}
+		rows, err := csv.NewReader(bytes.NewReader(record)).ReadAll()
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", c.Path, err)
+		}
+		infos[filepath.Join(s.prefix, dir)] = true
+		for _, row := range rows {
+			files[path.Join(dir, "..", row[0])] = true
+		}
+	}
+	changes = slices.DeleteFunc(changes, func(c condaenv.Change) bool { return files[c.Path] })
+	return changes, w.addInstalledPython(s.prefix, func(info string) bool { return infos[info] }, condaEnvPrefix)
+}
+
+// applyChanges is the script that applies the changed files to the environment $1 on a host. It first removes
+// the old files, because they may be hard links into a cache. It then replaces the marker $2 with the prefix.
+const applyChanges = `set -e
+files=$PWD
+mkdir -p "$1"
+cd "$1"
+xargs -0 rm -f -- <"$files/changes.old"
+cp -RP "$files/changes/." .
+while IFS= read -r name; do
+	sed "s|$2|$1|g" "$name" >"$files/changes.new"
+	cat "$files/changes.new" >"$name"
+done <"$files/changes.marked"`
+
+// prefixMarker stands for the environment's directory in the text files that are sent.
+const prefixMarker = "/zorilla-conda-prefix"
+
+// variablesScript is the activation script that sets the configured variables on a host. Its name sorts before
+// the other scripts, which may use the variables.
+const variablesScript = condaenv.ActivateDir + "/000-variables.sh"
+
+// An overlay collects the files that hosts write over the installed packages of an environment.
+type overlay struct {
+	*condaEnvSource
+	w   *preparation
+	dir string // holds the files
+
+	prefixInText *regexp.Regexp // matches the environment's directory, and captures the next character
+
+	old    []string // the files to remove first
+	marked []string // the files that contain prefixMarker
+
+	unfit   []string // the files that are left out because they do not work on the platform
+	outside []string // the files that refer to a path which hosts do not have
+}
+
+// addChanges adds the files that were changed in the environment, and its configured variables. The hosts
+// install the packages in list.
+func (s *condaEnvSource) addChanges(w *preparation, list []condaPackage, changes []condaenv.Change) error {
+	v := &overlay{condaEnvSource: s, w: w, dir: filepath.Join(w.dir, "changes")}
+	v.prefixInText = regexp.MustCompile(regexp.QuoteMeta(s.prefix) + `([^\w.-]|$)`)
+	if err := os.Mkdir(v.dir, 0o700); err != nil {
+		return err
+	}
+	for _, c := range changes {
+		sameVersion := func(p condaPackage) bool { return p.Name == c.Owner.Name && p.Version == c.Owner.Version }
+		switch {
+		case w.ctx.Err() != nil:
+			return w.ctx.Err()
+		case path.Dir(c.Path) == condaenv.VariablesDir: // addVariables sends the variables without the secrets
+		case c.Removed:
+			if slices.ContainsFunc(list, func(p condaPackage) bool { return p.Name == c.Owner.Name && p.SHA256 == c.Owner.SHA256 }) {
+				v.old = append(v.old, c.Path)
+			}
+		case c.Owner != nil && !slices.ContainsFunc(list, sameVersion):
+			v.unfit = append(v.unfit, c.Path)
+		default:
+			if err := v.add(c.Path); err != nil {
+				return fmt.Errorf("copy a changed file: %w", err)
+			}
+		}
+	}
+	if err := v.addVariables(); err != nil {
+		return err
+	}
+	v.warn()
+	if len(v.old) == 0 {
+		return nil
+	}
+	w.add(v.dir, "changes")
+	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", applyChanges, "sh", condaEnvPrefix, prefixMarker}})
+	if err := w.write("changes.old", []byte(strings.Join(v.old, "\x00"))); err != nil {
+		return err
+	}
+	return w.write("changes.marked", []byte(strings.Join(append(v.marked, ""), "\n")))
+}
+
+// add copies one file or symbolic link of the environment.
+func (v *overlay) add(name string) error {
+	file := filepath.Join(v.prefix, name)
+	info, err := os.Lstat(file)
+	switch {
+	case err != nil:
+		return err
+	case info.Mode()&fs.ModeSymlink != 0:
+		return v.addLink(name)
+	case !info.Mode().IsRegular():
+		return nil
+	case v.w.planOnly:
+		v.w.set.Bytes += info.Size()
+		return nil
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	if bytes.Contains(data, []byte{0}) {
+		if !condaenv.RunsOn(data, v.w.platform.conda(), v.w.platform.minor) {
+			v.unfit = append(v.unfit, name)
+			return nil
+		}
+		if condaenv.Relocate(data, v.prefix, name) {
+			v.outside = append(v.outside, name)
+		}
+		return v.write(name, data, info.Mode())
+	}
+	if path.Base(path.Dir(name)) == "activate.d" {
+		data = []byte(exportLine.ReplaceAllStringFunc(string(data), v.filterExport))
+	}
+	return v.writeText(name, data, info.Mode())
+}
+
+// addLink copies a symbolic link, unless it leaves the environment.
+func (v *overlay) addLink(name string) error {
+	file := filepath.Join(v.prefix, name)
+	target, err := os.Readlink(file)
+	if err != nil {
+		return err
+	}
+	target = absolute(filepath.Dir(file), target)
+	if !strings.HasPrefix(target, v.prefix+string(filepath.Separator)) {
+		v.outside = append(v.outside, name)
+		return nil
+	}
+	if target, err = filepath.Rel(filepath.Dir(file), target); err != nil {
+		return err
+	}
+	link, err := v.create(name)
+	if err != nil {
+		return err
+	}
+	return os.Symlink(target, link)
+}
+
+// create records a file, creates its directory, and returns its path.
+func (v *overlay) create(name string) (string, error) {
+	v.old = append(v.old, name)
+	file := filepath.Join(v.dir, name)
+	return file, os.MkdirAll(filepath.Dir(file), 0o700)
+}
+
+func (v *overlay) write(name string, data []byte, mode fs.FileMode) error {
+	file, err := v.create(name)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, data, mode.Perm()|0o600)
+}
+
+// absoluteLine matches a line that is an absolute path.
+var absoluteLine = lazyregexp.New(`(?m)^/.*`)
+
+// writeText is like write, but hosts replace the environment's directory in the text with their own.
+func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
+	marked := v.prefixInText.ReplaceAll(text, []byte(prefixMarker+"$1"))
+	if !bytes.Equal(marked, text) {
+		v.marked = append(v.marked, name)
+	}
+	isOutside := func(line string) bool { return !strings.HasPrefix(line, prefixMarker) }
+	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
+		v.outside = append(v.outside, name)
+	}
+	return v.write(name, marked, mode)
+}
+
+// exportLine matches a line of a shell script that assigns a variable, and captures the name and the value.
+var exportLine = lazyregexp.New(`(?m)^[ \t]*(?:export[ \t]+|declare[ \t]+-x[ \t]+)?(\w+)=["']?(.*)`)
+
+// filterExport returns a line that exportLine matches, or a command without effect if the variable is not sent.
+func (v *overlay) filterExport(line string) string {
+	m := exportLine.FindStringSubmatch(line)
+	if v.sends(m[1], m[2]) {
+		return line
+	}
+	return ":"
+}
+
+// sends reports whether hosts get a variable that the environment sets. It warns about a secret.
+func (v *overlay) sends(name, value string) bool {
+	if !jobscript.IsSecret(name, value) {
+		return true
+	}
+	if !slices.Contains(v.o.Variables, name) {
+		v.w.warn(v.secretWarning(name))
+	}
+	return false
+}
+
+// addVariables adds variablesScript, if the environment has configured variables.
+func (v *overlay) addVariables() error {
+	variables, err := condaenv.Variables(v.prefix)
+	if err != nil {
+		return err
+	}
+	var script []byte
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		if !slices.Contains(v.o.Variables, name) && v.sends(name, variables[name]) {
+			script = fmt.Appendf(script, "export %s\n", shellquote.Word(name+"="+variables[name]))
+		}
+	}
+	if script == nil {
+		return nil
+	}
+	return v.writeText(variablesScript, script, 0o600)
+}
+
+// warn reports the files that hosts do not get as they are here.
+func (v *overlay) warn() {
+	if len(v.unfit) > 0 {
+		text := fmt.Sprintf("%s: files that were not installed by conda or pip are left out, because they do not fit %v: %s", v.name, v.w.platform, someOf(v.unfit))
+		v.w.warn(hint.Add(text, "install the software as a package, with conda install NAME"))
+	}
+	if len(v.outside) > 0 {
+		v.w.warn(fmt.Sprintf("%s: these files refer to paths that exist only on this machine: %s", v.name, someOf(v.outside)))
+	}
+}
+
+// someOf lists the first few of the files.
+func someOf(files []string) string {
+	const shown = 5
+	if len(files) <= shown {
+		return strings.Join(files, ", ")
+	}
+	rest := len(files) - shown
+	return fmt.Sprintf("%s and %d more %s", strings.Join(files[:shown], ", "), rest, format.Plural(rest, "file"))
+}
