@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -29,8 +30,8 @@ type Batch struct {
 	// that no directory is restricted in this way.
 	ThinDir   string   `json:"thin_dir,omitempty"`
 	ThinPaths []string `json:"thin_paths,omitempty"`
-	// CondaCalls lists the commands by which the script selects conda environments.
-	CondaCalls [][]string `json:"conda_calls,omitempty"`
+	// EnvironmentCalls lists the commands by which the script selects environments.
+	EnvironmentCalls [][]string `json:"environment_calls,omitempty"`
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
@@ -67,7 +68,7 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 	query := packages.Options{
 		Command: []string{"sh"},
-		Calls:   batch.CondaCalls,
+		Calls:   batch.EnvironmentCalls,
 		Dir:     submitted.Root,
 		Prefix:  submitted.Environment,
 		Choice:  r.spec.Packages,
@@ -76,9 +77,13 @@ func (r *resolver) resolveBatch() (err error) {
 		Build:   r.spec.Build,
 		Sites:   slices.Clone(r.target.PackageSites),
 	}
+	usesTool := slices.ContainsFunc(query.Calls, pytool.IsCall)
+	if usesTool { // the tool searches its project from the job's directory
+		query.Calls = append([][]string{{"cd", j.Dir}}, query.Calls...)
+	}
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
 	// project, which the worker's copy of the project hides. Packages of --with would also hide it.
-	if !r.target.Remote && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" && len(query.With) == 0 {
+	if !r.target.Remote && !usesTool && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" && len(query.With) == 0 {
 		query.Choice = packages.None
 	}
 	for i := range query.Sites {

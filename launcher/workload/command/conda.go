@@ -9,6 +9,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 )
 
 // isCondaProgram reports whether path is a program in a conda environment, or a tool that manages those.
@@ -52,14 +53,20 @@ func activatesConda(f *syntax.File) bool {
 	})
 }
 
-// CondaCalls returns the simple commands of a shell script that select a conda environment, or that may make
-// conda available for that.
-func CondaCalls(script string) [][]string {
+// EnvironmentCalls returns the simple commands of a shell script that select an environment of conda,
+// Poetry or a similar tool. It includes the commands that may make conda available, and for the other tools
+// those that change the directory.
+func EnvironmentCalls(script string) [][]string {
 	f, err := parse("bash", script)
 	if err != nil {
 		return nil
 	}
-	return slices.DeleteFunc(callsOf(f), func(words []string) bool {
+	calls := callsOf(f)
+	usesTool := slices.ContainsFunc(calls, pytool.IsCall)
+	return slices.DeleteFunc(calls, func(words []string) bool {
+		if usesTool && (pytool.IsCall(words) || slices.Index(words, "cd") == 0) {
+			return false
+		}
 		_, ok := condaenv.ParseCall(words)
 		return !ok && (len(words) == 0 || !condaenv.IsSource(words[0]) && !condaenv.IsModule(words[0]))
 	})

@@ -72,7 +72,7 @@ func (s *nodeSource) identifyLock(w io.Writer) error {
 		fmt.Fprintf(w, "%d\n%s", len(text), text)
 	}
 	fmt.Fprintln(w, slashRel(s.o.Root, s.path))
-	return nodeRuntime{s.o.nodeVersion()}.identify(w)
+	return s.o.nodeRuntime().identify(w)
 }
 
 // node returns npm's names for the platform's operating system and processor.
@@ -250,7 +250,7 @@ func (s *nodeSource) addManifests(w *preparation, lock *nodeLock) error {
 
 // addSteps extends the recipe to install the packages with npm, and to link them into each worker's directory.
 func (s *nodeSource) addSteps(w *preparation, lock *nodeLock) error {
-	nodeEnv, err := nodeRuntime{s.o.nodeVersion()}.add(w, true)
+	nodeEnv, err := s.o.nodeRuntime().add(w, true)
 	if err != nil {
 		return err
 	}

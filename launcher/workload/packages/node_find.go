@@ -23,7 +23,7 @@ func (o *Options) nodeLayers() (List, error) {
 	if !slices.ContainsFunc(o.allPrograms(), func(program string) bool { return slices.Contains(nodePrograms, filepath.Base(program)) }) {
 		return nil, nil // the script may be for another runtime, such as Deno
 	}
-	runtime := nodeRuntime{o.nodeVersion()}
+	runtime := o.nodeRuntime()
 	return o.layersBySite(func(site Site) string { return fmt.Sprint(site.Local) }, func(site Site) (*Layer, error) {
 		if site.Local || runtime.version == "" {
 			return nil, nil
@@ -35,11 +35,15 @@ func (o *Options) nodeLayers() (List, error) {
 // allPrograms returns the command's program, followed by the programs and scripts that it starts.
 func (o *Options) allPrograms() []string { return slices.Concat(o.Command[:1], o.Starts) }
 
+// namesJavaScript reports whether one of the command's programs is Node.js or a script for it.
+func (o *Options) namesJavaScript() bool {
+	return slices.ContainsFunc(o.allPrograms(), func(program string) bool { return languageOf(program) == javascript })
+}
+
 // runsNode reports whether the command may need JavaScript packages. A shell or make may need them if the
 // project has no other packages.
 func (o *Options) runsNode() bool {
-	isJavaScript := func(program string) bool { return languageOf(program) == javascript }
-	return slices.ContainsFunc(o.allPrograms(), isJavaScript) || o.project == nil && o.language() == either
+	return o.namesJavaScript() || o.project == nil && o.language() == either
 }
 
 // nodeProject returns the source of the command's JavaScript packages, or nil if there is none. Installed
@@ -59,7 +63,7 @@ func (o *Options) nodeProject() source {
 	case lock != nil:
 		return lock
 	}
-	if path := o.nearest("yarn.lock", "pnpm-lock.yaml", "bun.lock"); path != "" {
+	if path := o.nearest("yarn.lock", "pnpm-lock.yaml", "bun.lock"); path != "" && o.namesJavaScript() && !slices.ContainsFunc(o.Calls, installsNodePackages) {
 		text := fmt.Sprintf("workers do not get the packages of %s, because the project has no node_modules", filepath.Base(path))
 		o.Warn(hint.Add(text, "run "+nodeInstallers[filepath.Base(path)]))
 	}
@@ -100,5 +104,6 @@ func installsNodePackages(words []string) bool {
 	if len(words) == 0 || !slices.Contains([]string{"npm", "yarn", "pnpm", "bun"}, filepath.Base(words[0])) {
 		return false
 	}
-	return len(words) == 1 || slices.Contains([]string{"ci", "i", "install", "add", "update", "prune", "rebuild"}, words[1])
+	isPlainYarn := len(words) == 1 && filepath.Base(words[0]) == "yarn"
+	return isPlainYarn || len(words) > 1 && slices.Contains([]string{"ci", "i", "install", "add", "update", "prune", "rebuild"}, words[1])
 }

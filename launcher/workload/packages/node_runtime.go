@@ -24,7 +24,13 @@ const (
 
 // A nodeRuntime is the source for a command that needs Node.js, but no packages.
 type nodeRuntime struct {
-	version string // such as "20.20.2"; empty means any
+	version  string // such as "20.20.2"; empty means any
+	optional bool   // the command names no JavaScript program, so it may not need Node.js
+}
+
+// nodeRuntime returns the Node.js that the command would use on this machine.
+func (o *Options) nodeRuntime() nodeRuntime {
+	return nodeRuntime{version: o.nodeVersion(), optional: !o.namesJavaScript()}
 }
 
 func (r nodeRuntime) label() string      { return "Node.js " + r.major() }
@@ -61,7 +67,7 @@ func (o *Options) nodeVersion() string {
 
 // identify implements [source].
 func (r nodeRuntime) identify(w io.Writer) error {
-	fmt.Fprintf(w, "node %s\n", r.version)
+	fmt.Fprintf(w, "node %s %v\n", r.version, r.optional)
 	return nil
 }
 
@@ -80,11 +86,11 @@ func (r nodeRuntime) add(w *preparation, needsNPM bool) (env []string, err error
 		return nil, nil
 	}
 	list, err := r.solve(w)
-	if err != nil && isMissing {
+	if err != nil && isMissing && (needsNPM || !r.optional) {
 		return nil, fmt.Errorf("a host lacks Node.js or npm, and downloading them failed: %w", err)
 	}
 	if err != nil {
-		text := fmt.Sprintf("a host uses its own Node.js, which is not version %s or lacks npm, because the download failed: %s", r.major(), format.OneLine(err))
+		text := fmt.Sprintf("a host lacks Node.js %s or npm, and downloading them failed, so it runs the command with its own programs: %s", r.major(), format.OneLine(err))
 		w.warn(hint.Add(text, setupHint))
 		return nil, nil
 	}

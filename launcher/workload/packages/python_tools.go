@@ -31,7 +31,7 @@ func (o *Options) readToolRun() (*toolRun, error) {
 	var run *toolRun
 	var installCall *pytool.Call
 	for dir, words := range o.callsWithDirs() {
-		call := pytool.ReadCall(dir, withoutStarters(words))
+		call := pytool.ReadCall(dir, words)
 		if call != nil && call.Installs() {
 			installCall = call
 		}
@@ -68,17 +68,6 @@ func newToolRun(tool *pytool.Tool, dir string) (*toolRun, error) {
 	return &toolRun{Tool: tool, dir: dir, manifest: manifest}, err
 }
 
-// withoutStarters returns a simple command from the name of a tool on, if a program such as srun or timeout
-// starts that tool. Otherwise it returns the whole command.
-func withoutStarters(words []string) []string {
-	starter := filepath.Base(words[0])
-	if !slices.Contains(starters, starter) && !slices.Contains([]string{"exec", "timeout", "nohup", "stdbuf"}, starter) {
-		return words
-	}
-	i := slices.IndexFunc(words, func(word string) bool { return pytool.ReadCall("", []string{word}) != nil })
-	return words[max(i, 0):]
-}
-
 // toolProject returns the source for a command that uses a tool, or nil for another command. The tool's
 // environment decides. The lock file decides if that environment is missing or empty, or if the command itself
 // installs the packages.
@@ -98,7 +87,7 @@ func (o *Options) toolProject() (source, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case isDir(filepath.Join(prefix, "conda-meta")) && prefix != "":
+	case prefix != "" && isDir(filepath.Join(prefix, "conda-meta")):
 		return o.condaEnvironment(prefix), nil
 	case prefix != "" && (hasPackages(prefix) || !listsPackages(run, lockFile)):
 		return o.virtualEnvironment(prefix), nil

@@ -99,16 +99,39 @@ type Call struct {
 // neutralFlags change neither the environment nor the program.
 var neutralFlags = strings.Fields("-q --quiet -v -vv -vvv --verbose -n --no-interaction --non-interactive --ansi --no-ansi --no-color --no-plugins --no-cache --")
 
+// wrappers are the programs that run the command in their last arguments.
+var wrappers = strings.Fields("exec env time timeout nice nohup stdbuf taskset numactl xargs parallel srun mpirun mpiexec")
+
+// findTool returns the tool that a simple command runs, directly or through a wrapper, and the tool's arguments.
+func findTool(words []string) (*Tool, []string) {
+	for i, word := range words {
+		name := strings.TrimSuffix(filepath.Base(word), ".exe")
+		if tool := first(func(t *Tool) bool { return t.Name == name }); tool != nil {
+			return tool, words[i+1:]
+		}
+		if i == 0 && !slices.Contains(wrappers, name) {
+			break
+		}
+	}
+	return nil, nil
+}
+
+// IsCall reports whether a simple command runs a tool.
+func IsCall(words []string) bool {
+	tool, _ := findTool(words)
+	return tool != nil
+}
+
 // ReadCall parses a simple command that starts in the absolute directory dir. It returns nil if the command
 // does not run a tool.
 func ReadCall(dir string, words []string) *Call {
-	name := strings.TrimSuffix(filepath.Base(words[0]), ".exe")
-	c := &Call{Tool: first(func(t *Tool) bool { return t.Name == name }), Dir: dir}
-	if c.Tool == nil {
+	tool, words := findTool(words)
+	if tool == nil {
 		return nil
 	}
+	c := &Call{Tool: tool, Dir: dir}
 	project := ""
-	for words = words[1:]; len(words) > 0; words = words[1:] {
+	for ; len(words) > 0; words = words[1:] {
 		flag, value := splitFlag(words[0])
 		isDirFlag := c.Tool.dirFlags && slices.Contains([]string{"-C", "--directory", "-P", "--project"}, flag)
 		if isDirFlag && flag == words[0] && len(words) > 1 {
@@ -125,7 +148,7 @@ func ReadCall(dir string, words []string) *Call {
 			c.Subcommand = words[0]
 		case c.Subcommand != "" && (c.Subcommand != "run" || flag == ""):
 			c.Args = words
-			words = words[len(words)-1:]
+			return c.in(project)
 		default:
 			c.Unknown = flag
 			if slices.Contains(words, "run") {
@@ -134,6 +157,11 @@ func ReadCall(dir string, words []string) *Call {
 			return c
 		}
 	}
+	return c.in(project)
+}
+
+// in resolves the value of --project against c.Dir, and returns c.
+func (c *Call) in(project string) *Call {
 	c.Dir = join(c.Dir, project)
 	return c
 }
@@ -178,8 +206,8 @@ func (t *Tool) ask(ctx context.Context, dir, args string) (string, error) {
 }
 
 // Environment returns the directory of the environment that the tool would use for the project in dir. The
-// directory may not exist, and is empty if the tool names none. If the tool is not installed, the error is
-// [exec.ErrNotFound].
+// directory may not exist, and is empty if the tool names none. The error is [exec.ErrNotFound] if the tool is
+// not installed, or has not chosen an interpreter yet.
 func (t *Tool) Environment(ctx context.Context, dir string) (string, error) {
 	if t.query == "" {
 		python, err := os.ReadFile(filepath.Join(dir, t.pointer))

@@ -24,6 +24,7 @@ func TestReadCall(t *testing.T) {
 		"poetry run python -C x":             "run /p python -C x",
 		"/opt/poetry -q -C a run -v python":  "run /p/a python",
 		"poetry -Ca --project=b run -- x":    "run /p/a/b x",
+		"srun -n 2 poetry run x":             "run /p x",
 		"poetry --directory /q run x":        "run /q x",
 		"poetry install --with docs":         "install /p --with docs",
 		"pdm run --venv other x":             "run /p !--venv",
@@ -42,7 +43,7 @@ func TestReadCall(t *testing.T) {
 }
 
 func TestUnsupported(t *testing.T) {
-	const pdm = "[tool.pdm.scripts]\nplain = 'a b'\nshell = {shell = 'a'}\nhooked = 'a'\npre_hooked = 'b'\n"
+	const pdm = "[tool.pdm.scripts]\nplain = 'a \"b; c\"'\nshell = {shell = 'a'}\nhooked = 'a'\npre_hooked = 'b'\n"
 	for _, c := range []struct{ line, manifest, want string }{
 		{"pdm run plain", pdm, ""},
 		{"pdm run shell", pdm, "shell"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
 
@@ -40,12 +41,20 @@ func (t *Tool) scriptsOf(manifest []byte) map[string]string {
 	for name, value := range table {
 		line, _ := value.(string)
 		hasHooks := table["pre_"+name] != nil || table["post_"+name] != nil
-		if t.Name == "hatch" || hasHooks || strings.ContainsAny(line, "{$`|&;<>\n") {
+		if t.Name == "hatch" || hasHooks || needsTool(line) {
 			line = ""
 		}
 		scripts[name] = line
 	}
 	return scripts
+}
+
+var quoted = lazyregexp.New(`"[^"]*"|'[^']*'`)
+
+// needsTool reports whether a shell would interpret a script's command line differently than the tool, which
+// only splits it into words and replaces placeholders.
+func needsTool(line string) bool {
+	return strings.ContainsAny(line, "{$`") || strings.ContainsAny(quoted.ReplaceAllString(line, ""), "|&;<>()#\n")
 }
 
 // tableOf returns the table with a dotted key in a TOML file, or nil.
