@@ -29,6 +29,8 @@ type PackagesPlan struct {
 	Download int64 `json:"download"`          // bytes that this machine still has to download
 	Unsized  int   `json:"unsized,omitempty"` // number of further packages to download, whose size is unknown
 
+	Estimated bool `json:"estimated,omitempty"` // the sizes omit the tools that install the packages
+
 	Installed bool  `json:"installed"` // an earlier run has installed the packages at the site
 	Send      int64 `json:"send"`      // bytes of the package files that the site's hosts do not have
 }
@@ -60,7 +62,11 @@ func (p *PackagesPlan) size() string {
 		parts = append(parts, fmt.Sprintf("%d %s", p.Count, format.Plural(p.Count, "package")))
 	}
 	if p.Bytes > 0 && p.Unsized == 0 {
-		parts = append(parts, bytesize.Format(p.Bytes))
+		size := bytesize.Format(p.Bytes)
+		if p.Estimated {
+			size += " without their installer"
+		}
+		parts = append(parts, size)
 	}
 	if len(parts) == 0 {
 		return ""

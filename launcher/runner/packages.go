@@ -25,9 +25,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// defaultWheelPlatform is the platform assumed for a remote site until its pilots have reported theirs.
-const defaultWheelPlatform = "manylinux_2_28_x86_64"
-
 // packageSets holds a job's packages as file sets for pilots to fetch, one set for each layer and
 // platform.
 type packageSets struct {
@@ -55,6 +52,7 @@ func PackageSites(list []*sites.Site) (described []packages.Site) {
 // the packages are on this machine when the first pilot requests them. It returns an error only if they
 // fail for all sites.
 func (j *jobRun) preparePackages(ctx context.Context) error {
+	j.learnPlatforms(ctx)
 	j.packed.mu.Lock()
 	defer j.packed.mu.Unlock()
 	type key struct {
@@ -234,13 +232,4 @@ func answerWithSet(ctx context.Context, st *transport.Stream, build func() (stag
 			return
 		}
 	}
-}
-
-// platformOf returns the platform that is expected at a site. For a remote site, it is the platform that a
-// pilot reported in an earlier run.
-func platformOf(site *sites.Site) string {
-	if !provision.IsRemote(site) {
-		return packages.LocalPlatform()
-	}
-	return cmp.Or(provision.KnownPackages(site).Platform, defaultWheelPlatform)
 }

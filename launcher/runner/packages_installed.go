@@ -118,9 +118,16 @@ func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, repor
 	accepted := false
 	if queryNode(ctx, r.agent, func(n *core.Node) bool { return n.MayRead(report.Job, pilot.ID) }) {
 		r.jobs.with(ctx, report.Job, func(ctx context.Context, j *jobRun) {
-			err := j.receiveList(ctx, st, pilot.Site, report)
+			layer := j.job.Packages.UsedAt(pilot.Site).Named(report.Layer)
+			if layer == nil || packages.DescribePlatform(report.Platform) == "" {
+				return
+			}
+			isNew, err := j.receiveList(ctx, st, layer, pilot.Site, report)
 			if err != nil {
-				r.log.Warn("refused a list of packages", "peer", pilot.ID.Short(), "error", err)
+				r.log.Warn("cannot receive a list of packages", "peer", pilot.ID.Short(), "error", err)
+			}
+			if isNew {
+				j.noteInstalled(layer, pilot.Site, report)
 			}
 			accepted = err == nil
 		})
@@ -135,12 +142,9 @@ func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, repor
 	inventory.Confirm(st)
 }
 
-// receiveList records the list that a pilot of the site reports. It asks for the list only if it is unknown.
-func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, site string, report *inventory.Report) error {
-	layer := j.job.Packages.UsedAt(site).Named(report.Layer)
-	if layer == nil || packages.DescribePlatform(report.Platform) == "" {
-		return fmt.Errorf("%w: the job has no such packages for this site", wire.ErrInvalid)
-	}
+// receiveList records the list that a pilot of the site reports, and reports whether the list is new for the
+// site. It asks the pilot for the list only if this machine does not have it.
+func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, layer *packages.Layer, site string, report *inventory.Report) (isNew bool, err error) {
 	l, s := j.lists.at(layer, site)
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -151,25 +155,22 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, sit
 		return nil
 	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {
-		return nil
+		return false, nil
 	}
 	list, known := l.find(report.List)
-	switch {
-	case known:
-	case report.Count > inventory.MaxPackages:
-		s.lists = append(s.lists, report.List)
-		j.events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("cannot compare or record the %s, because there are more than %d", layer, inventory.MaxPackages)})
-		return nil
-	default:
-		var err error
+	tooLong := !known && report.Count > inventory.MaxPackages
+	if !known && !tooLong {
 		if list, err = report.ReceiveList(ctx, stream); err != nil {
-			return err
+			return false, err
 		}
 	}
 	s.lists = append(s.lists, report.List)
-	j.recordList(layer, site, report, list)
-	j.noteInstalled(layer, site, report)
-	return nil
+	if tooLong {
+		j.events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("cannot compare or record the %s, because there are more than %d", layer, inventory.MaxPackages)})
+	} else {
+		j.recordList(layer, site, report, list)
+	}
+	return true, nil
 }
 
 // find returns the list with the given digest, if this machine has it.
@@ -220,7 +221,8 @@ func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventor
 
 // noteInstalled records a site's platform and the contents of its cache, for later plans and runs.
 func (j *jobRun) noteInstalled(layer *packages.Layer, site string, report *inventory.Report) {
-	i := slices.IndexFunc(j.session.Sites(), func(s *sites.Site) bool { return s.Name == site })
+	all := j.session.Sites() // includes the sites that were added after the job's start
+	i := slices.IndexFunc(all, func(s *sites.Site) bool { return s.Name == site })
 	if i < 0 {
 		return
 	}
@@ -230,5 +232,5 @@ func (j *jobRun) noteInstalled(layer *packages.Layer, site string, report *inven
 	l.mu.Unlock()
 	j.lists.mu.Lock() // the layers of a site share one file
 	defer j.lists.mu.Unlock()
-	provision.NotePackages(j.session.Sites()[i], report.Platform, cached, report.CachedFor)
+	provision.NotePackages(all[i], report.Platform, cached, report.CachedFor)
 }

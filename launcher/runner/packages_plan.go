@@ -59,7 +59,7 @@ func planPackages(ctx context.Context, layers packages.List, list []*sites.Site)
 
 // planLayer describes a layer that a site installs, and how much of it the site has.
 func planLayer(layer *packages.Layer, e packages.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
-	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes}
+	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes, Estimated: !e.Exact}
 	if provision.IsRemote(site) {
 		known := provision.KnownPackages(site)
 		plan.Platform = packages.DescribePlatform(platform)

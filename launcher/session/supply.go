@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -357,6 +358,27 @@ func (u *Supply) Pilots() []wire.Peer {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return slices.SortedFunc(maps.Values(u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+}
+
+// AwaitPilot waits until a pilot of the named site is up, and returns it. It reports false if the site cannot
+// provide one, or if ctx ends.
+func (u *Supply) AwaitPilot(ctx context.Context, site string) (pilot wire.Peer, ok bool) {
+	for {
+		changed := u.NextChange()
+		for _, p := range u.Pilots() {
+			if p.Site == site {
+				return p, true
+			}
+		}
+		if s := u.site(site); s != nil && !s.MayGrow() || u.Exhausted() != nil {
+			return pilot, false
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return pilot, false
+		}
+	}
 }
 
 // Exhausted returns an error with the sites' failures if no pilot is up and no site can provide one.

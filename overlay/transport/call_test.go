@@ -50,6 +50,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamListen:       "launcher",
 		wire.StreamGrow:         "launcher",
 		wire.StreamExport:       "launcher",
+		wire.StreamPlatform:     "launcher",
 		wire.StreamManagerFiles: "hub",
 		wire.StreamHandover:     all,
 		wire.StreamRetain:       all,

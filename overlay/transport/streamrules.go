@@ -66,6 +66,13 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
+	wire.StreamPlatform: {
+		callers:        launchers,
+		maxRequest:     16,
+		maxReply:       80,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   10 * time.Second,
+	},
 	// The calling hub must have been appointed by the launcher to manage the job.
 	wire.StreamManagerFiles: {
 		callers:        hubs,

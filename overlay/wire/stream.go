@@ -36,6 +36,7 @@ const (
 	StreamReplica  StreamKind = 19 // chunks of a snapshot of a running program's files
 
 	StreamInventory StreamKind = 20 // the list of packages that a pilot has installed for a job, to the launcher
+	StreamPlatform  StreamKind = 21 // asks a pilot for the platform tag of its host; see [PackagesWanted].Platform
 
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network

@@ -151,8 +151,9 @@ func New(cfg Config) (*Executor, error) {
 // Handlers returns the handlers of the streams that a pilot serves for its workers.
 func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
-		wire.StreamAccess: func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
-		wire.StreamRetain: x.Agent.RetainHandler(x.park),
+		wire.StreamAccess:   func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
+		wire.StreamRetain:   x.Agent.RetainHandler(x.park),
+		wire.StreamPlatform: transport.Handle(servePlatform),
 	}
 }
 

@@ -275,6 +275,11 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	})
 }
 
+// servePlatform answers the launcher's request for the platform tag of this host.
+func servePlatform(context.Context, transport.Peer, *struct{}) *string {
+	return new(install.Platform())
+}
+
 // askForPackages asks the job's managing node for the packages of this host's platform.
 func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 	return t.askForSet(ctx, wire.StreamPackages, want)

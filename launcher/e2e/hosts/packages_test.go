@@ -2,7 +2,9 @@ package hosts_test
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 
 // A host without uv and without access to a package index gets the packages from the launcher. With keep,
@@ -25,6 +28,11 @@ func TestPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	here := t.TempDir() // this machine has another version of the package
+	if err := os.Mkdir(filepath.Join(here, "small-0.9.dist-info"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	found[0].Dirs = []string{here}
 	job := workload.Job{App: command[0], Args: command[1:], Runtime: "command", Workers: 2, Packages: found}
 	var places []string
 	for _, keep := range []string{"keep = true\n", "keep = true\n", ""} {
@@ -42,6 +50,10 @@ func TestPackages(t *testing.T) {
 		}
 		if reported == 0 {
 			t.Error("no event reports the size of the packages")
+		}
+		want := inventory.Difference{Ecosystem: inventory.Python, Name: "small", Change: inventory.OtherVersion, Want: "0.9", Got: "1.0"}
+		if len(r.Report.Packages) != 1 || !slices.Contains(r.Report.Packages[0].Differences, want) {
+			t.Errorf("the report has the packages %+v, want the difference %+v", r.Report.Packages, want)
 		}
 		places = append(places, place)
 		b.WantNoLocalLeftovers(r.Run)

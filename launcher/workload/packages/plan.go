@@ -12,6 +12,7 @@ import (
 
 // An Estimate describes the [Set] of a layer, as far as that is known without a download.
 type Estimate struct {
+	Exact    bool  // the set is prepared; otherwise the sizes omit the tools that install the packages
 	Count    int   // number of packages; 0 if the set does not consist of package files
 	Bytes    int64 // total size
 	Download int64 // bytes that are not on this machine yet
@@ -70,7 +71,7 @@ func (w *preparation) planFetch(list []artefact) {
 
 // Describe returns the exact [Estimate] for a prepared set of the layer.
 func (l *Layer) Describe(set *Set) Estimate {
-	e := Estimate{Bytes: set.Bytes, Files: make(map[string]int64), Warnings: set.Warnings}
+	e := Estimate{Exact: true, Bytes: set.Bytes, Files: make(map[string]int64), Warnings: set.Warnings}
 	for _, f := range set.Files {
 		hasSuffix := func(suffix string) bool { return strings.HasSuffix(f.Dst, suffix) }
 		if slices.ContainsFunc([]string{".whl", ".conda", ".tar.bz2", ".tgz"}, hasSuffix) {
@@ -93,7 +94,8 @@ func (l *Layer) InstalledHere() bool {
 // "" for an invalid tag.
 func DescribePlatform(tag string) string {
 	p, err := parsePlatform(tag)
-	if err != nil {
+	isUnusual := func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9') }
+	if err != nil || strings.ContainsFunc(tag, isUnusual) {
 		return ""
 	}
 	return p.String()

@@ -1,0 +1,61 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// assumedPlatform is the platform of a remote site until a pilot there has reported its own.
+const assumedPlatform = "manylinux_2_28_x86_64"
+
+// platformTimeout limits the wait for the first pilot of a site whose platform is unknown.
+const platformTimeout = 10 * time.Second
+
+// platformOf returns the platform that is expected at a site.
+func platformOf(site *sites.Site) string {
+	if !provision.IsRemote(site) {
+		return packages.LocalPlatform()
+	}
+	return cmp.Or(provision.KnownPackages(site).Platform, assumedPlatform)
+}
+
+// learnPlatforms asks a pilot of each site for its platform, if that is unknown and the site installs packages.
+// Packages are then not resolved and downloaded a second time for an assumed platform.
+func (j *jobRun) learnPlatforms(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, platformTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	for _, site := range j.cfg.Sites {
+		installs := j.job.AllowsSite(site.Name) && len(j.job.Packages.UsedAt(site.Name).ToInstall()) > 0
+		if installs && provision.IsRemote(site) && provision.KnownPackages(site).Platform == "" {
+			asking.Go(func() { j.learnPlatform(ctx, site) })
+		}
+	}
+	asking.Wait()
+}
+
+// learnPlatform records the platform of a site's first pilot. It does not wait for a scheduler or a cloud to start
+// one, because the packages are better downloaded in that time.
+func (j *jobRun) learnPlatform(ctx context.Context, site *sites.Site) {
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	if traits := provision.TraitsOf(site); traits.Scheduler != "" || traits.Paid || traits.Deferred {
+		stop()
+	}
+	pilot, ok := j.session.Supply.AwaitPilot(waiting, site.Name)
+	if !ok {
+		return
+	}
+	platform, err := transport.Call[string](ctx, j.agent, pilot.ID, wire.StreamPlatform, new(struct{}))
+	if err == nil && packages.DescribePlatform(*platform) != "" {
+		provision.NotePackages(site, *platform, nil, 0)
+	}
+}
