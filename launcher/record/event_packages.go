@@ -53,14 +53,13 @@ type PackageList struct {
 	Platform string `json:"platform"`           // the host's platform tag, such as "manylinux_2_36_x86_64"
 	InPlace  bool   `json:"in_place,omitempty"` // true if workers use the user's own environment
 
-	// Packages has the ecosystem, name, version and build of each package. Only the first event with an ID has
-	// this field and the next two.
+	// the ecosystem, name, version and build of each package; only the first event with an ID has this field and
+	// the next two
 	Packages inventory.List `json:"packages,omitempty"`
-	// ComparedWith is "this machine" or, if the packages are not installed here, "site NAME"; omitted if there
-	// was nothing to compare with
+	// the reference for the differences: "this machine" or, if the packages are not installed here, "site NAME"
 	ComparedWith string `json:"compared_with,omitempty"`
-	// Differences has an entry for each package that differs. Its "change" is "version", "build", "missing" or
-	// "extra", and "want" and "got" are the versions. A harmless difference has its cause in "expected".
+	// the packages that differ; "change" is "version", "build", "missing" or "extra", "want" and "got" are the
+	// versions, and "expected" names the cause of a harmless difference
 	Differences []inventory.Difference `json:"differences,omitempty"`
 }
 

@@ -46,7 +46,8 @@ func search(dir string, depth int) (list List) {
 		readJuliaManifest,
 		readRLibrary,
 	} {
-		if list = read(dir); len(list) > 0 {
+		list = read(dir)
+		if len(list) > 0 {
 			return list
 		}
 	}
