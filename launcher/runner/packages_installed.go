@@ -152,7 +152,7 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 		s.waiting.Do(func() {
 			j.events.Emit(record.PackagesFound{From: layer.From, Step: "waiting for another run or pilot to install", Site: site})
 		})
-		return nil
+		return false, nil
 	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {
 		return false, nil
