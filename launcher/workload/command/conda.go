@@ -49,7 +49,8 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 func activatesConda(f *syntax.File) bool {
 	return slices.ContainsFunc(callsOf(f), func(words []string) bool {
 		call, ok := condaenv.ParseCall(words)
-		return ok && call.Activate
+		mayBeVenv := len(words) == 2 && condaenv.IsSource(words[0])
+		return ok && call.Activate && !mayBeVenv
 	})
 }
 

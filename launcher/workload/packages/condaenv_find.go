@@ -64,17 +64,11 @@ func (o *Options) activeConda() (source, error) {
 		return nil, nil
 	}
 	top := o.conda.active[len(o.conda.active)-1]
-	switch o.language() {
-	case "":
-		return top, nil
-	case javascript:
-		if o.nearest("package-lock.json") != "" {
-			return nil, nil
-		}
-		return top, nil
-	}
 	pythonPrefix := condaPrefixOf(o.pythonProgram())
 	switch {
+	case o.language() == "" || o.language() == javascript:
+	case slices.ContainsFunc(o.Calls, o.activatesVenv):
+		return nil, nil
 	case slices.ContainsFunc(o.conda.active, func(s *condaEnvSource) bool { return s.prefix == pythonPrefix }):
 	case o.Getenv("VIRTUAL_ENV") != "":
 		return nil, nil
@@ -83,6 +77,12 @@ func (o *Options) activeConda() (source, error) {
 		return nil, nil
 	}
 	return top, nil
+}
+
+// activatesVenv reports whether a simple command activates a virtual environment.
+func (o *Options) activatesVenv(words []string) bool {
+	c, ok := condaenv.ParseCall(words)
+	return ok && c.Prefix != "" && isFile(o.programPath(c.Prefix+"/pyvenv.cfg"))
 }
 
 // submittedConda returns the source for [Options.Prefix], which must be a conda environment.
