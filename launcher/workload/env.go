@@ -59,7 +59,7 @@ func unsentVariables(j *Job, environ []string) []string {
 		settled = slices.Concat(j.Env, j.Script.Defaults, j.Script.Withheld)
 	}
 	isSettled := make(map[string]bool)
-	for _, name := range variableNames(settled) {
+	for _, name := range append(variableNames(settled), j.Packages.Variables()...) {
 		isSettled[name] = true
 	}
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(environ))), func(kv string) bool {

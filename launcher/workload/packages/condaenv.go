@@ -210,7 +210,7 @@ func (s *condaEnvSource) packagesFor(w *preparation, env *condaenv.Env) ([]conda
 	if len(other) > 0 {
 		w.warn(fmt.Sprintf("%s: workers on %v get %s", s.label(), w.platform, strings.Join(other, ", ")))
 	}
-	w.copyCachedArchives(env, list)
+	w.useCachedArchives(env, list)
 	return list, nil
 }
 
@@ -245,26 +245,24 @@ func (w *preparation) installedBuilds(env *condaenv.Env) (list []condaPackage) {
 	for _, p := range env.Packages {
 		list = append(list, p.Package)
 	}
-	w.copyCachedArchives(env, list)
+	w.useCachedArchives(env, list)
 	return list
 }
 
-// copyCachedArchives copies the archives of the packages in list from the user's package cache to Zorilla's, so
+// useCachedArchives copies the archives of the packages in list from the user's package cache to Zorilla's, so
 // that they are not downloaded. It skips an archive that is missing or does not match its hash.
-func (w *preparation) copyCachedArchives(env *condaenv.Env, list []condaPackage) {
-	if w.planOnly {
-		return
-	}
+func (w *preparation) useCachedArchives(env *condaenv.Env, list []condaPackage) {
 	d := newDownloader(&w.logins)
 	for _, p := range env.Packages {
-		if p.SHA256+p.MD5 == "" || !slices.ContainsFunc(list, func(q condaPackage) bool { return q.SHA256 == p.SHA256 && q.Name == p.Name }) {
-			continue
-		}
-		for _, path := range p.CachedArchives() {
+		i := slices.IndexFunc(list, func(q condaPackage) bool { return q.Name == p.Name && q.SHA256 == p.SHA256 })
+		path := p.CachedArchive()
+		switch {
+		case i < 0 || path == "":
+		case w.planOnly || p.SHA256+p.MD5 == "":
+			list[i].Path = path
+		default:
 			a := artefact{Path: path, Hashes: map[string]string{"sha256": p.SHA256, "md5": p.MD5}, allowWeak: true}
-			if w.cache.fetchOne(w.ctx, d, a) == nil {
-				break
-			}
+			_ = w.cache.fetchOne(w.ctx, d, a) // after a failure, addConda downloads the archive
 		}
 	}
 }

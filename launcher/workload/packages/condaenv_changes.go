@@ -219,6 +219,21 @@ func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
 // exportLine matches a line of a shell script that assigns a variable, and captures the name and the value.
 var exportLine = lazyregexp.New(`(?m)^[ \t]*(?:export[ \t]+|declare[ \t]+-x[ \t]+)?(\w+)=["']?(.*)`)
 
+// variables returns the names of the variables that are configured for the environment, or that its activation
+// scripts assign. It ignores unreadable files, which prepare reports.
+func (s *condaEnvSource) variables() []string {
+	configured, _ := condaenv.Variables(s.prefix)
+	names := slices.Collect(maps.Keys(configured))
+	scripts, _ := filepath.Glob(filepath.Join(s.prefix, condaenv.ActivateDir, "*.sh"))
+	for _, script := range scripts {
+		text, _ := readSmall(script)
+		for _, m := range exportLine.FindAllStringSubmatch(string(text), -1) {
+			names = append(names, m[1])
+		}
+	}
+	return names
+}
+
 // filterExport returns a line that exportLine matches, or a command without effect if the variable is not sent.
 func (v *overlay) filterExport(line string) string {
 	m := exportLine.FindStringSubmatch(line)

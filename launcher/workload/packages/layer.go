@@ -202,6 +202,20 @@ func (list List) StoreDir() (dir string) {
 	return dir
 }
 
+// Variables returns the names of the variables that the layers' environments declare. Workers get their values
+// from the layers, except for secrets, about which the layers warn.
+func (list List) Variables() (names []string) {
+	for _, l := range list {
+		switch s := l.source.(type) {
+		case *condaEnvSource:
+			names = append(names, s.variables()...)
+		case *activatedSource:
+			names = append(names, s.env.variables()...)
+		}
+	}
+	return names
+}
+
 // Archives returns the paths of the packed environments that layers come from.
 func (list List) Archives() (paths []string) {
 	for _, l := range list {

@@ -111,16 +111,15 @@ func readJSON(path string, v any) error {
 	return nil
 }
 
-// CachedArchives returns the paths at which the user's package cache may have the package's archive.
-func (p *Package) CachedArchives() []string {
-	var paths []string
-	if p.Extracted != "" {
-		paths = append(paths, filepath.Join(filepath.Dir(p.Extracted), p.FileName()))
+// CachedArchive returns the path of the package's archive in the user's package cache, or "" if it is not there.
+func (p *Package) CachedArchive() string {
+	// micromamba records the archive's path with the wrong extension.
+	for _, path := range []string{filepath.Join(filepath.Dir(p.Extracted), p.FileName()), p.Archive} {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && filepath.IsAbs(path) {
+			return path
+		}
 	}
-	if p.Archive != "" { // micromamba records this path with the wrong extension
-		paths = append(paths, p.Archive)
-	}
-	return slices.Compact(paths)
+	return ""
 }
 
 // Channels returns the URLs of the channels that the packages come from. The most used channel comes first.
