@@ -35,7 +35,7 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 		path = filepath.Join(home, rest)
 	}
 	path = c.path(path)
-	if isCondaProgram(path) {
+	if isCondaProgram(path) && word != c.Script {
 		c.condaPrograms = append(c.condaPrograms, word)
 		return filepath.Base(path), true
 	}

@@ -124,9 +124,9 @@ zorilla_parse_run() {
 	[ "$zorilla_verb" = run ]
 }
 
-# zorilla_run TOOL ARGUMENT... implements run, and passes other commands to the host's own tool. It replaces
-# the shell.
-zorilla_run() {
+# zorilla_program TOOL ARGUMENT... implements the programs conda, mamba and micromamba. It passes unknown commands
+# and environments to the host's own tool. It replaces the shell, so that signals reach the user's program.
+zorilla_program() {
 	zorilla_tool=$1
 	shift
 	if zorilla_parse_run "$@" && zorilla_find_env "$zorilla_name"; then
@@ -136,36 +136,39 @@ zorilla_run() {
 		cd "$zorilla_cwd" || exit
 		exec "$@"
 	fi
+	case $* in
+	shell*" hook"*) exec echo '. "$ZORILLA_CONDA/conda.sh"' ;;
+	esac
 	zorilla_path=$(zorilla_site_tool "$zorilla_tool") && exec "$zorilla_path" "$@"
 	case $* in
-	"info --base") echo "$ZORILLA_CONDA" ;;
-	init*) ;;
-	*)
-		echo "zorilla: this host has no $zorilla_tool for the command: $zorilla_tool $*" >&2
-		echo "  hint: use only run, activate and deactivate, with the name of an environment on your own machine" >&2
-		exit 127
-		;;
+	"info --base") exec echo "$ZORILLA_CONDA" ;;
+	init*) exit 0 ;;
+	activate*) zorilla_hint='first run eval "$(conda shell.posix hook)", or use bash' ;;
+	*) zorilla_hint="use only run, activate and deactivate, with the name of an environment on your own machine" ;;
 	esac
+	echo "zorilla: this host has no $zorilla_tool for the command: $zorilla_tool $*" >&2
+	echo "  hint: $zorilla_hint" >&2
+	exit 127
 }
 
-# zorilla_conda TOOL ARGUMENT... runs a command of conda, mamba or micromamba.
-zorilla_conda() {
-	case ${2-}:${3-} in
-	activate:*)
-		zorilla_tool=$1
-		shift 2
+# zorilla_function TOOL ARGUMENT... implements the shell functions conda, mamba and micromamba.
+zorilla_function() {
+	zorilla_tool=$1
+	shift
+	case ${1-} in
+	activate)
+		shift
 		zorilla_activate "$zorilla_tool" "$@"
 		;;
-	deactivate:*) zorilla_leave_env ;;
-	shell*:hook) echo '. "$ZORILLA_CONDA/conda.sh"' ;;
-	*) (zorilla_run "$@") ;;
+	deactivate) zorilla_leave_env ;;
+	*) "$ZORILLA_CONDA/bin/$zorilla_tool" "$@" ;;
 	esac
 }
 
 zorilla_define_tools() {
-	conda() { zorilla_conda conda "$@"; }
-	mamba() { zorilla_conda mamba "$@"; }
-	micromamba() { zorilla_conda micromamba "$@"; }
+	conda() { zorilla_function conda "$@"; }
+	mamba() { zorilla_function mamba "$@"; }
+	micromamba() { zorilla_function micromamba "$@"; }
 }
 zorilla_define_tools
 

@@ -3,7 +3,9 @@ package packages
 import (
 	"bytes"
 	"encoding/csv"
+	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -72,6 +74,10 @@ const prefixMarker = "/zorilla-conda-prefix"
 // the other scripts, which may use the variables.
 const variablesScript = condaenv.ActivateDir + "/000-variables.sh"
 
+// maxRewrittenFile is the size in bytes above which a changed file is sent without replacing the environment's
+// directory in it.
+const maxRewrittenFile = 256 << 20
+
 // An overlay collects the files that hosts write over the installed packages of an environment.
 type overlay struct {
 	*condaEnvSource
@@ -120,6 +126,7 @@ func (s *condaEnvSource) addChanges(w *preparation, list []condaPackage, changes
 	if len(v.old) == 0 {
 		return nil
 	}
+	w.report(fmt.Sprintf("including %d %s that changed after the installation", len(v.old), format.Plural(len(v.old), "file")))
 	w.add(v.dir, "changes")
 	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", applyChanges, "sh", condaEnvPrefix, prefixMarker}})
 	if err := w.write("changes.old", []byte(strings.Join(v.old, "\x00"))); err != nil {
@@ -139,23 +146,28 @@ func (v *overlay) add(name string) error {
 		return v.addLink(name)
 	case !info.Mode().IsRegular():
 		return nil
-	case v.w.planOnly:
-		v.w.set.Bytes += info.Size()
-		return nil
 	}
-	data, err := os.ReadFile(file)
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	switch {
+	case !condaenv.RunsOn(f, v.w.platform.conda(), v.w.platform.minor):
+		v.unfit = append(v.unfit, name)
+		return nil
+	case info.Size() > maxRewrittenFile:
+		return v.write(name, f, info.Size(), info.Mode())
+	}
+	data, err := io.ReadAll(f)
 	if err != nil {
 		return err
 	}
 	if bytes.Contains(data, []byte{0}) {
-		if !condaenv.RunsOn(data, v.w.platform.conda(), v.w.platform.minor) {
-			v.unfit = append(v.unfit, name)
-			return nil
-		}
 		if condaenv.Relocate(data, v.prefix, name) {
 			v.outside = append(v.outside, name)
 		}
-		return v.write(name, data, info.Mode())
+		return v.write(name, bytes.NewReader(data), info.Size(), info.Mode())
 	}
 	if path.Base(path.Dir(name)) == "activate.d" {
 		data = []byte(exportLine.ReplaceAllStringFunc(string(data), v.filterExport))
@@ -192,12 +204,22 @@ func (v *overlay) create(name string) (string, error) {
 	return file, os.MkdirAll(filepath.Dir(file), 0o700)
 }
 
-func (v *overlay) write(name string, data []byte, mode fs.FileMode) error {
+// write adds a file with the given content. For a plan, it only counts the size.
+func (v *overlay) write(name string, content io.Reader, size int64, mode fs.FileMode) error {
+	if v.w.planOnly {
+		v.w.set.Bytes += size
+		return nil
+	}
 	file, err := v.create(name)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(file, data, mode.Perm()|0o600)
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, mode.Perm()|0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close())
 }
 
 // absoluteLine matches a line that is an absolute path.
@@ -213,7 +235,7 @@ func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
 	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
 		v.outside = append(v.outside, name)
 	}
-	return v.write(name, marked, mode)
+	return v.write(name, bytes.NewReader(marked), int64(len(marked)), mode)
 }
 
 // exportLine matches a line of a shell script that assigns a variable, and captures the name and the value.

@@ -96,7 +96,7 @@ mkdir -p "$1/bin"
 cp conda.sh "$1"
 cd "$1/bin"
 for tool in conda mamba micromamba; do
-	printf '#!/usr/bin/env bash\n. "$ZORILLA_CONDA/conda.sh"\n%s "$@"\n' $tool >$tool
+	printf '#!/usr/bin/env bash\n. "$ZORILLA_CONDA/conda.sh"\nzorilla_program %s "$@"\n' $tool >$tool
 	chmod +x $tool
 done
 printf '. "$ZORILLA_CONDA/conda.sh"\nconda activate "$@"\n' >activate`

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"debug/elf"
 	"debug/macho"
+	"io"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,11 +16,11 @@ var elfPlatforms = map[elf.Machine]string{elf.EM_X86_64: "linux-64", elf.EM_AARC
 
 // RunsOn reports whether a file works on a platform such as "linux-64" with glibc 2.glibcMinor. A file that is
 // neither a program nor a library works everywhere.
-func RunsOn(data []byte, subdir string, glibcMinor int) bool {
-	if f, err := macho.NewFile(bytes.NewReader(data)); err == nil {
+func RunsOn(file io.ReaderAt, subdir string, glibcMinor int) bool {
+	if f, err := macho.NewFile(file); err == nil {
 		return subdir == "osx-arm64" || subdir == "osx-64" && f.Cpu == macho.CpuAmd64
 	}
-	f, err := elf.NewFile(bytes.NewReader(data))
+	f, err := elf.NewFile(file)
 	if err != nil {
 		return true
 	}
