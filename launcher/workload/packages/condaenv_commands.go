@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
@@ -109,6 +110,7 @@ func (s *condaEnvSource) addCondaCommands(w *preparation) error {
 	const dir = install.Tree + "/commands"
 	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", installCondaCommands, "sh", dir}})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+dir+"/bin:{PATH}", "ZORILLA_CONDA="+dir, "BASH_ENV="+dir+"/conda.sh")
+	w.recipe.Env = append(w.recipe.Env, fmt.Sprintf("%s%X=%s", mpi.PackageDirVariable, w.Name[:4], install.Tree))
 	for _, name := range s.names() {
 		w.recipe.Env = append(w.recipe.Env, "ZORILLA_CONDA_ENVS="+name+"="+condaEnvPrefix+":{ZORILLA_CONDA_ENVS}")
 	}

@@ -110,7 +110,7 @@ func runIn(rank int, argv []string) (int, error) {
 		return 0, err
 	}
 	cwd, _ := syscall.Getwd()
-	changes := access.EnvChanges(strings.Split(string(before), "\x00"), os.Environ(), "ZORILLA_BATCH", "TMPDIR")
+	changes := access.EnvChanges(strings.Split(string(before), "\x00"), os.Environ(), hostDirVariables()...)
 	client, err := access.StartShell(conn, access.ShellCommand{Argv: argv, Env: changes, Dir: cwd})
 	if err != nil {
 		return 0, err
@@ -121,6 +121,20 @@ func runIn(rank int, argv []string) (int, error) {
 		}
 	}()
 	return client.Wait(os.Stdin, os.Stdout, os.Stderr)
+}
+
+// PackageDirVariable is the prefix of variables that name a directory of installed packages. A script that adds
+// such a directory to the PATH adds the corresponding one on the other hosts.
+const PackageDirVariable = "ZORILLA_PACKAGES_"
+
+// hostDirVariables returns the names of the variables whose directories differ between hosts.
+func hostDirVariables() (names []string) {
+	for _, kv := range os.Environ() {
+		if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, PackageDirVariable) {
+			names = append(names, name)
+		}
+	}
+	return append(names, "ZORILLA_BATCH", "TMPDIR")
 }
 
 // forwardedSignals lists the signals that are forwarded to the command. 10 and 12 are SIGUSR1 and SIGUSR2
