@@ -30,3 +30,27 @@ func TestTouchPreservesModTime(t *testing.T) {
 		t.Errorf("the used artefact was removed or modified: %v", err)
 	}
 }
+
+// Opening the cache removes the files of a killed process, but not those of a running one.
+func TestSweep(t *testing.T) {
+	c, err := OpenCache(filepath.Join(t.TempDir(), "cache"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	running, remove, err := c.tempDir(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFiles(t, c.Dir, map[string]string{"files/new-1": "", "sets/new-2/a": "", "files/complete": ""})
+	Sweep(c.Dir)
+	if !isDir(running) {
+		t.Error("the directory of a running preparation was removed")
+	}
+	remove()
+	if _, err := OpenCache(c.Dir); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := filepath.Glob(c.join("*", "*")); len(left) != 1 || filepath.Base(left[0]) != "complete" {
+		t.Errorf("the cache has %v, want only the complete file", left)
+	}
+}

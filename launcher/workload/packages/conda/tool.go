@@ -114,6 +114,9 @@ func (t tool) run(ctx context.Context, dir string, env []string, result any, arg
 var (
 	preamble = lazyregexp.New(`(?s)^.*(Could not solve for environment specs\s+The following packages? (could not be installed|are incompatible)|Cannot solve the request because of:)`)
 	drawing  = lazyregexp.New(`[─│└├╰▶×]+| =\* \*|\b(critical|error|warning) +libmamba\b|^Error:`)
+	// wrappedURL matches a line break after a slash or hyphen. pixi breaks URLs there, which could hide a token
+	// from [Redact].
+	wrappedURL = lazyregexp.New(`(\S[/-])\n\s*`)
 )
 
 // explanation returns a tool's reason for a failure as one short line without credentials.
@@ -133,8 +136,8 @@ func explanation(stdout []byte, stderr string) string {
 	problems := strings.ReplaceAll(strings.Join(report.Problems, "; "), "unsupported request", "a package is in none of the channels")
 	text = cmp.Or(text, problems, stderr)
 	text = drawing.ReplaceAllString(preamble.ReplaceAllString(text, ""), "")
-	// pixi wraps long lines, also within a URL, so a token may start a line.
-	text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "/ ", "/")
+	text = wrappedURL.ReplaceAllString(text, "$1")
+	text = strings.Join(strings.Fields(text), " ")
 	text = strings.TrimSuffix(Redact(text), ".")
 	const maxLength = 600
 	if len(text) > maxLength {

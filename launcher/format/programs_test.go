@@ -1,0 +1,37 @@
+package format_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+func TestWithHint(t *testing.T) {
+	for program, want := range map[string]string{
+		"Rscript":    "r-base",
+		"mpirun":     "openmpi",
+		"python3.12": "python=3.12",
+		"julia":      "julia",
+		"x; reboot":  "NAME",
+		"":           "NAME",
+	} {
+		if got := format.WithHint(program); !strings.HasSuffix(got, "--with "+want) {
+			t.Errorf("%q: got %q, want --with %s", program, got, want)
+		}
+	}
+}
+
+func TestProgramNotFound(t *testing.T) {
+	for line, want := range map[string]string{
+		"/usr/bin/sh: 1: Rscript: not found":                "Rscript",
+		"job.sh: line 3: julia: command not found":          "julia",
+		"zsh:1: command not found: node":                    "node",
+		"/usr/bin/env: ‘lua’: No such file or directory":    "lua",
+		"sim: error while loading shared libraries: lib.so": "",
+	} {
+		if got := format.ProgramNotFound(line); got != want {
+			t.Errorf("%q: got %q, want %q", line, got, want)
+		}
+	}
+}
