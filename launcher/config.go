@@ -32,6 +32,10 @@ type Config struct {
 	// also the default for Spec.Stdin. It may be nil.
 	Stdin *os.File
 
+	// Updating is called before a project's lock file or environment is updated, as a command such as "uv run"
+	// requires. That may take minutes, and happens before the job has events. It may be nil.
+	Updating func(description string)
+
 	// Backends are the kinds of middleware that sites may use. Nil means all built-in backends.
 	Backends []gat.Backend
 	// StateDir holds the records of runs. Empty means the state directory of the zorilla command.
@@ -50,6 +54,15 @@ type Config struct {
 	// CommandLine is the command that "zorilla ps" shows for the session. Nil means the name of this
 	// program.
 	CommandLine []string
+
+	planOnly bool // the project must not be changed
+}
+
+// updating calls cfg.Updating if that is set.
+func (cfg *Config) updating(description string) {
+	if cfg.Updating != nil {
+		cfg.Updating(description)
+	}
 }
 
 // RunRole does the work of a pilot or of an ssh helper, if a session with Config.Self has started
@@ -120,6 +133,9 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		PackageSites: runner.PackageSites(list),
 		OwnDirs:      cfg.ownDirs(),
 		Packages:     new(workload.PackageCache),
+	}
+	if !cfg.planOnly {
+		t.Updating = cfg.updating
 	}
 	t.SamePath = len(list) > 0 && !t.Remote && !slices.ContainsFunc(list, hasSetup)
 	if cfg.Stdin != nil {

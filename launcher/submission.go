@@ -103,6 +103,7 @@ func (s *Submission) Resolved() *workload.Job { return s.job }
 // Plan describes what [Prepare] and [Submission.Run] would do. It only reads local files, and does not
 // read a pipe. The type of its result is not part of the stable API.
 func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
+	cfg.planOnly = true
 	job, err := resolveAlone(cfg, spec)
 	if err != nil {
 		return nil, &UsageError{err}

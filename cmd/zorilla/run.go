@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
@@ -167,6 +168,9 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.
 	cfg := configOf(r)
 	cfg.Ask = ask
 	cfg.Stdin = os.Stdin
+	if view := r.Spec.View; !view.Quiet && !view.JSON {
+		cfg.Updating = func(description string) { fmt.Fprintln(os.Stderr, "zorilla: "+description) }
+	}
 	spec := r.Spec
 	spec.CommandLine = cfg.CommandLine
 	if spec.Earlier != nil && spec.Earlier.Resume {

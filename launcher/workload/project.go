@@ -2,11 +2,13 @@ package workload
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
@@ -14,6 +16,8 @@ import (
 // the workers' directories.
 func (r *resolver) findProject() error {
 	j, c := r.job, r.command
+	r.typedCalls = c.Calls()
+	r.typedPrograms = c.Programs()
 	if r.spec.Project == NoProject {
 		r.sendScriptAlone()
 		return nil
@@ -29,7 +33,8 @@ func (r *resolver) findProject() error {
 		return err
 	}
 	if r.script != nil {
-		p.Script(r.script.used.Reads, r.script.used.Writes)
+		reads := slices.DeleteFunc(slices.Clone(r.script.used.Reads), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
+		p.Script(reads, r.script.used.Writes)
 	}
 	if j.Sweep != nil && j.Sweep.Each() < 0 {
 		r.nameFilesOfFirstTask(p)
@@ -39,6 +44,9 @@ func (r *resolver) findProject() error {
 			return word // the argument differs from task to task
 		}
 		if to, ok := c.CondaWord(word); ok {
+			return to
+		}
+		if to, ok := r.environmentWord(word); ok {
 			return to
 		}
 		return p.AddArg(word)
@@ -56,6 +64,29 @@ func (r *resolver) findProject() error {
 	}
 	j.Project = p
 	return nil
+}
+
+// environmentWord returns the replacement for a word of the command that names a program in a virtual environment.
+// Such a program is not sent as a file, because it works only with the rest of its environment. Ok is false for
+// any other word.
+func (r *resolver) environmentWord(word string) (to string, ok bool) {
+	file := word
+	if rest, found := strings.CutPrefix(word, "~/"); found {
+		home, _ := os.UserHomeDir() // without a home directory, the file does not exist
+		file = filepath.Join(home, rest)
+	}
+	file, err := filepath.Abs(r.job.Path(file))
+	switch {
+	case err != nil || !command.InVirtualEnvironment(file):
+		return "", false
+	case filepath.IsLocal(word) && file == filepath.Join(r.job.Request.Spec.Dir, word) && r.spec.Packages == "":
+		return word, true // each worker has a link to its environment at the same path
+	case !r.target.Remote || r.spec.Packages == packages.None:
+		return file, true
+	case filepath.Base(file) == "activate":
+		return "/dev/null", true // the worker's environment is already active
+	}
+	return filepath.Base(file), true
 }
 
 // nameFilesOfFirstTask registers the relative paths among the first task's arguments with p. If one names

@@ -46,6 +46,8 @@ type Target struct {
 	OwnDirs []string
 	// Stdin is read if Spec.Each contains "-". It may be nil.
 	Stdin io.Reader
+	// Updating is [packages.Options.Updating]. It is nil for a plan.
+	Updating func(string)
 	// Packages caches the packages of jobs with Spec.Batch. It is needed only for such jobs.
 	Packages *PackageCache
 }
@@ -108,6 +110,10 @@ type resolver struct {
 	job     *Job
 	script  *scriptFile // nil unless the command is a job script
 	command *command.Command
+
+	// The command's simple commands and programs, before paths are replaced by those on a worker.
+	typedCalls    [][]string
+	typedPrograms []string
 }
 
 // begin creates the job from the fields of the Spec that need no interpretation.
@@ -225,8 +231,8 @@ func (r *resolver) findPackages() (err error) {
 	j := r.job
 	query := packages.Options{
 		Command:   append([]string{j.App}, j.Args...),
-		Calls:     r.command.Calls(),
-		Starts:    append(r.command.Programs(), j.Name),
+		Calls:     r.typedCalls,
+		Starts:    append(r.typedPrograms, j.Name),
 		Dir:       j.Request.Spec.Dir,
 		Choice:    r.spec.Packages,
 		With:      r.spec.With,
@@ -240,7 +246,9 @@ func (r *resolver) findPackages() (err error) {
 		query.Root = j.Project.Root
 		query.Dir = filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
+	query.RootNotSent = j.Project == nil || !j.Project.SendsAll()
 	j.PackagesFrom = query
+	query.Updating = r.target.Updating
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
 	if j.Packages, err = packages.Find(query); err != nil {
 		return fmt.Errorf("packages: %w", err)
@@ -250,6 +258,7 @@ func (r *resolver) findPackages() (err error) {
 		for _, archive := range j.Packages.Archives() {
 			j.Project.AddPerTask(archive)
 		}
+		j.Project.Require(j.Packages.Required())
 	}
 	return nil
 }

@@ -121,7 +121,9 @@ func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
 
 // createLink creates a link in root, unless one of the job's files has its path.
 func createLink(root *os.Root, link wire.Link) error {
-	_ = root.Remove(link.Path) // the job's files may have an empty placeholder directory here
+	if info, err := root.Lstat(link.Path); err == nil && !info.Mode().IsRegular() {
+		_ = root.Remove(link.Path) // the job's files may have an empty placeholder directory here
+	}
 	if err := root.MkdirAll(filepath.Dir(link.Path), 0o777); err != nil {
 		return err
 	}

@@ -44,9 +44,15 @@ func isSystem(path string) bool {
 
 // isInstalled reports whether path is a program in a Python virtual environment or a conda environment. Such
 // a program contains paths of this machine, so the sites get their own copy by installing the packages.
-func isInstalled(path string) bool {
+func isInstalled(path string) bool { return InVirtualEnvironment(path) || isCondaProgram(path) }
+
+// InVirtualEnvironment reports whether path is in the bin directory of a Python virtual environment.
+func InVirtualEnvironment(path string) bool {
+	if filepath.Base(filepath.Dir(path)) != "bin" {
+		return false
+	}
 	_, err := os.Stat(filepath.Join(path, "..", "..", "pyvenv.cfg"))
-	return err == nil && filepath.Base(filepath.Dir(path)) == "bin" || isCondaProgram(path)
+	return err == nil
 }
 
 // interpreterByExtension maps a file extension to the interpreter for a script that does not name one.

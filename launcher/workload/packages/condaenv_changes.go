@@ -304,13 +304,3 @@ func (v *overlay) warn() {
 		v.w.warn(fmt.Sprintf("%s: these files refer to paths that exist only on this machine: %s", v.name, someOf(v.outside)))
 	}
 }
-
-// someOf lists the first few of the files.
-func someOf(files []string) string {
-	const shown = 5
-	if len(files) <= shown {
-		return strings.Join(files, ", ")
-	}
-	rest := len(files) - shown
-	return fmt.Sprintf("%s and %d more %s", strings.Join(files[:shown], ", "), rest, format.Plural(rest, "file"))
-}

@@ -67,22 +67,16 @@ func (o *Options) activeConda() (source, error) {
 	pythonPrefix := condaPrefixOf(o.pythonProgram())
 	switch {
 	case o.language() == "" || o.language() == javascript:
-	case slices.ContainsFunc(o.Calls, o.activatesVenv):
+	case o.activeEnvironment() != "":
 		return nil, nil
 	case slices.ContainsFunc(o.conda.active, func(s *condaEnvSource) bool { return s.prefix == pythonPrefix }):
 	case o.Getenv("VIRTUAL_ENV") != "":
 		return nil, nil
 	case o.language() != python:
-	case o.environment() != "" || o.script() != "" || o.nearest("uv.lock", "pylock.toml", "poetry.lock", "requirements.txt") != "":
+	case o.projectEnvironment() != "" || o.script() != "" || o.nearest("uv.lock", "pylock.toml", "poetry.lock", "requirements.txt") != "":
 		return nil, nil
 	}
 	return top, nil
-}
-
-// activatesVenv reports whether a simple command activates a virtual environment.
-func (o *Options) activatesVenv(words []string) bool {
-	c, ok := condaenv.ParseCall(words)
-	return ok && c.Prefix != "" && isFile(o.programPath(c.Prefix+"/pyvenv.cfg"))
 }
 
 // submittedConda returns the source for [Options.Prefix], which must be a conda environment.

@@ -1,8 +1,9 @@
 // Package packages finds the software that a command needs besides its own files: the packages named by a
 // lock file, a list of requirements or the active environment.
 //
-// Only the artefacts that the lock file lists are sent to sites, and they are checked against its hashes.
-// Built environments are not sent, except for node_modules. Each host installs the artefacts itself, offline, as described in
+// Package files such as wheels are sent to sites. Built environments are not sent, except for node_modules.
+// Downloads are checked against the hashes in the lock file. An installed Python package is packed into a wheel
+// again, unless it is compiled and a registry has it. Each host installs the files itself, offline, as described in
 // [github.com/zorilla-grid/zorilla/pilot/executor/install].
 //
 //	Find     detects the packages of the command's directory; quick, and downloads nothing

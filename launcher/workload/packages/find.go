@@ -38,6 +38,8 @@ type Options struct {
 
 	// Variables lists the names of the variables that the user sets with --env.
 	Variables []string
+	// RootNotSent is set if workers do not get the whole directory Root, but at most some files from it.
+	RootNotSent bool
 
 	// Sites lists the sites at which the job may run. If it is empty, they are assumed to be other machines.
 	Sites []Site
@@ -46,11 +48,18 @@ type Options struct {
 
 	Getenv func(string) string // nil means [os.Getenv]
 	Warn   func(string)        // receives warnings for the user; may be nil
+	// Updating allows Find to update the project's lock file and environment, if the command itself would do that.
+	// It is called with a description of each such update. Nil means that nothing is changed.
+	Updating func(string)
 
-	uv      uvRun
-	tool    *toolRun // nil unless the command uses Poetry or a similar tool
-	conda   condaUse
-	project source // the project's own environment; nil if there is none
+	uv       uvRun
+	uvPath   string       // the uv that checked the project; may be empty
+	scripts  *string      // cache of [Options.scriptsText]
+	system   *interpreter // cache of [Options.systemPython]
+	required []string     // see [List.Required]
+	tool     *toolRun     // nil unless the command uses Poetry or a similar tool
+	conda    condaUse
+	project  source // the project's own environment; nil if there is none
 }
 
 // A Site describes a site of the job.
@@ -60,7 +69,8 @@ type Site struct {
 	With  []string // conda packages that workers at the site get in addition to [Options.With]
 }
 
-// Find detects the packages that a command needs. It downloads nothing, and changes nothing in the project.
+// Find detects the packages that a command needs. Unless [Options.Updating] is set, it downloads nothing,
+// and changes nothing in the project.
 func Find(o Options) (List, error) {
 	if len(o.Command) == 0 {
 		return nil, nil
@@ -76,10 +86,7 @@ func Find(o Options) (List, error) {
 		return nil, err
 	}
 	o.Root = cmp.Or(o.Root, o.Dir)
-	o.uv = readUVRun(o.Command)
-	if !o.uv.Is {
-		o.uv = uvRunOf(o.Calls)
-	}
+	o.uv = o.readUV()
 	o.conda = o.findConda()
 	if o.Choice != None {
 		if o.tool, err = o.readToolRun(); err != nil {
@@ -134,7 +141,7 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 	return o.layersBySite(key, func(site Site) (*Layer, error) {
 		switch {
 		case inPlace(site):
-			return inPlaceLayer(s, here), nil
+			return o.inPlaceLayer(s, here), nil
 		case len(added(site)) > 0:
 			return o.newLayer(s.(extensibleSource).extended(added(site)))
 		}
@@ -156,45 +163,28 @@ func (o *Options) find() (source, error) {
 		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
 			return o.submittedConda(), nil
 		} else if o.Prefix != "" {
-			return &pythonSource{o: o, kind: environment, path: o.Prefix}, nil
+			return o.virtualEnvironment(o.Prefix), nil
 		}
 	case Conda:
 		return o.chosenConda()
 	default:
 		return o.named(o.Choice)
 	}
-	for _, rule := range []func() (source, error){o.condaCommand, o.activeConda} {
+	for _, rule := range []func() (source, error){
+		// A tool that the command names.
+		o.condaCommand,
+		o.uvCommand,
+		// The environment that the command would use on this machine.
+		o.activeConda,
+		o.activeVirtualEnvironment,
+		// The files of the project.
+		o.pythonFiles,
+	} {
 		if s, err := rule(); s != nil || err != nil {
 			return s, err
 		}
 	}
-	language, script := o.language(), o.script()
-	switch {
-	case language == "":
-		return nil, nil
-	case o.uv.Is && !o.uv.Tool && script != "":
-		return &pythonSource{o: o, kind: scriptList, path: script}, nil
-	case (o.uv.Tool || o.uv.NoProject) && languageOf(o.Command[0]) == python:
-		// Only if the command itself is uv: a shell may run other programs too.
-		return &pythonSource{o: o, kind: commandLine}, nil
-	}
-	if path := o.nearest("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock", "requirements.txt"); path != "" && language != javascript {
-		return o.named(path)
-	}
-	switch project := o.nearest("pyproject.toml"); {
-	case language == javascript:
-		return nil, nil
-	case script != "":
-		return &pythonSource{o: o, kind: scriptList, path: script}, nil
-	case o.uv.Is && project != "":
-		return o.named(project)
-	}
-	if dir := o.environment(); dir != "" {
-		return &pythonSource{o: o, kind: environment, path: dir}, nil
-	}
-	if o.uv.Is {
-		return &pythonSource{o: o, kind: commandLine}, nil
-	}
+	o.warnAboutSystemPackages()
 	return nil, nil
 }
 
@@ -211,23 +201,6 @@ func (o *Options) nearest(names ...string) string {
 			return ""
 		}
 	}
-}
-
-// environment returns the directory of the virtual environment that the command names, or else of the
-// active one or the project's .venv. It returns "" if there is none.
-func (o *Options) environment() string {
-	var dirs []string
-	for _, program := range o.Starts {
-		if filepath.Base(program) != program {
-			dirs = append(dirs, filepath.Dir(filepath.Dir(absolute(o.Dir, program))))
-		}
-	}
-	for _, dir := range append(dirs, o.Getenv("VIRTUAL_ENV"), filepath.Join(o.Dir, ".venv"), filepath.Join(o.Root, ".venv")) {
-		if dir != "" && isFile(filepath.Join(dir, "pyvenv.cfg")) {
-			return dir
-		}
-	}
-	return ""
 }
 
 // named returns the source for the file at path, chosen by the file's name.

@@ -1,16 +1,20 @@
 package packages
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -177,15 +181,32 @@ func find(t *testing.T, dir, command string, change func(*Options)) *Layer {
 // and SHA-256.
 func writeWheel(t *testing.T, dir, module, word string) (name, sum string) {
 	t.Helper()
-	own := &localPackage{Name: module, Version: "1.0", Sources: []string{"."}, Scripts: map[string]string{module: module + ":main"}}
-	name, data, err := own.wheelOf(map[string]string{module + ".py": fmt.Sprintf("def main(): print(%s)\n", pythonLiteral(word))})
-	if err != nil {
+	return packWheel(t, dir, module, pydist.PureTag, map[string]string{
+		module + ".py": fmt.Sprintf("def main(): print(%q)\n", word),
+		module + "-1.0.dist-info/entry_points.txt": fmt.Sprintf("[console_scripts]\n%s = %[1]s:main\n", module),
+	})
+}
+
+// packWheel writes a wheel of version 1.0 of a package with the given files. It returns the wheel's file name and
+// SHA-256.
+func packWheel(t *testing.T, dir, pkg, tag string, files map[string]string) (name, sum string) {
+	t.Helper()
+	info := pkg + "-1.0.dist-info"
+	files[info+"/METADATA"] = "Metadata-Version: 2.1\nName: " + pkg + "\nVersion: 1.0\n"
+	files[info+"/WHEEL"] = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: " + tag + "\n"
+	var data bytes.Buffer
+	archive := pydist.NewArchive(&data)
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		if err := archive.Add(file, false, strings.NewReader(files[file])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := archive.CloseWheel(info); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name, sumOf(data)
+	name = pkg + "-1.0-" + tag + ".whl"
+	writeFiles(t, dir, map[string]string{name: data.String()})
+	return name, sumOf(data.Bytes())
 }
 
 // A wheel from a lock file is installed once, and works for every way of starting Python.

@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -48,10 +49,13 @@ func (o *Options) language() (language string) {
 			language = one
 		}
 	}
-	if dir := o.environment(); language == "" && dir != "" && o.runsFrom(dir) {
+	if language != "" {
+		return language
+	}
+	if dir := cmp.Or(o.activeEnvironment(), o.projectEnvironment()); dir != "" && o.runsFrom(dir) {
 		return python
 	}
-	return language
+	return ""
 }
 
 // runsFrom reports whether, on this machine, one of the command's programs is in the environment in dir.

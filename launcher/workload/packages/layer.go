@@ -93,8 +93,8 @@ func (o *Options) newLayer(s source) (*Layer, error) {
 }
 
 // inPlaceLayer returns the layer that uses an installation of the source's packages.
-func inPlaceLayer(s source, in *installation) *Layer {
-	return &Layer{Layer: wire.Layer{Env: in.Env, Links: in.Links}, From: s.label(), Programs: s.programs(), Dirs: in.Dirs, source: s}
+func (o *Options) inPlaceLayer(s source, in *installation) *Layer {
+	return &Layer{Layer: wire.Layer{Env: in.Env, Links: in.Links}, From: s.label(), Programs: s.programs(), Dirs: in.Dirs, opts: o, source: s}
 }
 
 // layersBySite creates one layer for each group of sites that have the same key. The build function gets one
@@ -224,6 +224,17 @@ func (list List) Archives() (paths []string) {
 			paths = append(paths, s.archive)
 		case *pixiSource:
 			paths = append(paths, s.archive)
+		}
+	}
+	return paths
+}
+
+// Required returns the files of the project that the packages need in each worker's directory, even if git ignores
+// them. They are the modules of editable packages.
+func (list List) Required() (paths []string) {
+	for _, l := range list {
+		if l.opts != nil {
+			paths = append(paths, l.opts.required...)
 		}
 	}
 	return paths

@@ -83,7 +83,7 @@ func (s *pixiSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
-	if err := w.addPython(installer, nil, defaultPython); err != nil {
+	if _, err := w.addWheels(defaultPython, "", func(set *wheelSet) error { return set.addLocked(installer) }); err != nil {
 		return err
 	}
 	const venv, prefix = install.Files + "/installer", install.Tree + "/env"

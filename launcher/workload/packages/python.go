@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
-
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -38,6 +36,8 @@ type pythonSource struct {
 	path string
 
 	toolLock *toolLock // set if a standardLock is the lock file of Poetry or a similar tool
+	env      string    // the virtual environment that the command would use on this machine; may be empty, or not exist
+	synced   bool      // env has the packages that the command needs
 }
 
 func (s *pythonSource) label() string {
@@ -52,14 +52,10 @@ func (s *pythonSource) label() string {
 
 func (s *pythonSource) programs() Programs { return LanguagePrograms }
 
-// text returns the content of the file that lists the packages. For a virtual environment, it returns the
-// list of dist-info directories.
+// text returns the content of the file that lists the packages, if there is one.
 func (s *pythonSource) text() ([]byte, error) {
-	if s.kind == commandLine {
+	if s.kind == commandLine || s.kind == environment {
 		return nil, nil
-	}
-	if s.kind == environment {
-		return []byte(strings.Join(distInfos(s.path), "\n")), nil
 	}
 	text, err := readSmall(s.path)
 	if s.kind == scriptList {
@@ -74,22 +70,36 @@ func (s *pythonSource) identify(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	own, err := s.localPackages()
-	if err != nil {
-		return err
-	}
 	if s.toolLock != nil {
 		s.toolLock.identify(w)
 	}
 	uv := s.o.uv
 	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
-	fmt.Fprintf(w, "%d python %s\n%d\n%s%+v\n%+v %q %v\n", s.kind, s.version(), len(text), text, own, uv, s.selection(), s.inProject())
-	for _, file := range s.lists() {
+	fmt.Fprintf(w, "%d python %s\n%d\n%s\n%+v %q\n", s.kind, s.version(), len(text), text, uv, s.selection())
+	fmt.Fprintln(w, s.inProject(), s.synced, usesSystemPackages(s.env), s.envLinks(), s.systemVersions())
+	lists, local := s.references()
+	for _, file := range lists {
 		text, _ := readSmall(file) // uv reports the error later
 		at, _ := filepath.Rel(s.o.Root, file)
 		fmt.Fprintf(w, "%q %s\n", at, sumOf(text))
 	}
-	return nil
+	for _, r := range local {
+		s.o.identifyLocal(w, r)
+	}
+	env, err := s.openEnv()
+	if err != nil {
+		return err
+	}
+	return s.o.identifyEnv(w, env)
+}
+
+// systemVersions returns the versions of the packages that the command would use on this machine, if it would
+// run there without an environment.
+func (s *pythonSource) systemVersions() map[string]string {
+	if s.kind == environment || s.o.uv.Is || s.o.tool != nil || s.o.Choice != "" {
+		return nil
+	}
+	return pydist.Versions(s.o.systemPython().Dirs)
 }
 
 // inProject reports whether "uv run" would synchronize the environment with a project's lock file.
@@ -97,15 +107,25 @@ func (s *pythonSource) inProject() bool {
 	return s.kind != scriptList && s.kind != commandLine && (s.o.nearest("pyproject.toml") != "" || isFile(filepath.Join(filepath.Dir(s.path), "pyproject.toml")))
 }
 
-// lists returns the files that name the packages.
-func (s *pythonSource) lists() (files []string) {
-	if s.kind == uvLock || s.kind == standardLock || s.kind == requirements {
-		files = append(files, s.path)
+// references returns the files that name the packages, and the local files and directories that packages come
+// from. It omits the packages that are taken from the environment.
+func (s *pythonSource) references() (lists []string, local []reference) {
+	if !s.synced && (s.kind == uvLock || s.kind == standardLock || s.kind == requirements) {
+		lists = append(lists, s.path)
 	}
 	for _, file := range s.o.uv.WithFiles {
-		files = append(files, absolute(s.o.Dir, file))
+		lists = append(lists, absolute(s.o.Dir, file))
 	}
-	return withReferences(files...)
+	lists, local = withReferences(lists...)
+	if own := s.ownPackage(); own != nil {
+		local = append(local, reference{own.Directory.Path, true})
+	}
+	for _, requirement := range s.o.uv.With {
+		for _, r := range referencesIn("", requirement) {
+			local = append(local, reference{path: absolute(s.o.Dir, r.path)})
+		}
+	}
+	return lists, local
 }
 
 // defaultPython is the default Python version.
@@ -117,9 +137,8 @@ var minPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3
 // machine, unless the source requires a newer one.
 func (s *pythonSource) version() string {
 	version := s.o.uv.Python
-	if version == "" && s.kind == environment {
-		cfg, _ := readSmall(filepath.Join(s.path, "pyvenv.cfg"))
-		version = environmentVersion(string(cfg))
+	if s.synced {
+		version = cmp.Or(environmentVersion(readScript(filepath.Join(s.env, "pyvenv.cfg"))), version)
 	}
 	if version == "" {
 		version = cmp.Or(s.o.pythonVersion(), defaultPython)
@@ -163,14 +182,7 @@ func (o *Options) pythonVersion() string {
 			break
 		}
 	}
-	for _, python := range []string{"python3", "python"} {
-		cmd := exec.Command(python, "-c", "import sys; print('%d.%d' % sys.version_info[:2])")
-		cmd.Dir = o.Dir
-		if out, err := cmd.Output(); err == nil {
-			return minorVersion.FindString(string(out))
-		}
-	}
-	return ""
+	return o.systemPython().Version
 }
 
 // environmentVersion returns the Python version in the text of a virtual environment's pyvenv.cfg.
@@ -184,121 +196,88 @@ func environmentVersion(cfg string) string {
 }
 
 // prepare implements [source].
-func (s *pythonSource) prepare(w *preparation) (err error) {
-	if w.uv, err = w.cache.uv(w.ctx, w.report); err != nil {
-		return err
-	}
-	w.useRegistries(s.lists())
-	version := s.version()
-	list, err := s.lock(w, version)
-	if err == nil {
-		list, err = w.addWith(list, version)
-	}
-	if err != nil {
-		return err
-	}
-	own, err := s.localPackages()
-	if err != nil {
-		return err
-	}
-	if err := w.addPython(list, own, version); err != nil || w.planOnly {
+func (s *pythonSource) prepare(w *preparation) error {
+	lists, _ := s.references()
+	if err := w.useUV(append(lists, s.path)); err != nil {
 		return err
 	}
 	const venv = install.Tree + "/venv"
-	if err := w.installSteps(venv, version, version); err != nil {
+	version := s.version()
+	after, err := w.addWheels(version, venv, s.collect)
+	if err != nil || w.planOnly {
 		return err
 	}
+	var flags []string
+	if usesSystemPackages(s.env) {
+		flags = append(flags, "--system-site-packages")
+	}
+	if err := w.installSteps(venv, version, version, flags...); err != nil {
+		return err
+	}
+	w.recipe.Steps = append(w.recipe.Steps, after...)
 	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", `chmod +x uvx && cp uv uvx "$0"`, install.Tree}})
 	w.recipe.Env = append(w.recipe.Env, "PATH="+venv+"/bin:"+install.Tree+":{PATH}", "VIRTUAL_ENV="+venv, "UV_PROJECT_ENVIRONMENT="+venv,
 		"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DIR="+install.Cache, "UV_TOOL_DIR="+install.Cache+"/tools", "CONDA_PREFIX=", "PYTHONHOME=")
 	if s.inProject() { // outside a project, uv warns about UV_NO_SYNC
 		w.recipe.Env = append(w.recipe.Env, "UV_NO_SYNC=1")
 	}
-	if (s.kind == scriptList || s.o.uv.Tool) && len(list) > 0 { // uv creates a separate environment for scripts and tools
+	hasWheels := slices.ContainsFunc(w.set.Files, func(f File) bool { return strings.HasPrefix(f.Dst, "wheels/") })
+	if (s.kind == scriptList || s.o.uv.Tool) && hasWheels { // uv creates a separate environment for scripts and tools
 		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "wheels", install.Tree + "/wheels"}})
 		w.recipe.Env = append(w.recipe.Env, "UV_FIND_LINKS="+install.Tree+"/wheels", "UV_NO_INDEX=1", "UV_PYTHON="+venv+"/bin/python")
+	}
+	for _, path := range s.envLinks() {
+		w.link(path, venv)
 	}
 	return w.write("uvx", []byte("#!/bin/sh\nexec \"${0%x}\" tool run \"$@\"\n"))
 }
 
-// addPython adds the wheels of the packages to the set, together with a lock file that lists them.
-func (w *preparation) addPython(list []lockedPackage, own []localPackage, version string) error {
-	for _, p := range list {
-		if p.Directory != nil {
-			one, err := localPackageOf(w.opts.Root, p.Directory.Path, p.Name)
-			if err != nil {
-				return err
-			}
-			own = append(slices.DeleteFunc(own, func(o localPackage) bool { return o.Name == one.Name }), *one)
-		}
-	}
-	wheels, err := w.choose(list, minorOf(version))
+// collect adds the source's packages to a set of wheels.
+func (s *pythonSource) collect(set *wheelSet) error {
+	env, err := s.openEnv()
 	if err != nil {
 		return err
 	}
-	if w.planOnly {
-		w.planFetch(wheels)
+	if !s.synced && environmentVersion(readScript(filepath.Join(s.env, "pyvenv.cfg"))) != set.version {
+		env = new(pydist.Env) // uv would replace the environment
+	}
+	wanted, all, err := s.lock(set.preparation, set.version)
+	if err != nil {
+		return err
+	}
+	if own := s.ownPackage(); own != nil {
+		wanted = append(slices.DeleteFunc(wanted, func(p lockedPackage) bool { return p.Name == own.Name }), *own)
+	}
+	if wanted, err = set.addWith(wanted, env, set.version); err != nil {
+		return err
+	}
+	set.warnAboutOtherVersions(wanted, s.systemVersions())
+	if usesSystemPackages(env.Prefix) {
+		set.warnAboutBasePackages(env)
+	}
+	return errors.Join(set.addEnvironment(env, wanted, all, s.synced), set.addStrays(env))
+}
+
+// ownPackage returns the project beside a list of packages if it is a package itself, because such a list may not
+// name it. It returns nil otherwise, and if the user chose a list that cannot name the project.
+func (s *pythonSource) ownPackage() *lockedPackage {
+	dir := filepath.Dir(s.path)
+	if s.kind != requirements && s.kind != standardLock || s.o.Choice != "" && filepath.Base(s.path) != "pyproject.toml" {
 		return nil
 	}
-	if err := w.fetch(wheels); err != nil {
-		return err
+	p, err := readProject(filepath.Join(dir, "pyproject.toml"))
+	if err != nil || !p.isPackage() {
+		return nil
 	}
-	sent := pylock{Version: "1.0", Creator: "zorilla"}
-	for _, a := range wheels {
-		name := a.fileName()
-		parts := strings.SplitN(name, "-", 3)
-		w.add(w.cache.fileOf(a), "wheels/"+name)
-		sent.Packages = append(sent.Packages, lockedPackage{Name: strings.ToLower(strings.ReplaceAll(parts[0], "_", "-")), Version: parts[1],
-			Wheels: []artefact{{Path: "wheels/" + name, Hashes: a.Hashes}}})
-	}
-	for _, one := range own {
-		p, err := w.addLocal(&one)
-		if err != nil {
-			return err
-		}
-		sent.Packages = append(sent.Packages, p)
-	}
-	text, err := toml.Marshal(sent)
-	if err != nil {
-		return err
-	}
-	return w.write("pylock.toml", text)
+	return &lockedPackage{Name: pydist.Normalize(p.Project.Name), Directory: &lockedDirectory{Path: dir, Editable: true}}
 }
 
-// choose returns the wheel of each package that fits the platform best.
-func (w *preparation) choose(list []lockedPackage, minor int) (wheels []artefact, err error) {
-	var errs []error
-	for _, p := range list {
-		if p.Archive != nil && strings.HasSuffix(p.Archive.fileName(), ".whl") {
-			p.Wheels, p.Archive = []artefact{*p.Archive}, nil
-		}
-		switch wheel, ok := best(p.Wheels, w.platform, minor); {
-		case p.Directory != nil:
-		case ok:
-			wheels = append(wheels, wheel)
-		case !w.opts.Build:
-			errs = append(errs, noWheel(p, w.platform, minor))
-		case !w.planOnly:
-			wheel, err := w.build(p, minor)
-			wheels, errs = append(wheels, wheel), append(errs, err)
-		}
+// link makes the recipe create a symbolic link in each worker's directory.
+func (w *preparation) link(path, target string) {
+	if w.recipe.Links == nil {
+		w.recipe.Links = make(map[string]string)
 	}
-	return wheels, errors.Join(errs...)
-}
-
-// Hints that several errors share.
-const (
-	buildHint = "add --build to build packages without a wheel on this machine"
-	setupHint = "load it at the site, for example with --set 'setup=module load NAME'"
-)
-
-// noWheel returns the error for a package that has no wheel for a platform.
-func noWheel(p lockedPackage, on platform, minor int) error {
-	name := strings.TrimSpace(p.Name + " " + p.Version)
-	if len(p.Wheels) == 0 {
-		return hint.Errorf(fmt.Errorf("%s has no wheel, so it must be built from source", name), buildHint)
-	}
-	return hint.Errorf(fmt.Errorf("%s has no wheel for Python 3.%d on %v", name, minor, on), "try another version of %s", p.Name)
+	w.recipe.Links[path] = target
 }
 
 // offline holds the environment variables with which uv installs packages on a host.
@@ -307,8 +286,8 @@ var offline = []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DI
 
 // installSteps adds the recipe steps that create the environment venv from the set's wheels. The host uses
 // a Python of its own that matches interpreter, such as "3.12" or ">=3.10". A host that has none is sent a
-// Python of the given version.
-func (w *preparation) installSteps(venv, interpreter, version string) error {
+// Python of the given version. The flags are passed to "uv venv".
+func (w *preparation) installSteps(venv, interpreter, version string, flags ...string) error {
 	uv, err := w.uvFor()
 	if err != nil {
 		return err
@@ -316,38 +295,34 @@ func (w *preparation) installSteps(venv, interpreter, version string) error {
 	w.add(uv, "uv")
 	lacks := "Python " + version
 	if slices.Contains(w.lacks, lacks) {
-		home, err := w.standalone(version)
-		if err != nil {
+		const home = install.Tree + "/python"
+		if err := w.addInterpreter(version, home); err != nil {
 			return hint.Errorf(fmt.Errorf("a host has no Python %s, and downloading one for it failed: %w", version, err), setupHint)
 		}
-		w.add(home, "python")
-		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "python", install.Tree + "/python"}})
-		lacks, interpreter = "", install.Tree+"/python/bin/python"+version
+		lacks = ""
+		interpreter = home + "/bin/python" + version
 	}
 	w.recipe.Steps = append(w.recipe.Steps,
-		install.Step{Argv: []string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, Env: offline, Lacks: lacks},
+		install.Step{Argv: append([]string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, flags...), Env: offline, Lacks: lacks},
 		install.Step{Argv: []string{"./uv", "pip", "sync", "--preview-features", "pylock", "--python", venv, "--compile-bytecode", "--link-mode", "hardlink", "pylock.toml"}, Env: offline})
 	return nil
 }
 
-// localPackages returns the project itself if it is a Python package, because a requirements file or an
-// environment may not list it.
-func (s *pythonSource) localPackages() ([]localPackage, error) {
-	dir := filepath.Dir(s.path)
-	switch s.kind {
-	case uvLock, scriptList, commandLine:
-		return nil, nil
-	case environment:
-		dir = s.o.Root
+// addInterpreter adds a version of Python to the set, and extends the recipe to install it in the directory home.
+// It prefers uv's standalone build, which is smaller and needs no other tool. That build is on GitHub, which some
+// networks block, so it falls back to the conda package.
+func (w *preparation) addInterpreter(version, home string) error {
+	dir, standaloneErr := w.standalone(version)
+	if standaloneErr == nil {
+		w.add(dir, "python")
+		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "python", home}})
+		return nil
 	}
-	p, err := localPackageOf(s.o.Root, dir, "")
-	switch {
-	case p != nil:
-		return []localPackage{*p}, nil
-	case s.o.Choice != "": // the user chose the packages explicitly, so ignore the error
-		return nil, nil
+	list, err := w.solveConda(condaRequest{Specs: []string{"python=" + version}})
+	if err != nil {
+		return errors.Join(standaloneErr, err)
 	}
-	return nil, err
+	return w.addConda(list, home)
 }
 
 // standalone runs uv to download a Python that runs on any host of the platform, and returns its
@@ -363,7 +338,7 @@ func (w *preparation) standalone(version string) (string, error) {
 	dir := w.cache.join(toolsName, "python")
 	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, w.platform.machine, libc)
 	w.report("downloading Python " + version)
-	fetcher := &tool{path: w.uv.path, env: append(slices.Clone(w.uv.env), "UV_PYTHON_DOWNLOADS=manual")}
+	fetcher := &tool{path: w.uv.path, env: append(slices.Clone(w.uv.env), "UV_PYTHON_DOWNLOADS=manual", "UV_HTTP_RETRIES=0")}
 	if _, err := fetcher.run(w.ctx, w.dir, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
 		return "", err
 	}

@@ -1,6 +1,8 @@
 package packages
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,48 +14,45 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 )
 
-// lock returns the locked packages of the source for the platform and the given Python version.
-func (s *pythonSource) lock(w *preparation, version string) ([]lockedPackage, error) {
+// lock returns the locked packages of the source for the platform and the given Python version. If the source is a
+// lock for several platforms, all has the packages for each of them.
+func (s *pythonSource) lock(w *preparation, version string) (wanted, all []lockedPackage, err error) {
 	dir := filepath.Dir(s.path)
 	var data []byte
-	var err error
 	switch s.kind {
 	case uvLock:
-		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--frozen", "--format", "pylock.toml"}, s.selection())...)
+		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--frozen", "--format", "pylock.toml"}, s.selection(), s.o.uv.only("--no-editable"))...)
 	case standardLock:
 		if s.toolLock != nil {
-			return s.toolLock.packages(w, version)
+			wanted, err = s.toolLock.packages(w, version)
+			return wanted, nil, err
 		}
 		data, err = readSmall(s.path)
 	case scriptList:
 		w.report("resolving versions")
 		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--script", s.path, "--format", "pylock.toml"}, s.o.uv.Index, w.noBuild())...)
 	case requirements:
-		switch name := editableNeedingBuild(s.path); {
-		case name != "" && !w.opts.Build:
-			return nil, hint.Errorf(fmt.Errorf("the version and dependencies of %s are unknown until it is built", name),
-				"add --build, or declare both in the package's pyproject.toml")
-		case name != "" && w.planOnly:
-			return nil, nil
+		if _, local := withReferences(s.path); w.planOnly && slices.ContainsFunc(local, needsBuildToLock) {
+			return nil, nil, nil // a plan builds nothing, so the packages remain unknown
 		}
 		w.report("resolving versions")
-		return w.compile(version, dir, append(s.selection(), s.path)...)
-	case environment:
-		w.report("looking up the installed versions in the package index")
-		return w.lockEnvironment(s.path, version)
-	case commandLine:
-		return nil, nil
+		wanted, err = w.compilePreferring(s.systemVersions(), version, dir, append(s.selection(), s.path)...)
+		return wanted, nil, err
+	case environment, commandLine:
+		return nil, nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	lock, err := readLock(s.label(), data)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return w.filterByMarkers(lock.locate(dir), version)
+	wanted, err = w.filterByMarkers(lock.locate(dir), version)
+	return wanted, lock.Packages, err
 }
 
 var devGroup = lazyregexp.New(`(?ms)^\[dependency-groups\].*^dev *=`)
@@ -67,7 +66,7 @@ func (s *pythonSource) selection() []string {
 	switch {
 	case s.kind == uvLock:
 		// In the directory of a workspace member, select that member.
-		file := s.o.nearest("pyproject.toml")
+		file := nearestAbove(absolute(s.o.Dir, s.o.uv.Dir), "pyproject.toml")
 		if p, _ := readProject(file); p != nil && p.Project.Name != "" && len(filepath.Dir(file)) > len(filepath.Dir(s.path)) && !has("--package") && !has("--all-packages") {
 			flags = append(flags, "--package="+p.Project.Name)
 		}
@@ -113,32 +112,29 @@ func (w *preparation) filterByMarkers(lock *pylock, version string) (list []lock
 	return list, err
 }
 
-// addWith adds the packages that "uv run --with" names to base. As in uv, they take precedence over the
-// project's own packages, whose versions are kept where possible.
-func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPackage, error) {
+// addWith adds the packages that "uv run --with" names to base. As in uv, they take precedence over the packages
+// of base and env, whose versions are kept where possible.
+func (w *preparation) addWith(base []lockedPackage, env *pydist.Env, version string) ([]lockedPackage, error) {
 	u := w.opts.uv
 	if len(u.With)+len(u.WithFiles) == 0 {
 		return base, nil
 	}
 	w.report("resolving versions of " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
-	var pins strings.Builder
+	preferred := pydist.Versions([]string{env.Site})
 	for _, p := range base {
-		if p.Version != "" {
-			fmt.Fprintf(&pins, "%s==%s\n", p.Name, p.Version)
-		}
+		preferred[p.Name] = p.Version
 	}
-	file := filepath.Join(w.dir, "pins.txt")
-	if err := os.WriteFile(file, []byte(pins.String()), 0o600); err != nil {
+	file, err := w.tempList(u.With)
+	if err != nil {
 		return nil, err
 	}
-	with, err := w.compileList(version, u.With, append([]string{"--constraints", file}, u.WithFiles...)...)
+	defer os.Remove(file)
+	with, err := w.compilePreferring(preferred, version, w.opts.Dir, append([]string{file}, u.WithFiles...)...)
 	if err != nil {
-		if with, err = w.compileList(version, u.With, u.WithFiles...); err != nil {
-			return nil, err
-		}
+		return nil, err
 	}
 	for _, p := range with {
-		if p.VCS != nil || p.Directory != nil || p.Archive != nil {
+		if p.isDirect() {
 			return nil, hint.Errorf(fmt.Errorf("uv would download or build %s again at each site", p.Name),
 				"add the package to the project with uv add, and remove it from the command")
 		}
@@ -147,34 +143,76 @@ func (w *preparation) addWith(base []lockedPackage, version string) ([]lockedPac
 	return append(base, with...), nil
 }
 
+// tempList writes lines to a new requirements file, and returns its path. The caller must remove the file, because
+// the lines may contain passwords.
+func (w *preparation) tempList(lines []string) (string, error) {
+	f, err := os.CreateTemp(w.dir, "wanted-*.txt")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.WriteString(strings.Join(lines, "\n"))
+	return f.Name(), errors.Join(err, f.Close())
+}
+
 // compileList is like compile, for requirements that are not in a file.
 func (w *preparation) compileList(version string, list []string, args ...string) ([]lockedPackage, error) {
-	file := filepath.Join(w.dir, "wanted.txt")
-	if err := os.WriteFile(file, []byte(strings.Join(list, "\n")), 0o600); err != nil {
+	file, err := w.tempList(list)
+	if err != nil {
 		return nil, err
 	}
 	defer os.Remove(file)
 	return w.compile(version, w.opts.Dir, append([]string{file}, args...)...)
 }
 
-// compile runs uv to lock files of requirements for the platform.
+// compilePreferring is like compile, but chooses the preferred version of a package if the requirements allow it.
+func (w *preparation) compilePreferring(preferred map[string]string, version, dir string, args ...string) ([]lockedPackage, error) {
+	earlier := pylock{Version: "1.0", Creator: "zorilla"}
+	for name, version := range preferred {
+		if plainVersion.MatchString(version) {
+			earlier.Packages = append(earlier.Packages, lockedPackage{Name: pydist.Normalize(name), Version: version})
+		}
+	}
+	if len(earlier.Packages) == 0 {
+		return w.compile(version, dir, args...)
+	}
+	text, err := toml.Marshal(earlier)
+	if err != nil {
+		return nil, err
+	}
+	// uv keeps the versions in an existing output file, and writes paths relative to that file.
+	file := filepath.Join(w.dir, "pylock.preferred.toml")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		return nil, err
+	}
+	defer os.Remove(file)
+	lock, err := w.runCompile(version, dir, append(args, "--output-file", file))
+	return lock.locate(w.dir).Packages, err
+}
+
+// plainVersion matches the usual forms of a valid version. Packages of the operating system may have others.
+var plainVersion = lazyregexp.New(`^\d+(\.\d+)*((a|b|rc)\d+)?(\.post\d+)?(\.dev\d+)?(\+[a-z\d]+)?$`)
+
+// compile runs uv in dir to lock files of requirements for the platform.
 func (w *preparation) compile(version, dir string, args ...string) ([]lockedPackage, error) {
+	lock, err := w.runCompile(version, dir, args)
+	return lock.locate(dir).Packages, err
+}
+
+// runCompile runs "uv pip compile". The result is empty, but not nil, after an error.
+func (w *preparation) runCompile(version, dir string, args []string) (*pylock, error) {
 	data, err := w.uv.run(w.ctx, dir, slices.Concat([]string{"pip", "compile", "--generate-hashes", "--python-version", version, "--python-platform", w.platform.uv(), "--format", "pylock.toml"},
 		w.opts.uv.Index, w.noBuild(), args)...)
 	if err != nil {
 		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
 			if w.opts.Build && w.planOnly {
-				return nil, nil // planning builds nothing, so the packages remain unknown
+				return new(pylock), nil // planning builds nothing, so the packages remain unknown
 			}
 			err = hint.Errorf(err, buildHint)
 		}
-		return nil, err
+		return new(pylock), err
 	}
 	lock, err := readLock("output of uv pip compile", data)
-	if err != nil {
-		return nil, err
-	}
-	return lock.locate(dir).Packages, nil
+	return cmp.Or(lock, new(pylock)), err
 }
 
 // noBuild returns the flags that prevent uv from running a package's code, unless builds are allowed.
@@ -185,55 +223,11 @@ func (w *preparation) noBuild() []string {
 	return []string{"--no-build"}
 }
 
-var editables = lazyregexp.New(`(?m)^\s*(?:-e|--editable)[ =]*(?:file:(?://)?)?([^\s\[#]+)`)
-
-// editableNeedingBuild returns an editable package in the requirements file list whose code uv would have to run
-// in order to lock the file, or "" if there is none. The check is needed because --no-build does not apply
-// to editable packages.
-func editableNeedingBuild(list string) string {
-	for _, file := range withReferences(list) {
-		text, _ := readSmall(file) // uv reports the error later
-		for _, m := range editables.FindAllStringSubmatch(string(text), -1) {
-			dir := absolute(filepath.Dir(list), m[1])
-			if p, err := readProject(filepath.Join(dir, "pyproject.toml")); err == nil && isDir(dir) && !p.static() {
-				return m[1]
-			}
-		}
-	}
-	return ""
-}
-
-// externalRequirements splits the output of "uv pip freeze" into lines, and omits the packages whose source is in a
-// local directory.
-func externalRequirements(list []byte) []string {
-	return slices.DeleteFunc(strings.Split(string(list), "\n"), func(line string) bool {
-		return strings.HasPrefix(line, "-e ") || strings.Contains(line, " @ file:") && !strings.Contains(line, ".whl")
-	})
-}
-
-// references matches a reference, in a requirements or lock file, to another such file or to the directory
-// of a package.
-var references = lazyregexp.New(`(?m)^\s*(?:-[rce]|--requirement|--constraint|--editable)[ =]*([^\s\[]+)|^(\.[^\s\[]*)|(?:editable|directory|path) = "([^"]+)"`)
-
-// maxReferences is the maximum number of files that are searched for references, for one set of packages.
-const maxReferences = 1000
-
-// withReferences returns the given requirements or lock files, followed by all such files that they refer
-// to, recursively.
-func withReferences(files ...string) []string {
-	for i := 0; i < len(files) && i < maxReferences; i++ {
-		text, _ := readSmall(files[i]) // uv reports the error later
-		for _, m := range references.FindAllStringSubmatch(string(text), -1) {
-			file := absolute(filepath.Dir(files[i]), m[1]+m[2]+m[3])
-			if isDir(file) {
-				file = filepath.Join(file, "pyproject.toml")
-			}
-			if isFile(file) && !slices.Contains(files, file) {
-				files = append(files, file)
-			}
-		}
-	}
-	return files
+// needsBuildToLock reports whether uv must run the code of a local package to learn its version or dependencies.
+// The flag --no-build does not prevent that for an editable package.
+func needsBuildToLock(r reference) bool {
+	p, err := readProject(filepath.Join(r.path, "pyproject.toml"))
+	return r.editable && err == nil && !p.static()
 }
 
 // absolute returns path resolved relative to dir.

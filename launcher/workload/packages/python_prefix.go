@@ -1,54 +1,56 @@
 package packages
 
 import (
-	"fmt"
+	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// virtualEnvironment returns the source for the packages that are installed in the virtual environment dir.
-func (o *Options) virtualEnvironment(dir string) source {
-	return &pythonSource{o: o, kind: environment, path: dir}
-}
-
-// A distFilter selects installed Python packages. Its argument is the path of a package's .dist-info or
-// .egg-info directory.
+// A distFilter selects installed Python packages. Its argument is the path of a package's .dist-info
+// directory.
 type distFilter func(info string) bool
+
+// filter returns the packages of env that keep selects.
+func (keep distFilter) filter(env *pydist.Env) []*pydist.Dist {
+	return slices.DeleteFunc(slices.Clone(env.Dists), func(d *pydist.Dist) bool { return !keep(d.Info) })
+}
 
 // identifyInstalledPython is [source.identify] for the packages that [preparation.addInstalledPython] adds.
 func (o *Options) identifyInstalledPython(w io.Writer, local string, keep distFilter) error {
-	fmt.Fprintf(w, "%q\n", slices.DeleteFunc(distInfos(local), func(info string) bool { return !keep(info) }))
-	return nil
+	env, err := pydist.Open(local)
+	if err != nil {
+		return err
+	}
+	if env.Dists = keep.filter(env); len(env.Dists) == 0 && !isVirtualEnvironment(local) {
+		return nil
+	}
+	return o.identifyEnv(w, env)
 }
 
 // addInstalledPython adds the Python packages that are installed in the environment local on this machine,
 // and that keep selects. Hosts install them in the existing environment prefix, which must have the same
 // minor version of Python. It adds nothing if no package is selected.
 func (w *preparation) addInstalledPython(local string, keep distFilter, prefix string) error {
-	var pins []string
-	version := ""
-	for _, info := range distInfos(local) {
-		if keep(info) {
-			version = minorVersion.FindString(filepath.Base(filepath.Dir(filepath.Dir(info))))
-			pins = append(pins, strings.Replace(strings.TrimSuffix(filepath.Base(info), ".dist-info"), "-", "==", 1))
-		}
-	}
-	if len(pins) == 0 {
-		return nil
-	}
-	if err := w.useUV(nil); err != nil {
-		return err
-	}
-	list, err := w.compileList(version, pins, "--no-deps")
+	env, err := pydist.Open(local)
 	if err != nil {
 		return err
 	}
-	return w.addLockedPython(list, version, prefix)
+	dists := keep.filter(env)
+	if len(dists) == 0 && !isVirtualEnvironment(local) {
+		return nil
+	}
+	version := minorVersion.FindString(strings.TrimPrefix(env.Site, local))
+	return w.addToPrefix(version, prefix, func(s *wheelSet) error {
+		if !isVirtualEnvironment(local) { // in a conda environment, files without a package may belong to conda
+			return s.addInstalled(dists, env)
+		}
+		return errors.Join(s.addInstalled(dists, env), s.addStrays(env))
+	})
 }
 
 // addPythonRequirements resolves the lines of a requirements file for a Python version such as "3.12", and
@@ -62,16 +64,16 @@ func (w *preparation) addPythonRequirements(lines []string, dir string, provided
 	if err := w.useUV(nil); err != nil {
 		return err
 	}
-	file := filepath.Join(w.dir, "wanted.txt")
-	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
-		return err
-	}
-	defer os.Remove(file)
-	list, err := w.compile(version, dir, file)
+	file, err := w.tempList(lines)
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(list, func(p lockedPackage) bool { return provided[p.Name] != "" })
+	defer os.Remove(file)
+	list, err := w.compilePreferring(provided, version, dir, file)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list, func(p lockedPackage) bool { return !p.isDirect() && provided[p.Name] == p.Version })
 	return w.addLockedPython(list, version, prefix)
 }
 
@@ -82,10 +84,17 @@ func (w *preparation) addLockedPython(list []lockedPackage, version, prefix stri
 	if len(list) == 0 {
 		return nil
 	}
+	return w.addToPrefix(version, prefix, func(s *wheelSet) error { return s.addLocked(list) })
+}
+
+// addToPrefix adds the wheels that fill collects, and the steps that install them in the existing environment
+// prefix.
+func (w *preparation) addToPrefix(version, prefix string, fill func(*wheelSet) error) error {
 	if err := w.useUV(nil); err != nil {
 		return err
 	}
-	if err := w.addPython(list, nil, version); err != nil || w.planOnly {
+	after, err := w.addWheels(version, prefix, fill)
+	if err != nil || w.planOnly {
 		return err
 	}
 	uv, err := w.uvFor()
@@ -97,6 +106,7 @@ func (w *preparation) addLockedPython(list []lockedPackage, version, prefix stri
 		Argv: []string{"./uv", "pip", "install", "--preview-features", "pylock", "--python", prefix + "/bin/python", "--compile-bytecode", "--link-mode", "hardlink", "-r", "pylock.toml"},
 		Env:  offline,
 	})
+	w.recipe.Steps = append(w.recipe.Steps, after...)
 	return nil
 }
 

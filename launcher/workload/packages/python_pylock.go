@@ -31,6 +31,17 @@ type lockedPackage struct {
 	Directory *lockedDirectory `toml:"directory,omitempty"`
 }
 
+// wheels returns the wheels that the lock has for the package, including one that it names directly.
+func (p lockedPackage) wheels() []artefact {
+	if p.Archive != nil && strings.HasSuffix(p.Archive.fileName(), ".whl") {
+		return []artefact{*p.Archive}
+	}
+	return p.Wheels
+}
+
+// isDirect reports whether the package comes from a file, directory or URL, and not from a registry.
+func (p lockedPackage) isDirect() bool { return p.Archive != nil || p.VCS != nil || p.Directory != nil }
+
 type lockedCommit struct {
 	URL          string `toml:"url"`
 	Commit       string `toml:"commit-id"`

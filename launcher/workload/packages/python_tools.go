@@ -9,9 +9,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
@@ -117,9 +117,9 @@ func (o *Options) environmentOf(run *toolRun) (string, error) {
 // hasPackages reports whether something was installed in a virtual environment. Commands such as "poetry lock"
 // create an environment without packages.
 func hasPackages(prefix string) bool {
-	return slices.ContainsFunc(distInfos(prefix), func(info string) bool {
-		name, _, _ := strings.Cut(filepath.Base(info), "-")
-		return !slices.Contains([]string{"pip", "setuptools", "wheel"}, name)
+	env, err := pydist.Open(prefix)
+	return err != nil || slices.ContainsFunc(env.Dists, func(d *pydist.Dist) bool {
+		return !slices.Contains([]string{"pip", "setuptools", "wheel"}, d.Name)
 	})
 }
 
@@ -179,18 +179,19 @@ func (s *standInSource) installed() (*installation, error) {
 	if in == nil || err != nil {
 		return nil, err
 	}
-	dir, err := s.store()
+	dir, err := s.o.storeScript(s.name, s.script)
 	in.Env = append(in.Env, "PATH="+dir+string(os.PathListSeparator)+"{PATH}")
 	return in, err
 }
 
-// store writes the script to a directory of the cache, and returns that directory.
-func (s *standInSource) store() (string, error) {
-	cache, err := OpenCache(s.o.Cache)
+// storeScript writes a script with the given file name to its own directory in the cache, and returns that
+// directory.
+func (o *Options) storeScript(name string, script []byte) (string, error) {
+	cache, err := OpenCache(o.Cache)
 	if err != nil {
 		return "", err
 	}
-	dir := cache.join(toolsName, fmt.Sprintf("%s-%.16s", s.name, sumOf(s.script)))
+	dir := cache.join(toolsName, fmt.Sprintf("%s-%.16s", name, sumOf(script)))
 	if isDir(dir) {
 		return dir, nil
 	}
@@ -199,7 +200,7 @@ func (s *standInSource) store() (string, error) {
 		return "", err
 	}
 	defer removeDir(temp)
-	if err := os.WriteFile(filepath.Join(temp, s.name), s.script, 0o700); err != nil {
+	if err := os.WriteFile(filepath.Join(temp, name), script, 0o700); err != nil {
 		return "", err
 	}
 	if err := os.Rename(temp, dir); err != nil && !isDir(dir) { // another run may have stored it first

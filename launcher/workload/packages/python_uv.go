@@ -26,15 +26,24 @@ type tool struct {
 	env  []string
 }
 
-// uv returns the user's own uv if it is recent enough. Otherwise it returns the one in the cache, which it
-// downloads with pip if necessary.
-func (c *Cache) uv(ctx context.Context, report func(string)) (*tool, error) {
-	t := &tool{env: append(toolEnvironment(), "TMPDIR="+c.join(toolsName))} // uv leaves lock files in its TMPDIR
-	home, _ := os.UserHomeDir()
-	name := "uv"
+// uvName returns the file name of uv on this machine.
+func uvName() string {
 	if runtime.GOOS == "windows" {
-		name = "uv.exe"
+		return "uv.exe"
 	}
+	return "uv"
+}
+
+// uvAt returns the tool for the uv program at path.
+func (c *Cache) uvAt(path string) *tool {
+	return &tool{path, append(toolEnvironment(), "TMPDIR="+c.join(toolsName))} // uv leaves lock files in its TMPDIR
+}
+
+// installedUV returns the user's own uv if it is recent enough, or else the one in the cache. It returns nil if
+// there is neither, with an error if it found a version that is too old.
+func (c *Cache) installedUV(ctx context.Context) (*tool, error) {
+	home, _ := os.UserHomeDir()
+	name := uvName()
 	candidates := []string{filepath.Join(home, ".local", "bin", name), filepath.Join(home, ".cargo", "bin", name), c.join(toolsName, name)}
 	if found, err := exec.LookPath("uv"); err == nil {
 		candidates = append([]string{found}, candidates...)
@@ -44,13 +53,21 @@ func (c *Cache) uv(ctx context.Context, report func(string)) (*tool, error) {
 		if !isFile(path) {
 			continue
 		}
-		t.path = path
-		if t.supportsPylock(ctx) {
+		if t := c.uvAt(path); t.supportsPylock(ctx) {
 			return t, nil
 		}
 		old = hint.Errorf(fmt.Errorf("%s is too old", path), "run uv self update")
 	}
-	t.path = c.join(toolsName, name)
+	return nil, old
+}
+
+// uv is like installedUV, but downloads uv with pip if necessary.
+func (c *Cache) uv(ctx context.Context, report func(string)) (*tool, error) {
+	t, old := c.installedUV(ctx)
+	if t != nil {
+		return t, nil
+	}
+	t = c.uvAt(c.join(toolsName, uvName()))
 	report("downloading uv with pip")
 	err := c.uvByPip(ctx, t.path)
 	if err != nil {
@@ -67,7 +84,7 @@ func toolEnvironment() []string {
 	for _, kv := range os.Environ() {
 		name, _, _ := strings.Cut(kv, "=")
 		switch name {
-		case "VIRTUAL_ENV", "CONDA_PREFIX", "UV_PROJECT_ENVIRONMENT", "UV_PYTHON", "UV_OFFLINE":
+		case "VIRTUAL_ENV", "CONDA_PREFIX", "UV_PROJECT_ENVIRONMENT", "UV_PYTHON", "UV_OFFLINE", "UV_LOCKED", "UV_FROZEN", "UV_PROJECT", "UV_WORKING_DIR":
 		default:
 			env = append(env, kv)
 		}

@@ -1,9 +1,12 @@
 package packages
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // uvRun holds the package settings from the flags of "uv run" or "uvx".
@@ -17,15 +20,74 @@ type uvRun struct {
 	Index     []string // flags that select registries and versions
 	With      []string // additional requirements, such as those of --with
 	WithFiles []string // requirements files of --with-requirements
+	Resolve   []string // other flags that affect the lock file
+	Modes     []string // flags that say how the environment is updated, such as --frozen
+	Dir       string   // the directory of --directory and --project
+}
+
+// has reports whether the command has one of the flags in uvModes.
+func (u uvRun) has(flag string) bool { return slices.Contains(u.Modes, flag) }
+
+// only returns those of the given flags from uvModes that the command has.
+func (u uvRun) only(flags ...string) []string {
+	return slices.DeleteFunc(flags, func(flag string) bool { return !u.has(flag) })
+}
+
+// uvVariable returns the environment variable that has the effect of a flag, such as UV_NO_SYNC for --no-sync.
+func uvVariable(flag string) string {
+	return "UV_" + strings.ToUpper(strings.ReplaceAll(flag[len("--"):], "-", "_"))
+}
+
+// uvCall matches a call of uv in a script, up to the end of its line.
+var uvCall = lazyregexp.New(`(?m)(?:^|[;&|]|\bthen|\bdo|\belse)[ \t@]*(?:\w+=\S* +)*(uv +[^;&|\n]*)`)
+
+// readUV returns the settings of the calls of uv in the command and its scripts, including those from environment
+// variables.
+func (o *Options) readUV() uvRun {
+	u := readUVRun(o.Command)
+	if !u.Is {
+		u = uvRunOf(o.Calls)
+	}
+	if !u.Is { // the call may be conditional, or in a makefile or a nested script
+		var calls [][]string
+		for _, m := range uvCall.FindAllStringSubmatch(o.scriptsText(), -1) {
+			calls = append(calls, strings.Fields(m[1]))
+		}
+		u = uvRunOf(calls)
+	}
+	if !u.Is {
+		return u
+	}
+	isSet := func(flag string) bool {
+		name := uvVariable(flag)
+		return slices.ContainsFunc([]string{"1", "true"}, func(value string) bool {
+			return strings.EqualFold(o.Getenv(name), value) || strings.Contains(o.commandText(), name+"="+value)
+		})
+	}
+	add := func(list *[]string, flags ...string) {
+		for _, flag := range flags {
+			if isSet(flag) && !slices.Contains(*list, flag) {
+				*list = append(*list, flag)
+			}
+		}
+	}
+	add(&u.Modes, "--frozen", "--locked", "--no-sync", "--isolated", "--no-editable")
+	add(&u.Select, "--no-dev", "--no-default-groups")
+	u.NoProject = u.NoProject || isSet("--no-project")
+	u.Dir = cmp.Or(u.Dir, o.Getenv("UV_PROJECT"))
+	u.Python = cmp.Or(u.Python, minorVersion.FindString(o.Getenv("UV_PYTHON")))
+	return u
 }
 
 // Flags of uv, grouped by purpose. The flags in uvSwitches take no value.
 var (
 	uvSwitches = strings.Fields("--all-extras --all-groups --no-dev --only-dev --no-default-groups --all-packages")
+	uvModes    = strings.Fields("--frozen --locked --no-sync --exact --active --isolated --no-editable")
+	uvResolve  = strings.Fields("-U --upgrade -P --upgrade-package --no-sources --no-index --offline --no-build-isolation -p --python")
 	uvSelect   = strings.Fields("--extra --no-extra --group --no-group --only-group --package")
 	uvIndex    = strings.Fields("--index --default-index -i --index-url --extra-index-url -f --find-links --index-strategy --prerelease --exclude-newer --resolution")
 	uvValued   = slices.Concat(uvSelect, uvIndex, strings.Fields(`-w --with --with-requirements --with-editable --from -p --python --env-file
-		--directory --project --config-file --cache-dir --color --link-mode -C --config-setting -P --keyring-provider --allow-insecure-host`))
+		--directory --project --config-file --cache-dir --color --link-mode -C --config-setting -P --upgrade-package --keyring-provider --allow-insecure-host`))
 )
 
 // readUVRun parses uv's flags in a command. It stops at the name of the program, because the later flags
@@ -42,6 +104,11 @@ func readUVRun(command []string) (u uvRun) {
 		flag, value, joined := strings.Cut(word, "=")
 		if !joined && len(words) > 1 && (slices.Contains(uvValued, flag) || strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")) {
 			value, words = words[1], words[1:]
+		}
+		if slices.Contains(uvResolve, flag) && value != "" {
+			u.Resolve = append(u.Resolve, flag, value)
+		} else if slices.Contains(uvResolve, flag) && !slices.Contains(uvValued, flag) {
+			u.Resolve = append(u.Resolve, flag)
 		}
 		switch {
 		case !u.Is && word == "tool":
@@ -62,6 +129,8 @@ func readUVRun(command []string) (u uvRun) {
 			return u
 		case slices.Contains(uvSwitches, flag):
 			u.Select = append(u.Select, flag)
+		case slices.Contains(uvModes, flag):
+			u.Modes = append(u.Modes, flag)
 		case value == "" && flag != "--no-project": // the value comes from a shell expansion, so it is unknown
 		case slices.Contains(uvSelect, flag):
 			u.Select = append(u.Select, flag+"="+value)
@@ -71,6 +140,8 @@ func readUVRun(command []string) (u uvRun) {
 			u.With = append(u.With, splitRequirements(value)...)
 		case flag == "--with-requirements":
 			u.WithFiles = append(u.WithFiles, value)
+		case flag == "--directory" || flag == "--project":
+			u.Dir = absolute(u.Dir, value)
 		case flag == "--from":
 			from = value
 		case flag == "--python" || flag == "-p":

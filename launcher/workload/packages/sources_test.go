@@ -49,11 +49,12 @@ func checkPrepareError(t *testing.T, p *Layer, on, want string) {
 
 func TestReadUVRun(t *testing.T) {
 	for command, want := range map[string]uvRun{
-		"uv -q run --extra a --with=b[x,y]>=1,<2,c -p 3.13 x.py --group g": {Is: true, Program: "x.py", Python: "3.13", Select: []string{"--extra=a"}, With: []string{"b[x,y]>=1,<2", "c"}},
-		"uvx ruff@1.0 check":       {Is: true, Tool: true, Program: "ruff@1.0", With: []string{"ruff==1.0"}},
-		"uv tool run --from a b":   {Is: true, Tool: true, Program: "b", With: []string{"a"}},
-		"uv tool list":             {},
-		"python3 run --with other": {},
+		"uv -q run --extra a --with=b[x,y]>=1,<2,c -p 3.13 x.py --group g": {Is: true, Program: "x.py", Python: "3.13", Resolve: []string{"-p", "3.13"}, Select: []string{"--extra=a"}, With: []string{"b[x,y]>=1,<2", "c"}},
+		"uvx ruff@1.0 check":               {Is: true, Tool: true, Program: "ruff@1.0", With: []string{"ruff==1.0"}},
+		"uv tool run --from a b":           {Is: true, Tool: true, Program: "b", With: []string{"a"}},
+		"uv run --project a --frozen -U x": {Is: true, Program: "x", Dir: "a", Modes: []string{"--frozen"}, Resolve: []string{"-U"}},
+		"uv tool list":                     {},
+		"python3 run --with other":         {},
 	} {
 		if diff := cmp.Diff(want, readUVRun(strings.Fields(command))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", command, diff)
@@ -95,21 +96,6 @@ func TestWorkspaceAndGit(t *testing.T) {
 	checkOutput(t, find(t, dir, "uv run x.py", func(o *Options) { o.Build = true }), "locked near/src/near/__init__.py")
 	// Selecting only the workspace member needs no build.
 	checkOutput(t, find(t, filepath.Join(dir, "near"), "python3 -c print(__import__('near').hello())", func(o *Options) { o.Root = dir }), "Hello from near!")
-}
-
-// The code of an editable package never runs without --build.
-func TestEditable(t *testing.T) {
-	t.Parallel()
-	needUV(t)
-	dir := t.TempDir()
-	writeFiles(t, dir, map[string]string{"requirements.txt": "-r more.txt", "more.txt": "-e ./lib", "lib/near.py": "word = 'mine'", "lib/setup.py": "open('ran', 'w')"})
-	const command = "python3 -c print(__import__('near').word)"
-	checkPrepareError(t, find(t, dir, command, nil), LocalPlatform(), "./lib")
-	writeFiles(t, dir, map[string]string{"lib/pyproject.toml": "[project]\nname = 'near'\nversion = '1'\n"})
-	checkOutput(t, find(t, dir, command, nil), "mine")
-	if isFile(filepath.Join(dir, "lib", "ran")) {
-		t.Error("setup.py was run without --build")
-	}
 }
 
 // startPrivateRegistry starts a package registry that requires the user me with the password s3cret. It serves the
@@ -226,29 +212,4 @@ func TestPixiPack(t *testing.T) {
 	checkOutput(t, p, "TREE/env TREE/env/share")
 	checkPrepareError(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")
 	checkPrepareError(t, find(t, dir, "mytool", func(o *Options) { o.Choice = "other.tar" }), LocalPlatform(), "pixi-pack.json")
-}
-
-// Installed packages without a wheel, and Zorilla's own package, are repacked from their installed files.
-func TestInstalledWithoutWheel(t *testing.T) {
-	needUV(t)
-	served, host := startPrivateRegistry(t)
-	writeFiles(t, served, map[string]string{"simple/old-one/index.html": `<a href="/old_one-1.0.tar.gz">old_one-1.0.tar.gz</a>`})
-	t.Setenv("UV_DEFAULT_INDEX", "http://me:s3cret@"+host+"/simple")
-	dir := t.TempDir()
-	writeWheel(t, dir, zorillaDistribution, "ours")
-	name, data, err := (&localPackage{Name: "old-one", Version: "1.0", Scripts: map[string]string{"entry": "old:main"}}).wheelOf(map[string]string{
-		"old.py":                           "import sys\ndef main(): print(open(sys.prefix + '/share/word').read())",
-		"old_one-1.0.data/data/share/word": "a word",
-		"old_one-1.0.data/scripts/script":  "#!python\nimport os, sys; print(sys.prefix, flush=True); os.system('entry; zorilla_grid')",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	writeFiles(t, dir, map[string]string{name: string(data)})
-	sh(t, dir, "uv venv -q; uv pip install -q --python .venv --no-cache --no-index -f . old-one zorilla_grid-*.whl; rm *.whl")
-	prefix := func(o *Options) { o.Prefix = filepath.Join(dir, ".venv") }
-	checkOutput(t, find(t, dir, "script", prefix), "TREE/venv\na word\nours")
-
-	sh(t, dir, "cd .venv/lib/*/site-packages/old_one-*; echo 'Tag: cp311-abi3-linux_x86_64' >WHEEL")
-	checkPrepareError(t, find(t, dir, "script", prefix), LocalPlatform(), "--build")
 }

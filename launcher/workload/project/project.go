@@ -128,6 +128,18 @@ func newProject(workDir, dir string, script bool) *Project {
 // sendsRoot reports whether the project directory is sent.
 func (p *Project) sendsRoot() bool { return p.script && !p.namedOnly || len(p.named) > 0 }
 
+// SendsAll reports whether the whole directory Root is sent, except for the files that are ignored.
+func (p *Project) SendsAll() bool { return p.sendsRoot() && !p.namedOnly }
+
+// Require makes the project send files below Root even if they are ignored.
+func (p *Project) Require(files []string) {
+	for _, file := range files {
+		if file = Real(file); in(p.Root, file) {
+			p.force(slashed(p.Root, file))
+		}
+	}
+}
+
 // Program sets the program of the command: a local file, or empty for a program that the sites
 // have. A local program may read any file of the directory, so the directory is sent with it.
 // Call Program after the last call of [Project.AddArg] for the arguments.

@@ -1,0 +1,13 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+)
+
+func TestEnvironmentsPython(t *testing.T) {
+	requireLong(t)
+	testbed.Require(t, "python3-venv", "python3-dev", "gcc")
+	atBareHost(t, "environments/python", "TOOLS="+testbed.Venv(t, "uv", "uv"))
+}

@@ -1,0 +1,148 @@
+package packages
+
+import (
+	_ "embed"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// virtualEnvironment returns the source for the packages that are installed in the virtual environment dir.
+func (o *Options) virtualEnvironment(dir string) source {
+	return &pythonSource{o: o, kind: environment, path: dir, env: dir, synced: true}
+}
+
+// openEnv returns the source's virtual environment. It has no packages if the source has no environment.
+func (s *pythonSource) openEnv() (*pydist.Env, error) {
+	if s.env == "" {
+		return new(pydist.Env), nil
+	}
+	return pydist.Open(s.env)
+}
+
+// copied returns the directory that workers have a copy of, or "" if they have none.
+func (o *Options) copied() string {
+	if o.RootNotSent {
+		return ""
+	}
+	return o.Root
+}
+
+// inCopy returns the slash-separated path of a local file in a worker's copy of the project, and reports whether
+// the file is in the project.
+func (o *Options) inCopy(file string) (rel string, ok bool) { return pydist.Below(o.copied(), file) }
+
+// modulesInCopy returns the modules of an editable package if workers import them from their copy of the
+// project. Otherwise ok is false, and the package must be built into a wheel. That applies to a package outside
+// the project, and to one whose build backend does not put the compiled modules beside the others.
+func (o *Options) modulesInCopy(d *pydist.Dist) (modules []string, ok bool, err error) {
+	_, inside := o.inCopy(d.Source)
+	if d.Source == "" || !inside || isVirtualEnvironment(filepath.Dir(filepath.Dir(d.Source))) { // pip clones into ENV/src
+		return nil, false, nil
+	}
+	if modules, err = d.Modules(); err != nil {
+		return nil, false, err
+	}
+	isBesideSource := func(file string) bool {
+		return pydist.IsCompiled(file) && slices.ContainsFunc(modules, func(other string) bool {
+			return !pydist.IsCompiled(other) && filepath.Dir(other) == filepath.Dir(file)
+		})
+	}
+	return modules, d.Tag() == pydist.PureTag || slices.ContainsFunc(modules, isBesideSource), nil
+}
+
+// identifyEnv writes to w everything that determines the content of an environment's packages. The modules that
+// workers import from their copy of the project are omitted, so that editing them installs nothing again.
+func (o *Options) identifyEnv(w io.Writer, env *pydist.Env) error {
+	for _, d := range env.Dists {
+		if d.Source == "" {
+			continue
+		}
+		modules, inCopy, err := o.modulesInCopy(d)
+		if err != nil {
+			return err
+		}
+		if !inCopy {
+			identifyTree(w, sourceFiles(d.Source))
+		}
+		for _, file := range modules {
+			o.required = append(o.required, file)
+			if pydist.IsCompiled(file) { // compiled modules determine the platforms that the package runs on
+				identifyTree(w, []string{file})
+			}
+		}
+	}
+	fmt.Fprintf(w, "%q\n", o.copied())
+	return env.Fingerprint(w)
+}
+
+// envLinks returns the paths in a worker's directory at which the command expects the source's environment.
+func (s *pythonSource) envLinks() (paths []string) {
+	if s.o.Prefix != "" || createsEnvironment.MatchString(s.o.commandText()) {
+		return nil // for a job from sbatch, the pilot makes the link
+	}
+	if rel, ok := pydist.Below(s.o.Root, s.env); ok && rel != "." {
+		return []string{rel}
+	}
+	return nil
+}
+
+// reinstallsProject matches a command that installs the project in the current directory.
+var reinstallsProject = lazyregexp.New(`\buv +(sync|add|remove)\b|\bpip3? +install\b.* (-e\b|--editable\b|-r\b|\.)`)
+
+//go:embed python_sitecustomize.py
+var siteCustomize []byte
+
+// installed implements [installedSource].
+func (s *pythonSource) installed() (*installation, error) {
+	if !s.synced {
+		return nil, nil
+	}
+	env, err := s.openEnv()
+	if err != nil {
+		return nil, err
+	}
+	const separator = string(os.PathListSeparator)
+	here := &installation{Dirs: []string{s.env}}
+	here.Env = append(here.Env, "PATH="+binOf(s.env)+separator+"{PATH}", "VIRTUAL_ENV="+s.env)
+	if s.inProject() { // uv must not install the worker's copy of the project in the user's environment
+		here.Env = append(here.Env, "UV_PROJECT_ENVIRONMENT="+s.env, "UV_NO_SYNC=1")
+	}
+	for _, path := range s.envLinks() {
+		here.Links = append(here.Links, wire.Link{Path: path, Target: s.env})
+	}
+	for _, other := range s.o.namedEnvironments() {
+		if path, ok := pydist.Below(s.o.Root, other.dir); ok && other.dir != s.env {
+			here.Links = append(here.Links, wire.Link{Path: path, Target: other.dir})
+		}
+	}
+	editable := false
+	for _, d := range env.Dists {
+		modules, inCopy, err := s.o.modulesInCopy(d)
+		if err != nil {
+			return nil, err
+		}
+		editable = editable || inCopy
+		s.o.required = append(s.o.required, modules...)
+	}
+	if editable && reinstallsProject.MatchString(s.o.commandText()) {
+		return nil, nil // the user's environment would then refer to the worker's directory
+	}
+	if s.o.uvPath != "" && s.o.programPath("uv") == "" {
+		here.Env = append(here.Env, "PATH={PATH}"+separator+filepath.Dir(s.o.uvPath))
+	}
+	if editable {
+		dir, err := s.o.storeScript("sitecustomize.py", siteCustomize)
+		if err != nil {
+			return nil, err
+		}
+		here.Env = append(here.Env, "ZORILLA_PROJECT="+s.o.Root, "PYTHONPATH+="+dir+separator+"{PYTHONPATH}", "PYTHONPATH?="+dir)
+	}
+	return here, nil
+}

@@ -1,0 +1,27 @@
+# Applies the changes that were made to site-packages after the packages were installed. The arguments are the
+# directory site-packages, a zip file with the new and changed files, and a JSON list of the removed files.
+import glob
+import json
+import os
+import sys
+import zipfile
+
+site, changed, removed = sys.argv[1:]
+
+
+def remove(name):
+    path = os.path.join(site, name)
+    folder, base = os.path.split(path)
+    cached = glob.escape(os.path.join(folder, "__pycache__", base[: -len(".py")])) + ".*.pyc"
+    for file in [path] + (glob.glob(cached) if base.endswith(".py") else []):
+        if os.path.lexists(file):
+            os.remove(file)
+
+
+with open(removed) as f:
+    for name in json.load(f):
+        remove(name)
+with zipfile.ZipFile(changed) as archive:
+    for entry in archive.infolist():
+        remove(entry.filename)
+        os.chmod(archive.extract(entry, site), entry.external_attr >> 16 & 0o777)

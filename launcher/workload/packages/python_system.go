@@ -1,0 +1,164 @@
+package packages
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
+)
+
+// An interpreter describes a Python on this machine.
+type interpreter struct {
+	Version   string   // such as "3.12"
+	Dirs      []string // the directories of its installed packages
+	Installed []string // those of the requested modules that are not part of Python or of the project
+}
+
+//go:embed python_system.py
+var describeScript string
+
+// describeTimeout is the timeout for [Options.describePython].
+const describeTimeout = 30 * time.Second
+
+// describePython runs the Python at the path program to describe it. The result is empty if that fails.
+func (o *Options) describePython(program string, modules []string) (found interpreter) {
+	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, append([]string{"-B", "-c", describeScript}, modules...)...)
+	cmd.Dir = o.Dir // pyenv chooses the version by the directory
+	cmd.WaitDelay = time.Second
+	out, err := cmd.Output()
+	if err != nil || json.Unmarshal(out, &found) != nil {
+		return interpreter{}
+	}
+	return found
+}
+
+// systemPython describes the Python that the command would use on this machine without any environment.
+func (o *Options) systemPython() *interpreter {
+	if o.system == nil {
+		program, _ := o.pythonInterpreter()
+		found := o.describePython(program, nil)
+		o.system = &found
+	}
+	return o.system
+}
+
+// warnAboutSystemPackages warns if the command imports packages that are installed outside of any environment.
+// Such packages are not sent, because the same Python also holds the packages of the operating system.
+func (o *Options) warnAboutSystemPackages() {
+	if !o.hasOtherMachines() || len(o.With) > 0 || !o.usesPython() {
+		return
+	}
+	modules := o.importedModules()
+	if len(modules) == 0 {
+		return
+	}
+	program, _ := o.pythonInterpreter()
+	if installed := o.describePython(program, modules).Installed; len(installed) > 0 {
+		text := fmt.Sprintf("the packages of %s are not sent, so other machines use their own version of %s, if they have one", program, someOf(installed))
+		o.Warn(hint.Add(text, "list the packages in requirements.txt, or install them in an environment: python3 -m venv .venv"))
+	}
+}
+
+// someOf returns the first few names of a list, for a message.
+func someOf(names []string) string {
+	const most = 5
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// importStatement matches an import in Python code, or the option -m of the interpreter.
+var importStatement = lazyregexp.New(`(?m)(?:^|[;:"']|-c )[ \t]*(?:from +(\w+)[\w.]* +import\b|import +([\w., ]+))|python[\d.]* +-m +(\w+)`)
+
+// importsOf returns the top-level modules that Python code imports.
+func importsOf(code string) (modules []string) {
+	for _, m := range importStatement.FindAllStringSubmatch(code, -1) {
+		for name := range strings.SplitSeq(m[1]+m[2]+m[3], ",") {
+			name, _, _ = strings.Cut(strings.ReplaceAll(strings.TrimSpace(name), ".", " "), " ")
+			if name != "" {
+				modules = append(modules, name)
+			}
+		}
+	}
+	return modules
+}
+
+// importedModules returns the modules from outside the project that the command's Python scripts import, directly
+// or through the modules beside them.
+func (o *Options) importedModules() []string {
+	type code struct{ text, dir string }
+	queue := []code{{o.commandText(), o.Dir}}
+	seen := make(map[string]bool)
+	read := func(files []string, dir string) {
+		for _, file := range files {
+			if !seen[file] {
+				seen[file] = true
+				queue = append(queue, code{readScript(file), dir})
+			}
+		}
+	}
+	for _, word := range wordsOf(o.commandText()) {
+		if file := absolute(o.Dir, word); strings.HasSuffix(word, ".py") || strings.Contains(commandsIn(file), "python") {
+			read([]string{file}, filepath.Dir(file))
+		}
+	}
+	outside := make(map[string]bool)
+	for i := 0; i < len(queue) && i < maxScripts; i++ {
+		for _, name := range importsOf(queue[i].text) {
+			path := filepath.Join(queue[i].dir, name)
+			files, _ := filepath.Glob(filepath.Join(path, "*.py")) // an invalid pattern matches nothing
+			if isFile(path + ".py") {
+				files = append(files, path+".py")
+			}
+			if len(files) == 0 {
+				outside[name] = true
+			}
+			read(files, queue[i].dir)
+		}
+	}
+	return slices.Sorted(maps.Keys(outside))
+}
+
+// warnAboutOtherVersions warns if a list gives workers other versions than the command would use on this
+// machine, where it runs without an environment.
+func (w *preparation) warnAboutOtherVersions(list []lockedPackage, installed map[string]string) {
+	var differences []string
+	for _, p := range list {
+		if here := installed[p.Name]; here != "" && p.Version != "" && here != p.Version {
+			differences = append(differences, fmt.Sprintf("%s %s instead of %s", p.Name, p.Version, here))
+		}
+	}
+	if len(differences) > 0 {
+		text := fmt.Sprintf("%s gives workers other versions than your Python has: %s", w.From, someOf(differences))
+		w.warn(hint.Add(text, "to choose the versions, install them in an environment and activate it: python3 -m venv .venv"))
+	}
+}
+
+// usesSystemPackages reports whether a virtual environment also has the packages of its base Python.
+func usesSystemPackages(dir string) bool {
+	return dir != "" && seesBasePackages.MatchString(readScript(filepath.Join(dir, "pyvenv.cfg")))
+}
+
+// warnAboutBasePackages warns about the packages that a virtual environment takes from its base Python.
+func (w *preparation) warnAboutBasePackages(env *pydist.Env) {
+	base := pydist.Versions(w.opts.describePython(filepath.Join(binOf(env.Prefix), "python"), nil).Dirs)
+	maps.DeleteFunc(base, func(name, _ string) bool { return env.Named(name) != nil })
+	if len(base) > 0 {
+		text := fmt.Sprintf("the virtual environment %s also uses the packages of its base Python, which are not sent: %s; other machines use their own, if they have them",
+			filepath.Base(env.Prefix), someOf(slices.Sorted(maps.Keys(base))))
+		w.warn(hint.Add(text, "to send a package, run pip install --ignore-installed NAME in the environment"))
+	}
+}

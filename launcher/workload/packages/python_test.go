@@ -1,0 +1,158 @@
+package packages
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
+)
+
+func TestFindPython(t *testing.T) {
+	t.Parallel()
+	const makefile = "PY = python3\nall: sim\nsim: sim.f90\n\tgfortran -o sim sim.f90\nplot: sim\n\t$(PY) plot\n"
+	for name, c := range map[string]struct {
+		command string
+		files   map[string]string
+		path    string // the environment that is first on the PATH
+		want    string
+	}{
+		"first on the PATH":          {"python3 x.py", nil, "a", "a"},
+		"not active":                 {"python3 x.py", nil, "", "requirements.txt"},
+		"named program":              {"b/bin/python3 x.py", nil, "a", "b"},
+		"Python outside":             {"system/python3 x.py", nil, "a", "requirements.txt"},
+		"conditional activation":     {"sh x.sh", map[string]string{"x.sh": "if true; then . b/bin/activate; fi; ./sim"}, "a", "b"},
+		"activation with variables":  {"sh x.sh", map[string]string{"x.sh": "ENV=b\nsource $ENV/bin/activate"}, "", "b"},
+		"script creates environment": {"sh x.sh", map[string]string{"x.sh": "python3 -m venv b; . b/bin/activate"}, "", "requirements.txt"},
+		"nested script":              {"sh x.sh", map[string]string{"x.sh": "sh y.sh", "y.sh": "python3 x"}, "a", "a"},
+		"program of a package":       {"sh x.sh", map[string]string{"x.sh": "tool x"}, "a", "a"},
+		"script without Python":      {"sh x.sh", map[string]string{"x.sh": "./sim # python3 plots it"}, "a", ""},
+		"make without Python":        {"make -j 2", map[string]string{"Makefile": makefile}, "", ""},
+		"make with Python":           {"make plot", map[string]string{"Makefile": makefile}, "", "requirements.txt"},
+		"uv without a project":       {"uv run x.py", nil, "a", "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			root := t.TempDir()
+			writeFiles(t, root, c.files)
+			for _, file := range strings.Fields("requirements.txt a/pyvenv.cfg a/bin/python3 a/bin/tool b/pyvenv.cfg b/bin/python3 system/python3 system/sh system/make system/uv") {
+				writeFiles(t, root, map[string]string{file: ""})
+			}
+			path := filepath.Join(root, c.path, "bin") + string(os.PathListSeparator) + filepath.Join(root, "system")
+			words := strings.Fields(c.command)
+			list, err := Find(Options{
+				Command: words,
+				Calls:   [][]string{words},
+				Starts:  words[:1],
+				Dir:     root,
+				Cache:   filepath.Join(root, "cache"),
+				Getenv:  func(name string) string { return map[string]string{"PATH": path}[name] },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			if len(list) > 0 {
+				got = filepath.Base(list[0].source.(*pythonSource).path)
+			}
+			if got != c.want {
+				t.Errorf("%s: got %q, want %q", c.command, got, c.want)
+			}
+		})
+	}
+}
+
+func TestReachableRecipes(t *testing.T) {
+	const makefile = ".PHONY: all\nOUT = b\nall: a \\\n $(OUT)\na:\n\tcommand-a\n$(OUT):\n\tcommand-b\nc:\n\tcommand-c\n%.o: %.c\n\tcommand-o\n"
+	for goal, want := range map[string]string{"": "abo", "c": "co", "a c": "aco", "x.o": "abco"} {
+		text, got := reachableRecipes(makefile, strings.Fields(goal)), ""
+		for _, letter := range "abco" {
+			if strings.Contains(text, "command-"+string(letter)) {
+				got += string(letter)
+			}
+		}
+		if got != want {
+			t.Errorf("make %s reaches the commands %s, want %s", goal, got, want)
+		}
+	}
+}
+
+func TestReferencesIn(t *testing.T) {
+	for _, c := range []struct {
+		name, text string
+		want       []reference
+	}{
+		{"r.txt", "six\n-r a.txt\n-e .[dev]\nw/b.whl ; os_name == 'posix'\nc[x] @ file:///c\n-i https://host/simple", []reference{{"a.txt", false}, {".", true}, {"w/b.whl", false}, {filepath.FromSlash("/c"), false}}},
+		{"uv.lock", `source = { editable = "a" }` + "\n" + `source = { path = "b.whl" }` + "\n" + `{ url = "https://host/c.whl" }`, []reference{{"a", true}, {"b.whl", false}}},
+		{"pylock.toml", `directory = { path = "../a", editable = true }`, []reference{{"../a", true}}},
+	} {
+		if diff := cmp.Diff(c.want, referencesIn(c.name, c.text), cmp.AllowUnexported(reference{})); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", c.text, diff)
+		}
+	}
+}
+
+func TestImportsOf(t *testing.T) {
+	const code = "import a.b as c, d\nfrom e.f import g\nfrom . import h\ntry: import i\n# import j\npython3 -m k.l"
+	if got, want := importsOf(code), strings.Fields("a d e i k"); !slices.Equal(got, want) {
+		t.Errorf("importsOf(%q) = %q, want %q", code, got, want)
+	}
+}
+
+// The name of a layer changes with the content of local packages, except for the modules that workers import from
+// their copy of the project.
+func TestLocalPackagesChangeName(t *testing.T) {
+	t.Parallel()
+	top := t.TempDir()
+	dir := filepath.Join(top, "p")
+	files := map[string]string{"p/requirements.txt": "-e in\n./copied\n-e ../out\nw-1-py3-none-any.whl", "p/.python-version": "3.12"}
+	changesName := map[string]bool{"p/in/a.py": false, "p/in/setup.py": true, "p/copied/a.py": true, "out/a.py": true, "p/w-1-py3-none-any.whl": true}
+	for file := range changesName {
+		files[file] = "old"
+	}
+	writeFiles(t, top, files)
+	for file, want := range changesName {
+		before := find(t, dir, "python3", nil).Name
+		writeFiles(t, top, map[string]string{file: "new"})
+		if got := find(t, dir, "python3", nil).Name != before; got != want {
+			t.Errorf("an edit of %s changes the name: %v, want %v", file, got, want)
+		}
+	}
+}
+
+// Workers get the packages of an environment as they are, whether those are packed again or come from a registry.
+func TestPatchedEnvironment(t *testing.T) {
+	needUV(t)
+	served, host := startPrivateRegistry(t)
+	t.Setenv("UV_DEFAULT_INDEX", "http://me:s3cret@"+host+"/simple")
+	here, err := parsePlatform(LocalPlatform())
+	if err != nil || here.family != "manylinux" {
+		t.Skip("needs Linux with glibc")
+	}
+	wheel, sum := packWheel(t, served, "fast", "py3-none-manylinux_2_17_"+here.machine, map[string]string{"fast/__init__.py": "word = 'old'", "fast/gone.py": ""})
+	writeFiles(t, served, map[string]string{"simple/fast/index.html": `<a href="/` + wheel + "#sha256=" + sum + `">` + wheel + "</a>"})
+	dir := t.TempDir()
+	writeWheel(t, dir, "zorilla_grid", "ours")
+	packWheel(t, dir, "pure", pydist.PureTag, map[string]string{
+		"pure.py":                       "word = 'old'",
+		"pure-1.0.data/data/share/word": "data",
+		"pure-1.0.data/scripts/script": `#!python
+import importlib.util, os, sys, fast.added, pure, stray
+print(fast.word, pure.word, importlib.util.find_spec('fast.gone'), open(sys.prefix + '/share/word').read(), sys.prefix, flush=True)
+os.system('zorilla_grid')`,
+	})
+	sh(t, dir, "uv venv -q; uv pip install -q --python .venv --no-cache -f . fast pure zorilla_grid-*.whl; rm *.whl")
+	prefix := func(o *Options) { o.Prefix = filepath.Join(dir, ".venv") }
+	before := find(t, dir, "script", prefix).Name
+	sh(t, dir, `cd .venv/lib/*/site-packages; echo "word = 'new'" | tee pure.py >fast/__init__.py; rm fast/gone.py; touch fast/added.py stray.py`)
+	layer := find(t, dir, "script", prefix)
+	if layer.Name == before {
+		t.Error("the patches did not change the name")
+	}
+	checkOutput(t, layer, "new new None data TREE/venv\nours")
+	checkPrepareError(t, layer, "manylinux_2_28_ppc64le", "fast 1.0")
+}
