@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
@@ -77,8 +78,9 @@ func (r *resolver) resolveBatch() (err error) {
 		Build:   r.spec.Build,
 		Sites:   slices.Clone(r.target.PackageSites),
 	}
+	query.JuliaProject = valueOf(r.spec.Env, "JULIA_PROJECT")
 	usesTool := slices.ContainsFunc(query.Calls, pytool.IsCall)
-	if usesTool { // the tool searches its project from the job's directory
+	if usesTool || slices.ContainsFunc(query.Calls, command.RunsROrJulia) { // these search their project from the job's directory
 		query.Calls = append([][]string{{"cd", j.Dir}}, query.Calls...)
 	}
 	// Local workers can use this machine's Python environment. The exception is an environment inside the

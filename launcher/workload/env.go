@@ -30,6 +30,16 @@ func ExpandEnv(entries []string) (env []string, err error) {
 	return env, nil
 }
 
+// valueOf returns the last value that a list of K=V gives to the named variable, or "".
+func valueOf(env []string, name string) (value string) {
+	for _, kv := range env {
+		if v, ok := strings.CutPrefix(kv, name+"="); ok {
+			value = v
+		}
+	}
+	return value
+}
+
 var variableName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 func expandVariable(entry string) (string, error) {

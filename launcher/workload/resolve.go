@@ -247,6 +247,7 @@ func (r *resolver) findPackages() (err error) {
 		query.Dir = filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
 	query.RootNotSent = j.Project == nil || !j.Project.SendsAll()
+	query.JuliaProject = valueOf(j.Env, "JULIA_PROJECT")
 	j.PackagesFrom = query
 	query.Updating = r.target.Updating
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }

@@ -55,17 +55,18 @@ func activatesConda(f *syntax.File) bool {
 }
 
 // EnvironmentCalls returns the simple commands of a shell script that select an environment of conda,
-// Poetry or a similar tool. It includes the commands that may make conda available, and for the other tools
-// those that change the directory.
+// Poetry or a similar tool, or that run R or Julia. It includes the commands that may make conda available, and
+// for the other programs those that change the directory.
 func EnvironmentCalls(script string) [][]string {
 	f, err := parse("bash", script)
 	if err != nil {
 		return nil
 	}
 	calls := callsOf(f)
-	usesTool := slices.ContainsFunc(calls, pytool.IsCall)
+	isTool := func(words []string) bool { return pytool.IsCall(words) || RunsROrJulia(words) }
+	usesTool := slices.ContainsFunc(calls, isTool)
 	return slices.DeleteFunc(calls, func(words []string) bool {
-		if usesTool && (pytool.IsCall(words) || slices.Index(words, "cd") == 0) {
+		if usesTool && (isTool(words) || slices.Index(words, "cd") == 0) {
 			return false
 		}
 		_, ok := condaenv.ParseCall(words)

@@ -17,6 +17,13 @@ func isInterpreter(path string) bool {
 	return interpreters.MatchString(strings.TrimSuffix(filepath.Base(path), ".exe"))
 }
 
+// RunsROrJulia reports whether a simple command may run R or Julia, directly or through a wrapper.
+func RunsROrJulia(words []string) bool {
+	return slices.ContainsFunc(words, func(word string) bool {
+		return slices.Contains([]string{"R", "Rscript", "julia"}, filepath.Base(word))
+	})
+}
+
 // readers are the programs that read files in their start directory even if no argument names those files.
 var readers = []string{
 	"java", "make", "gmake", "cmake", "ninja", "just", "cargo", "go", "gradle", "mvn", "ant", "scons", "bazel",

@@ -73,14 +73,26 @@ func (w *preparation) solveConda(r condaRequest) ([]condaPackage, error) {
 	if err != nil {
 		return nil, err
 	}
-	resolver := conda.Resolver{
+	return w.condaResolver().Resolve(w.ctx, r, target)
+}
+
+// searchConda returns all builds of the named packages for the platform; see [conda.Resolver.Search].
+func (w *preparation) searchConda(names, channels []string) ([]condaPackage, error) {
+	target, err := w.condaTarget()
+	if err != nil {
+		return nil, err
+	}
+	return w.condaResolver().Search(w.ctx, names, channels, target)
+}
+
+func (w *preparation) condaResolver() *conda.Resolver {
+	return &conda.Resolver{
 		Settings: w.condaSettings(),
 		Cache:    w.cache.join(solutionsName),
 		Temp:     w.dir,
 		Report:   w.report,
 		Warn:     w.warn,
 	}
-	return resolver.Resolve(w.ctx, r, target)
 }
 
 // addConda downloads the packages, adds them to the set, and extends the recipe to install them in the
@@ -123,6 +135,7 @@ func (w *preparation) addConda(list []condaPackage, prefix string) error {
 		argv = append(argv, "./"+dst)
 	}
 	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: argv})
+	w.adaptInterpreters(list, prefix)
 	return nil
 }
 

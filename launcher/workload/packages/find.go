@@ -40,6 +40,8 @@ type Options struct {
 	Variables []string
 	// RootNotSent is set if workers do not get the whole directory Root, but at most some files from it.
 	RootNotSent bool
+	// JuliaProject is the value that --env gives to JULIA_PROJECT, if any.
+	JuliaProject string
 
 	// Sites lists the sites at which the job may run. If it is empty, they are assumed to be other machines.
 	Sites []Site
@@ -60,6 +62,8 @@ type Options struct {
 	tool     *toolRun     // nil unless the command uses Poetry or a similar tool
 	conda    condaUse
 	project  source // the project's own environment; nil if there is none
+
+	interpreters []interpreterSource // R and Julia, if the command uses them
 }
 
 // A Site describes a site of the job.
@@ -96,13 +100,23 @@ func Find(o Options) (List, error) {
 			return nil, err
 		}
 		o.project = o.withStandIn(o.project)
+		if o.interpreters, err = o.findInterpreters(); err != nil {
+			return nil, err
+		}
+	}
+	// Later layers come first on the PATH. The conda packages of R must not hide the project's Python, and the
+	// R of a conda environment must not hide the R that has the packages.
+	secondLast, last := o.interpreterLayers, o.projectLayers
+	if o.hasCondaProject() {
+		secondLast, last = last, secondLast
 	}
 	var list List
 	for _, find := range []func() (List, error){
 		o.condaLayers,
 		o.nodeLayers,
 		o.withLayers,
-		o.projectLayers,
+		secondLast,
+		last,
 	} {
 		layers, err := find()
 		if err != nil {
@@ -132,7 +146,7 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 	}
 	added := func(site Site) []string {
 		if s != o.project || !o.projectTakesWith() {
-			return nil
+			return o.specsClaimedBy(s, site)
 		}
 		return o.withSpecs(site)
 	}
@@ -216,6 +230,8 @@ func (o *Options) named(path string) (source, error) {
 		return &pythonSource{o: o, kind: uvLock, path: path}, nil
 	case pytool.ForLockFile(base) != nil:
 		return o.namedToolLock(path)
+	case isRenvLock(base), juliaFile.MatchString(base):
+		return nil, nil // see [Options.findInterpreters]
 	case base == "package-lock.json":
 		return &nodeSource{o, path}, nil
 	case base == "pylock.toml" || strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml"):
@@ -228,7 +244,7 @@ func (o *Options) named(path string) (source, error) {
 		return &pythonSource{o: o, kind: requirements, path: path}, nil
 	}
 	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
-		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, package-lock.json, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
+		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, package-lock.json, renv.lock, Project.toml, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
 }
 
 // script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""

@@ -216,7 +216,8 @@ func (list List) Variables() (names []string) {
 	return names
 }
 
-// Archives returns the paths of the packed environments that layers come from.
+// Archives returns the paths of the packed environments and other files that are sent with the layers, and
+// therefore not with the project.
 func (list List) Archives() (paths []string) {
 	for _, l := range list {
 		switch s := l.source.(type) {
@@ -224,6 +225,8 @@ func (list List) Archives() (paths []string) {
 			paths = append(paths, s.archive)
 		case *pixiSource:
 			paths = append(paths, s.archive)
+		case *juliaSource:
+			paths = append(paths, s.manifests()...)
 		}
 	}
 	return paths

@@ -39,9 +39,14 @@ func labelWith(label string, specs []string) string {
 	return label + " with " + strings.Join(specs, ", ")
 }
 
-// withSpecs returns the conda packages that are added to the command at a site.
-func (o *Options) withSpecs(site Site) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(site.With, o.With))))
+// withSpecs returns the conda packages that are added to the command at a site, except those that the layers
+// of R and Julia install.
+func (o *Options) withSpecs(site Site) []string { return o.specsClaimedBy(nil, site) }
+
+// specsClaimedBy returns the conda packages that are added at a site and whose [Options.claimant] is s.
+func (o *Options) specsClaimedBy(s source, site Site) []string {
+	specs := slices.Compact(slices.Sorted(slices.Values(slices.Concat(site.With, o.With))))
+	return slices.DeleteFunc(specs, func(spec string) bool { return o.claimant(spec) != s })
 }
 
 // withLayers returns the layers for the conda packages that are added to the command. The packages of a

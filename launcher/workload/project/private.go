@@ -114,3 +114,9 @@ func IsResults(dir string) bool {
 	}
 	return exists(filepath.Join(dir, "report.json")) && exists(filepath.Join(dir, "receipt.json"))
 }
+
+// IsWithheld reports whether an entry of dir is sent only when it is named explicitly, because it is private or
+// holds the results of a run.
+func IsWithheld(dir string, d fs.DirEntry) bool {
+	return isPrivate(dir, d) || !d.Type().IsRegular() && IsResults(filepath.Join(dir, d.Name()))
+}

@@ -22,7 +22,7 @@ const (
 //   - a virtual environment, or a site-packages directory;
 //   - a node_modules directory;
 //   - an R library;
-//   - a Julia depot, or a Julia project with a manifest;
+//   - a Julia depot, or one package in it;
 //   - a Java runtime.
 //
 // Read skips files that it cannot read or parse.
@@ -43,7 +43,7 @@ func search(dir string, depth int) (list List) {
 		readNodeModules,
 		readJava,
 		readJuliaDepot,
-		readJuliaManifest,
+		readJuliaPackage,
 		readRLibrary,
 	} {
 		list = read(dir)
@@ -197,26 +197,23 @@ func readJuliaDepot(depot string) (list List) {
 	packages := filepath.Join(depot, "packages")
 	for _, name := range names(packages) {
 		for _, slug := range names(filepath.Join(packages, name)) {
-			version := field(readText(packages, name, slug, "Project.toml"), "version", "=")
-			if version != "" {
-				list = append(list, Package{Ecosystem: Julia, Name: name, Version: version})
-			}
+			list = append(list, readJuliaPackage(filepath.Join(packages, name, slug))...)
 		}
 	}
 	return list
 }
 
-// readJuliaManifest lists the packages of a project's manifest that a depot would contain. That excludes
-// standard libraries and packages at local paths.
-func readJuliaManifest(project string) (list List) {
-	manifest := cmp.Or(readText(project, "JuliaManifest.toml"), readText(project, "Manifest.toml"))
-	for _, table := range strings.Split("\n"+manifest, "\n[[")[1:] {
-		name, body, _ := strings.Cut(table, "]]")
-		if field(body, "git-tree-sha1", "=") != "" {
-			list = append(list, Package{Ecosystem: Julia, Name: strings.TrimPrefix(name, "deps."), Version: field(body, "version", "=")})
-		}
+// readJuliaPackage lists the package in dir, if dir is a directory packages/NAME/SLUG of a depot.
+func readJuliaPackage(dir string) List {
+	parent := filepath.Dir(dir)
+	if filepath.Base(filepath.Dir(parent)) != "packages" {
+		return nil
 	}
-	return list
+	version := field(cmp.Or(readText(dir, "JuliaProject.toml"), readText(dir, "Project.toml")), "version", "=")
+	if version == "" {
+		return nil
+	}
+	return List{{Ecosystem: Julia, Name: filepath.Base(parent), Version: version}}
 }
 
 // readRLibrary lists the packages of an R library. The version of the package "base" is that of R.

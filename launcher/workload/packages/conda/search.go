@@ -1,0 +1,89 @@
+package conda
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Search returns all builds of the named packages for a target. The channels are those of a [Request]. A name
+// that no channel has is not an error. The packages have no URL.
+func (r *Resolver) Search(ctx context.Context, names, channels []string, on Target) ([]Package, error) {
+	t, err := findTool()
+	if err != nil {
+		return nil, err
+	}
+	r.Report("looking up versions with " + t.name)
+	dir, err := os.MkdirTemp(r.Temp, "search-")
+	if err != nil {
+		return nil, err
+	}
+	defer disk.Remove(dir) //nolint:errcheck // the caller removes r.Temp
+	c, err := t.configuration(ctx, dir)
+	if err != nil {
+		return nil, fmt.Errorf("read the configuration of %s: %w", t.name, err)
+	}
+	first, _ := channelsFor(Request{Channels: channels}, c.Channels)
+	args := []string{"search", "--json"}
+	if t.name != "conda" {
+		args = append(args, "--platform", on.Subdir)
+	}
+	if t.name == "pixi" { // the other tools add the user's channels themselves
+		first = append(first, c.Channels...)
+	}
+	for _, channel := range first {
+		args = append(args, "--channel", channel)
+	}
+	var found []Package
+	for _, query := range t.queries(names) {
+		var output map[string]json.RawMessage
+		if err := t.run(ctx, dir, on.overrides(), &output, append(args, query)...); err != nil {
+			return nil, fmt.Errorf("%s search: %w", t.name, err)
+		}
+		for _, p := range searchResults(output) {
+			if slices.Contains(names, p.Name) {
+				found = append(found, Package{Name: p.Name, Version: p.Version, Build: p.Build, Depends: p.Depends})
+			}
+		}
+	}
+	return found, nil
+}
+
+// queries returns the arguments of few searches that together find the named packages. Each search reads the
+// index of all channels, which takes seconds.
+func (t tool) queries(names []string) (queries []string) {
+	if t.name != "conda" {
+		for _, name := range names {
+			queries = append(queries, regexp.QuoteMeta(name))
+		}
+		return []string{"^(" + strings.Join(queries, "|") + ")$"}
+	}
+	for _, name := range names { // conda accepts no regular expression
+		family, _, _ := strings.Cut(name, "-")
+		queries = append(queries, family+"-*")
+	}
+	slices.Sort(queries)
+	return slices.Compact(queries)
+}
+
+// searchResults returns the packages in the output of a search. Conda groups them by name and pixi by
+// platform, while micromamba lists them under "result".
+func searchResults(output map[string]json.RawMessage) (list []Package) {
+	if result, ok := output["result"]; ok {
+		var all struct{ Pkgs []Package }
+		_ = json.Unmarshal(result, &all) // a search without results has no list
+		return all.Pkgs
+	}
+	for _, group := range output {
+		var packages []Package
+		_ = json.Unmarshal(group, &packages) // other keys hold no packages
+		list = append(list, packages...)
+	}
+	return list
+}

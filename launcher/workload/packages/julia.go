@@ -1,0 +1,448 @@
+package packages
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/julia"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A juliaSource is the user's Julia with the environments that a command uses.
+type juliaSource struct {
+	o     *Options
+	julia *julia.Installation
+
+	environments []*julia.Environment
+	names        map[*julia.Environment]string // the environments outside the project, with their names on hosts
+	active       string                        // the workers' JULIA_PROJECT
+	loadPath     []string                      // the entries of the workers' JULIA_LOAD_PATH
+	unsent       []string                      // the entries of JULIA_LOAD_PATH that workers do not get
+	startup      string                        // the path of the startup file that Julia runs here, if any
+	added        []string                      // the conda specs for Julia from --with
+}
+
+// juliaFile matches the names of Julia's project files and manifests.
+var juliaFile = lazyregexp.New(`^(Julia)?(Project|Manifest(-v[0-9.]+)?)\.toml$`)
+
+// findJulia returns the Julia environments of a command that may run Julia, or nil.
+func (o *Options) findJulia() (interpreterSource, error) {
+	calls := o.invocationsOf("julia")
+	chosen := o.chosen(juliaFile.MatchString)
+	implied := len(calls) == 0 && chosen == ""
+	if implied && (o.language() != either || o.nearest(julia.ProjectNames...) == "") {
+		return nil, nil
+	}
+	in, prefix := o.localJulia(calls)
+	if implied && in.Command == nil {
+		return nil, nil // the command cannot run Julia on this machine either
+	}
+	s := &juliaSource{o: o, julia: in, names: make(map[*julia.Environment]string)}
+	if chosen != "" {
+		if _, err := s.add(in.Resolve(filepath.Dir(chosen), o.Dir, ""), ""); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.addUsedBy(calls); err != nil {
+		return nil, err
+	}
+	// If the project contains all packages, the layer only provides Julia in the version of this machine.
+	noJulia := in.Command == nil || in.Version == "" && len(s.environments) == 0
+	if !slices.ContainsFunc(s.environments, s.needsDepot) && (noJulia || prefix != "") {
+		return nil, nil
+	}
+	return s, nil
+}
+
+// localJulia describes the Julia that the calls would start on this machine. If that Julia is part of the
+// project's conda environment, prefix is the environment's directory.
+func (o *Options) localJulia(calls []invocation) (_ *julia.Installation, prefix string) {
+	first := invocation{dir: o.Dir, program: "julia"}
+	if len(calls) > 0 {
+		first = calls[0]
+	}
+	path, prefix := o.lookPath(first.program)
+	var command []string
+	if path != "" {
+		command = append([]string{path}, strings.Fields(julia.ParseCall(first.args).Channel)...)
+	}
+	depots := o.Getenv("JULIA_DEPOT_PATH")
+	if own := filepath.Join(prefix, "share", "julia"); prefix != "" && !strings.HasPrefix(depots, own) {
+		depots = own + string(os.PathListSeparator) + depots // as when the conda environment is activated
+	}
+	return julia.Inspect(command, first.dir, depots, cmp.Or(o.Getenv("HOME"), o.Getenv("USERPROFILE"))), prefix
+}
+
+// addUsedBy adds the environments from which the calls of Julia may load packages.
+func (s *juliaSource) addUsedBy(calls []invocation) error {
+	o := s.o
+	variable := cmp.Or(o.JuliaProject, o.Getenv("JULIA_PROJECT"))
+	code := ""
+	var active []*julia.Environment
+	usesStack := false // some call has no project, and therefore uses the environments of the load path
+	dirs := []string{o.Dir}
+	for _, c := range calls {
+		call := julia.ParseCall(c.args)
+		if call.NoProgram {
+			continue
+		}
+		code += c.code(".jl")
+		dirs = append(dirs, c.dir, filepath.Dir(absolute(c.dir, cmp.Or(call.Script, "script"))))
+		if !call.NoStartup {
+			s.startup = s.julia.InDepot("config/startup.jl")
+		}
+		name := cmp.Or(call.Project, variable)
+		e, err := s.add(s.julia.Resolve(name, c.dir, call.Script), name)
+		if err != nil {
+			return err
+		}
+		if e == nil {
+			usesStack = true
+			continue
+		}
+		active = append(active, e)
+	}
+	// The program may activate a project itself, and a shell may select one in ways that are not visible here.
+	guesses := julia.Activations(code)
+	isStarter := func(program string) bool { return languageOf(program) == either }
+	if len(calls) == 0 || usesStack && slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), isStarter) {
+		guesses = append(guesses, variable, "")
+	}
+	for _, guess := range guesses {
+		for _, dir := range dirs {
+			file := s.julia.Resolve(cmp.Or(guess, "@."), dir, "")
+			if _, inside := o.inProject(file); !inside {
+				continue
+			}
+			if _, err := s.add(file, ""); err != nil {
+				return err
+			}
+		}
+	}
+	s.active = s.nameAtWorker(variable)
+	imports := slices.DeleteFunc(julia.Imports(code), func(name string) bool {
+		return slices.ContainsFunc(active, func(e *julia.Environment) bool { return slices.Contains(e.Deps(), name) })
+	})
+	return s.addLoadPath(func(e *julia.Environment) bool {
+		return usesStack || slices.ContainsFunc(e.Deps(), func(name string) bool { return slices.Contains(imports, name) })
+	})
+}
+
+// addLoadPath computes the workers' load path, and adds the environments in it that are needed. The default
+// environment often holds large development tools, which a command with its own project does not use.
+func (s *juliaSource) addLoadPath(needed func(*julia.Environment) bool) error {
+	// A project outside the command's project may not be at the path by which the command names it. Julia
+	// then finds its packages through the load path.
+	var outside []string
+	for _, e := range s.environments {
+		if name := s.names[e]; strings.HasPrefix(name, unnamedPrefix) {
+			outside = append(outside, "@"+name)
+		}
+	}
+	for _, entry := range s.julia.LoadPath(s.o.Getenv("JULIA_LOAD_PATH")) {
+		file := s.julia.Resolve(entry, s.o.Dir, "")
+		if file != "" {
+			e, err := julia.Open(file, s.julia.Version)
+			if err == nil && needed(e) {
+				_, err = s.add(file, entry)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		name := s.nameAtWorker(entry)
+		switch {
+		case name == "@":
+			s.loadPath = slices.Concat(s.loadPath, []string{name}, outside)
+		case name != "":
+			s.loadPath = append(s.loadPath, name)
+		case file == "":
+			s.unsent = append(s.unsent, entry)
+		}
+	}
+	return nil
+}
+
+// unnamedPrefix begins the name on hosts of an environment that is neither shared nor inside the project.
+const unnamedPrefix = "zorilla-"
+
+// add adds the environment with the given project file, unless the source has it already. The command refers
+// to the environment as name. If file is empty, add returns nil.
+func (s *juliaSource) add(file, name string) (*julia.Environment, error) {
+	if e := s.environment(file); e != nil || file == "" {
+		return e, nil
+	}
+	e, err := julia.Open(file, s.julia.Version)
+	if err != nil {
+		return nil, err
+	}
+	if shared, ok := strings.CutPrefix(name, "@"); ok && shared == filepath.Base(e.Dir()) {
+		s.names[e] = shared
+	} else if _, inside := s.o.inProject(file); !inside {
+		s.names[e] = fmt.Sprint(unnamedPrefix, len(s.environments))
+	}
+	s.environments = append(s.environments, e)
+	return e, nil
+}
+
+// environment returns the source's environment with the given project file, or nil.
+func (s *juliaSource) environment(file string) *julia.Environment {
+	if i := slices.IndexFunc(s.environments, func(e *julia.Environment) bool { return e.Project == file }); i >= 0 {
+		return s.environments[i]
+	}
+	return nil
+}
+
+// nameAtWorker translates a value of JULIA_PROJECT or an entry of the load path for workers. It returns "" for
+// a directory that workers do not have.
+func (s *juliaSource) nameAtWorker(name string) string {
+	if name == "" || name[0] == '@' {
+		return name
+	}
+	if e := s.environment(s.julia.Resolve(name, s.o.Dir, "")); s.names[e] != "" {
+		return "@" + s.names[e]
+	}
+	path := absolute(s.o.Dir, name)
+	if _, inside := s.o.inProject(path); !inside {
+		return ""
+	}
+	rel, _ := filepath.Rel(s.o.Dir, path) // both are inside the project
+	return filepath.ToSlash(rel)
+}
+
+// needsDepot reports whether an environment has packages that neither Julia nor the project contains.
+func (s *juliaSource) needsDepot(e *julia.Environment) bool {
+	inDepot := func(p julia.Package) bool { return p.Tree != "" }
+	return e.NeedsResolving() || len(s.copied(e)) > 0 || slices.ContainsFunc(e.Packages(), inDepot)
+}
+
+func (s *juliaSource) label() string {
+	var labels []string
+	for _, e := range s.environments {
+		label := filepath.Base(cmp.Or(e.Manifest, e.Project))
+		if name := s.names[e]; name != "" && !strings.HasPrefix(name, unnamedPrefix) {
+			label = "the Julia environment @" + name
+		}
+		labels = append(labels, label)
+	}
+	return labelWith(cmp.Or(strings.Join(slices.Compact(labels), " and "), "Julia "+s.julia.Version), s.added)
+}
+
+func (s *juliaSource) programs() Programs      { return AnyProgram }
+func (s *juliaSource) claims(name string) bool { return name == "julia" }
+
+// extended implements [extensibleSource].
+func (s *juliaSource) extended(specs []string) source {
+	c := *s
+	c.added = specs
+	return &c
+}
+
+// manifests returns the paths of the manifests that the layer provides in place of the project.
+func (s *juliaSource) manifests() (paths []string) {
+	for _, e := range s.environments {
+		if name := s.names[e]; e.Manifest != "" && (name == "" || strings.HasPrefix(name, unnamedPrefix)) {
+			paths = append(paths, e.Manifest)
+		}
+	}
+	return paths
+}
+
+// filesAtWorker returns the files of an environment inside the project for a worker's copy of the project.
+// Packages that are developed inside the project get relative paths, so that workers load their own copy.
+// The function outside returns the path for any other developed package. Links maps the paths in the worker's
+// directory that must be links to the names of their files.
+func (s *juliaSource) filesAtWorker(e *julia.Environment, outside func(string) string) (files map[string][]byte, links map[string]string, err error) {
+	relativeTo := func(dir string) func(string) string {
+		return func(path string) string {
+			if _, inside := s.o.inProject(path); !inside {
+				return outside(path)
+			}
+			rel, _ := filepath.Rel(dir, path) // both are inside the project
+			return filepath.ToSlash(rel)
+		}
+	}
+	manifest := e.Manifest
+	if _, inside := s.o.inProject(manifest); !inside {
+		manifest = filepath.Join(e.Dir(), julia.ManifestName)
+	}
+	if files, err = e.Files(relativeTo(filepath.Dir(manifest))); err != nil {
+		return nil, nil, err
+	}
+	links = make(map[string]string)
+	link := func(path, name string) {
+		if rel, _ := s.o.inProject(path); files[name] != nil {
+			links[rel] = name
+		}
+	}
+	link(manifest, julia.ManifestName)
+	if strings.Contains(filepath.Base(manifest), "-v") { // the host may get another version of Julia
+		link(filepath.Join(filepath.Dir(manifest), "JuliaManifest.toml"), julia.ManifestName)
+	}
+	link(filepath.Join(e.Dir(), julia.PreferencesName), julia.PreferencesName) // git usually ignores this file
+	for _, path := range e.Sources() {
+		if _, inside := s.o.inProject(path); !inside {
+			link(e.Project, julia.ProjectName)
+		}
+	}
+	return files, links, nil
+}
+
+// installed implements [installedSource]. The environments count as installed if Julia can load all their
+// packages from the user's depots.
+func (s *juliaSource) installed() (*installation, error) {
+	if s.julia.Command == nil {
+		return nil, nil
+	}
+	in := new(installation)
+	for _, e := range s.environments {
+		missing := func(p julia.Package) bool { return p.Tree != "" && s.julia.InDepot(p.DepotPath()) == "" }
+		if e.NeedsResolving() || slices.ContainsFunc(e.Packages(), missing) {
+			return nil, nil
+		}
+		for _, p := range e.Packages() {
+			if p.Tree != "" {
+				in.Dirs = append(in.Dirs, s.julia.InDepot(p.DepotPath()))
+			}
+		}
+		if s.names[e] != "" {
+			continue
+		}
+		files, links, err := s.filesAtWorker(e, func(path string) string { return path })
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range slices.Sorted(maps.Keys(links)) {
+			target, err := s.o.cacheFile(files[links[path]])
+			if err != nil {
+				return nil, err
+			}
+			in.Links = append(in.Links, wire.Link{Path: path, Target: target})
+		}
+	}
+	loadPath := s.julia.LoadPath(s.o.Getenv("JULIA_LOAD_PATH"))
+	for _, e := range s.environments {
+		if strings.HasPrefix(s.names[e], unnamedPrefix) {
+			loadPath = slices.Insert(loadPath, 1, e.Dir())
+		}
+	}
+	active := s.active
+	if strings.HasPrefix(active, "@"+unnamedPrefix) {
+		active = absolute(s.o.Dir, cmp.Or(s.o.JuliaProject, s.o.Getenv("JULIA_PROJECT")))
+	}
+	in.Env = []string{
+		"JULIA_PROJECT=" + cmp.Or(active, "{JULIA_PROJECT}"),
+		"JULIA_DEPOT_PATH=" + cmp.Or(s.o.Getenv("JULIA_DEPOT_PATH"), "{JULIA_DEPOT_PATH}"),
+		"JULIA_LOAD_PATH=" + strings.Join(loadPath, string(os.PathListSeparator)),
+		maxPrecompiled(10 + runtime.NumCPU()),
+	}
+	return in, nil
+}
+
+// cacheFile stores data in the cache, and returns the path of the file.
+func (o *Options) cacheFile(data []byte) (string, error) {
+	cache, err := OpenCache(o.Cache)
+	if err != nil {
+		return "", err
+	}
+	path := cache.join(filesName, fmt.Sprintf("%x", sha256.Sum256(data)))
+	if old, _ := os.ReadFile(path); bytes.Equal(old, data) { // a worker may have changed the file
+		cache.touch(path)
+		return path, nil
+	}
+	temp := path + "." + rand.Text()
+	if err := os.WriteFile(temp, data, 0o600); err != nil {
+		return "", err
+	}
+	return path, os.Rename(temp, path)
+}
+
+// copied returns the directories of the environment that are sent with the layer instead of with the project.
+func (s *juliaSource) copied(e *julia.Environment) (dirs []string) {
+	for _, p := range e.Packages() {
+		if _, inside := s.o.inProject(p.Path); p.Path != "" && (!inside || s.names[e] != "") {
+			dirs = append(dirs, p.Path)
+		}
+	}
+	if s.names[e] != "" && e.IsPackage() {
+		dirs = append(dirs, e.Dir())
+	}
+	return dirs
+}
+
+// identify implements [source]. It includes the sizes and times of the packages' files, because users edit
+// packages, even in a depot.
+func (s *juliaSource) identify(w io.Writer) error {
+	fmt.Fprintf(w, "%q\n", []any{s.julia.Version, s.added, s.active, s.loadPath, s.unsent, s.startup, s.julia.InDepot(juliaOverrides), julia.InstallScript})
+	s.o.identifyCondaSettings(w)
+	for _, e := range s.environments {
+		files, err := e.Files(func(path string) string { return path })
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "%q\n", []any{s.o.Root, e.Project, e.Manifest, s.names[e], files})
+		dirs := s.copied(e)
+		for _, p := range e.Packages() {
+			if dir := s.julia.InDepot(p.DepotPath()); p.Tree != "" && dir != "" {
+				dirs = append(dirs, dir)
+			}
+			if p.Path != "" {
+				fmt.Fprintf(w, "%q\n", artifactsOf(p.Path))
+			}
+		}
+		fmt.Fprintf(w, "%q\n", artifactsOf(e.Dir()))
+		for _, dir := range dirs {
+			err := walkPackage(dir, func(path, _ string, info fs.FileInfo) {
+				fmt.Fprintln(w, path, info.Size(), info.ModTime().UnixNano())
+			})
+			if err != nil {
+				return fmt.Errorf("read a package of %s: %w", cmp.Or(e.Manifest, e.Project), err)
+			}
+		}
+	}
+	return nil
+}
+
+// artifactsOf returns the text of the Artifacts.toml of the package in dir, or "" if it has none.
+func artifactsOf(dir string) string {
+	data, _ := os.ReadFile(filepath.Join(dir, "Artifacts.toml"))
+	return string(data)
+}
+
+// walkPackage calls visit for each file of the package in dir, with its path and its slash-separated name in
+// the package. It skips version control, secrets, the results of runs, and broken links.
+func walkPackage(dir string, visit func(path, name string, info fs.FileInfo)) error {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || path == dir {
+			return err
+		}
+		skip := project.IsWithheld(filepath.Dir(path), d)
+		if skip && d.IsDir() {
+			return fs.SkipDir
+		}
+		if skip || d.IsDir() {
+			return nil
+		}
+		if info, err := os.Stat(path); err == nil {
+			visit(path, filepath.ToSlash(path[len(dir)+1:]), info)
+		}
+		return nil
+	})
+}

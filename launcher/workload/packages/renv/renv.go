@@ -1,0 +1,219 @@
+// Package renv reads the R packages of a project that uses renv, and maps them to conda packages.
+//
+// [Open] reads the lock file and the project's library. [Project.Select] chooses the conda packages to
+// request, and the installed packages to copy. [Project.Compare] lists how the solver's result differs from
+// the project.
+//
+// The package never starts R, because R runs the project's .Rprofile, which may download renv.
+package renv
+
+import (
+	"cmp"
+	"crypto/md5"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+// LockName is the name of renv's lock file.
+const LockName = "renv.lock"
+
+// A Project is a directory with a lock file of renv.
+type Project struct {
+	Dir string
+	R   string // the version of R in the lock file, such as "4.4.1"; may be empty
+	// LibraryRoot is the directory below which renv creates one library for each version of R and platform.
+	LibraryRoot string
+	// Library is the project's library on this machine. It is empty if no package is installed.
+	Library string
+	// Packages lists the locked and the installed packages, sorted by name. An installed package takes
+	// precedence over its entry in the lock file, because R loads the installed one.
+	Packages []Package
+}
+
+// A Package is an R package of a [Project].
+type Package struct {
+	Name, Version string
+	Locked        string // the version in the lock file; empty if the package is not locked
+	Bioconductor  bool
+	// Unreleased is set for a package from git, a URL or a local directory. Its code may differ from that of
+	// the release with the same version.
+	Unreleased bool
+
+	Dir      string // the installed package, without symbolic links; empty if it is not installed
+	Compiled bool   // the installed package has compiled code
+}
+
+// Open reads the project in dir. The argument r is the version of R on this machine. If r is empty, the
+// project's library is ignored.
+func Open(dir, r string, getenv func(string) string) (*Project, error) {
+	state := filepath.Join(dir, "renv")
+	lock := filepath.Join(dir, LockName)
+	root := libraryRoot(dir, getenv)
+	active, _ := os.ReadFile(filepath.Join(state, "profile")) // most projects have no profiles
+	if profile := cmp.Or(getenv("RENV_PROFILE"), strings.TrimSpace(string(active)), "default"); profile != "default" {
+		lock = filepath.Join(state, "profiles", profile, LockName)
+		root = filepath.Join(state, "profiles", profile, "renv", "library")
+	}
+	data, err := os.ReadFile(lock)
+	if err != nil {
+		return nil, err
+	}
+	version, packages, err := parseLock(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", lock, err)
+	}
+	p := &Project{Dir: dir, R: version, LibraryRoot: root}
+	if library := libraryIn(root, r); library != "" {
+		for _, installed := range readLibrary(library) {
+			installed.Locked = packages[installed.Name].Locked
+			packages[installed.Name] = installed
+			p.Library = library
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(packages)) {
+		p.Packages = append(p.Packages, packages[name])
+	}
+	return p, nil
+}
+
+// parseLock returns the version of R in a lock file, and the packages by name.
+func parseLock(data []byte) (r string, packages map[string]Package, err error) {
+	var lock struct {
+		R        struct{ Version string }
+		Packages map[string]struct{ Version, Source string }
+	}
+	if err := json.Unmarshal(data, &lock); err != nil {
+		return "", nil, err
+	}
+	packages = make(map[string]Package)
+	for name, entry := range lock.Packages {
+		packages[name] = Package{
+			Name:         name,
+			Version:      entry.Version,
+			Locked:       entry.Version,
+			Bioconductor: entry.Source == "Bioconductor",
+			Unreleased:   !slices.Contains([]string{"", "Repository", "CRAN", "Bioconductor"}, entry.Source),
+		}
+	}
+	return lock.R.Version, packages, nil
+}
+
+// libraryRoot returns [Project.LibraryRoot] for the default profile of the project in dir.
+func libraryRoot(dir string, getenv func(string) string) string {
+	if root := getenv("RENV_PATHS_LIBRARY"); filepath.IsAbs(root) {
+		return root
+	} else if root != "" {
+		return filepath.Join(dir, root)
+	}
+	shared := getenv("RENV_PATHS_LIBRARY_ROOT")
+	description := readDescription(dir)
+	if shared == "" && description["Package"] != "" && strings.EqualFold(cmp.Or(description["Type"], "package"), "package") {
+		shared = filepath.Join(userCache(getenv), "R", "renv", "library")
+	}
+	if shared == "" {
+		return filepath.Join(dir, "renv", "library")
+	}
+	sum := md5.Sum([]byte(filepath.ToSlash(dir) + "\n"))
+	return filepath.Join(shared, fmt.Sprintf("%s-%x", filepath.Base(dir), sum[:4]))
+}
+
+// userCache returns the directory that R's function tools::R_user_dir uses for caches.
+func userCache(getenv func(string) string) string {
+	dir := filepath.Join(getenv("HOME"), ".cache")
+	switch runtime.GOOS {
+	case "darwin":
+		dir = filepath.Join(getenv("HOME"), "Library", "Caches", "org.R-project.R")
+	case "windows":
+		dir = filepath.Join(getenv("LOCALAPPDATA"), "R", "cache")
+	}
+	return cmp.Or(getenv("R_USER_CACHE_DIR"), getenv("XDG_CACHE_HOME"), dir)
+}
+
+// libraryIn returns the library below root for version r of R, or "". Its path is [SYSTEM/]R-X.Y/PLATFORM.
+// If several builds of R have a library, libraryIn returns the one that was changed last.
+func libraryIn(root, r string) (library string) {
+	var newest time.Time
+	for _, system := range append(subdirectories(root), root) {
+		for _, dir := range subdirectories(filepath.Join(system, "R-"+Minor(r))) {
+			info, err := os.Stat(dir)
+			if err == nil && info.ModTime().After(newest) {
+				library = dir
+				newest = info.ModTime()
+			}
+		}
+	}
+	return library
+}
+
+// subdirectories returns the paths of the directories in dir, with symbolic links resolved.
+func subdirectories(dir string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // a missing directory has none
+	for _, e := range entries {
+		path, err := filepath.EvalSymlinks(filepath.Join(dir, e.Name()))
+		if err == nil && !e.Type().IsRegular() && !strings.HasPrefix(e.Name(), ".") {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// readLibrary returns the packages that are installed in a library.
+func readLibrary(library string) (packages []Package) {
+	for _, dir := range subdirectories(library) {
+		d := readDescription(dir)
+		if d["Package"] == "" {
+			continue
+		}
+		_, err := os.Stat(filepath.Join(dir, "libs"))
+		bioconductor := d["biocViews"] != "" && (d["Repository"] == "" || strings.HasPrefix(d["Repository"], "Bioconductor"))
+		fromRepository := slices.Contains([]string{"", "standard", "cran", "repository", "bioc", "bioconductor"}, d["RemoteType"])
+		packages = append(packages, Package{
+			Name:         d["Package"],
+			Version:      d["Version"],
+			Bioconductor: bioconductor,
+			Unreleased:   !fromRepository || d["Repository"] == "" && !bioconductor,
+			Dir:          dir,
+			Compiled:     err == nil,
+		})
+	}
+	return packages
+}
+
+// readDescription returns the fields of the file DESCRIPTION in dir. It returns none if the file is missing.
+func readDescription(dir string) map[string]string {
+	data, _ := os.ReadFile(filepath.Join(dir, "DESCRIPTION"))
+	fields := make(map[string]string)
+	name := ""
+	for line := range strings.Lines(string(data)) {
+		if line[0] != ' ' && line[0] != '\t' { // an indented line continues the previous field
+			name, line, _ = strings.Cut(line, ":")
+		}
+		fields[name] = strings.TrimSpace(fields[name] + " " + line)
+	}
+	return fields
+}
+
+// Activated reports whether R activates renv when it starts in the project's directory.
+func (p *Project) Activated() bool {
+	profile, _ := os.ReadFile(filepath.Join(p.Dir, ".Rprofile")) // a missing profile activates nothing
+	for line := range strings.Lines(string(profile)) {
+		code, _, _ := strings.Cut(line, "#")
+		if strings.Contains(code, "activate.R") {
+			return true
+		}
+	}
+	return false
+}
+
+// Minor returns the first two numbers of a version of R. Packages are built for one such version.
+func Minor(version string) string {
+	parts := strings.SplitN(version, ".", 3)
+	return strings.Join(parts[:min(2, len(parts))], ".")
+}
