@@ -46,6 +46,7 @@ func ExpectedDifferences(list []inventory.Difference) string {
 		{inventory.ByBuild, "other build"},
 		{inventory.ByPlatform, "platform-specific package"},
 		{inventory.ByInstaller, "supporting package"},
+		{inventory.ByRequest, "added package"},
 	} {
 		if n := counts[c.cause]; n > 0 {
 			phrases = append(phrases, fmt.Sprintf("%d %s", n, Plural(n, c.noun)))

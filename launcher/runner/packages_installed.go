@@ -206,7 +206,10 @@ func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventor
 		l.reference = &reference{"site " + site, report.Platform, list}
 	} else {
 		e.ComparedWith = l.reference.name
-		e.Differences = inventory.Compare(l.reference.list, list, !packages.SameSystem(l.reference.platform, report.Platform))
+		e.Differences = inventory.Compare(l.reference.list, list, inventory.Circumstances{
+			OtherPlatform: !packages.SameSystem(l.reference.platform, report.Platform),
+			Extended:      layer.Extended && len(here) > 0,
+		})
 	}
 	j.events.Emit(e)
 	if unexpected := format.UnexpectedDifferences(e.Differences); unexpected != "" {

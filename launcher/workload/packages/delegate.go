@@ -20,6 +20,7 @@ type description struct {
 	From, Cache string
 	Programs    Programs
 	Dirs        []string
+	Extended    bool
 }
 
 func (d description) label() string            { return d.From }
@@ -31,7 +32,7 @@ func (d description) prepare(*preparation) error {
 
 // GobEncode describes the layer to another process of this machine.
 func (l *Layer) GobEncode() ([]byte, error) {
-	d := description{Layer: l.Layer, From: l.From, Programs: l.Programs, Dirs: l.Dirs}
+	d := description{Layer: l.Layer, From: l.From, Programs: l.Programs, Dirs: l.Dirs, Extended: l.Extended}
 	if l.cache != nil {
 		d.Cache = l.cache.Dir
 	}
@@ -44,6 +45,6 @@ func (l *Layer) GobEncode() ([]byte, error) {
 func (l *Layer) GobDecode(data []byte) error {
 	var d description
 	err := gob.NewDecoder(bytes.NewReader(data)).Decode(&d)
-	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Programs, Dirs: d.Dirs, source: d, cache: &Cache{d.Cache}}
+	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Programs, Dirs: d.Dirs, Extended: d.Extended, source: d, cache: &Cache{d.Cache}}
 	return err
 }

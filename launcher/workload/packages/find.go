@@ -153,15 +153,17 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 	inPlace := func(site Site) bool { return site.Local && here != nil && len(added(site)) == 0 }
 	key := func(site Site) string { return fmt.Sprintf("%v %q", inPlace(site), added(site)) }
 	return o.layersBySite(key, func(site Site) (*Layer, error) {
-		switch {
-		case inPlace(site):
+		if inPlace(site) {
 			return o.inPlaceLayer(s, here), nil
-		case len(added(site)) > 0:
-			return o.newLayer(s.(extensibleSource).extended(added(site)))
 		}
-		l, err := o.newLayer(s)
+		sent, extended := s, len(added(site)) > 0
+		if extended {
+			sent = s.(extensibleSource).extended(added(site))
+		}
+		l, err := o.newLayer(sent)
 		if err == nil && here != nil {
 			l.Dirs = here.Dirs
+			l.Extended = extended
 		}
 		return l, err
 	})

@@ -25,6 +25,8 @@ type Layer struct {
 	// Dirs lists the directories on this machine that hold the same packages. It is empty if they are not
 	// installed here. The workers' list of packages is compared with the list in these directories.
 	Dirs []string
+	// Extended is set if the layer has the packages of --with in addition to those in Dirs.
+	Extended bool
 
 	opts   *Options
 	source source

@@ -37,12 +37,18 @@ const (
 	ByBuild     Cause = "build"     // the same version was built separately, for example for another platform
 	ByPatch     Cause = "patch"     // Python or Java is another patch release of the same version
 	ByPlatform  Cause = "platform"  // only one of the two platforms needs the package
-	ByInstaller Cause = "installer" // the package belongs to the way of installing, not to the project
+	ByInstaller Cause = "installer" // the installer or the runtime decides whether the package is installed
+	ByRequest   Cause = "added"     // the user has added the package, or one that depends on it
 )
 
+// Circumstances are the known reasons why two lists may differ.
+type Circumstances struct {
+	OtherPlatform bool // the lists come from different operating systems or processors
+	Extended      bool // packages were added to those of the reference list on purpose
+}
+
 // Compare returns the differences of got from the reference list want, sorted by ecosystem and name.
-// The otherPlatform argument reports whether the lists come from different operating systems or processors.
-func Compare(want, got List, otherPlatform bool) (differences []Difference) {
+func Compare(want, got List, c Circumstances) (differences []Difference) {
 	pairs := make(map[key]pair)
 	wanted := make(map[Ecosystem]bool)
 	for _, p := range want {
@@ -57,13 +63,16 @@ func Compare(want, got List, otherPlatform bool) (differences []Difference) {
 		pairs[p.key()] = both
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(pairs), key.compare) {
-		d, differs := pairs[k].difference(k, otherPlatform)
+		d, differs := pairs[k].difference(k, c.OtherPlatform)
 		if !differs {
 			continue
 		}
-		// For example, conda packages provide the packages of an R library. A conda environment is
-		// different: it may contain packages of any ecosystem.
-		if !wanted[k.ecosystem] && !wanted[Conda] {
+		switch {
+		case d.Change == Extra && c.Extended:
+			d.Expected = ByRequest
+		case !wanted[k.ecosystem] && !wanted[Conda]:
+			// For example, conda packages provide the packages of an R library. The rule does not apply to a
+			// conda environment, which may contain packages of any ecosystem.
 			d.Expected = ByInstaller
 		}
 		differences = append(differences, d)
@@ -103,8 +112,6 @@ func (p pair) difference(k key, otherPlatform bool) (d Difference, differs bool)
 // causeOfAbsence returns the usual reason why only one list has the package p, or "" if there is none.
 func causeOfAbsence(p Package, dependsOnPlatform bool) Cause {
 	switch {
-	case p.Implicit && p.Ecosystem == NPM:
-		return ByPlatform
 	case p.Implicit:
 		return ByInstaller
 	case dependsOnPlatform:

@@ -88,7 +88,9 @@ func (list List) normalized() List {
 	slices.SortStableFunc(list, func(a, b Package) int {
 		return cmp.Or(a.key().compare(b.key()), cmp.Compare(a.Version, b.Version), cmp.Compare(a.Build, b.Build))
 	})
-	return slices.Compact(list)
+	return slices.CompactFunc(list, func(a, b Package) bool {
+		return a.key() == b.key() && a.Version == b.Version && a.Build == b.Build
+	})
 }
 
 // printable shortens text to maxText bytes, and replaces each character that names and versions do not

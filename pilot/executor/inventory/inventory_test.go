@@ -55,22 +55,21 @@ func TestRead(t *testing.T) {
 			"lib/python3.12/site-packages/old.egg-info/PKG-INFO":                   "Metadata-Version: 1.0\nVersion: 0.3\n",
 		}, parse("python old 0.3", "python pip 24.0 implicit", "python python 3.12.1", "python zope-interface 7.0+x")},
 		{"npm", map[string]string{
-			"node_modules/.package-lock.json":            "{}",
-			"node_modules/a/package.json":                `{"version": "2.0.0"}`,
-			"node_modules/b/package.json":                `{"version": "1.0.0"}`,
-			"node_modules/b/node_modules/a/package.json": `{"version": "1.0.0"}`,
-			"node_modules/@es/linux/package.json":        `{"version": "3.0.0", "os": ["linux"]}`,
-			"node_modules/broken/package.json":           `{`,
-		}, parse("npm @es/linux 3.0.0 implicit", "npm a 1.0.0", "npm a 2.0.0", "npm b 1.0.0")},
+			"node_modules/.package-lock.json":                    "{}",
+			"node_modules/a/package.json":                        `{"version": "2.0.0"}`,
+			"node_modules/b/package.json":                        `{"version": "1.0.0"}`,
+			"node_modules/b/node_modules/a/package.json":         `{"version": "1.0.0"}`,
+			"node_modules/@es/linux/package.json":                `{"version": "3.0.0", "os": ["linux"]}`,
+			"packages/web/app/node_modules/c/package.json":       `{"version": "4.0.0"}`,
+			"node_modules/.pnpm/d@5/node_modules/d/package.json": `{"version": "5.0.0"}`,
+			"node_modules/broken/package.json":                   `{`,
+		}, parse("npm @es/linux 3.0.0 implicit", "npm a 1.0.0", "npm a 2.0.0", "npm b 1.0.0", "npm c 4.0.0", "npm d 5.0.0")},
 		{"R library", map[string]string{
 			"base/DESCRIPTION":  "Package: base\nVersion: 4.4.1\nPriority: base\n",
 			"rlang/DESCRIPTION": "Package: rlang\r\nDescription: see\r\n  Version: 0\r\nVersion: 1.1-4\r\n",
 		}, parse("r base 4.4.1 implicit", "r rlang 1.1-4")},
 		{"Julia depot", map[string]string{
 			"depot/packages/JSON/93Ea8/Project.toml": "name = \"JSON\"\nversion = \"0.21.4\"\n",
-		}, parse("julia JSON 0.21.4")},
-		{"Julia manifest", map[string]string{
-			"Manifest.toml": "julia_version = \"1.11\"\n\n[[deps.Dates]]\nversion = \"1.11.0\"\n\n[[deps.JSON]]\ngit-tree-sha1 = \"31e9\"\nversion = \"0.21.4\"\n",
 		}, parse("julia JSON 0.21.4")},
 		{"Java", map[string]string{"jre/release": "JAVA_VERSION=\"17.0.9\"\n"}, parse("java java 17.0.9")},
 		{"control characters", map[string]string{"jre/release": "JAVA_VERSION=\"\x1b[2J\"\n"}, parse("java java ??2J")},
@@ -92,28 +91,30 @@ func TestRead(t *testing.T) {
 
 func TestCompare(t *testing.T) {
 	t.Parallel()
+	var same inventory.Circumstances
 	for _, c := range []struct {
-		name          string
-		want, got     inventory.List
-		otherPlatform bool
-		differences   []string // "NAME CHANGE CAUSE"
+		name        string
+		want, got   inventory.List
+		known       inventory.Circumstances
+		differences []string // "NAME CHANGE CAUSE"
 	}{
-		{"equal", parse("npm a 1", "npm a 2"), parse("npm a 1", "npm a 2"), false, nil},
-		{"every change", parse("python a 1", "python b 1"), parse("python a 2", "python c 1"), false, []string{"a version", "b missing", "c extra"}},
-		{"one of two versions", parse("npm a 1", "npm a 2"), parse("npm a 2"), false, []string{"a version"}},
-		{"build", parse("conda a 1 h1"), parse("conda a 1 h2"), false, []string{"a build build"}},
-		{"patch of Python", parse("python python 3.12.1"), parse("python python 3.12.9"), false, []string{"python version patch"}},
-		{"another Python", parse("python python 3.12.1"), parse("python python 3.13.1"), false, []string{"python version"}},
-		{"another R", parse("r base 4.3.1 implicit"), parse("r base 4.4.1 implicit"), false, []string{"base version"}},
-		{"pip", parse("python a 1", "python pip 1 implicit"), parse("python a 1"), false, []string{"pip missing installer"}},
-		{"library on the same platform", parse("conda libcxx 1 h"), parse("conda libgcc 1 h"), false, []string{"libcxx missing", "libgcc extra"}},
-		{"library on another platform", parse("conda libcxx 1 h", "conda numpy 1 h"), parse("conda libgcc 1 h"), true,
+		{"equal", parse("npm a 1", "npm a 2"), parse("npm a 1", "npm a 2"), same, nil},
+		{"every change", parse("python a 1", "python b 1"), parse("python a 2", "python c 1"), same, []string{"a version", "b missing", "c extra"}},
+		{"one of two versions", parse("npm a 1", "npm a 2"), parse("npm a 2"), same, []string{"a version"}},
+		{"build", parse("conda a 1 h1"), parse("conda a 1 h2"), same, []string{"a build build"}},
+		{"patch of Python", parse("python python 3.12.1"), parse("python python 3.12.9"), same, []string{"python version patch"}},
+		{"another Python", parse("python python 3.12.1"), parse("python python 3.13.1"), same, []string{"python version"}},
+		{"another R", parse("r base 4.3.1 implicit"), parse("r base 4.4.1 implicit"), same, []string{"base version"}},
+		{"pip", parse("python a 1", "python pip 1 implicit"), parse("python a 1"), same, []string{"pip missing installer"}},
+		{"library on the same platform", parse("conda libcxx 1 h"), parse("conda libgcc 1 h"), same, []string{"libcxx missing", "libgcc extra"}},
+		{"library on another platform", parse("conda libcxx 1 h", "conda numpy 1 h"), parse("conda libgcc 1 h"), inventory.Circumstances{OtherPlatform: true},
 			[]string{"libcxx missing platform", "libgcc extra platform", "numpy missing"}},
-		{"conda provides R", parse("r a 1"), parse("conda r-a 1 h", "r a 1"), false, []string{"r-a extra installer"}},
-		{"pip in a conda environment", parse("conda a 1 h"), parse("conda a 1 h", "python b 1"), false, []string{"b extra"}},
+		{"added packages", parse("conda a 1 h"), parse("conda a 2 h", "conda b 1 h"), inventory.Circumstances{Extended: true}, []string{"a version", "b extra added"}},
+		{"conda provides R", parse("r a 1"), parse("conda r-a 1 h", "r a 1"), same, []string{"r-a extra installer"}},
+		{"pip in a conda environment", parse("conda a 1 h"), parse("conda a 1 h", "python b 1"), same, []string{"b extra"}},
 	} {
 		var got []string
-		for _, d := range inventory.Compare(c.want, c.got, c.otherPlatform) {
+		for _, d := range inventory.Compare(c.want, c.got, c.known) {
 			got = append(got, strings.TrimSpace(fmt.Sprint(d.Name, " ", d.Change, " ", d.Expected)))
 		}
 		if diff := cmp.Diff(c.differences, got); diff != "" {

@@ -11,25 +11,28 @@ import (
 )
 
 const (
-	maxDepth    = 2       // levels below a directory in which Read searches for installations
+	maxDepth    = 8       // levels below a directory in which Read searches for installations
 	maxFileSize = 4 << 20 // bytes that are read from one file
 )
 
-// Read lists the packages in dirs. Each directory is one of the following, or contains them at most two
-// levels down:
+// Read lists the packages in dirs. Each directory is a site-packages directory, or is or contains any of these:
 //
 //   - a conda environment, with the Python and R packages in it;
-//   - a virtual environment, or a site-packages directory;
+//   - a virtual environment;
 //   - a node_modules directory;
 //   - an R library;
-//   - a Julia depot, or one package in it;
+//   - a Julia depot, or one package of it;
 //   - a Java runtime.
 //
 // Read skips files that it cannot read or parse.
 func Read(dirs ...string) List {
 	var list List
 	for _, dir := range dirs {
-		list = append(list, search(dir, maxDepth)...)
+		found := readSitePackages(dir)
+		if found == nil {
+			found = search(dir, maxDepth)
+		}
+		list = append(list, found...)
 	}
 	return list.normalized()
 }
@@ -39,7 +42,6 @@ func search(dir string, depth int) (list List) {
 	for _, read := range []func(dir string) List{
 		readConda,
 		readVenv,
-		readSitePackages,
 		readNodeModules,
 		readJava,
 		readJuliaDepot,
@@ -51,11 +53,11 @@ func search(dir string, depth int) (list List) {
 			return list
 		}
 	}
-	if depth == 0 {
-		return nil
-	}
-	for _, name := range names(dir) {
-		list = append(list, search(filepath.Join(dir, name), depth-1)...)
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if entry.IsDir() && depth > 0 {
+			list = append(list, search(filepath.Join(dir, entry.Name()), depth-1)...)
+		}
 	}
 	return list
 }
@@ -150,19 +152,20 @@ func readNodeModules(dir string) List {
 	if filepath.Base(dir) != "node_modules" {
 		return nil
 	}
-	return readNodePackages(dir, "")
+	list := readNodePackages(dir, "")
+	for _, name := range names(filepath.Join(dir, ".pnpm")) {
+		list = append(list, readNodePackages(filepath.Join(dir, ".pnpm", name, "node_modules"), "")...)
+	}
+	return list
 }
 
-// readNodePackages lists the packages in dir, whose names start with scope. It skips symbolic links, which
-// lead to the project's own workspaces.
+// readNodePackages lists the packages in dir, whose names start with scope. A package that is a symbolic
+// link counts as implicit, because it may be a workspace that is sent with the project.
 func readNodePackages(dir, scope string) (list List) {
 	entries, _ := os.ReadDir(dir)
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
-		if !entry.IsDir() {
-			continue
-		}
-		if strings.HasPrefix(entry.Name(), "@") {
+		if entry.IsDir() && strings.HasPrefix(entry.Name(), "@") {
 			list = append(list, readNodePackages(path, entry.Name()+"/")...)
 			continue
 		}
@@ -177,9 +180,11 @@ func readNodePackages(dir, scope string) (list List) {
 			Ecosystem: NPM,
 			Name:      scope + entry.Name(),
 			Version:   manifest.Version,
-			Implicit:  manifest.OS != nil || manifest.CPU != nil,
+			Implicit:  manifest.OS != nil || manifest.CPU != nil || !entry.IsDir(),
 		})
-		list = append(list, readNodePackages(filepath.Join(path, "node_modules"), "")...)
+		if entry.IsDir() {
+			list = append(list, readNodePackages(filepath.Join(path, "node_modules"), "")...)
+		}
 	}
 	return list
 }
