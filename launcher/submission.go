@@ -113,7 +113,9 @@ func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
 		slots := s.first.Slots()
 		job.Remarks = append(job.Remarks, fmt.Sprintf("the job would run in session %s, which has %d %s, but this plan shows the sites for a run with --new",
 			s.Name(), slots, format.Plural(slots, "slot")))
-		job.Remarks = append(job.Remarks, runner.DescribeInstalled(s.first, job.Packages)...)
+		if inSession, err := workload.Resolve(spec, s.target()); err == nil { // the session's sites may need other packages
+			job.Remarks = append(job.Remarks, runner.DescribeInstalled(s.first, inSession)...)
+		}
 	case !errors.Is(err, ErrNoSession):
 		return nil, err
 	default:

@@ -3,7 +3,6 @@ package runner
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
@@ -83,17 +83,25 @@ func planLayer(layer *packages.Layer, e packages.Estimate, site *sites.Site, pla
 	return plan
 }
 
-// DescribeInstalled returns one sentence for each of a job's layers that pilots of a session have installed.
-func DescribeInstalled(session Info, layers packages.List) (sentences []string) {
-	for _, layer := range layers.ToInstall() {
-		var names []string
-		for _, site := range slices.Sorted(maps.Keys(session.Installed)) {
-			if slices.Contains(session.Installed[site], layer.Name) {
-				names = append(names, site)
+// DescribeInstalled returns sentences that say which sites of a session have a job's packages, and which
+// would have to install them.
+func DescribeInstalled(session Info, job *workload.Job) (sentences []string) {
+	for _, layer := range job.Packages.ToInstall() {
+		var have, lack []string
+		for _, site := range session.PackageSites {
+			switch {
+			case !layer.UsedAt(site.Name) || !job.AllowsSite(site.Name):
+			case slices.Contains(session.Installed[site.Name], layer.Name):
+				have = append(have, site.Name)
+			default:
+				lack = append(lack, site.Name)
 			}
 		}
-		if len(names) > 0 {
-			sentences = append(sentences, fmt.Sprintf("session %s has already installed the %s at %s", session.Name, layer, strings.Join(names, ", ")))
+		if len(have) > 0 {
+			sentences = append(sentences, fmt.Sprintf("session %s already has the %s at %s", session.Name, layer, strings.Join(have, ", ")))
+		}
+		if len(lack) > 0 {
+			sentences = append(sentences, fmt.Sprintf("session %s has not used the %s yet at %s", session.Name, layer, strings.Join(lack, ", ")))
 		}
 	}
 	return sentences
