@@ -20,6 +20,8 @@ type PackagesPlan struct {
 	From    string `json:"from"`               // the source that lists the packages, such as "uv.lock"
 	InPlace bool   `json:"in_place,omitempty"` // workers use the user's own environment
 	Error   string `json:"error,omitempty"`    // why the packages are not available at the site
+	// Condition is a sentence that says when the packages are sent, if only hosts that lack them get them.
+	Condition string `json:"condition,omitempty"`
 
 	Platform string `json:"platform,omitempty"` // a remote site's platform, such as "Linux on x86_64 with glibc 2.36"
 	Assumed  bool   `json:"assumed,omitempty"`  // no run has reported the site's platform yet
@@ -39,6 +41,8 @@ type PackagesPlan struct {
 func (p *PackagesPlan) String() string {
 	name := record.PackagesOf(p.From)
 	switch {
+	case p.Condition != "":
+		return p.Condition
 	case p.Error != "":
 		return "the packages cannot be installed at this site: " + p.Error
 	case p.InPlace:

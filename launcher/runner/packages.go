@@ -31,7 +31,7 @@ type packageSets struct {
 	mu       sync.Mutex // held while a set is built
 	sets     map[string]packageSet
 	reported map[wire.Digest]bool // layers whose size has been reported
-	warned   map[string]bool      // warnings that have been emitted
+	warned   map[string]bool      // warnings and notes that have been emitted
 }
 
 // A packageSet is the file set of one layer for one platform.
@@ -98,7 +98,7 @@ func (j *jobRun) prepareLayer(ctx context.Context, layer *packages.Layer, platfo
 	if err != nil {
 		return nil, err
 	}
-	if firstTime(&j.packed.reported, layer.Name) {
+	if !layer.IsFallback() && firstTime(&j.packed.reported, layer.Name) {
 		j.events.Emit(record.PackagesFound{From: layer.From, Bytes: set.Bytes})
 	}
 	for _, text := range set.Warnings {
@@ -160,6 +160,9 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 	if made.Unfit != "" {
 		return packageSet{}, errors.New(made.Unfit)
 	}
+	if made.Note != "" && firstTime(&j.packed.warned, made.Note) {
+		j.events.Emit(record.Noted{Site: site, Text: made.Note})
+	}
 	inputs := make([]staging.Input, len(made.Files))
 	for i, f := range made.Files {
 		inputs[i] = staging.Input{Src: f.Src, Dst: f.Dst}
@@ -200,7 +203,9 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 			return staging.Name{}, cmp.Or(context.Cause(j.work), err)
 		}
 		j.managers.served(site, hub.Packages{Wanted: *want, Set: set.name})
-		j.installing(site, j.job.Packages.Named(want.Layer), set.files)
+		if layer := j.job.Packages.Named(want.Layer); !layer.IsFallback() { // a fallback has its own note
+			j.installing(site, layer, set.files)
+		}
 		return set.name, nil
 	})
 }

@@ -31,6 +31,12 @@ func planPackages(ctx context.Context, layers packages.List, list []*sites.Site)
 			if !layer.UsedAt(site.Name) {
 				continue
 			}
+			if layer.IsFallback() {
+				if condition := layer.Condition(); condition != "" && provision.IsRemote(site) {
+					plans[site.Name] = append(plans[site.Name], provision.PackagesPlan{From: layer.From, Condition: condition})
+				}
+				continue
+			}
 			if layer.InPlace() {
 				plan := provision.PackagesPlan{From: layer.From, InPlace: true, Count: len(inventory.Read(layer.Dirs...))}
 				plans[site.Name] = append(plans[site.Name], plan)

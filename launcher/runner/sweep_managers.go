@@ -112,7 +112,7 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 		}
 		a.Inputs, err = s.prepare(ctx, p)
 	case q.Platform != "":
-		a.Packages, err = j.packagesForHub(ctx, site, q.Platform)
+		a.Packages, err = j.packagesForHub(ctx, site, q)
 	default:
 		s.reportManagerState(site, wire.Text(q.Trouble))
 	}
@@ -120,17 +120,27 @@ func (s *sweepRun) answerHub(ctx context.Context, site string, q *hub.Query) (a 
 }
 
 // packagesForHub returns the package sets that the pilots of a site have requested. For a layer that no
-// pilot has requested yet, it assumes the platform of the hub.
-func (j *jobRun) packagesForHub(ctx context.Context, site, platform string) ([]hub.Packages, error) {
+// pilot has requested yet, it assumes that the site's hosts are like the hub's.
+func (j *jobRun) packagesForHub(ctx context.Context, site string, q *hub.Query) ([]hub.Packages, error) {
 	j.managers.mu.Lock()
 	list := slices.Clone(j.managers.packages[site])
 	j.managers.mu.Unlock()
+	var guesses []wire.PackagesWanted
 	for _, layer := range j.job.Packages.UsedAt(site).ToInstall() {
-		if slices.ContainsFunc(list, func(p hub.Packages) bool { return p.Wanted.Layer == layer.Name }) {
+		guesses = append(guesses, wire.PackagesWanted{Layer: layer.Name, Platform: q.Platform})
+	}
+	// A hub does not run the setup commands, which may provide the items that its host lacks.
+	if !slices.ContainsFunc(j.cfg.Sites, func(s *sites.Site) bool { return s.Name == site && len(s.Setup) > 0 }) {
+		guesses = append(guesses, q.Fallbacks...)
+	}
+	for _, want := range guesses {
+		if slices.ContainsFunc(list, func(p hub.Packages) bool { return p.Wanted.Layer == want.Layer }) {
 			continue
 		}
-		want := wire.PackagesWanted{Layer: layer.Name, Platform: platform}
 		set, err := j.packageSet(ctx, site, &want)
+		if err != nil && len(want.Lacks) > 0 {
+			continue // the site's compute hosts may not need the fallback
+		}
 		if err != nil {
 			return nil, err
 		}

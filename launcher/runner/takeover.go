@@ -62,7 +62,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 		return saved
 	}
 	if now, err := packages.Find(job.PackagesFrom); err == nil && now.Digest() == job.Packages.Digest() {
-		job.Packages = now
+		job.Packages = append(now, job.Packages.Fallbacks()...)
 		return saved
 	}
 	job.Packages.Delegate(func(_ context.Context, _ wire.Digest, platform string, _ []string) error { // the cache has the packages for the platforms seen so far

@@ -92,7 +92,11 @@ func (r *resolver) resolveBatch() (err error) {
 		query.Sites[i].Local = false
 	}
 	j.Packages, j.Warnings, err = r.target.Packages.find(query)
-	return err
+	if err != nil {
+		return err
+	}
+	r.calls = r.batchCalls()
+	return r.addFallbacks()
 }
 
 func isBelow(dir, path string) bool {

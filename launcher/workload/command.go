@@ -57,6 +57,7 @@ func (r *resolver) readCommand() (err error) {
 		}
 	}
 	c := r.command
+	r.calls = c.AllCalls()
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
 	if c.Site {

@@ -154,6 +154,9 @@ func (j *Job) AllowsSite(name string) bool {
 
 // PackagesMayProvide reports whether the job's packages may contain the named program.
 func (j *Job) PackagesMayProvide(program string) bool {
+	if (program == "java" || program == "javac") && j.Packages.ProvidesJava() {
+		return true
+	}
 	programs := j.Packages.Programs()
 	return programs == packages.AnyProgram || programs == packages.LanguagePrograms && command.Packaged(program)
 }

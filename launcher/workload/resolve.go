@@ -81,6 +81,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.applyScript,
 		r.checkStdin,
 		r.findPackages,
+		r.addFallbacks,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -110,6 +111,7 @@ type resolver struct {
 	job     *Job
 	script  *scriptFile // nil unless the command is a job script
 	command *command.Command
+	calls   []command.Call // the commands that the job may run, with the paths of this machine
 
 	// The command's simple commands and programs, before paths are replaced by those on a worker.
 	typedCalls    [][]string

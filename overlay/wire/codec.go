@@ -62,7 +62,7 @@ func newCodec(maxItems int, text bool) codec {
 		ExtraReturnErrors:  cbor.ExtraDecErrorUnknownField,
 		UTF8:               cbor.UTF8RejectInvalid,
 		ByteStringToString: bytes,
-		MaxNestedLevels:    8,
+		MaxNestedLevels:    12, // the deepest value is a symbol version in the Needs of a program
 		MaxArrayElements:   maxItems,
 		MaxMapPairs:        1024,
 	}.DecMode()

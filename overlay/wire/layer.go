@@ -23,6 +23,10 @@ type Layer struct {
 	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
 	Env   []string `cbor:"4,keyasint,omitempty"`
 	Links []Link   `cbor:"5,keyasint,omitempty"`
+
+	// Needs makes the layer a fallback, which a host installs only if it lacks something. Nil means that every
+	// host installs the layer.
+	Needs *Needs `cbor:"20,keyasint,omitempty"`
 }
 
 // A Link is a symbolic link to create in each worker's directory.
@@ -37,7 +41,7 @@ func (l *Layer) UsedAt(site string) bool { return slices.Contains(l.Sites, site)
 // layersSize returns the number of bytes of text in layers.
 func layersSize(layers []Layer) (total int) {
 	for _, l := range layers {
-		total += textSize(l.Sites, l.Env)
+		total += textSize(l.Sites, l.Env) + l.Needs.Size()
 		for _, link := range l.Links {
 			total += len(link.Path) + len(link.Target)
 		}
@@ -67,6 +71,7 @@ func (l *Layer) validate() error {
 		}
 	}
 	return firstError(
+		l.Needs.Validate(),
 		checkList("sites of a layer", l.Sites, maxLayerSites, MaxName),
 		checkList("variables of a layer", l.Env, MaxLayerItems, MaxText))
 }

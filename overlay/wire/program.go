@@ -126,7 +126,7 @@ func (p *Program) Validate() error {
 	if p.GPUs > MaxCores {
 		return invalidf("too many GPUs: %d", p.GPUs)
 	}
-	if p.Java > 1000 {
+	if p.Java > maxJavaRelease {
 		return invalidf("Java release %d is out of range", p.Java)
 	}
 	return firstError(
@@ -180,7 +180,7 @@ const (
 )
 
 // MaxLacks limits the items that a pilot can list as missing on its host, in [PackagesWanted].Lacks.
-const MaxLacks = 8
+const MaxLacks = MaxBinaries
 
 // PackagesWanted asks the launcher for one [Layer] of a job's packages, for one platform. It is the first
 // frame of a packages stream.
@@ -201,7 +201,7 @@ func (*PackagesWanted) Kind() Kind { return KindPackagesWanted }
 
 // Validate implements [Message].
 func (m *PackagesWanted) Validate() error {
-	return firstError(checkText("platform", m.Platform, 64), checkList("missing items", m.Lacks, MaxLacks, 64))
+	return firstError(checkText("platform", m.Platform, 64), checkList("missing items", m.Lacks, MaxLacks, maxLibraryBytes))
 }
 
 // Packages answers a [PackagesWanted] with a file set that holds the packages and the recipe to install

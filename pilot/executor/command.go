@@ -131,6 +131,8 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 		Memory:  cmp.Or(p.Memory, l.x.slotMemory*int64(slots)),
 		Cores:   slots,
 		JVMOpts: p.JVM,
+
+		JavaPath: packagesVariable(l.layers, "PATH"),
 	})
 	return kind, command, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 	"github.com/zorilla-grid/zorilla/pilot/network"
@@ -81,6 +82,7 @@ type Executor struct {
 
 	// Tests replace the following functions.
 	diskFree   func(path string) (int64, error)
+	features   func() []string               // returns the features of the host's processor
 	tasksEnded func(wire.JobID, wire.Bundle) // reports a bundle of task results to the node's state machine
 
 	cleaned  chan struct{} // nil until the cleanup starts; closed when it is done
@@ -123,7 +125,8 @@ func New(cfg Config) (*Executor, error) {
 			join: cfg.Agent.JoinSwarm,
 			log:  cfg.Log,
 		},
-		finder: &runtimes.Finder{Getenv: cfg.Environment.getenv},
+		features: native.Features,
+		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv},
 		installs: installs{
 			store:   &cfg.Packages,
 			timeout: install.MaxTime,

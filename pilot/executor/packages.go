@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -59,6 +60,9 @@ type layer struct {
 
 	report   inventory.Report // zero for a layer that is used in place
 	packages inventory.List
+
+	fallback bool  // the layer supplies something that the host lacks; see [wire.Needs]
+	problem  error // why a fallback could not be installed, if the job runs without it
 }
 
 // release unlocks the directories of the layers.
@@ -138,7 +142,8 @@ func activatePackages(_ context.Context, l *launch) (func(), error) {
 	for _, layer := range l.layers {
 		l.spec.Env = install.Environ(l.spec.Env, layer.env)
 	}
-	if s := l.submitted(); s != nil && s.Environment != "" && len(l.layers) == 0 { // the host has the Python environment itself
+	hasPackages := slices.ContainsFunc(l.layers, func(l layer) bool { return !l.fallback })
+	if s := l.submitted(); s != nil && s.Environment != "" && !hasPackages { // the host has the Python environment itself
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
 	return nil, nil
@@ -165,7 +170,9 @@ func (t *attempt) packages(ctx context.Context) ([]layer, error) {
 	layers, err := t.installLayers(ctx, i)
 	if err != nil {
 		i.release()
-		err = fmt.Errorf("install packages: %w", err)
+		if _, ok := errors.AsType[unfitError](err); !ok {
+			err = fmt.Errorf("install packages: %w", err)
+		}
 		if ctx.Err() == nil {
 			err = unfit(err) // the installation is not repeated for this job
 			i.err = err
@@ -183,11 +190,17 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 	for _, wanted := range t.start.Program.Packages {
 		switch {
 		case !wanted.UsedAt(t.x.Site):
+		case wanted.Needs != nil:
+			supplied, err := t.installFallback(ctx, i, &wanted, layers)
+			if err != nil {
+				return nil, err
+			}
+			layers = append(layers, supplied)
 		case wanted.Name.IsZero():
 			layers = append(layers, layer{env: wanted.Env, links: wanted.Links})
 		default:
 			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
-			place, err := t.install(ctx, &report)
+			place, err := t.install(ctx, &report, nil)
 			if err != nil {
 				return nil, err
 			}
@@ -204,10 +217,11 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 }
 
 // install installs the layer that the report names, unless this host has it already. It sets report.Took.
-func (t *attempt) install(ctx context.Context, report *inventory.Report) (_ *install.Place, err error) {
+// For a fallback, lacks lists the items to install.
+func (t *attempt) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
-	name := install.NameOf(report.Layer, report.Platform)
+	name := install.NameOf(variantOf(report.Layer, lacks), report.Platform)
 	if t.x.installs.store.Installing(name) {
 		t.reportWaiting(ctx, *report)
 	}
@@ -222,7 +236,7 @@ func (t *attempt) install(ctx context.Context, report *inventory.Report) (_ *ins
 			err = errors.Join(err, place.Close())
 		}
 	}()
-	want := &wire.PackagesWanted{Job: report.Job, Layer: report.Layer, Platform: report.Platform}
+	want := &wire.PackagesWanted{Job: report.Job, Layer: report.Layer, Platform: report.Platform, Lacks: slices.Clone(lacks)}
 	for {
 		err := t.installSet(ctx, place, want)
 		lacking, ok := errors.AsType[*install.LackingError](err)
@@ -231,6 +245,15 @@ func (t *attempt) install(ctx context.Context, report *inventory.Report) (_ *ins
 		}
 		want.Lacks = append(want.Lacks, lacking.What)
 	}
+}
+
+// variantOf returns the name under which a host caches the listed items of a layer. No items means the whole
+// layer.
+func variantOf(layer wire.Digest, lacks []string) wire.Digest {
+	if len(lacks) == 0 {
+		return layer
+	}
+	return sha256.Sum256(fmt.Appendf(layer[:], "%q", lacks))
 }
 
 // installSet downloads the package files that the launcher provides for this host, and installs them.

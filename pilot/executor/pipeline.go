@@ -44,9 +44,10 @@ func newPipeline() pipeline {
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},
 
-		// The following four stages register functions that change a worker's result when it exits. The
+		// The following five stages register functions that change a worker's result when it exits. The
 		// functions run in this order.
 		{worker | sweep, watchMemory},
+		{worker | sweep, explainFailure},
 		{worker, detectPreemption},
 		{worker | sweep, installJobScript},
 		{worker, meetWorkers}, // may replace the command by a server that runs commands for worker 0

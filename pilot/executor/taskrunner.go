@@ -172,6 +172,9 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}
 	exit := exitWithin(l.program, end)
+	if err := l.checkInstructions(exit); err != nil {
+		return wire.Exit{}, err
+	}
 	if timedOut.Load() && end.Killed {
 		exit.Reason = wire.ExitLimit
 		exit.Why = wire.Reason{Code: wire.ReasonOverTime}

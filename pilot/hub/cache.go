@@ -16,6 +16,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -40,6 +42,8 @@ type sweepCache struct {
 	reserve int64 // bytes that must stay free: half of the initial free space
 	store   *staging.Store
 	sets    map[staging.Name]bool // file sets that are in the store
+
+	fallbacks []wire.PackagesWanted // the result of guessFallbacks; nil until it is known
 
 	mu       sync.Mutex
 	packages []Packages
@@ -154,7 +158,10 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || len(p.Packages) == 0 {
 		return err
 	}
-	answer, err := s.ask(ctx, Query{Platform: install.Platform()})
+	if s.fallbacks == nil {
+		s.fallbacks = guessFallbacks(ctx, p)
+	}
+	answer, err := s.ask(ctx, Query{Platform: install.Platform(), Fallbacks: s.fallbacks})
 	if err != nil {
 		return err
 	}
@@ -167,6 +174,29 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	defer s.mu.Unlock()
 	s.packages = answer.Packages
 	return nil
+}
+
+// guessFallbacks returns the requests that a pilot on the hub's host would make for the job's fallback layers.
+// The result is never nil.
+func guessFallbacks(ctx context.Context, p *wire.Program) []wire.PackagesWanted {
+	wanted := []wire.PackagesWanted{}
+	for _, layer := range p.Packages {
+		if layer.Needs == nil {
+			continue
+		}
+		verdict, _ := native.ThisHost(native.NewLoader("", "")).Check(layer.Needs) // an unfit host lacks nothing that can be sent
+		lacks := verdict.Lacks
+		if layer.Needs.Java > 0 {
+			release := int(max(layer.Needs.Java, p.Java))
+			if _, err := new(runtimes.Finder).Java(ctx, release, ""); err != nil {
+				lacks = []string{runtimes.JavaLack(release)}
+			}
+		}
+		if len(lacks) > 0 {
+			wanted = append(wanted, wire.PackagesWanted{Layer: layer.Name, Platform: install.Platform(), Lacks: lacks})
+		}
+	}
+	return wanted
 }
 
 // fetch downloads a file set into the store, preferably from pilots of the hub's site.

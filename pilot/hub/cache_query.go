@@ -20,12 +20,24 @@ type Query struct {
 	Platform string   // the hub's platform; requests the packages that its site needs
 	Tasks    []uint32 // requests the inputs of these tasks
 	Trouble  string   // why the hub could not fetch all of the sweep's files; empty if it could
+
+	// Fallbacks lists the items of fallback layers that the hub's own host lacks. The hosts of the site
+	// probably lack the same items.
+	Fallbacks []wire.PackagesWanted
 }
 
 // Validate checks a query that came from the network.
 func (q *Query) Validate() error {
 	if len(q.Tasks) > maxTasks {
 		return fmt.Errorf("%w: query for %d tasks", wire.ErrInvalid, len(q.Tasks))
+	}
+	if len(q.Fallbacks) > wire.MaxLayers {
+		return fmt.Errorf("%w: query for %d layers", wire.ErrInvalid, len(q.Fallbacks))
+	}
+	for i := range q.Fallbacks {
+		if err := q.Fallbacks[i].Validate(); err != nil {
+			return err
+		}
 	}
 	wanted := wire.PackagesWanted{Platform: q.Platform}
 	return wanted.Validate()

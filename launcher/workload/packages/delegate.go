@@ -21,6 +21,10 @@ type description struct {
 	Programs    Programs
 	Dirs        []string
 	Extended    bool
+
+	// The source of a fallback is passed too, because a host may request it long after the command has exited.
+	Java      *javaSource
+	Libraries *librarySource
 }
 
 func (d description) label() string            { return d.From }
@@ -36,6 +40,8 @@ func (l *Layer) GobEncode() ([]byte, error) {
 	if l.cache != nil {
 		d.Cache = l.cache.Dir
 	}
+	d.Java, _ = l.source.(*javaSource)
+	d.Libraries, _ = l.source.(*librarySource)
 	var b bytes.Buffer
 	err := gob.NewEncoder(&b).Encode(d)
 	return b.Bytes(), err
@@ -46,5 +52,10 @@ func (l *Layer) GobDecode(data []byte) error {
 	var d description
 	err := gob.NewDecoder(bytes.NewReader(data)).Decode(&d)
 	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Programs, Dirs: d.Dirs, Extended: d.Extended, source: d, cache: &Cache{d.Cache}}
+	if d.Java != nil {
+		l.opts, l.source = processOptions(), d.Java
+	} else if d.Libraries != nil {
+		l.opts, l.source = processOptions(), d.Libraries
+	}
 	return err
 }

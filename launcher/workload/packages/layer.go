@@ -151,8 +151,10 @@ func (list List) UsedAt(site string) List {
 	return slices.DeleteFunc(slices.Clone(list), func(l *Layer) bool { return !l.UsedAt(site) })
 }
 
-// ToInstall returns the layers that are not used in place.
-func (list List) ToInstall() List { return slices.DeleteFunc(slices.Clone(list), (*Layer).InPlace) }
+// ToInstall returns the layers that every host installs. It omits fallbacks, and layers that are used in place.
+func (list List) ToInstall() List {
+	return slices.DeleteFunc(slices.Clone(list), func(l *Layer) bool { return l.InPlace() || l.IsFallback() })
+}
 
 // Programs reports which programs some layer may provide.
 func (list List) Programs() (most Programs) {
@@ -198,7 +200,7 @@ func (list List) String() string {
 // StoreDir returns the directory in which the layers are installed on this machine, or "" if no layer is
 // installed.
 func (list List) StoreDir() (dir string) {
-	for _, l := range list.ToInstall() {
+	for _, l := range slices.Concat(list.ToInstall(), list.Fallbacks()) {
 		dir = cmp.Or(dir, l.cache.Installed())
 	}
 	return dir

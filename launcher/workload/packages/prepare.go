@@ -30,6 +30,8 @@ type Set struct {
 	// Unfit is the reason why hosts of the set's platform cannot use it, or empty. Such a set is not an error,
 	// because the platform of a site is only assumed until a host asks for the packages.
 	Unfit string
+	// Note describes the content of a fallback for the user. It is empty for other layers.
+	Note string `json:",omitempty"`
 }
 
 // A preparation is the state of building one [Set].
@@ -70,9 +72,13 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 		return s, nil
 	}
 	if l.delegate != nil {
-		if err := l.delegate(ctx, l.Name, on, lacks); err != nil {
+		// This process can prepare a fallback itself, for example after the submitting command has exited.
+		if err := l.delegate(ctx, l.Name, on, lacks); err != nil && !l.IsFallback() {
 			return nil, err
 		}
+	}
+	if _, err := OpenCache(l.cache.Dir); err != nil { // a fallback creates the cache only when it is needed
+		return nil, err
 	}
 	lock, err := l.cache.lock(ctx, func() { report("waiting for another run that is preparing packages") })
 	if err != nil {

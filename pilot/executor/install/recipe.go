@@ -20,6 +20,9 @@ const (
 	Temp  = "{temp}"  // directory on the file system of the packages that is removed after the installation
 )
 
+// LibraryDir is the directory in [Tree] in which a fallback layer installs shared libraries.
+const LibraryDir = "lib"
+
 // maxSteps limits the steps of a recipe.
 const maxSteps = 64
 

@@ -228,7 +228,7 @@ func inspectELF(r io.ReaderAt) (App, error) {
 	if f.Type != elf.ET_EXEC && f.Type != elf.ET_DYN {
 		return App{}, fmt.Errorf("%w: the ELF file has type %v and is not a linked executable", ErrUnknown, f.Type)
 	}
-	app := App{Kind: Native, Format: "elf", OS: "linux", Machine: elfMachine(f)}
+	app := App{Kind: Native, Format: "elf", OS: "linux", Machine: ELFMachine(f)}
 	switch f.OSABI {
 	case elf.ELFOSABI_FREEBSD:
 		app.OS = "freebsd"
@@ -256,7 +256,8 @@ func inspectELF(r io.ReaderAt) (App, error) {
 	return app, nil
 }
 
-func elfMachine(f *elf.File) string {
+// ELFMachine returns the processor of an ELF file as in GOARCH, or "" if it is not recognised.
+func ELFMachine(f *elf.File) string {
 	little := f.Data == elf.ELFDATA2LSB
 	switch f.Machine {
 	case elf.EM_X86_64:

@@ -24,8 +24,20 @@ import (
 // machine is new enough. The error names those that were found.
 var ErrNoJava = errors.New("no suitable Java runtime")
 
-// javaHint is the hint appended to errors that wrap ErrNoJava.
-const javaHint = "if the site has Java as a module, add --set 'setup=module load java'"
+// JavaHint is the hint of errors that wrap ErrNoJava.
+const JavaHint = "add --with openjdk, or --set 'setup=module load java' if the site has Java as a module"
+
+// javaLack is the format of the item that a host without a suitable Java reports as missing.
+const javaLack = "Java %d"
+
+// JavaLack returns the item that a host reports as missing if it has no Java of at least the given release.
+func JavaLack(release int) string { return fmt.Sprintf(javaLack, release) }
+
+// ParseJavaLack is the inverse of [JavaLack]. It reports whether item has that form.
+func ParseJavaLack(item string) (release int, ok bool) {
+	_, err := fmt.Sscanf(item, javaLack, &release)
+	return release, err == nil && release > 0 && item == JavaLack(release)
+}
 
 // Limits on the search for Java runtimes.
 const (
@@ -41,6 +53,9 @@ type Java struct {
 	Version int    // 8, 11, 17...
 	From    string // where it was found: JAVA_HOME, PATH, or a directory
 }
+
+// Home returns the value of JAVA_HOME for the runtime.
+func (j Java) Home() string { return filepath.Dir(filepath.Dir(j.Path)) }
 
 func (j Java) String() string { return fmt.Sprintf("java %d at %s", j.Version, j.Path) }
 
@@ -58,9 +73,15 @@ type Finder struct {
 	searched bool
 }
 
-// Java returns the oldest Java runtime whose version is at least needed. It prefers the oldest because an
-// application was probably tested on the version that it was built for.
-func (f *Finder) Java(ctx context.Context, needed int) (Java, error) {
+// Java returns a Java runtime whose version is at least needed. The first choice is the java in preferred,
+// which is a list of directories as in PATH. Otherwise it returns the machine's oldest suitable runtime,
+// because an application was probably tested on the version that it was built for.
+func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, error) {
+	if path, err := FindProgram("java", preferred); err == nil {
+		if j, ok := JavaAt(ctx, path); ok && j.Version >= needed {
+			return j, nil
+		}
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.searched {
@@ -89,8 +110,12 @@ func choose(all []Java, needed int) (Java, bool) {
 func (f *Finder) notFoundError(needed int) error {
 	where := strings.Join(append([]string{"JAVA_HOME", "PATH"}, f.dirs()...), ", ")
 	all := slices.Clone(f.found)
+	wanted := "java"
+	if needed > 1 {
+		wanted += " " + strconv.Itoa(needed)
+	}
 	if len(all) == 0 {
-		return hint.Errorf(fmt.Errorf("%w: the program needs java %d, but there is no java in %s", ErrNoJava, needed, where), javaHint)
+		return hint.Errorf(fmt.Errorf("%w: the program needs %s, but there is no java in %s", ErrNoJava, wanted, where), JavaHint)
 	}
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Version > all[j].Version })
 	const most = 4
@@ -102,8 +127,8 @@ func (f *Finder) notFoundError(needed int) error {
 		}
 		found = append(found, j.String())
 	}
-	err := fmt.Errorf("%w: the program needs java %d, but a search of %s found only %s", ErrNoJava, needed, where, strings.Join(found, ", "))
-	return hint.Errorf(err, javaHint)
+	err := fmt.Errorf("%w: the program needs %s, but a search of %s found only %s", ErrNoJava, wanted, where, strings.Join(found, ", "))
+	return hint.Errorf(err, JavaHint)
 }
 
 func (f *Finder) getenv(key string) string {
@@ -151,6 +176,13 @@ func (f *Finder) findAll(ctx context.Context) []Java {
 	return s.found
 }
 
+// JavaAt describes the java program at path, and reports whether it is one.
+func JavaAt(ctx context.Context, path string) (Java, bool) {
+	s := search{seen: make(map[string]bool)}
+	s.add(ctx, path, "PATH")
+	return choose(s.found, 0)
+}
+
 type search struct {
 	seen  map[string]bool
 	found []Java
@@ -166,7 +198,7 @@ func (s *search) add(ctx context.Context, path, from string) {
 	if fi, err := os.Stat(real); err != nil || !fi.Mode().IsRegular() || runtime.GOOS != "windows" && fi.Mode()&0o111 == 0 {
 		return
 	}
-	v := releaseVersion(filepath.Dir(filepath.Dir(real)))
+	v := ReleaseVersion(filepath.Dir(filepath.Dir(real)))
 	if v == 0 {
 		v = queryVersion(ctx, real)
 	}
@@ -175,9 +207,9 @@ func (s *search) add(ctx context.Context, path, from string) {
 	}
 }
 
-// releaseVersion reads the Java version from the release file of a Java home, which avoids starting a JVM.
+// ReleaseVersion reads the Java version from the release file of a Java home, which avoids starting a JVM.
 // It returns 0 if it finds no version.
-func releaseVersion(home string) int {
+func ReleaseVersion(home string) int {
 	for _, dir := range []string{home, filepath.Dir(home)} { // up to Java 8, a JRE is inside its JDK
 		f, err := os.Open(filepath.Join(dir, "release"))
 		if err != nil {

@@ -83,12 +83,12 @@ func TestFindJava(t *testing.T) {
 		{17, runtimes.Java{Path: j17, Version: 17, From: filepath.Join(dir, "jvm")}},
 		{21, runtimes.Java{Path: j25, Version: 25, From: filepath.Join(dir, "jvm")}},
 	} {
-		got, err := f.Java(t.Context(), tt.needed)
+		got, err := f.Java(t.Context(), tt.needed, "")
 		if err != nil || got != tt.want {
 			t.Errorf("Java(%d) = %+v, %v; want %+v", tt.needed, got, err, tt.want)
 		}
 	}
-	_, err := f.Java(t.Context(), 26)
+	_, err := f.Java(t.Context(), 26, "")
 	for _, want := range []string{"26", j25, j8, "JAVA_HOME, PATH"} {
 		if !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), want) {
 			t.Errorf("Java(26): %v; want %q in it", err, want)
@@ -96,12 +96,12 @@ func TestFindJava(t *testing.T) {
 	}
 	// The search result is cached.
 	os.RemoveAll(filepath.Join(dir, "jvm"))
-	if j, err := f.Java(t.Context(), 17); err != nil || j.Path != j17 {
+	if j, err := f.Java(t.Context(), 17, ""); err != nil || j.Path != j17 {
 		t.Errorf("second search: %v, %v", j, err)
 	}
 
 	none := runtimes.Finder{Getenv: env(), Dirs: []string{}}
-	if _, err := none.Java(t.Context(), 17); !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), "JAVA_HOME, PATH") {
+	if _, err := none.Java(t.Context(), 17, ""); !errors.Is(err, runtimes.ErrNoJava) || !strings.Contains(err.Error(), "JAVA_HOME, PATH") {
 		t.Errorf("without java: %v", err)
 	}
 }
@@ -113,10 +113,10 @@ func TestSearchCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	f := runtimes.Finder{Getenv: env("JAVA_HOME", dir), Dirs: []string{}}
-	if _, err := f.Java(ctx, 17); !errors.Is(err, context.Canceled) {
+	if _, err := f.Java(ctx, 17, ""); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
-	if _, err := f.Java(t.Context(), 17); err != nil {
+	if _, err := f.Java(t.Context(), 17, ""); err != nil {
 		t.Errorf("after a cancelled search: %v", err)
 	}
 }

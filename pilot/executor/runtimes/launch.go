@@ -29,6 +29,8 @@ type Options struct {
 	Cores int
 	// JVMOpts are the user's options for the JVM. They come last, so they override the defaults.
 	JVMOpts []string
+	// JavaPath lists the directories, as in PATH, whose java is preferred to the machine's own.
+	JavaPath string
 }
 
 // Launch is a command. Env is to be added to the worker's environment.
@@ -54,14 +56,14 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	default:
 		return Launch{}, fmt.Errorf("prepare %s: cannot run an application of kind %v", o.App, app.Kind)
 	}
-	java, err := f.Java(ctx, app.Java)
+	java, err := f.Java(ctx, app.Java, o.JavaPath)
 	if err != nil {
 		return Launch{}, fmt.Errorf("prepare %s: %w", o.App, err)
 	}
 	argv := append([]string{java.Path}, jvmFlags(o)...)
 	argv = append(argv, o.JVMOpts...)
 	argv = append(argv, "-jar", o.path())
-	return Launch{Argv: append(argv, o.Args...), Env: []string{"JAVA_HOME=" + javaHome(java.Path)}}, nil
+	return Launch{Argv: append(argv, o.Args...), Env: []string{"JAVA_HOME=" + java.Home()}}, nil
 }
 
 // path returns the path of the application relative to the start directory.
@@ -76,8 +78,6 @@ func (o Options) path() string {
 	}
 	return "./" + rel
 }
-
-func javaHome(java string) string { return filepath.Dir(filepath.Dir(java)) }
 
 // jvmFlags keep a JVM within its slot and its files within the working directory.
 func jvmFlags(o Options) []string {

@@ -1,0 +1,83 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// addFallbacks adds the layers that supply Java and shared libraries to hosts that lack them.
+func (r *resolver) addFallbacks() error {
+	j := r.job
+	if r.spec.Packages == packages.None || len(r.calls) == 0 {
+		return nil
+	}
+	query := packages.FallbackOptions{
+		Calls:       r.calls,
+		Runtime:     j.Runtime,
+		Dir:         r.calls[0].Dirs[0],
+		LibraryPath: os.Getenv("LD_LIBRARY_PATH"),
+		WorkerPath:  j.workerPath,
+		Local:       r.target.SamePath,
+		Warn:        func(text string) { j.Warnings = append(j.Warnings, text) },
+	}
+	if j.Project != nil {
+		query.Root = j.Project.Root
+	}
+	for _, kv := range j.Env {
+		if value, ok := strings.CutPrefix(kv, "LD_LIBRARY_PATH="); ok {
+			query.LibraryPath = value
+		}
+	}
+	fallbacks, err := packages.FindFallbacks(query)
+	if err != nil {
+		return fmt.Errorf("packages: %w", err)
+	}
+	if len(fallbacks) > 0 {
+		j.Packages = slices.Concat(j.Packages, fallbacks)
+	}
+	return nil
+}
+
+// batchCalls returns the calls of a job from Zorilla's sbatch. Its script is the first input.
+func (r *resolver) batchCalls() []command.Call {
+	if len(r.spec.Inputs) == 0 {
+		return nil
+	}
+	return command.Literal(r.job.Dir, []string{r.job.App, r.spec.Inputs[0].Src}, true).AllCalls()
+}
+
+// workerPath returns the slash-separated path in a worker's directory of the local file at the absolute path
+// file. It reports false if the file is outside everything that is sent.
+func (j *Job) workerPath(file string) (string, bool) {
+	var sent []staging.Input
+	if j.Project != nil {
+		sent = j.Project.Inputs()
+	} else if j.Runtime != "command" {
+		sent = []staging.Input{{Src: j.Path(j.App), Dst: filepath.Base(j.App)}}
+	}
+	for _, in := range j.Inputs {
+		if !in.IsRemote() {
+			sent = append(sent, staging.Input{Src: j.Path(in.Src), Dst: cmp.Or(in.Dst, filepath.Base(in.Src))})
+		}
+	}
+	// Try the name that the command uses before the target of a symbolic link.
+	for _, name := range []string{filepath.Join(project.Real(filepath.Dir(file)), filepath.Base(file)), project.Real(file)} {
+		for _, in := range slices.Backward(sent) {
+			src, _ := filepath.Abs(in.Src)
+			if rel, err := filepath.Rel(project.Real(src), name); err == nil && filepath.IsLocal(rel) {
+				return path.Join(filepath.ToSlash(in.Dst), filepath.ToSlash(rel)), true
+			}
+		}
+	}
+	return "", false
+}

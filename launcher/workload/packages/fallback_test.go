@@ -1,0 +1,85 @@
+package packages
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestFindJava(t *testing.T) {
+	dir := t.TempDir()
+	for line, want := range map[string]*wire.Needs{
+		"java -cp . Main":                  {Java: 1},
+		"time $JAVA_HOME/bin/java Main":    {Java: 1},
+		"module load java; java Main":      {Java: 1, Lenient: true},
+		"if true; then java Main; fi":      {Java: 1, Lenient: true},
+		"echo java; grep -c java notes.md": nil,
+	} {
+		c, err := command.Read(dir, []string{line})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cache := filepath.Join(dir, "cache")
+		list, err := FindFallbacks(FallbackOptions{Calls: c.AllCalls(), Runtime: "command", Dir: dir, Cache: cache})
+		switch {
+		case err != nil || list.ProvidesJava() != (want != nil):
+			t.Errorf("%s: got %v, %v", line, list, err)
+		case want != nil && list[0].Needs.Lenient != want.Lenient:
+			t.Errorf("%s: got %+v, want %+v", line, list[0].Needs, want)
+		case len(list.ToInstall()) > 0 || isDir(cache):
+			t.Errorf("%s: the fallback is prepared in advance", line)
+		}
+	}
+}
+
+// fallbackInSession returns the fallback for a source as a background session has it, after the submitting
+// command has exited.
+func fallbackInSession(t *testing.T, s source) *Layer {
+	t.Helper()
+	sent := &Layer{Layer: wire.Layer{Name: wire.Digest{1}, Needs: new(wire.Needs)}, source: s, cache: &Cache{filepath.Join(t.TempDir(), "cache")}}
+	data, err := sent.GobEncode()
+	l := new(Layer)
+	if err := errors.Join(err, l.GobDecode(data)); err != nil {
+		t.Fatal(err)
+	}
+	List{l}.Delegate(func(context.Context, wire.Digest, string, []string) error { return errors.New("exited") })
+	return l
+}
+
+func TestFallbackInSession(t *testing.T) {
+	if _, ok := fallbackInSession(t, new(javaSource)).source.(*javaSource); !ok {
+		t.Error("the session cannot supply Java for a user who has none")
+	}
+	s := new(librarySource)
+	for _, name := range []string{"liba.so", "libb.so"} {
+		path := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(path, []byte(name), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.Libraries = append(s.Libraries, library{Name: name, Path: path, Stamp: fileStamp(path)})
+	}
+	l := fallbackInSession(t, s)
+	prepare := func(name string) (*Set, error) {
+		return l.Prepare(t.Context(), "manylinux_2_28_x86_64", []string{name}, func(string) {})
+	}
+	set, err := prepare("liba.so")
+	if err != nil || set.Files[0].Dst != "lib/liba.so" || !strings.Contains(set.Note, "liba.so") || strings.Contains(set.Note, "libb.so") {
+		t.Errorf("got %+v, %v; want only liba.so", set, err)
+	}
+	if _, err := prepare("../../etc/passwd"); err == nil {
+		t.Error("a host got a file that is not a library of the job")
+	}
+	changed := s.Libraries[1].Path
+	if err := os.WriteFile(changed, []byte("another build"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := prepare("libb.so"); err == nil || !strings.Contains(err.Error(), changed) {
+		t.Errorf("got %v, want an error for the changed library", err)
+	}
+}

@@ -1,0 +1,105 @@
+package wire
+
+// Limits on the needs of a layer.
+const (
+	MaxBinaries     = 250  // programs, or libraries
+	maxImports      = 256  // libraries that one binary imports
+	maxBinaryItems  = 256  // symbol versions of one import, or directories of one binary
+	maxFeatures     = 256  // processor features
+	maxJavaRelease  = 1000 // highest Java release
+	maxLibraryBytes = 255  // bytes in the name of a library, a symbol version or a processor feature
+)
+
+// Needs describes the software that a command expects on a host. A [Layer] with Needs is a fallback: a host
+// checks the needs first, and requests only the items that it lacks.
+type Needs struct {
+	// Java is the oldest Java release that can run the command. 0 means that the command needs no Java, and 1
+	// accepts any release. A higher [Program].Java takes precedence.
+	Java uint32 `cbor:"1,keyasint,omitempty"`
+
+	Programs  []Binary `cbor:"2,keyasint,omitempty"` // the compiled programs that the command starts
+	Libraries []Binary `cbor:"3,keyasint,omitempty"` // the shared libraries that the launcher can send
+	// Features lists the instruction set extensions of the launcher's processor, as in /proc/cpuinfo.
+	Features []string `cbor:"4,keyasint,omitempty"`
+
+	// Lenient is set if the command may provide Java or libraries itself, for example with "module load". A
+	// host then runs the command even if it lacks an item that the launcher cannot send.
+	Lenient bool `cbor:"5,keyasint,omitempty"`
+}
+
+// A Binary describes an ELF program or shared library.
+type Binary struct {
+	// Name is the path of a program in the worker's directory, or the name by which a library is imported.
+	Name    string `cbor:"1,keyasint"`
+	Machine string `cbor:"2,keyasint,omitempty"` // the processor, as in GOARCH
+	Level   uint8  `cbor:"3,keyasint,omitempty"` // the x86-64 level that the binary needs, such as 3; 0 means unknown
+	Loader  string `cbor:"4,keyasint,omitempty"` // path of the dynamic loader
+
+	Imports []Import `cbor:"5,keyasint,omitempty"`
+	RPath   []string `cbor:"6,keyasint,omitempty"` // directories that are searched before LD_LIBRARY_PATH
+	RunPath []string `cbor:"7,keyasint,omitempty"` // directories that are searched after LD_LIBRARY_PATH
+
+	// Own marks a library from outside the system's directories. A host's library of the same name is no
+	// substitute for it.
+	Own bool `cbor:"8,keyasint,omitempty"`
+	// Optional marks a program that the command may skip or build again. A host that cannot run such a program
+	// still runs the command.
+	Optional bool `cbor:"9,keyasint,omitempty"`
+}
+
+// An Import names a shared library that a [Binary] needs.
+type Import struct {
+	Name     string   `cbor:"1,keyasint"`
+	Versions []string `cbor:"2,keyasint,omitempty"` // symbol versions that the library must define, such as "GLIBCXX_3.4.30"
+}
+
+// Size returns the number of bytes that n counts against [MaxProgram]. A nil n has size 0.
+func (n *Needs) Size() int {
+	if n == nil {
+		return 0
+	}
+	return len(encodeList(n))
+}
+
+// Validate reports the first field that is out of its limits. A nil n is valid.
+func (n *Needs) Validate() error {
+	if n == nil {
+		return nil
+	}
+	if n.Java > maxJavaRelease {
+		return invalidf("Java release %d is out of range", n.Java)
+	}
+	for _, list := range [][]Binary{n.Programs, n.Libraries} {
+		if len(list) > MaxBinaries {
+			return invalidf("too many programs or libraries: %d", len(list))
+		}
+		for i := range list {
+			if err := list[i].validate(); err != nil {
+				return err
+			}
+		}
+	}
+	return checkList("processor features", n.Features, maxFeatures, maxLibraryBytes)
+}
+
+func (b *Binary) validate() error {
+	if !ValidPath(b.Name) {
+		return invalidf("invalid name %.64q of a program or library", b.Name)
+	}
+	if len(b.Imports) > maxImports {
+		return invalidf("too many imported libraries: %d", len(b.Imports))
+	}
+	for _, im := range b.Imports {
+		err := firstError(
+			checkText("imported library", im.Name, MaxPath),
+			checkList("symbol versions", im.Versions, maxBinaryItems, maxLibraryBytes))
+		if err != nil {
+			return err
+		}
+	}
+	return firstError(
+		checkText("processor", b.Machine, MaxName),
+		checkText("loader", b.Loader, MaxPath),
+		checkList("library directories", b.RPath, maxBinaryItems, MaxPath),
+		checkList("library directories", b.RunPath, maxBinaryItems, MaxPath))
+}

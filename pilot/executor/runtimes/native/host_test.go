@@ -1,0 +1,126 @@
+//go:build linux
+
+package native
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// describe returns a binary with imports of the form NAME or NAME@VERSION.
+func describe(name string, imports ...string) wire.Binary {
+	b := wire.Binary{Name: name, Machine: "amd64"}
+	for _, text := range imports {
+		parts := strings.Split(text, "@")
+		b.Imports = append(b.Imports, wire.Import{Name: parts[0], Versions: parts[1:]})
+	}
+	return b
+}
+
+// oldHost returns a host with glibc 2.17 and a processor of level x86-64-v2.
+func oldHost() *Host {
+	file := func(path string, defines []string, imports ...string) *File {
+		return &File{Binary: describe("", imports...), Path: path, Defines: defines}
+	}
+	l := &Loader{SystemDirs: []string{"/host"}, files: make(map[string]*File)}
+	for _, f := range []*File{
+		file("/host/libc.so.6", []string{"GLIBC_2.2.5", "GLIBC_2.17"}),
+		file("/host/libstdc++.so.6", []string{"GLIBCXX_3.4.19"}),
+		file("/host/liblapack.so.3", nil, "libblas.so.3", "libprivate.so"),
+		file("/host/libblas.so.3", nil),
+		file("/stale/libblas.so.3", nil),
+		file("/conda/libmpi.so.12", nil),
+	} {
+		l.files[f.Path] = f
+	}
+	return &Host{Loader: l, Machine: "amd64", PackageDir: "/conda", Features: func() []string { return featuresOfLevel(2) }}
+}
+
+func TestCheck(t *testing.T) {
+	blas := describe("libblas.so.3")
+	blas.Own = true
+	libraries := []wire.Binary{
+		blas,
+		describe("libstdc++.so.6", "libgcc_s.so.1"),
+		describe("libgcc_s.so.1", "libc.so.6@GLIBC_2.17"),
+		describe("liblapack.so.3", "libgcc_s.so.1"),
+		describe("libnew.so", "libc.so.6@GLIBC_2.34"),
+	}
+	for name, c := range map[string]struct {
+		imports  string
+		change   func(*wire.Needs, *wire.Binary)
+		want     Verdict
+		err      error
+		mentions string
+	}{
+		"host has everything":     {imports: "libc.so.6@GLIBC_2.17 libstdc++.so.6@GLIBCXX_3.4.19"},
+		"symbol version":          {imports: "libstdc++.so.6@GLIBCXX_3.4.30", want: Verdict{Lacks: []string{"libgcc_s.so.1", "libstdc++.so.6"}}},
+		"own library":             {imports: "libblas.so.3", want: Verdict{Lacks: []string{"libblas.so.3"}}},
+		"own behind the host's":   {imports: "liblapack.so.3", want: Verdict{Lacks: []string{"libblas.so.3"}}},
+		"old glibc":               {imports: "libc.so.6@GLIBC_2.34", err: ErrGlibc, mentions: "2.34 2.17 -static"},
+		"old glibc for a library": {imports: "libnew.so", err: ErrGlibc, mentions: "libnew.so sim 2.34"},
+		"driver":                  {imports: "libcuda.so.1", err: ErrLibrary, mentions: "libcuda.so.1 --gpus"},
+		"MPI":                     {imports: "libmpi.so.40", err: ErrLibrary, mentions: "libmpi.so.40 --with"},
+		"MPI of a conda package":  {imports: "libmpi.so.12", want: Verdict{UsesPackages: true}},
+		"MPI of a module":         {imports: "libmpi.so.40", change: func(n *wire.Needs, _ *wire.Binary) { n.Lenient = true }},
+		"optional":                {imports: "libblas.so.3 libnew.so", change: func(_ *wire.Needs, p *wire.Binary) { p.Optional = true }},
+		"no loader":               {change: func(_ *wire.Needs, p *wire.Binary) { p.Loader = "/none/ld.so" }, err: ErrGlibc, mentions: "/none/ld.so"},
+		"architecture":            {change: func(_ *wire.Needs, p *wire.Binary) { p.Machine = "arm64" }, err: ErrProcessor, mentions: "arm64 amd64"},
+		"level 2":                 {change: func(_ *wire.Needs, p *wire.Binary) { p.Level = 2 }},
+		"level 3":                 {change: func(_ *wire.Needs, p *wire.Binary) { p.Level = 3 }, err: ErrProcessor, mentions: "v3 avx2"},
+		"RPATH": {
+			imports: "libblas.so.3",
+			change:  func(_ *wire.Needs, p *wire.Binary) { p.RPath = []string{"/stale"} },
+			want:    Verdict{Lacks: []string{"libblas.so.3"}, Shadows: []string{"/stale/libblas.so.3"}},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			needs := &wire.Needs{Programs: []wire.Binary{describe("sim", strings.Fields(c.imports)...)}, Libraries: libraries}
+			if c.change != nil {
+				c.change(needs, &needs.Programs[0])
+			}
+			got, err := oldHost().Check(needs)
+			if !errors.Is(err, c.err) {
+				t.Fatalf("got error %v, want %v", err, c.err)
+			}
+			for _, word := range strings.Fields(c.mentions) {
+				if !strings.Contains(err.Error(), word) {
+					t.Errorf("%q does not mention %s", err, word)
+				}
+			}
+			if d := cmp.Diff(c.want, got, cmpopts.IgnoreFields(Verdict{}, "Dirs")); d != "" {
+				t.Errorf("verdict (-want +got):\n%s", d)
+			}
+		})
+	}
+}
+
+// A library that the program finds among the job's files is not sent again. A program that is not among those
+// files is not checked.
+func TestCheckJobFiles(t *testing.T) {
+	h := oldHost()
+	h.WorkDir = realPath(t.TempDir())
+	if err := os.WriteFile(filepath.Join(h.WorkDir, "sim"), nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(h.WorkDir, "lib", "liba.so")
+	h.files[path] = &File{Binary: describe(""), Path: path}
+	sim, a := describe("sim", "liba.so"), describe("liba.so", "libb.so")
+	sim.RunPath = []string{"${ORIGIN}/lib"}
+	a.Own = true
+	got, err := h.Check(&wire.Needs{
+		Programs:  []wire.Binary{sim, describe("absent", "libcuda.so.1")},
+		Libraries: []wire.Binary{a, describe("libb.so")},
+	})
+	if d := cmp.Diff(Verdict{Lacks: []string{"libb.so"}, Dirs: []string{h.WorkDir}}, got); d != "" || err != nil {
+		t.Errorf("error %v, verdict (-want +got):\n%s", err, d)
+	}
+}
