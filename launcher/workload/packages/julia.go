@@ -64,6 +64,7 @@ func (o *Options) findJulia() (interpreterSource, error) {
 	if !slices.ContainsFunc(s.environments, s.needsDepot) && (noJulia || prefix != "") {
 		return nil, nil
 	}
+	o.required = append(o.required, s.required()...)
 	return s, nil
 }
 
@@ -268,7 +269,7 @@ func (s *juliaSource) manifests() (paths []string) {
 func (s *juliaSource) filesAtWorker(e *julia.Environment, outside func(string) string) (files map[string][]byte, links map[string]string, err error) {
 	relativeTo := func(dir string) func(string) string {
 		return func(path string) string {
-			if _, inside := s.o.inProject(path); !inside {
+			if !s.sentWithProject(path) {
 				return outside(path)
 			}
 			rel, _ := filepath.Rel(dir, path) // both are inside the project
@@ -294,7 +295,7 @@ func (s *juliaSource) filesAtWorker(e *julia.Environment, outside func(string) s
 	}
 	link(filepath.Join(e.Dir(), julia.PreferencesName), julia.PreferencesName) // git usually ignores this file
 	for _, path := range e.Sources() {
-		if _, inside := s.o.inProject(path); !inside {
+		if !s.sentWithProject(path) {
 			link(e.Project, julia.ProjectName)
 		}
 	}
@@ -370,10 +371,32 @@ func (o *Options) cacheFile(data []byte) (string, error) {
 	return path, os.Rename(temp, path)
 }
 
+// sentWithProject reports whether the developed package in dir is part of a worker's copy of the project.
+func (s *juliaSource) sentWithProject(dir string) bool {
+	_, inside := s.o.inProject(dir)
+	return inside && !s.o.RootNotSent
+}
+
+// required returns the files of the project that workers need even if git ignores them.
+func (s *juliaSource) required() (paths []string) {
+	for _, e := range s.environments {
+		if s.names[e] != "" {
+			continue
+		}
+		paths = append(paths, e.Project)
+		for _, p := range e.Packages() {
+			if s.sentWithProject(p.Path) {
+				paths = append(paths, filepath.Join(p.Path, julia.ProjectName), filepath.Join(p.Path, "src"))
+			}
+		}
+	}
+	return paths
+}
+
 // copied returns the directories of the environment that are sent with the layer instead of with the project.
 func (s *juliaSource) copied(e *julia.Environment) (dirs []string) {
 	for _, p := range e.Packages() {
-		if _, inside := s.o.inProject(p.Path); p.Path != "" && (!inside || s.names[e] != "") {
+		if p.Path != "" && (!s.sentWithProject(p.Path) || s.names[e] != "") {
 			dirs = append(dirs, p.Path)
 		}
 	}

@@ -237,7 +237,7 @@ func (list List) Archives() (paths []string) {
 }
 
 // Required returns the files of the project that the packages need in each worker's directory, even if git ignores
-// them. They are the modules of editable packages.
+// them, such as the modules of editable packages.
 func (list List) Required() (paths []string) {
 	for _, l := range list {
 		if l.opts != nil {

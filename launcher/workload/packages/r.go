@@ -64,6 +64,9 @@ func (o *Options) findRenv() (interpreterSource, error) {
 	if prefix != "" && chosen == "" && !s.project.Activated() {
 		return nil, nil // R uses the packages of its conda environment
 	}
+	if s.project.Activated() {
+		o.required = append(o.required, filepath.Join(s.project.Dir, ".Rprofile"), filepath.Join(s.project.Dir, "renv", "activate.R"))
+	}
 	return s, nil
 }
 
