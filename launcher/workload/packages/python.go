@@ -182,7 +182,10 @@ func (o *Options) pythonVersion() string {
 			break
 		}
 	}
-	return o.systemPython().Version
+	if version := o.systemPython().Version; version != "" {
+		return version
+	}
+	return o.describePython("python3", nil).Version // the command's PATH has no Python, but that of this process may
 }
 
 // environmentVersion returns the Python version in the text of a virtual environment's pyvenv.cfg.
