@@ -80,7 +80,7 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 	query.JuliaProject = valueOf(r.spec.Env, "JULIA_PROJECT")
 	usesTool := slices.ContainsFunc(query.Calls, pytool.IsCall)
-	if usesTool || slices.ContainsFunc(query.Calls, command.RunsROrJulia) { // these search their project from the job's directory
+	if usesTool || slices.ContainsFunc(query.Calls, command.RunsUV) || slices.ContainsFunc(query.Calls, command.RunsROrJulia) { // these search their project from the job's directory
 		query.Calls = append([][]string{{"cd", j.Dir}}, query.Calls...)
 	}
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
@@ -91,7 +91,7 @@ func (r *resolver) resolveBatch() (err error) {
 	for i := range query.Sites {
 		query.Sites[i].Local = false
 	}
-	j.Packages, j.Warnings, err = r.target.Packages.find(query)
+	j.Packages, j.Warnings, err = r.target.Packages.find(query, r.target.Updating)
 	if err != nil {
 		return err
 	}
@@ -120,12 +120,13 @@ type PackageCache struct {
 }
 
 // find calls [packages.Find], or returns its recent result for the same query.
-func (c *PackageCache) find(query packages.Options) (list packages.List, warnings []string, err error) {
+func (c *PackageCache) find(query packages.Options, updating func(string)) (list packages.List, warnings []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := fmt.Sprintf("%#v", query)
 	if c.key != key || time.Since(c.found) > packageCacheTime {
 		c.warnings = nil
+		query.Updating = updating
 		query.Warn = func(text string) { c.warnings = append(c.warnings, text) }
 		c.packages, c.err = packages.Find(query)
 		c.key = key

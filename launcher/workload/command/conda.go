@@ -63,7 +63,7 @@ func EnvironmentCalls(script string) [][]string {
 		return nil
 	}
 	calls := callsOf(f)
-	isTool := func(words []string) bool { return pytool.IsCall(words) || RunsROrJulia(words) }
+	isTool := func(words []string) bool { return pytool.IsCall(words) || RunsUV(words) || RunsROrJulia(words) }
 	usesTool := slices.ContainsFunc(calls, isTool)
 	return slices.DeleteFunc(calls, func(words []string) bool {
 		if usesTool && (isTool(words) || slices.Index(words, "cd") == 0) {

@@ -62,6 +62,12 @@ func InVirtualEnvironment(path string) bool {
 	return err == nil
 }
 
+// RunsUV reports whether a simple command contains "uv run".
+func RunsUV(words []string) bool {
+	i := slices.IndexFunc(words, func(word string) bool { return filepath.Base(word) == "uv" })
+	return i >= 0 && slices.Contains(words[i:], "run")
+}
+
 // interpreterByExtension maps a file extension to the interpreter for a script that does not name one.
 var interpreterByExtension = map[string]string{
 	".py": "python3", ".R": "Rscript", ".r": "Rscript", ".jl": "julia", ".js": "node", ".mjs": "node", ".pl": "perl", ".rb": "ruby",

@@ -89,7 +89,7 @@ func TestFindConda(t *testing.T) {
 		{"lab shared", "python x.py", "lab", false},
 		{"base", "python x.py", "miniconda3", false},
 		{"base", "./sim", "", false},
-		{"base", "./run.sh", "python", true},
+		{"base", "./run.sh", "", true},
 		{"base venv", "python x.py", "python", false},
 		{"base", "conda run -n lab python x.py", "lab", false},
 		{"lab", "conda run python x.py", "lab", false},

@@ -178,7 +178,7 @@ func (o *Options) find() (source, error) {
 		}
 		if o.Prefix != "" && isDir(filepath.Join(o.Prefix, "conda-meta")) {
 			return o.submittedConda(), nil
-		} else if o.Prefix != "" {
+		} else if o.Prefix != "" && (!o.uv.Is || o.uv.Tool || o.uvProjectDir() == "") {
 			return o.virtualEnvironment(o.Prefix), nil
 		}
 	case Conda:

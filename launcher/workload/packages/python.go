@@ -75,6 +75,7 @@ func (s *pythonSource) identify(w io.Writer) error {
 	}
 	uv := s.o.uv
 	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
+	uv.Dir = ""     // it only determines which lock file is used
 	fmt.Fprintf(w, "%d python %s\n%d\n%s\n%+v %q\n", s.kind, s.version(), len(text), text, uv, s.selection())
 	fmt.Fprintln(w, s.inProject(), s.synced, usesSystemPackages(s.env), s.envLinks(), s.systemVersions())
 	lists, local := s.references()

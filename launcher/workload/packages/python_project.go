@@ -134,12 +134,12 @@ func (o *Options) updateUVProject(dir, env string) (synced bool, err error) {
 	var stale error
 	if !frozen {
 		stale = run(lock, []string{"--check"})
-	} else if lockFileOf(dir) == "" {
-		stale = errors.New("the project has no uv.lock")
 	}
 	switch {
-	case stale != nil && (frozen || o.uv.has("--locked")):
-		return false, hint.Errorf(stale, "run uv lock")
+	case frozen && lockFileOf(dir) == "":
+		return false, hint.Errorf(errors.New("uv run --frozen: the project has no uv.lock"), "run uv lock")
+	case stale != nil && o.uv.has("--locked"):
+		return false, stale // uv's message has a hint
 	case o.Updating == nil:
 		if stale != nil && lockFileOf(dir) != "" {
 			o.Warn(hint.Add("uv.lock is out of date, so a run will update it and may get other packages", "run uv lock"))

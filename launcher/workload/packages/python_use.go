@@ -120,7 +120,7 @@ func (o *Options) usesPython() bool {
 		return true
 	case language != either:
 		return false
-	case len(o.Calls) == 0: // the shell's commands are unknown
+	case len(o.Calls) == 0, slices.Equal(o.Command, []string{"sh"}): // the commands are unknown, as for a job from sbatch
 		return true
 	}
 	env := cmp.Or(o.activeEnvironment(), o.projectEnvironment())

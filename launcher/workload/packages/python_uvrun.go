@@ -22,7 +22,7 @@ type uvRun struct {
 	WithFiles []string // requirements files of --with-requirements
 	Resolve   []string // other flags that affect the lock file
 	Modes     []string // flags that say how the environment is updated, such as --frozen
-	Dir       string   // the directory of --directory and --project
+	Dir       string   // the directory in which uv looks for the project; may be relative
 }
 
 // has reports whether the command has one of the flags in uvModes.
@@ -75,6 +75,12 @@ func (o *Options) readUV() uvRun {
 	add(&u.Select, "--no-dev", "--no-default-groups")
 	u.NoProject = u.NoProject || isSet("--no-project")
 	u.Dir = cmp.Or(u.Dir, o.Getenv("UV_PROJECT"))
+	for dir, words := range o.callsWithDirs() {
+		if uvRunOf([][]string{words}).Is {
+			u.Dir = absolute(dir, u.Dir)
+			break
+		}
+	}
 	u.Python = cmp.Or(u.Python, minorVersion.FindString(o.Getenv("UV_PYTHON")))
 	return u
 }
