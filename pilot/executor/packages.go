@@ -391,7 +391,7 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 		cause = t.x.installs.checkDisk(tree)
 	}
 	if errors.Is(cause, errDiskFull) {
-		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.scratch=DIR", t.x.Site)
+		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.scratch=DIR (on your own machine, with XDG_CACHE_HOME=DIR)", t.x.Site)
 	}
 	if cause != nil {
 		return fmt.Errorf("run %s: %w", spec.Argv[0], cause)

@@ -44,6 +44,7 @@ var (
 	userInURL   = lazyregexp.New(`(\b\w+://)[^\s/"']+@`)
 	tokenInURL  = lazyregexp.New(`(\bhttps?://[^\s"',]*?)/t/([\w*<>.~=%+-]+)`)
 	variable    = lazyregexp.New(`\$\{\w+\}|\$\w+`)
+	comment     = lazyregexp.New(`(?m)(^|[ \t])#.*`)
 	sslVerify   = lazyregexp.New(`(?m)^(?:ssl_verify|verify_ssl)\s*:[ \t]*["']?([^\n"'#]*)`)
 	noTLSVerify = lazyregexp.New(`(?m)^tls-no-verify\s*=\s*true`)
 	proxy       = lazyregexp.New(`(?m)^\s*(https?)\s*[:=][ \t]+["']?(\w+://[^\s"']+)`)
@@ -99,7 +100,7 @@ func ReadSettings() *Settings {
 		if err != nil {
 			continue
 		}
-		s.text += expand(string(data)) + "\n"
+		s.text += expand(comment.ReplaceAllString(string(data), "")) + "\n"
 		var pixi struct{ Mirrors map[string][]string }
 		if toml.Unmarshal(data, &pixi) == nil {
 			s.AddMirrors(pixi.Mirrors)
@@ -213,7 +214,7 @@ func (s *Settings) readTokenFiles(dir string) {
 	}
 }
 
-// loginFor returns the login for u that has the longest path.
+// loginFor returns the last login for u among those with the longest path.
 func (s *Settings) loginFor(u *url.URL) (best login, found bool) {
 	for _, l := range s.logins {
 		domain, wildcard := strings.CutPrefix(l.host, "*.")
@@ -225,7 +226,7 @@ func (s *Settings) loginFor(u *url.URL) (best login, found bool) {
 		case l.scheme == "https" && u.Scheme != "https":
 		case !strings.EqualFold(host, domain) && (!wildcard || !strings.HasSuffix(host, "."+domain)):
 		case u.Path != l.path && !strings.HasPrefix(u.Path, strings.TrimSuffix(l.path, "/")+"/"):
-		case !found || len(l.path) > len(best.path):
+		case !found || len(l.path) >= len(best.path):
 			best, found = l, true
 		}
 	}

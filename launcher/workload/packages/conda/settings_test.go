@@ -50,21 +50,22 @@ func TestCredentials(t *testing.T) {
 		pixiFile  = ".rattler/credentials.json"
 	)
 	for name, tt := range map[string]struct{ file, text, want string }{
-		"token in a channel":    {".condarc", "channels: [http://HOST/t/SECRET/lab, other]", withToken},
-		"token in a variable":   {".condarc", "channels:\n  - http://HOST/t/${LAB_TOKEN}/lab", withToken},
-		"token in the alias":    {".mambarc", "channel_alias: http://HOST/t/SECRET", withToken},
-		"token after a path":    {".condarc", "channel_alias: http://HOST/lab/t/SECRET", "/lab/t/SECRET/a.conda"},
-		"password":              {".condarc", "channels: ['http://u:SECRET@HOST/lab']", withBasic},
-		"channel of pixi":       {".pixi/config.toml", `default-channels = ["http://HOST/t/SECRET/lab"]`, withToken},
-		"mirror of pixi":        {".pixi/config.toml", "[mirrors]\n'http://HOST/lab' = ['http://HOST/t/SECRET/copy/']", "/t/SECRET/copy/a.conda"},
-		"token of micromamba":   {mambaFile, `{"HOST": {"type": "CondaToken", "token": "SECRET"}}`, withToken},
-		"login of micromamba":   {mambaFile, `{"HOST/lab": {"type": "BasicHTTPAuthentication", "user": "u", "password": "U0VDUkVU"}}`, withBasic},
-		"bearer token of pixi":  {pixiFile, `{"127.0.0.1": {"BearerToken": "SECRET"}}`, plain + " Bearer SECRET"},
-		"login of pixi":         {pixiFile, `{"127.0.0.1": {"BasicHTTP": {"username": "u", "password": "SECRET"}}}`, withBasic},
-		"token of anaconda":     {".continuum/anaconda-client/tokens/" + url.QueryEscape(server.URL) + ".token", "SECRET\n", withToken},
-		"another channel":       {".condarc", "channels: [http://HOST/t/SECRET/la]", plain},
-		"another host":          {".condarc", "channels: [http://other.example/t/SECRET/lab]", plain},
-		"login for https alone": {".condarc", "channels: [https://u:SECRET@HOST/lab]", plain},
+		"token in a channel":     {".condarc", "channels: [http://HOST/t/SECRET/lab, other]", withToken},
+		"old token in a comment": {".condarc", "channels: [http://HOST/t/SECRET/lab]\n# http://HOST/t/OLD/lab", withToken},
+		"token in a variable":    {".condarc", "channels:\n  - http://HOST/t/${LAB_TOKEN}/lab", withToken},
+		"token in the alias":     {".mambarc", "channel_alias: http://HOST/t/SECRET", withToken},
+		"token after a path":     {".condarc", "channel_alias: http://HOST/lab/t/SECRET", "/lab/t/SECRET/a.conda"},
+		"password":               {".condarc", "channels: ['http://u:SECRET@HOST/lab']", withBasic},
+		"channel of pixi":        {".pixi/config.toml", `default-channels = ["http://HOST/t/SECRET/lab"]`, withToken},
+		"mirror of pixi":         {".pixi/config.toml", "[mirrors]\n'http://HOST/lab' = ['http://HOST/t/SECRET/copy/']", "/t/SECRET/copy/a.conda"},
+		"token of micromamba":    {mambaFile, `{"HOST": {"type": "CondaToken", "token": "SECRET"}}`, withToken},
+		"login of micromamba":    {mambaFile, `{"HOST/lab": {"type": "BasicHTTPAuthentication", "user": "u", "password": "U0VDUkVU"}}`, withBasic},
+		"bearer token of pixi":   {pixiFile, `{"127.0.0.1": {"BearerToken": "SECRET"}}`, plain + " Bearer SECRET"},
+		"login of pixi":          {pixiFile, `{"127.0.0.1": {"BasicHTTP": {"username": "u", "password": "SECRET"}}}`, withBasic},
+		"token of anaconda":      {".continuum/anaconda-client/tokens/" + url.QueryEscape(server.URL) + ".token", "SECRET\n", withToken},
+		"another channel":        {".condarc", "channels: [http://HOST/t/SECRET/la]", plain},
+		"another host":           {".condarc", "channels: [http://other.example/t/SECRET/lab]", plain},
+		"login for https alone":  {".condarc", "channels: [https://u:SECRET@HOST/lab]", plain},
 	} {
 		t.Run(name, func(t *testing.T) {
 			newHome(t, map[string]string{tt.file: strings.ReplaceAll(tt.text, "HOST", server.Listener.Addr().String())})
