@@ -34,9 +34,20 @@ fi
 
 # The empty environment hides the host's own conda settings, and HOME keeps micromamba's files in TEMP.
 env -i PATH="$temp/bin:$PATH" HOME="$temp" TMPDIR="$temp" MAMBA_ROOT_PREFIX="$temp/root" \
-	./micromamba $command --quiet --yes --offline --no-rc --prefix "$prefix" --file "$temp/explicit.txt"
+	./micromamba $command --quiet --yes --offline --no-rc --no-pyc --prefix "$prefix" --file "$temp/explicit.txt"
 
 if [ -f "$temp/failed" ]; then
 	cat "$temp/failed" >&2
 	exit 1
 fi
+
+# Workers cannot write bytecode, because the environment is read-only. Packages for one platform contain theirs, so
+# this compiles only noarch packages. micromamba's own compilation fails silently if Python cannot start a process
+# pool. Some packages contain files that do not compile, so errors are ignored.
+if [ -x "$prefix/bin/python" ]; then
+	modules=$("$prefix/bin/python" -I -c 'import sysconfig; print(sysconfig.get_path("purelib"))') || exit 0
+	for processes in 4 1; do
+		"$prefix/bin/python" -I -m compileall -qq -j $processes "$modules" >/dev/null 2>&1 && break
+	done
+fi
+exit 0
