@@ -193,7 +193,13 @@ func (w *preparation) fetchConda(files []artefact) error {
 		defer base.CloseIdleConnections()
 		d.client.HTTPClient.Transport = w.condaSettings().Transport(base)
 	}
-	return w.fetchWith(d, files)
+	err := w.fetchWith(d, files)
+	if err != nil && w.ctx.Err() == nil { // the channel may have replaced or removed a package
+		conda.Forget(w.cache.join(solutionsName), func(p condaPackage) bool {
+			return slices.ContainsFunc(files, func(a artefact) bool { return a.Name == p.FileName() && !isFile(w.cache.fileOf(a)) })
+		})
+	}
+	return err
 }
 
 // sha256OfArchive returns the SHA-256 of a file in hexadecimal.

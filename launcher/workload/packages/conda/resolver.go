@@ -229,3 +229,17 @@ func (r *Resolver) save(group string, s solution) error {
 	}
 	return os.Rename(temp, filepath.Join(r.Cache, name))
 }
+
+// Forget removes the solutions with an unavailable package from the directory cache, so that their requests are
+// resolved again.
+func Forget(cache string, unavailable func(Package) bool) {
+	entries, _ := os.ReadDir(cache)
+	for _, entry := range entries {
+		var s solution
+		path := filepath.Join(cache, entry.Name())
+		data, err := os.ReadFile(path)
+		if err == nil && json.Unmarshal(data, &s) == nil && slices.ContainsFunc(s.Packages, unavailable) {
+			os.Remove(path)
+		}
+	}
+}
