@@ -219,7 +219,7 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 		c.warn("search for java: %v", err)
 	case len(c.Java) > 0:
 	default:
-		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm, so Java jobs send a runtime"
+		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm, so jobs that need Java get a runtime from this machine"
 		if len(c.JavaModules) > 0 {
 			text = hint.Add(text, "add "+sites.SetFlag(site.Name, "setup", "module load "+shellquote.Readable(c.JavaModules[0])))
 		}

@@ -14,6 +14,7 @@ type PackagesFound struct {
 	Step  string `json:"doing,omitempty"` // description of the slow step in progress, if any
 	Bytes int64  `json:"bytes,omitempty"` // size of the packages for one host in bytes, once they are on this machine
 	Site  string `json:"site,omitempty"`  // name of the site, if the step is the installation there
+	Note  string `json:"note,omitempty"`  // description of the Java runtime or the shared libraries that are sent because the site lacks them
 }
 
 // EventType implements [EventData].
@@ -22,6 +23,8 @@ func (PackagesFound) EventType() string { return "packages" }
 // String returns a line for the user.
 func (p PackagesFound) String() string {
 	switch {
+	case p.Note != "":
+		return fmt.Sprintf("site %s: %s", p.Site, p.Note)
 	case p.Site != "":
 		return fmt.Sprintf("site %s: %s the %s", p.Site, p.Step, PackagesOf(p.From))
 	case p.Step != "":

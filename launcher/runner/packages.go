@@ -161,7 +161,7 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 		return packageSet{}, errors.New(made.Unfit)
 	}
 	if made.Note != "" && firstTime(&j.packed.warned, made.Note) {
-		j.events.Emit(record.Noted{Site: site, Text: made.Note})
+		j.events.Emit(record.PackagesFound{From: layer.From, Site: site, Note: made.Note})
 	}
 	inputs := make([]staging.Input, len(made.Files))
 	for i, f := range made.Files {
