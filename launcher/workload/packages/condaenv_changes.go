@@ -242,15 +242,21 @@ func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
 var exportLine = lazyregexp.New(`(?m)^[ \t]*(?:export[ \t]+|declare[ \t]+-x[ \t]+)?(\w+)=["']?(.*)`)
 
 // variables returns the names of the variables that are configured for the environment, or that its activation
-// scripts assign. It ignores unreadable files, which prepare reports.
-func (s *condaEnvSource) variables() []string {
+// scripts assign, except for secrets. It ignores unreadable files, which prepare reports.
+func (s *condaEnvSource) variables() (names []string) {
 	configured, _ := condaenv.Variables(s.prefix)
-	names := slices.Collect(maps.Keys(configured))
+	for name, value := range configured {
+		if !jobscript.IsSecret(name, value) {
+			names = append(names, name)
+		}
+	}
 	scripts, _ := filepath.Glob(filepath.Join(s.prefix, condaenv.ActivateDir, "*.sh"))
 	for _, script := range scripts {
 		text, _ := readSmall(script)
 		for _, m := range exportLine.FindAllStringSubmatch(string(text), -1) {
-			names = append(names, m[1])
+			if !jobscript.IsSecret(m[1], m[2]) {
+				names = append(names, m[1])
+			}
 		}
 	}
 	return names

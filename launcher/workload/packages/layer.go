@@ -206,8 +206,7 @@ func (list List) StoreDir() (dir string) {
 	return dir
 }
 
-// Variables returns the names of the variables that the layers' environments declare. Workers get their values
-// from the layers, except for secrets, about which the layers warn.
+// Variables returns the names of the variables that the layers' environments set for workers.
 func (list List) Variables() (names []string) {
 	for _, l := range list {
 		switch s := l.source.(type) {
