@@ -40,12 +40,11 @@ func BenchmarkEnvironment(b *testing.B) {
 		packed := lab.condaPack()
 		unkept := lab.run("", false)
 		first := lab.run("keep = true\n", true)
-		var with, without []time.Duration
+		var more []time.Duration
 		var idle labRun
-		for range longRounds {
+		for range 2*longRounds + 1 {
 			idle = lab.run("keep = true\n", false)
-			without = append(without, idle.took)
-			with = append(with, lab.run("keep = true\n", true).took)
+			more = append(more, lab.run("keep = true\n", true).took-idle.took)
 		}
 		lab.onHosts("chmod -R u+w zorilla-*/packages && find zorilla-*/packages -delete") // frees memory; the package files remain
 		lab.micromamba("install", "--freeze-installed", "babel")
@@ -61,7 +60,7 @@ func BenchmarkEnvironment(b *testing.B) {
 		b.Logf("conda-pack %.1f s, first run %.1f s, %d bytes of packages, %d more added", packed.Seconds(), first.took.Seconds(), first.size, added.size-first.size)
 		check("x-conda-pack", first.took.Seconds()/packed.Seconds(), maxFirstRunRatio)
 		check("copies", float64(first.sent-unkept.sent)/float64(first.size), maxCopies)
-		check("ms-more-kept", ms(median(with)-median(without)), ms(maxKeptOverhead))
+		check("ms-more-kept", ms(median(more)), ms(maxKeptOverhead))
 		check("copies-of-added", float64(added.sent-idle.sent)/float64(added.size-first.size), maxCopies)
 		b.ReportMetric(0, "ns/op")
 	}
