@@ -86,6 +86,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Inputs:       []workload.Input{{Src: "list"}},
 		Stdin:        "list",
 		Packages:     "none",
+		With:         []string{"lua"},
 		Build:        true,
 		Out:          "out",
 		Umask:        0o77,
@@ -109,7 +110,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		}
 		changed := base
 		reflect.ValueOf(&changed).Elem().FieldByIndex(field.Index).Set(sample)
-		if cmp.Equal(resolve(t, base, workload.Target{}), resolve(t, changed, workload.Target{}), sameJob) {
+		if cmp.Equal(resolve(t, base, workload.Target{}), resolve(t, changed, workload.Target{Packages: new(workload.PackageCache)}), sameJob) {
 			t.Errorf("Spec.%s has no effect on the job, or no sample in this test", field.Name)
 		}
 	}
