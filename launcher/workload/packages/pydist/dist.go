@@ -248,7 +248,27 @@ func (d *Dist) Files() ([]File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
+	for i, f := range files {
+		if filepath.IsAbs(f.Name) { // Poetry records absolute paths for the project's own package
+			files[i].Name = relativeName(filepath.Dir(d.Info), f.Name)
+		}
+	}
 	return files, nil
+}
+
+// relativeName returns the slash-separated path of file relative to dir, or file itself if there is none.
+func relativeName(dir, file string) string {
+	if real, err := filepath.EvalSymlinks(filepath.Dir(file)); err == nil {
+		file = filepath.Join(real, filepath.Base(file))
+	}
+	if real, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = real
+	}
+	rel, err := filepath.Rel(dir, file)
+	if err != nil {
+		return file
+	}
+	return filepath.ToSlash(rel)
 }
 
 // Path returns the local path of one of the package's files.

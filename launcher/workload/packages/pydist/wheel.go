@@ -143,6 +143,12 @@ func (d *Dist) Pack(w io.Writer, o PackOptions) error {
 			return err
 		}
 	}
+	if !added[info+"/WHEEL"] { // Poetry installs the project's own package without this file
+		const text = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: " + PureTag + "\n"
+		if err := a.Add(info+"/WHEEL", false, strings.NewReader(text)); err != nil {
+			return err
+		}
+	}
 	return a.CloseWheel(info)
 }
 
