@@ -31,7 +31,9 @@ func (e *environments) leavesOut(f *walkEntry, isInput bool) bool {
 		e.record(f.path)
 		return true
 	case i >= 0 && !isInput:
-		e.record(e.inputs[i])
+		if !envdir.IsBookkeeping(f.path) {
+			e.record(e.inputs[i])
+		}
 		return true
 	}
 	return false

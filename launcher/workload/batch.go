@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -79,7 +78,7 @@ func (r *resolver) resolveBatch() (err error) {
 		Sites:   slices.Clone(r.target.PackageSites),
 	}
 	query.JuliaProject = valueOf(r.spec.Env, "JULIA_PROJECT")
-	usesTool := slices.ContainsFunc(query.Calls, pytool.IsCall)
+	usesTool := slices.ContainsFunc(query.Calls, command.IsToolCall)
 	if usesTool || slices.ContainsFunc(query.Calls, command.RunsUV) || slices.ContainsFunc(query.Calls, command.RunsROrJulia) { // these search their project from the job's directory
 		query.Calls = append([][]string{{"cd", j.Dir}}, query.Calls...)
 	}

@@ -6,7 +6,7 @@ import "slices"
 const (
 	MaxLayers     = 64
 	maxLayerSites = 1024
-	MaxLayerItems = 256 // variables, or links
+	MaxLayerItems = 256 // variables, links, or words of a hook
 )
 
 // A Layer is a group of packages that a host installs as a whole, such as those of one lock file. A job may
@@ -27,6 +27,10 @@ type Layer struct {
 	// Needs makes the layer a fallback, which a host installs only if it lacks something. Nil means that every
 	// host installs the layer.
 	Needs *Needs `cbor:"20,keyasint,omitempty"`
+
+	// Hook is an optional command that prints the activated environment, as "env -0" does. It runs once in
+	// each worker's directory, so it can read the job's files. The worker gets the variables that it prints.
+	Hook []string `cbor:"6,keyasint,omitempty"`
 }
 
 // A Link is a symbolic link to create in each worker's directory.
@@ -41,7 +45,7 @@ func (l *Layer) UsedAt(site string) bool { return slices.Contains(l.Sites, site)
 // layersSize returns the number of bytes of text in layers.
 func layersSize(layers []Layer) (total int) {
 	for _, l := range layers {
-		total += textSize(l.Sites, l.Env) + l.Needs.Size()
+		total += textSize(l.Sites, l.Env, l.Hook) + l.Needs.Size()
 		for _, link := range l.Links {
 			total += len(link.Path) + len(link.Target)
 		}
@@ -73,5 +77,6 @@ func (l *Layer) validate() error {
 	return firstError(
 		l.Needs.Validate(),
 		checkList("sites of a layer", l.Sites, maxLayerSites, MaxName),
+		checkList("hook of a layer", l.Hook, MaxLayerItems, MaxText),
 		checkList("variables of a layer", l.Env, MaxLayerItems, MaxText))
 }

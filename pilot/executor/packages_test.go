@@ -170,3 +170,27 @@ func TestInstallMissingPrerequisite(t *testing.T) {
 	}
 	p.checkRemoved()
 }
+
+// A layer's hook runs in the worker's directory, and the worker gets its variables. Its failure stops the start.
+func TestPackageHook(t *testing.T) {
+	for line, want := range map[string]string{`printf 'A=%s\0PWD=/\0' "$PWD"`: "", "echo broken >&2; exit 3": "broken"} {
+		x := newExecutor(t, 1)
+		program := &wire.Program{Argv: []string{"/bin/true"}, Packages: []wire.Layer{{Except: true, Hook: []string{"sh", "-c", line}}}}
+		a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: program})
+		l := a.newLaunch()
+		undo, err := x.pipeline.prepare(ctx, l)
+		if want != "" {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want an error with the hook's output", line, err)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if dir := l.dir.Path(); valueOf(l.spec.Env, "A") != dir || valueOf(l.spec.Env, "PWD") != dir {
+			t.Errorf("%s: the worker in %s has the environment %q", line, dir, l.spec.Env)
+		}
+		undo.run()
+	}
+}

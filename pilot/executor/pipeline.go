@@ -40,6 +40,7 @@ func newPipeline() pipeline {
 		{worker | sweep, buildEnvironment},
 		{worker, joinMembership},
 		{worker | sweep, activatePackages},
+		{worker | sweep, runPackageHooks},
 		{worker | sweep, buildCommand},
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},

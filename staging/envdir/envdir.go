@@ -42,6 +42,13 @@ func Is(dir string, has func(name string) bool) bool {
 // path, so a copy does not work even on the same host. See [Is] for has.
 func IsPrefix(has func(name string) bool) bool { return has("pyvenv.cfg") || has("conda-meta") }
 
+// IsBookkeeping reports whether the entry with a slash-separated path is one that pixi writes beside its
+// environments whenever it runs. A user does not miss such an entry among the results.
+func IsBookkeeping(entry string) bool {
+	dir, name := path.Split(entry)
+	return path.Base(dir) == ".pixi" && name != "envs"
+}
+
 // Entries returns the argument has of [Is] for a directory on disk.
 func Entries(dir string) func(name string) bool {
 	return func(name string) bool {

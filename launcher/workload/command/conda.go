@@ -9,6 +9,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pixi"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 )
 
@@ -55,7 +56,7 @@ func activatesConda(f *syntax.File) bool {
 }
 
 // EnvironmentCalls returns the simple commands of a shell script that select an environment of conda,
-// Poetry or a similar tool, or that run R or Julia. It includes the commands that may make conda available, and
+// pixi, Poetry or a similar tool, or that run R or Julia. It includes the commands that may make conda available, and
 // for the other programs those that change the directory.
 func EnvironmentCalls(script string) [][]string {
 	f, err := parse("bash", script)
@@ -63,7 +64,7 @@ func EnvironmentCalls(script string) [][]string {
 		return nil
 	}
 	calls := callsOf(f)
-	isTool := func(words []string) bool { return pytool.IsCall(words) || RunsUV(words) || RunsROrJulia(words) }
+	isTool := func(words []string) bool { return IsToolCall(words) || RunsUV(words) || RunsROrJulia(words) }
 	usesTool := slices.ContainsFunc(calls, isTool)
 	return slices.DeleteFunc(calls, func(words []string) bool {
 		if usesTool && (isTool(words) || slices.Index(words, "cd") == 0) {
@@ -73,3 +74,7 @@ func EnvironmentCalls(script string) [][]string {
 		return !ok && (len(words) == 0 || !condaenv.IsSource(words[0]) && !condaenv.IsModule(words[0]))
 	})
 }
+
+// IsToolCall reports whether a simple command calls pixi, Poetry or a similar tool, which finds its environment
+// from the current directory.
+func IsToolCall(words []string) bool { return pytool.IsCall(words) || len(pixi.CallsIn(words)) > 0 }

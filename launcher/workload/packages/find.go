@@ -128,11 +128,27 @@ func Find(o Options) (List, error) {
 }
 
 // projectLayers returns the layers for the project's own environment.
-func (o *Options) projectLayers() (List, error) {
+func (o *Options) projectLayers() (list List, err error) {
 	if o.project == nil {
 		return nil, nil
 	}
-	return o.layersOf(o.project)
+	sources := []source{o.project}
+	if s, ok := o.project.(compoundSource); ok {
+		sources = append(sources, s.companions()...)
+	}
+	for _, s := range sources {
+		layers, err := o.layersOf(s)
+		if err != nil {
+			return nil, err
+		}
+		if s, ok := s.(hookSource); ok {
+			for _, l := range layers {
+				l.Hook = s.hook()
+			}
+		}
+		list = append(list, layers...)
+	}
+	return list, nil
 }
 
 // layersOf returns the layers for a source. Workers on this machine use its packages in place if they are
@@ -145,7 +161,8 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 		}
 	}
 	added := func(site Site) []string {
-		if s != o.project || !o.projectTakesWith() {
+		_, inWorkspace := s.(*pixiEnvironment) // a task may run in any environment of the workspace
+		if s != o.project && !inWorkspace || !o.projectTakesWith() {
 			return o.specsClaimedBy(s, site)
 		}
 		return o.withSpecs(site)
@@ -173,6 +190,9 @@ func (o *Options) layersOf(s source) (_ List, err error) {
 func (o *Options) find() (source, error) {
 	switch o.Choice {
 	case "":
+		if s, err := o.pixiCommand(); s != nil || err != nil { // pixi may in turn run any other tool
+			return s, err
+		}
 		if o.tool != nil {
 			return o.toolProject()
 		}
@@ -191,9 +211,11 @@ func (o *Options) find() (source, error) {
 		o.condaCommand,
 		o.uvCommand,
 		// The environment that the command would use on this machine.
+		o.activePixi,
 		o.activeConda,
 		o.activeVirtualEnvironment,
 		// The files of the project.
+		o.condaFiles,
 		o.pythonFiles,
 	} {
 		if s, err := rule(); s != nil || err != nil {
@@ -227,6 +249,9 @@ func (o *Options) named(path string) (source, error) {
 	if !isFile(path) {
 		return nil, fmt.Errorf("--packages %s: the file does not exist", o.Choice)
 	}
+	if s, err := o.namedCondaFile(path); s != nil || err != nil {
+		return s, err
+	}
 	switch base := filepath.Base(path); {
 	case base == "uv.lock":
 		return &pythonSource{o: o, kind: uvLock, path: path}, nil
@@ -241,12 +266,12 @@ func (o *Options) named(path string) (source, error) {
 	case strings.HasSuffix(base, ".tar.gz") || strings.HasSuffix(base, ".tgz"):
 		return &condaSource{archive: path}, nil
 	case strings.HasSuffix(base, ".tar"):
-		return &pixiSource{condaSource{archive: path}}, nil
+		return &pixiArchive{condaSource{archive: path}}, nil
 	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
 		return &pythonSource{o: o, kind: requirements, path: path}, nil
 	}
 	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
-		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, package-lock.json, renv.lock, Project.toml, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
+		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, pixi.toml, environment.yml, conda-lock.yml, package-lock.json, renv.lock, Project.toml, a .tar.gz from conda-pack or a .tar from pixi-pack (see zorilla help packages)")
 }
 
 // script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""

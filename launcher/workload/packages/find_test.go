@@ -55,7 +55,7 @@ func TestFind(t *testing.T) {
 		"none":                                  {map[string]string{"requirements.txt": ""}, "python3 x.py", "none", nil, ""},
 		"explicit file":                         {map[string]string{"sub/dev.txt": "", "uv.lock": ""}, "./any", "dev.txt", nil, "dev.txt"},
 		"explicit file is missing":              {nil, "./any", "dev.txt", nil, "!"},
-		"explicit file of unknown type":         {map[string]string{"sub/x.yaml": ""}, "./any", "x.yaml", nil, "!"},
+		"explicit file of unknown type":         {map[string]string{"sub/x.cfg": ""}, "./any", "x.cfg", nil, "!"},
 		"conda is not active":                   {nil, "python3 x.py", "conda", nil, "!"},
 		"conda":                                 {map[string]string{"c/conda-meta/a.json": ""}, "python3 x.py", "conda", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},
 		"program from conda":                    {map[string]string{"c/conda-meta/a.json": "", "c/bin/python3": "#!/bin/sh\n"}, "ROOT/c/bin/python3 x.py", "", map[string]string{"CONDA_PREFIX": "ROOT/c"}, "c"},

@@ -2,100 +2,146 @@ package packages
 
 import (
 	"archive/tar"
-	_ "embed"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
-	"strconv"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A pixiSource is an archive of an environment made by pixi-pack. It holds packages, not installed files.
-// Hosts install them with the rattler library, as pixi-pack does. That library has a wheel for each
-// platform, so it is sent like any other package.
-type pixiSource struct{ condaSource }
+// A pixiArchive is an archive of an environment made by pixi-pack. It holds a channel with conda packages, and
+// possibly wheels. Hosts get these packages like any others.
+type pixiArchive struct{ condaSource }
 
-const (
-	rattler       = "py-rattler==0.28.0"
-	rattlerPython = ">=3.10" // Python versions that rattler's single wheel per platform supports
-)
-
-//go:embed pixi.py
-var pixiScript []byte
-
-// platform returns the platform that the archive was made for, such as "linux-64".
-func (s *pixiSource) platform() (string, error) {
-	f, err := os.Open(s.archive)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	for r := tar.NewReader(f); ; {
-		h, err := r.Next()
-		if err != nil {
-			return "", fmt.Errorf("not a pixi-pack archive: cannot find pixi-pack.json: %w", err)
-		}
-		if path.Clean(h.Name) != "pixi-pack.json" {
-			continue
-		}
-		var about struct{ Version, Platform string }
-		if err := json.NewDecoder(io.LimitReader(r, 1<<20)).Decode(&about); err != nil {
-			return "", fmt.Errorf("pixi-pack.json: %w", err)
-		}
-		if about.Version != "1" {
-			return "", fmt.Errorf("the archive has format version %q, but only version 1 is supported", about.Version)
-		}
-		return about.Platform, nil
-	}
+// The packContents of a pixi-pack archive describe the environment.
+type packContents struct {
+	platform string                  // such as "linux-64"
+	conda    map[string]condaPackage // by the name of the package's file
 }
 
-// conda returns conda's name for the platform.
-func (p platform) conda() string {
-	system := map[string]string{"manylinux": "linux", "musllinux": "linux", "macosx": "osx", "win": "win"}[p.family]
-	if p.machine == "x86_64" || p.machine == "amd64" {
-		return system + "-64"
-	}
-	return system + "-" + p.machine
-}
+// maxPackIndex is the maximum size in bytes of a JSON file in the archive.
+const maxPackIndex = 64 << 20
 
 // prepare implements [source].
-func (s *pixiSource) prepare(w *preparation) error {
-	made, err := s.platform()
+func (s *pixiArchive) prepare(w *preparation) error {
+	contents, err := s.readContents()
 	if err != nil {
 		return err
 	}
-	if want := w.platform.conda(); made != want {
-		return hint.Errorf(fmt.Errorf("the archive was made for %q, but the site needs %q", made, want), "run pixi-pack --platform %s", want)
+	if want := w.platform.conda(); contents.platform != want {
+		return hint.Errorf(fmt.Errorf("the archive was made for %q, but the site needs %q", contents.platform, want), "run pixi-pack --platform %s", want)
 	}
 	if w.planOnly {
 		w.set.Bytes, err = sizeOf(s.archive)
 		return err
 	}
-	if w.uv, err = w.cache.uv(w.ctx, w.report); err != nil {
-		return err
-	}
-	w.useRegistries(nil)
-	installer, err := w.compileList(defaultPython, []string{rattler})
+	dir, err := os.MkdirTemp(w.dir, "pack-")
 	if err != nil {
 		return err
 	}
-	if _, err := w.addWheels(defaultPython, "", func(set *wheelSet) error { return set.addLocked(installer) }); err != nil {
+	defer removeDir(dir) // the packages are copied to the cache
+	var wheels []lockedPackage
+	err = s.walk(func(name string, content io.Reader) error {
+		base := path.Base(name)
+		p, isConda := contents.conda[base]
+		if !isConda && !strings.HasSuffix(base, ".whl") {
+			return nil
+		}
+		file := filepath.Join(dir, base)
+		sum, err := writeHashed(file, content)
+		if isConda {
+			p.Path = file
+			p.SHA256 = sum
+			contents.conda[base] = p
+			return err
+		}
+		project, _, _ := strings.Cut(base, "-")
+		wheels = append(wheels, lockedPackage{Name: project, Wheels: []artefact{{Path: file, Hashes: map[string]string{"sha256": sum}}}})
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	const venv, prefix = install.Files + "/installer", install.Tree + "/env"
-	if err := w.installSteps(venv, rattlerPython, defaultPython); err != nil {
+	var list []condaPackage
+	for _, name := range slices.Sorted(maps.Keys(contents.conda)) {
+		list = append(list, contents.conda[name])
+	}
+	if err := w.addConda(list, condaFilePrefix); err != nil {
 		return err
 	}
-	w.add(s.archive, "pack/environment.tar")
-	w.recipe.Steps = append(w.recipe.Steps,
-		install.Step{Argv: []string{"tar", "-xf", "pack/environment.tar", "-C", "pack"}},
-		install.Step{Argv: []string{venv + "/bin/python", "-I", "pixi.py", prefix, strconv.FormatBool(w.opts.Build)}},
-		install.Step{Argv: []string{"sh", "-c", `set -- pack/pypi/*.whl; [ ! -f "$1" ] || ./uv pip install --no-deps --python "$0/bin/python" "$@"`, prefix}, Env: offline})
-	w.compileBytecode(prefix)
-	w.activateConda(prefix)
-	return w.write("pixi.py", pixiScript)
+	w.activateConda(condaFilePrefix)
+	return w.addLockedPython(wheels, pythonIn(list), condaFilePrefix)
+}
+
+// readContents reads the archive's pixi-pack.json and the indexes of its channel.
+func (s *pixiArchive) readContents() (*packContents, error) {
+	var about struct{ Version, Platform string }
+	all := make(map[string]condaPackage)
+	index := struct {
+		Old map[string]condaPackage `json:"packages"`
+		New map[string]condaPackage `json:"packages.conda"`
+	}{all, all}
+	err := s.walk(func(name string, content io.Reader) error {
+		decoder := json.NewDecoder(io.LimitReader(content, maxPackIndex))
+		switch {
+		case name == "pixi-pack.json":
+			return decoder.Decode(&about)
+		case path.Base(name) == "repodata.json":
+			return decoder.Decode(&index)
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case about.Version == "":
+		return nil, errors.New("not a pixi-pack archive: cannot find pixi-pack.json")
+	case about.Version != "1":
+		return nil, fmt.Errorf("the archive has format version %q, but only version 1 is supported", about.Version)
+	}
+	return &packContents{platform: about.Platform, conda: all}, nil
+}
+
+// walk calls visit for each regular file in the archive.
+func (s *pixiArchive) walk(visit func(name string, content io.Reader) error) error {
+	f, err := os.Open(s.archive)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for r := tar.NewReader(f); ; {
+		h, err := r.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("not a pixi-pack archive: %w", err)
+		}
+		if h.Typeflag != tar.TypeReg {
+			continue
+		}
+		if err := visit(path.Clean(h.Name), r); err != nil {
+			return fmt.Errorf("%s: %w", h.Name, err)
+		}
+	}
+}
+
+// writeHashed writes content to a new file, and returns its SHA-256 in hexadecimal.
+func writeHashed(file string, content io.Reader) (string, error) {
+	f, err := os.Create(file)
+	if err != nil {
+		return "", err
+	}
+	h := sha256.New()
+	_, err = io.Copy(io.MultiWriter(f, h), content)
+	return hex.EncodeToString(h.Sum(nil)), errors.Join(err, f.Close())
 }

@@ -181,3 +181,12 @@ func best(wheels []artefact, p platform, minor int) (artefact, bool) {
 	})
 	return w, fit(w.fileName(), p, minor) > 0
 }
+
+// conda returns conda's name for the platform.
+func (p platform) conda() string {
+	system := map[string]string{"manylinux": "linux", "musllinux": "linux", "macosx": "osx", "win": "win"}[p.family]
+	if p.machine == "x86_64" || p.machine == "amd64" {
+		return system + "-64"
+	}
+	return system + "-" + p.machine
+}

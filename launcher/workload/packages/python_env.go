@@ -122,27 +122,38 @@ func (s *pythonSource) installed() (*installation, error) {
 			here.Links = append(here.Links, wire.Link{Path: path, Target: other.dir})
 		}
 	}
+	redirect, err := s.o.redirectEditables(env)
+	if err != nil {
+		return nil, err
+	}
+	if len(redirect) > 0 && reinstallsProject.MatchString(s.o.commandText()) {
+		return nil, nil // the user's environment would then refer to the worker's directory
+	}
+	here.Env = append(here.Env, redirect...)
+	if s.o.uvPath != "" && s.o.programPath("uv") == "" {
+		here.Env = append(here.Env, "PATH={PATH}"+separator+filepath.Dir(s.o.uvPath))
+	}
+	return here, nil
+}
+
+// redirectEditables returns the variables with which workers on this machine import the editable packages of env
+// from their copy of the project. It returns none if env has no such package.
+func (o *Options) redirectEditables(env *pydist.Env) ([]string, error) {
 	editable := false
 	for _, d := range env.Dists {
-		modules, inCopy, err := s.o.modulesInCopy(d)
+		modules, inCopy, err := o.modulesInCopy(d)
 		if err != nil {
 			return nil, err
 		}
 		editable = editable || inCopy
-		s.o.required = append(s.o.required, modules...)
+		o.required = append(o.required, modules...)
 	}
-	if editable && reinstallsProject.MatchString(s.o.commandText()) {
-		return nil, nil // the user's environment would then refer to the worker's directory
+	if !editable {
+		return nil, nil
 	}
-	if s.o.uvPath != "" && s.o.programPath("uv") == "" {
-		here.Env = append(here.Env, "PATH={PATH}"+separator+filepath.Dir(s.o.uvPath))
+	dir, err := o.storeScript("sitecustomize.py", siteCustomize)
+	if err != nil {
+		return nil, err
 	}
-	if editable {
-		dir, err := s.o.storeScript("sitecustomize.py", siteCustomize)
-		if err != nil {
-			return nil, err
-		}
-		here.Env = append(here.Env, "ZORILLA_PROJECT="+s.o.Root, "PYTHONPATH+="+dir+separator+"{PYTHONPATH}", "PYTHONPATH?="+dir)
-	}
-	return here, nil
+	return []string{"ZORILLA_PROJECT=" + o.Root, "PYTHONPATH+=" + dir + string(os.PathListSeparator) + "{PYTHONPATH}", "PYTHONPATH?=" + dir}, nil
 }

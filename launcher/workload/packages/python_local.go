@@ -89,6 +89,9 @@ func referencesIn(name, text string) (list []reference) {
 	return slices.DeleteFunc(list, func(r reference) bool { return strings.Contains(r.path, "://") })
 }
 
+// archiveExtensions are the extensions of wheels and source archives.
+var archiveExtensions = []string{".whl", ".gz", ".zip", ".bz2"}
+
 // maxReferences is the maximum number of files that are searched for references, for one set of packages.
 const maxReferences = 1000
 
@@ -101,7 +104,7 @@ func withReferences(files ...string) (lists []string, local []reference) {
 		for _, r := range referencesIn(lists[i], string(text)) {
 			r.path = absolute(filepath.Dir(lists[i]), r.path)
 			list := r.path
-			if isDir(r.path) || slices.Contains([]string{".whl", ".gz", ".zip", ".bz2"}, filepath.Ext(r.path)) {
+			if isDir(r.path) || slices.Contains(archiveExtensions, filepath.Ext(r.path)) {
 				local = append(local, r)
 				list = filepath.Join(r.path, "pyproject.toml")
 			}

@@ -2,11 +2,14 @@ package packages
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
@@ -61,20 +64,58 @@ func (w *preparation) addPythonRequirements(lines []string, dir string, provided
 	if len(lines) == 0 {
 		return nil
 	}
-	if err := w.useUV(nil); err != nil {
-		return err
-	}
-	file, err := w.tempList(lines)
+	file, err := w.tempList(withAbsoluteIncludes(lines, dir))
 	if err != nil {
 		return err
 	}
 	defer os.Remove(file)
+	lists, _ := withReferences(file)
+	if err := w.useUV(lists); err != nil {
+		return err
+	}
 	list, err := w.compilePreferring(provided, version, dir, file)
 	if err != nil {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(p lockedPackage) bool { return !p.isDirect() && provided[p.Name] == p.Version })
 	return w.addLockedPython(list, version, prefix)
+}
+
+// include matches a line of a requirements file that includes a local file, and captures the option and the path.
+var include = lazyregexp.New(`^\s*(-r|-c|--requirement|--constraint)[ =]*(?:file:)?([^:]+)$`)
+
+// withAbsoluteIncludes returns a copy of lines in which the paths of included files are resolved against dir.
+func withAbsoluteIncludes(lines []string, dir string) []string {
+	lines = slices.Clone(lines)
+	for i, line := range lines {
+		if m := include.FindStringSubmatch(line); m != nil {
+			lines[i] = m[1] + " " + absolute(dir, m[2])
+		}
+	}
+	return lines
+}
+
+// identifyRequirements is [source.identify] for the files that the lines of [preparation.addPythonRequirements]
+// refer to.
+func (o *Options) identifyRequirements(w io.Writer, lines []string, dir string) {
+	var included []string
+	var local []reference
+	for _, r := range referencesIn("", strings.Join(lines, "\n")) {
+		r.path = absolute(dir, r.path)
+		if isFile(r.path) && !slices.Contains(archiveExtensions, filepath.Ext(r.path)) {
+			included = append(included, r.path)
+		} else {
+			local = append(local, r)
+		}
+	}
+	lists, more := withReferences(included...)
+	for _, file := range lists {
+		text, _ := readSmall(file) // uv reports the error later
+		fmt.Fprintln(w, sumOf(text))
+	}
+	for _, r := range append(local, more...) {
+		o.identifyLocal(w, r)
+	}
 }
 
 // addLockedPython adds locked packages for a Python version such as "3.12". It ignores their markers. Hosts

@@ -157,7 +157,7 @@ type standInSource struct {
 
 // withStandIn returns s, extended by the script that replaces the command's tool, if the command has one.
 func (o *Options) withStandIn(s source) source {
-	if o.tool == nil || s == nil {
+	if _, isPixi := s.(*pixiEnvironment); o.tool == nil || s == nil || isPixi { // a pixi environment has the real tool
 		return s
 	}
 	return &standInSource{source: s, o: o, name: o.tool.Name, script: o.tool.StandIn(o.tool.manifest)}
@@ -187,11 +187,17 @@ func (s *standInSource) installed() (*installation, error) {
 // storeScript writes a script with the given file name to its own directory in the cache, and returns that
 // directory.
 func (o *Options) storeScript(name string, script []byte) (string, error) {
+	return o.storeScripts(name, map[string]string{name: string(script)})
+}
+
+// storeScripts is like storeScript for several files, whose keys are slash-separated paths. The name of the
+// directory starts with name.
+func (o *Options) storeScripts(name string, files map[string]string) (string, error) {
 	cache, err := OpenCache(o.Cache)
 	if err != nil {
 		return "", err
 	}
-	dir := cache.join(toolsName, fmt.Sprintf("%s-%.16s", name, sumOf(script)))
+	dir := cache.join(toolsName, fmt.Sprintf("%s-%.16s", name, sumOf(fmt.Append(nil, files))))
 	if isDir(dir) {
 		return dir, nil
 	}
@@ -200,8 +206,14 @@ func (o *Options) storeScript(name string, script []byte) (string, error) {
 		return "", err
 	}
 	defer removeDir(temp)
-	if err := os.WriteFile(filepath.Join(temp, name), script, 0o700); err != nil {
-		return "", err
+	for name, text := range files {
+		file := filepath.Join(temp, filepath.FromSlash(name))
+		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+			return "", err
+		}
+		if err := os.WriteFile(file, []byte(text), 0o700); err != nil {
+			return "", err
+		}
 	}
 	if err := os.Rename(temp, dir); err != nil && !isDir(dir) { // another run may have stored it first
 		return "", err

@@ -207,7 +207,7 @@ func TestPixiPack(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFiles(t, dir, map[string]string{"conda.py": string(script), "pixi-pack.json": `{"version": "1", "platform": "linux-64"}`})
-	sh(t, dir, "uv run --no-project --with "+rattler+" conda.py; tar cf environment.tar channel pixi-pack.json; tar cf other.tar channel; rm -r channel env cache")
+	sh(t, dir, "uv run --no-project --with py-rattler conda.py; tar cf environment.tar channel pixi-pack.json; tar cf other.tar channel; rm -r channel env cache")
 	p := find(t, dir, "mytool", func(o *Options) { o.Choice = "environment.tar" })
 	checkOutput(t, p, "TREE/env TREE/env/share")
 	checkPrepareError(t, p, "manylinux_2_28_aarch64", "pixi-pack --platform linux-aarch64")

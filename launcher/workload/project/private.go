@@ -31,6 +31,9 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 	case slices.Contains(registrySettings, name):
 		text, _ := os.ReadFile(filepath.Join(dir, name))
 		return password.Match(text)
+	case condaLists.MatchString(name):
+		text, _ := os.ReadFile(filepath.Join(dir, name))
+		return channelSecret.Match(text)
 	}
 	return isKey(dir, name)
 }
@@ -59,6 +62,13 @@ func (p *Project) excludeOwnDirs() {
 var (
 	registrySettings = []string{".npmrc", ".pypirc", "pip.conf", "uv.toml", ".git-credentials"}
 	password         = lazyregexp.New(`(?i)(_auth|_authToken|password)\s*[=:]|://[^/\s]+@`)
+)
+
+var (
+	// condaLists matches the names of files that list conda packages. No site needs these files.
+	condaLists = lazyregexp.New(`^(.*environment.*\.ya?ml|.*conda-lock.*\.ya?ml|conda-.*\.lock|pixi\.lock|(spec-file|explicit).*\.txt|\.(conda|mamba)rc)$`)
+	// channelSecret matches a password or token in the URL of a channel, but not the name of a variable.
+	channelSecret = lazyregexp.New(`://[^/\s:]+:[^/\s$][^/\s]*@|://[^/\s]+/t/[^/\s$]+/`)
 )
 
 // isKey reports whether a file is a private key.

@@ -11,7 +11,7 @@ import (
 )
 
 // rootMarkers lists the files that identify the root of a project.
-var rootMarkers = []string{"pyproject.toml", "Project.toml", "JuliaProject.toml", "renv.lock", "package.json"}
+var rootMarkers = []string{"pyproject.toml", "pixi.toml", "Project.toml", "JuliaProject.toml", "renv.lock", "package.json"}
 
 // rootOf returns the directory that is sent with a command that runs in dir. It is the root of the git
 // repository, or else the root of the nearest project, or else dir itself.

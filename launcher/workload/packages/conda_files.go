@@ -1,0 +1,168 @@
+package packages
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condafile"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// condaFilePrefix is the directory in which hosts install the environment of a project's file.
+const condaFilePrefix = install.Tree + "/env"
+
+// condaFiles is the rule for a project's pixi workspace, conda lock file or environment.yml, in that order. It
+// returns nil if the command would not use their packages, or if it runs Python and the project has a lock file
+// of a Python tool.
+func (o *Options) condaFiles() (source, error) {
+	if o.usesPython() && o.nearest("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock") != "" {
+		return nil, nil
+	}
+	for _, find := range []func() (source, error){o.pixiProject, o.condaLockFile, o.environmentFile} {
+		if s, err := find(); s != nil || err != nil {
+			return s, err
+		}
+	}
+	return nil, nil
+}
+
+// namedCondaFile returns the source for a file that the user chose with --packages. It returns nil if the
+// file describes no conda environment.
+func (o *Options) namedCondaFile(path string) (source, error) {
+	switch base := filepath.Base(path); {
+	case base == pixiLockName || base == "pixi.toml" || base == "pyproject.toml" && isPixiManifest(path):
+		return o.namedPixiProject(path)
+	case isCondaLock(path):
+		return o.readCondaLock(path)
+	case isYAML(base):
+		return o.readEnvironmentFile(path)
+	}
+	return nil, nil
+}
+
+func isYAML(name string) bool {
+	return strings.HasSuffix(name, ".yml") || strings.HasSuffix(name, ".yaml")
+}
+
+// An environmentFileSource is an environment.yml. It is resolved for the platform of each site.
+type environmentFileSource struct {
+	o     *Options
+	path  string
+	text  []byte
+	all   *condafile.Environment // the entries for all platforms
+	added []string               // conda packages to install in addition
+}
+
+// environmentFile returns the source for the project's environment.yml, or nil if there is none or the
+// command would not use it.
+func (o *Options) environmentFile() (source, error) {
+	path := o.nearest("environment.yml", "environment.yaml")
+	if path == "" {
+		return nil, nil
+	}
+	s, err := o.readEnvironmentFile(path)
+	switch {
+	case errors.Is(err, condafile.ErrNoDependencies): // other tools use the name too
+		return nil, nil
+	case err != nil && o.mayUse(nil):
+		return nil, err
+	case err != nil || !o.mayUse(s.all.Names()):
+		return nil, nil
+	}
+	return s, nil
+}
+
+// readEnvironmentFile returns the source for the environment.yml at path.
+func (o *Options) readEnvironmentFile(path string) (*environmentFileSource, error) {
+	text, err := readSmall(path)
+	if err != nil {
+		return nil, err
+	}
+	all, err := condafile.ParseEnvironment(text, "")
+	if err != nil {
+		return nil, unreadable(path, err)
+	}
+	return &environmentFileSource{o: o, path: path, text: text, all: all}, nil
+}
+
+// unreadable returns the error for a file of packages that cannot be parsed.
+func unreadable(path string, err error) error {
+	return hint.Errorf(fmt.Errorf("%s: %w", filepath.Base(path), err), "correct the file, or add --packages none to run without its packages")
+}
+
+func (s *environmentFileSource) label() string      { return labelWith(filepath.Base(s.path), s.added) }
+func (s *environmentFileSource) programs() Programs { return AnyProgram }
+
+// extended implements [extensibleSource].
+func (s *environmentFileSource) extended(specs []string) source {
+	larger := *s
+	larger.added = specs
+	return &larger
+}
+
+// identify implements [source].
+func (s *environmentFileSource) identify(w io.Writer) error {
+	fmt.Fprintf(w, "%q %q\n", s.text, s.o.expandAll(s.all.Channels))
+	s.o.identifyCondaSettings(w)
+	s.o.identifyRequirements(w, s.all.Pip, filepath.Dir(s.path))
+	return nil
+}
+
+// prepare implements [source].
+func (s *environmentFileSource) prepare(w *preparation) error {
+	e, err := condafile.ParseEnvironment(s.text, w.platform.conda())
+	if err != nil {
+		return err
+	}
+	specs := slices.Concat(e.Specs, s.added)
+	if len(e.Pip) > 0 {
+		specs = append(specs, "pip") // conda adds it too, and with it Python
+	}
+	var list []condaPackage
+	if len(specs) > 0 {
+		if list, err = w.solveConda(condaRequest{Specs: specs, Channels: s.o.expandAll(e.Channels)}); err != nil {
+			return err
+		}
+	}
+	if err := w.addConda(list, condaFilePrefix); err != nil {
+		return err
+	}
+	provided := make(map[string]string)
+	for _, p := range list {
+		provided[p.Name] = p.Version
+	}
+	if err := w.addPythonRequirements(e.Pip, filepath.Dir(s.path), provided, pythonIn(list), condaFilePrefix); err != nil {
+		return err
+	}
+	w.activateConda(condaFilePrefix)
+	for _, name := range slices.Sorted(maps.Keys(e.Variables)) {
+		w.recipe.Env = append(w.recipe.Env, name+"="+e.Variables[name])
+	}
+	return nil
+}
+
+// expandAll returns a copy of texts with the environment variables expanded. Conda's files use variables to
+// keep tokens out of URLs.
+func (o *Options) expandAll(texts []string) (list []string) {
+	for _, text := range texts {
+		list = append(list, os.Expand(text, o.Getenv))
+	}
+	return list
+}
+
+// pythonIn returns the version of Python in a list of packages, such as "3.12", or "" if it has none.
+func pythonIn(list []condaPackage) string {
+	for _, p := range list {
+		if p.Name == "python" {
+			return minorVersion.FindString(p.Version)
+		}
+	}
+	return ""
+}
