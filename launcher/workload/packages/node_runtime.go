@@ -80,6 +80,8 @@ func (r nodeRuntime) prepare(w *preparation) error {
 // add extends the recipe to check the host's Node.js. A host that lacks it, or has another major version, gets
 // the conda package nodejs. The result has the variables with which later steps find node and npm.
 func (r nodeRuntime) add(w *preparation, needsNPM bool) (env []string, err error) {
+	// Without these, "npm run" writes logs to the home directory and searches the registry for updates.
+	w.recipe.Env = append(w.recipe.Env, "npm_config_cache="+install.Cache+"/npm", "npm_config_update_notifier=false")
 	isMissing := slices.Contains(w.lacks, lacksNode)
 	if !isMissing && !slices.Contains(w.lacks, lacksSameNode) {
 		w.recipe.Steps = append(w.recipe.Steps, r.checks(needsNPM)...)
