@@ -58,7 +58,7 @@ func (s *condaEnvSource) extended(specs []string) source {
 func (s *condaEnvSource) installed() (*installation, error) {
 	in := &installation{Dirs: []string{s.prefix}}
 	if s.venv != "" {
-		in.Dirs = append(in.Dirs, s.venv)
+		in.Dirs = nil // hosts get one merged environment, so their lists would differ from the two lists here
 	}
 	if !slices.ContainsFunc(s.o.Sites, func(site Site) bool { return site.Local }) {
 		return in, nil // no worker needs the variables, so do not run the activation scripts

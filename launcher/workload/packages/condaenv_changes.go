@@ -21,20 +21,30 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
 // addPip adds the Python packages that pip installed into the environment, or into its virtual environment.
 // It returns the changes that those packages do not explain.
 func (s *condaEnvSource) addPip(w *preparation, changes []condaenv.Change) ([]condaenv.Change, error) {
-	if s.venv != "" { // the environment's own pip packages are then sent as files
-		return changes, w.addInstalledPython(s.venv, func(string) bool { return true }, condaEnvPrefix)
+	venv := new(pydist.Env)
+	if s.venv != "" {
+		var err error
+		if venv, err = pydist.Open(s.venv); err != nil {
+			return nil, err
+		}
 	}
 	infos := make(map[string]bool)
 	files := make(map[string]bool)
 	for _, c := range changes {
 		dir, name := path.Split(c.Path)
 		if c.Removed || name != "RECORD" || !strings.HasSuffix(dir, ".dist-info/") || path.Base(path.Dir(path.Clean(dir))) != "site-packages" {
+			continue
+		}
+		// With a virtual environment, the pip packages below it are sent as files, unless it overrides them.
+		dist, _, _ := strings.Cut(path.Base(dir), "-")
+		if s.venv != "" && venv.Named(pydist.Normalize(dist)) == nil {
 			continue
 		}
 		record, err := readSmall(filepath.Join(s.prefix, c.Path))
@@ -51,6 +61,9 @@ func (s *condaEnvSource) addPip(w *preparation, changes []condaenv.Change) ([]co
 		}
 	}
 	changes = slices.DeleteFunc(changes, func(c condaenv.Change) bool { return files[c.Path] })
+	if s.venv != "" {
+		return changes, w.addInstalledPython(s.venv, func(string) bool { return true }, condaEnvPrefix)
+	}
 	return changes, w.addInstalledPython(s.prefix, func(info string) bool { return infos[info] }, condaEnvPrefix)
 }
 
