@@ -17,6 +17,9 @@ for dir in /opt /usr/local /usr/lib/jvm /usr/lib/R /usr/lib/python3* /usr/lib/no
 	[ ! -d "$dir" ] || mount -t tmpfs -o ro,size=4k none "$dir"
 done`
 
+// enlargeScratch is a script that makes room for R or Julia, each of which needs more than 1 GB.
+const enlargeScratch = "mount -o remount,size=6g /tmp\n"
+
 // BareHosts starts hosts with the given names that have no Java, R, Python, Julia, Node.js or conda tool. Like
 // all hosts, they cannot reach the internet. BareHosts stops the hosts when the test ends, and skips or fails
 // the test as [Require] does.
@@ -24,7 +27,7 @@ func BareHosts(t testing.TB, names ...string) *Odd {
 	t.Helper()
 	var hosts []Oddity
 	for _, name := range names {
-		hosts = append(hosts, Oddity{Name: name, Setup: hideLanguages})
+		hosts = append(hosts, Oddity{Name: name, Setup: enlargeScratch + hideLanguages})
 	}
 	return startForTest(t, func(ctx context.Context) (*Odd, error) { return startOdd(ctx, hosts) })
 }
