@@ -3,6 +3,7 @@ package conda
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -31,7 +32,9 @@ func (r *Resolver) Search(ctx context.Context, names, channels []string, on Targ
 	}
 	first, _ := channelsFor(Request{Channels: channels}, c.Channels)
 	args := []string{"search", "--json"}
-	if t.name != "conda" {
+	if t.name == "conda" {
+		args = append(args, "--skip-flexible-search")
+	} else {
 		args = append(args, "--platform", on.Subdir)
 	}
 	if t.name == "pixi" { // the other tools add the user's channels themselves
@@ -43,7 +46,11 @@ func (r *Resolver) Search(ctx context.Context, names, channels []string, on Targ
 	var found []Package
 	for _, query := range t.queries(names) {
 		var output map[string]json.RawMessage
-		if err := t.run(ctx, dir, on.overrides(), &output, append(args, query)...); err != nil {
+		err := t.run(ctx, dir, on.overrides(), &output, append(args, query)...)
+		if failure, ok := errors.AsType[*toolError](err); ok && failure.notFound {
+			continue
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%s search: %w", t.name, err)
 		}
 		for _, p := range searchResults(output) {
@@ -55,21 +62,17 @@ func (r *Resolver) Search(ctx context.Context, names, channels []string, on Targ
 	return found, nil
 }
 
-// queries returns the arguments of few searches that together find the named packages. Each search reads the
-// index of all channels, which takes seconds.
-func (t tool) queries(names []string) (queries []string) {
-	if t.name != "conda" {
-		for _, name := range names {
-			queries = append(queries, regexp.QuoteMeta(name))
-		}
-		return []string{"^(" + strings.Join(queries, "|") + ")$"}
+// queries returns the arguments of the searches that together find the named packages. Each search takes
+// seconds, so all names are combined into one regular expression, except for conda, which accepts none.
+func (t tool) queries(names []string) []string {
+	if t.name == "conda" {
+		return names
 	}
-	for _, name := range names { // conda accepts no regular expression
-		family, _, _ := strings.Cut(name, "-")
-		queries = append(queries, family+"-*")
+	var quoted []string
+	for _, name := range names {
+		quoted = append(quoted, regexp.QuoteMeta(name))
 	}
-	slices.Sort(queries)
-	return slices.Compact(queries)
+	return []string{"^(" + strings.Join(quoted, "|") + ")$"}
 }
 
 // searchResults returns the packages in the output of a search. Conda groups them by name and pixi by

@@ -70,8 +70,9 @@ func findTool() (tool, error) {
 
 // A toolError is the failure of a tool, with its explanation.
 type toolError struct {
-	text  string
-	glibc bool // the explanation mentions the version of glibc
+	text     string
+	glibc    bool // the explanation mentions the version of glibc
+	notFound bool // conda found no package for a search
 }
 
 func (e *toolError) Error() string { return e.text }
@@ -98,9 +99,14 @@ func (t tool) run(ctx context.Context, dir string, env []string, result any, arg
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil:
+		var report struct {
+			Exception string `json:"exception_name"`
+		}
+		_ = json.Unmarshal(stdout.Bytes(), &report) // only conda prints such a report
 		return &toolError{
-			text:  cmp.Or(explanation(stdout.Bytes(), stderr.String()), err.Error()),
-			glibc: strings.Contains(stdout.String()+stderr.String(), "__glibc"),
+			notFound: strings.HasPrefix(report.Exception, "PackagesNotFound"),
+			text:     cmp.Or(explanation(stdout.Bytes(), stderr.String()), err.Error()),
+			glibc:    strings.Contains(stdout.String()+stderr.String(), "__glibc"),
 		}
 	case result == nil:
 		return nil
