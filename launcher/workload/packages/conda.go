@@ -23,6 +23,9 @@ type (
 	condaRequest = conda.Request
 )
 
+// condaPrefix is the directory in which a host installs the conda environment of a layer.
+const condaPrefix = install.Tree + "/env"
+
 // defaultCUDA is the version of CUDA that GPU drivers are assumed to support. Builds for any CUDA 12 run with
 // every driver since 525.
 const defaultCUDA = "12.9"
@@ -278,3 +281,14 @@ func (w *preparation) activateConda(prefix string) {
 	w.recipe.Env = append(w.recipe.Env, "PATH="+prefix+"/bin:{PATH}", "CONDA_PREFIX="+prefix, "CONDA_DEFAULT_ENV="+prefix, "VIRTUAL_ENV=", "PYTHONHOME=")
 	w.recipe.Activate = prefix + "/etc/conda/activate.d"
 }
+
+// versionIn returns the version of the named package in a list, or "" if the list lacks it.
+func versionIn(list []condaPackage, name string) string {
+	if i := slices.IndexFunc(list, func(p condaPackage) bool { return p.Name == name }); i >= 0 {
+		return list[i].Version
+	}
+	return ""
+}
+
+// pythonIn returns the minor version of Python in a list of packages, such as "3.12", or "" if it has none.
+func pythonIn(list []condaPackage) string { return minorVersion.FindString(versionIn(list, "python")) }

@@ -10,20 +10,15 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// A condaSource is an archive of a conda environment made by conda-pack. It is the only kind of built
-// environment that is sent to sites, and works only on hosts of the same platform.
-type condaSource struct{ archive string }
+// A condaArchive is an archive of a conda environment made by conda-pack. It works only on hosts of the
+// platform on which it was made.
+type condaArchive struct{ archive string }
 
-func (s *condaSource) label() string      { return filepath.Base(s.archive) }
-func (s *condaSource) programs() Programs { return AnyProgram }
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
-}
+func (s *condaArchive) label() string      { return filepath.Base(s.archive) }
+func (s *condaArchive) programs() Programs { return AnyProgram }
 
 // identify implements [source].
-func (s *condaSource) identify(w io.Writer) error {
+func (s *condaArchive) identify(w io.Writer) error {
 	info, err := os.Stat(s.archive)
 	if err == nil {
 		fmt.Fprintf(w, "%s %d %d", s.archive, info.Size(), info.ModTime().UnixNano())
@@ -42,7 +37,7 @@ case $(head -n 1 "$script") in
 esac`
 
 // prepare implements [source].
-func (s *condaSource) prepare(w *preparation) error {
+func (s *condaArchive) prepare(w *preparation) error {
 	here, err := parsePlatform(LocalPlatform())
 	if err != nil || here.family != w.platform.family || here.machine != w.platform.machine {
 		return hint.Errorf(fmt.Errorf("the environment was built for %v, but the site runs %v", here, w.platform),
@@ -58,13 +53,4 @@ func (s *condaSource) prepare(w *preparation) error {
 		install.Step{Argv: []string{"sh", "-c", condaUnpack, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
 	w.activateConda(tree)
 	return nil
-}
-
-// compileBytecode extends the recipe to compile the Python modules of the environment in the directory prefix.
-// Workers cannot do that, because the environment is read-only.
-func (w *preparation) compileBytecode(prefix string) {
-	w.recipe.Steps = append(w.recipe.Steps, install.Step{
-		Argv: []string{"sh", "-c", `"$1/bin/python" -m compileall -q -j 0 "$1"/lib/python3*/site-packages >/dev/null 2>&1 || :`, "sh", prefix},
-		Env:  []string{"PYTHONHOME=", "PYTHONPATH="},
-	})
 }

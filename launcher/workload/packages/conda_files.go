@@ -12,11 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condafile"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
-
-// condaFilePrefix is the directory in which hosts install the environment of a project's file.
-const condaFilePrefix = install.Tree + "/env"
 
 // condaFiles is the rule for a project's pixi workspace, conda lock file or environment.yml, in that order. It
 // returns nil if the command would not use their packages, or if it runs Python and the project has a lock file
@@ -131,17 +127,17 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 			return err
 		}
 	}
-	if err := w.addConda(list, condaFilePrefix); err != nil {
+	if err := w.addConda(list, condaPrefix); err != nil {
 		return err
 	}
 	provided := make(map[string]string)
 	for _, p := range list {
 		provided[p.Name] = p.Version
 	}
-	if err := w.addPythonRequirements(e.Pip, filepath.Dir(s.path), provided, pythonIn(list), condaFilePrefix); err != nil {
+	if err := w.addPythonRequirements(e.Pip, filepath.Dir(s.path), provided, pythonIn(list), condaPrefix); err != nil {
 		return err
 	}
-	w.activateConda(condaFilePrefix)
+	w.activateConda(condaPrefix)
 	for _, name := range slices.Sorted(maps.Keys(e.Variables)) {
 		w.recipe.Env = append(w.recipe.Env, name+"="+e.Variables[name])
 	}
@@ -155,14 +151,4 @@ func (o *Options) expandAll(texts []string) (list []string) {
 		list = append(list, os.Expand(text, o.Getenv))
 	}
 	return list
-}
-
-// pythonIn returns the version of Python in a list of packages, such as "3.12", or "" if it has none.
-func pythonIn(list []condaPackage) string {
-	for _, p := range list {
-		if p.Name == "python" {
-			return minorVersion.FindString(p.Version)
-		}
-	}
-	return ""
 }

@@ -145,7 +145,7 @@ func (s *condaLockSource) prepare(w *preparation) error {
 	if err := s.addPackages(w); err != nil {
 		return err
 	}
-	w.activateConda(condaFilePrefix)
+	w.activateConda(condaPrefix)
 	return nil
 }
 
@@ -186,10 +186,10 @@ func (s *condaLockSource) addPackages(w *preparation) error {
 	if err != nil {
 		return err
 	}
-	if err := w.addConda(list, condaFilePrefix); err != nil {
+	if err := w.addConda(list, condaPrefix); err != nil {
 		return err
 	}
-	return w.addLockedPython(pypi, pythonIn(list), condaFilePrefix)
+	return w.addLockedPython(pypi, pythonIn(list), condaPrefix)
 }
 
 // extend resolves the added packages together with the locked ones. Those keep their builds, unless an added

@@ -28,7 +28,7 @@ var languagePackages = []struct{ programs, packages *lazyregexp.Regexp }{
 //
 // A command such as hostname, or a compiled program of the project, therefore runs without the environment.
 func (o *Options) mayUse(packages []string) bool {
-	words := append([]string{o.Command[0]}, o.Starts...)
+	words := o.allPrograms()
 	if o.language() == either {
 		words = wordsOf(o.commandText())
 	}
@@ -43,7 +43,7 @@ func (o *Options) mayUse(packages []string) bool {
 			return true
 		}
 	}
-	return o.usesPython() || slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), o.isMissing)
+	return o.usesPython() || slices.ContainsFunc(o.allPrograms(), o.isMissing)
 }
 
 // isMissing reports whether this machine lacks a program. The interpreters of languagePackages do not count,

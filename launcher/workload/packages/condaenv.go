@@ -15,11 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
-
-// condaEnvPrefix is the directory of a [condaEnvSource] on a host.
-const condaEnvPrefix = install.Tree + "/env"
 
 // A condaEnvSource is a conda environment that is installed on this machine. Hosts get its packages, the
 // packages that pip added, and the files that were changed in another way.
@@ -60,7 +56,7 @@ func (s *condaEnvSource) installed() (*installation, error) {
 	if s.venv != "" {
 		in.Dirs = nil // hosts get one merged environment, so their lists would differ from the two lists here
 	}
-	if !slices.ContainsFunc(s.o.Sites, func(site Site) bool { return site.Local }) {
+	if !s.o.hasLocalSite() {
 		return in, nil // no worker needs the variables, so do not run the activation scripts
 	}
 	in.Env, in.Links = s.localCalls()
@@ -149,7 +145,7 @@ func (s *condaEnvSource) prepare(w *preparation) error {
 		return err
 	}
 	if len(list) > 0 {
-		if err := w.addConda(list, condaEnvPrefix); err != nil {
+		if err := w.addConda(list, condaPrefix); err != nil {
 			return err
 		}
 	}
@@ -164,7 +160,7 @@ func (s *condaEnvSource) prepare(w *preparation) error {
 		return err
 	}
 	inactive := w.recipe
-	w.activateConda(condaEnvPrefix)
+	w.activateConda(condaPrefix)
 	if s.inactive {
 		w.recipe.Env, w.recipe.Activate = inactive.Env, inactive.Activate
 	}

@@ -62,9 +62,9 @@ func (s *condaEnvSource) addPip(w *preparation, changes []condaenv.Change) ([]co
 	}
 	changes = slices.DeleteFunc(changes, func(c condaenv.Change) bool { return files[c.Path] })
 	if s.venv != "" {
-		return changes, w.addInstalledPython(s.venv, func(string) bool { return true }, condaEnvPrefix)
+		return changes, w.addInstalledPython(s.venv, func(string) bool { return true }, condaPrefix)
 	}
-	return changes, w.addInstalledPython(s.prefix, func(info string) bool { return infos[info] }, condaEnvPrefix)
+	return changes, w.addInstalledPython(s.prefix, func(info string) bool { return infos[info] }, condaPrefix)
 }
 
 // applyChanges is the script that applies the changed files to the environment $1 on a host. It first removes
@@ -141,7 +141,7 @@ func (s *condaEnvSource) addChanges(w *preparation, list []condaPackage, changes
 	}
 	w.report(fmt.Sprintf("including %d %s that changed after the installation", len(v.old), format.Plural(len(v.old), "file")))
 	w.add(v.dir, "changes")
-	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", applyChanges, "sh", condaEnvPrefix, prefixMarker}})
+	w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", applyChanges, "sh", condaPrefix, prefixMarker}})
 	if err := w.write("changes.old", []byte(strings.Join(v.old, "\x00"))); err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (s *condaEnvSource) addCondaCommands(w *preparation) error {
 	w.recipe.Env = append(w.recipe.Env, "PATH="+dir+"/bin:{PATH}", "ZORILLA_CONDA="+dir, "BASH_ENV="+dir+"/conda.sh")
 	w.recipe.Env = append(w.recipe.Env, fmt.Sprintf("%s%X=%s", mpi.PackageDirVariable, w.Name[:4], install.Tree))
 	for _, name := range s.names() {
-		w.recipe.Env = append(w.recipe.Env, "ZORILLA_CONDA_ENVS="+name+"="+condaEnvPrefix+":{ZORILLA_CONDA_ENVS}")
+		w.recipe.Env = append(w.recipe.Env, "ZORILLA_CONDA_ENVS="+name+"="+condaPrefix+":{ZORILLA_CONDA_ENVS}")
 	}
 	if s.o.sourcesConda() {
 		w.recipe.Env = append(w.recipe.Env, "ZORILLA_CONDA_SOURCE=1")

@@ -46,13 +46,13 @@ func (o *Options) findConda() (use condaUse) {
 	return use
 }
 
-// condaCommand is the rule of [Options.find] for a command that selects an environment, as "conda run" does.
+// condaCommand is the rule for a command that selects an environment, as "conda run" does.
 func (o *Options) condaCommand() (source, error) {
 	return cmp.Or(o.conda.named...), nil
 }
 
-// activeConda is the rule of [Options.find] for an active conda environment. It returns nil if the command's
-// language gets its packages from elsewhere. The environment is then a layer of [Options.condaLayers].
+// activeConda is the rule for an active conda environment. It returns nil if the command's
+// language gets its packages from elsewhere. The environment is then a layer of [Options.otherCondaLayers].
 func (o *Options) activeConda() (source, error) {
 	if o.choosesEnvironment() {
 		return nil, nil
@@ -100,25 +100,19 @@ func (o *Options) chosenConda() (source, error) {
 	return nil, hint.Errorf(errors.New("--packages conda: no conda environment is active"), "run conda activate NAME first")
 }
 
-// condaLayers returns the layers for the conda environments that the command uses besides the project's own
+// otherCondaLayers returns the layers for the conda environments that the command uses besides the project's own
 // environment. Examples are a stacked environment, and the one below a virtual environment.
-func (o *Options) condaLayers() (list List, err error) {
+func (o *Options) otherCondaLayers() (List, error) {
 	var sources []source
 	for _, s := range o.conda.active {
 		sources = append(sources, s)
 	}
 	own, _ := o.project.(*condaEnvSource)
-	for _, s := range append(sources, o.conda.named...) {
-		if env, ok := s.(*condaEnvSource); s == o.project || ok && own != nil && env.prefix == own.prefix {
-			continue
-		}
-		layers, err := o.layersOf(s)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, layers...)
+	isProject := func(s source) bool {
+		env, ok := s.(*condaEnvSource)
+		return s == o.project || ok && own != nil && env.prefix == own.prefix
 	}
-	return list, nil
+	return o.layersOf(slices.DeleteFunc(append(sources, o.conda.named...), isProject)...)
 }
 
 // Settings in the pyvenv.cfg of a virtual environment.
@@ -240,8 +234,7 @@ func (o *Options) usesConda(prefix string, named bool) bool {
 		return !o.bypasses(prefix)
 	}
 	// The base environment is active in every shell and can be very large, so it is not sent on a suspicion.
-	remote := slices.ContainsFunc(o.Sites, func(site Site) bool { return !site.Local })
-	if remote && o.language() == either && provides("python") {
+	if o.hasOtherMachines() && o.language() == either && provides("python") {
 		o.Warn(hint.Add("conda's base environment is active, but is not sent, because the command names none of its programs",
 			"add --packages conda to send it, or --packages none to hide this warning"))
 	}
@@ -252,7 +245,7 @@ func (o *Options) usesConda(prefix string, named bool) bool {
 // program by its path, the list omits the program's bare name.
 func (o *Options) typedPrograms() []string {
 	program := o.Command[0]
-	programs := slices.DeleteFunc(append([]string{program}, o.Starts...), func(p string) bool { return p == "" })
+	programs := slices.DeleteFunc(o.allPrograms(), func(p string) bool { return p == "" })
 	if slices.ContainsFunc(programs, func(p string) bool { return p != program && filepath.Base(p) == program }) {
 		programs = slices.DeleteFunc(programs, func(p string) bool { return p == program })
 	}
@@ -335,18 +328,14 @@ func isModuleCall(words []string) bool {
 
 // namedConda returns the environments of this machine that the command selects, in the order of their first use.
 func (o *Options) namedConda() (list []*condaEnvSource) {
-	calls := o.Calls
-	if len(calls) == 0 {
-		calls = [][]string{o.Command}
-	}
 	located := make(map[condaenv.Call]bool)
-	for _, words := range calls {
+	for dir, words := range o.callsWithDirs() {
 		c, ok := condaenv.ParseCall(words)
 		if !ok || located[c] {
 			continue
 		}
 		located[c] = true
-		prefix := c.Locate(o.Dir, o.Getenv)
+		prefix := c.Locate(dir, o.Getenv)
 		if c.Unknown && (prefix == "" || condaenv.IsBase(prefix)) {
 			if !c.Activate {
 				o.Warn(hint.Add("the environment of "+c.Tool+" run is not sent, because the shell computes its name", "write the name in the command"))

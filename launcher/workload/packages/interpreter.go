@@ -6,9 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/renv"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -38,25 +36,12 @@ func (o *Options) findInterpreters() (sources []interpreterSource, err error) {
 }
 
 // interpreterLayers returns the layers for R and Julia.
-func (o *Options) interpreterLayers() (list List, err error) {
+func (o *Options) interpreterLayers() (List, error) {
+	var sources []source
 	for _, s := range o.interpreters {
-		layers, err := o.layersOf(s)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, layers...)
+		sources = append(sources, s)
 	}
-	return list, nil
-}
-
-// claimant returns the interpreter's source that installs a spec of --with, or nil.
-func (o *Options) claimant(spec string) source {
-	for _, s := range o.interpreters {
-		if s.claims(conda.NameOf(spec)) {
-			return s
-		}
-	}
-	return nil
+	return o.layersOf(sources...)
 }
 
 // hasCondaProject reports whether the project's own environment may contain R or Julia.
@@ -81,17 +66,9 @@ type invocation struct {
 
 // invocationsOf returns the simple commands that run one of the named programs.
 func (o *Options) invocationsOf(names ...string) (list []invocation) {
-	calls := o.Calls
-	if len(calls) == 0 {
-		calls = [][]string{o.Command}
-	}
-	dir := o.Dir
-	for _, words := range calls {
-		if len(words) == 2 && words[0] == "cd" {
-			next := absolute(dir, o.withLocalPath(words[1]))
-			if _, inside := o.inProject(next); inside && isDir(next) {
-				dir = next
-			}
+	for dir, words := range o.callsWithDirs() {
+		if !isInside(o.Root, dir) { // workers do not get that directory
+			dir = o.Dir
 		}
 		i := slices.IndexFunc(words, func(word string) bool {
 			return slices.Contains(names, strings.TrimSuffix(filepath.Base(word), ".exe"))
@@ -126,19 +103,6 @@ func (call invocation) code(extension string) string {
 	return text.String()
 }
 
-// withLocalPath returns an argument with the path on this machine in place of a path in the worker's directory.
-func (o *Options) withLocalPath(word string) string {
-	option, path, ok := strings.Cut(word, wire.DirMark+"/")
-	if !ok {
-		return word
-	}
-	local := filepath.Join(o.Root, path)
-	if _, outside, ok := strings.Cut(path, "/"); ok && !isFile(local) && !isDir(local) {
-		local = "/" + outside // the worker has a file from outside the project below a directory, at its full path
-	}
-	return option + local
-}
-
 // lookPath returns the path of a program on this machine, or "". The project's conda environment comes before
 // the PATH. If the program is in that environment, prefix is the environment's directory.
 func (o *Options) lookPath(program string) (path, prefix string) {
@@ -161,13 +125,6 @@ func (o *Options) lookPath(program string) (path, prefix string) {
 		}
 	}
 	return path, ""
-}
-
-// inProject returns the slash-separated path of a file relative to the project's root, and reports whether
-// the file is inside the project.
-func (o *Options) inProject(path string) (string, bool) {
-	rel, err := filepath.Rel(o.Root, path)
-	return filepath.ToSlash(rel), err == nil && filepath.IsLocal(rel)
 }
 
 // whichInR defines Sys.which on hosts without /usr/bin/which. Conda's R has that path built in, and cannot

@@ -119,7 +119,7 @@ func (s *juliaSource) addUsedBy(calls []invocation) error {
 	// The program may activate a project itself, and a shell may select one in ways that are not visible here.
 	guesses := julia.Activations(code)
 	isStarter := func(program string) bool { return languageOf(program) == either }
-	if len(calls) == 0 || usesStack && slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), isStarter) {
+	if len(calls) == 0 || usesStack && slices.ContainsFunc(o.allPrograms(), isStarter) {
 		guesses = append(guesses, variable, "")
 	}
 	for _, guess := range guesses {

@@ -111,13 +111,12 @@ func (s *juliaSource) addJulia(w *preparation) (program string, err error) {
 		requireOfHost(minor+".*", lacksMinor)
 		return "julia", nil
 	}
-	if got := versionIn(buildsOf(list), "julia"); got != version {
+	if got := versionIn(list, "julia"); got != version {
 		w.warn(hint.Add(fmt.Sprintf("this machine has Julia %s, but workers get Julia %s from conda", version, got),
 			fmt.Sprintf("to use the same version here, run juliaup add %s && juliaup default %[1]s", got)))
 	}
 	// The environment is not activated, because conda's script would replace the depots and the project.
-	const prefix = install.Tree + "/env"
-	return prefix + "/bin/julia", w.addConda(list, prefix)
+	return condaPrefix + "/bin/julia", w.addConda(list, condaPrefix)
 }
 
 // warnOfSettings warns about the settings of this machine that workers do not get.
@@ -291,11 +290,8 @@ func (d *depotWriter) writeEnvironment(i int, e *julia.Environment) error {
 // dir of the tree into each worker's directory.
 func (d *depotWriter) linkIntoProject(e *julia.Environment, dir string) (map[string][]byte, error) {
 	files, links, err := d.s.filesAtWorker(e, devPathOnHost)
-	if d.w.recipe.Links == nil {
-		d.w.recipe.Links = make(map[string]string)
-	}
 	for path, name := range links {
-		d.w.recipe.Links[path] = install.Tree + "/" + dir + "/" + name
+		d.w.link(path, install.Tree+"/"+dir+"/"+name)
 	}
 	return files, err
 }

@@ -55,20 +55,6 @@ type installedSource interface {
 	installed() (*installation, error)
 }
 
-// A compoundSource is a source that needs further layers, which follow its own.
-type compoundSource interface {
-	source
-	// companions returns the sources of those layers.
-	companions() []source
-}
-
-// A hookSource is a source whose activation needs the worker's copy of the project.
-type hookSource interface {
-	source
-	// hook returns the value of [wire.Layer.Hook].
-	hook() []string
-}
-
 // An installation is an environment on this machine. Workers on this machine use it in place.
 type installation struct {
 	Dirs  []string    // the directories that hold the packages, such as a virtual environment or node_modules
@@ -238,7 +224,7 @@ func (list List) Variables() (names []string) {
 func (list List) Archives() (paths []string) {
 	for _, l := range list {
 		switch s := l.source.(type) {
-		case *condaSource:
+		case *condaArchive:
 			paths = append(paths, s.archive)
 		case *pixiArchive:
 			paths = append(paths, s.archive)

@@ -20,7 +20,7 @@ import (
 
 // A pixiArchive is an archive of an environment made by pixi-pack. It holds a channel with conda packages, and
 // possibly wheels. Hosts get these packages like any others.
-type pixiArchive struct{ condaSource }
+type pixiArchive struct{ condaArchive }
 
 // The packContents of a pixi-pack archive describe the environment.
 type packContents struct {
@@ -75,11 +75,11 @@ func (s *pixiArchive) prepare(w *preparation) error {
 	for _, name := range slices.Sorted(maps.Keys(contents.conda)) {
 		list = append(list, contents.conda[name])
 	}
-	if err := w.addConda(list, condaFilePrefix); err != nil {
+	if err := w.addConda(list, condaPrefix); err != nil {
 		return err
 	}
-	w.activateConda(condaFilePrefix)
-	return w.addLockedPython(wheels, pythonIn(list), condaFilePrefix)
+	w.activateConda(condaPrefix)
+	return w.addLockedPython(wheels, pythonIn(list), condaPrefix)
 }
 
 // readContents reads the archive's pixi-pack.json and the indexes of its channel.

@@ -40,15 +40,13 @@ func (ws *pixiWorkspace) environment(name string) *pixiEnvironment {
 	return &pixiEnvironment{locked, ws, name}
 }
 
-// companions implements [compoundSource].
-func (s *pixiEnvironment) companions() (list []source) {
-	for _, name := range s.ws.needed {
-		if name != s.environment {
-			list = append(list, s.ws.environment(name))
-		}
+// sources returns the sources for the environments that workers get, followed by pixi itself if they need it.
+func (ws *pixiWorkspace) sources() (list []source) {
+	for _, name := range ws.needed {
+		list = append(list, ws.environment(name))
 	}
-	if s.ws.needsProgram() {
-		list = append(list, pixiProgram{s.ws})
+	if ws.needsProgram() {
+		list = append(list, pixiProgram{ws})
 	}
 	return list
 }
@@ -116,6 +114,6 @@ func (s *pixiEnvironment) prepare(w *preparation) error {
 	if !s.ws.needsProgram() {
 		return s.condaLockSource.prepare(w)
 	}
-	w.link(s.ws.prefixInWorker(s.environment), condaFilePrefix) // pixi activates the environment
+	w.link(s.ws.prefixInWorker(s.environment), condaPrefix) // pixi activates the environment
 	return s.addPackages(w)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -111,11 +110,6 @@ func (o *Options) activePixi() (source, error) {
 	return o.pixiSource(manifest)
 }
 
-// hasLocalSite reports whether the job may run on this machine.
-func (o *Options) hasLocalSite() bool {
-	return slices.ContainsFunc(o.Sites, func(s Site) bool { return s.Local })
-}
-
 // isInProject reports whether a file is below the project's root.
 func (o *Options) isInProject(file string) bool {
 	_, ok := pydist.Below(o.Root, file)
@@ -130,13 +124,6 @@ func (o *Options) activePixiEnvironment(manifest string) string {
 		return ""
 	}
 	return name
-}
-
-// isSameFile reports whether two paths name one existing file.
-func isSameFile(a, b string) bool {
-	x, errA := os.Stat(a)
-	y, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 // pixiProject returns the source for the default environment of the project's workspace. It returns nil if
@@ -181,13 +168,13 @@ func (o *Options) pixiManifestOf(c pixi.Call, dir string) string {
 }
 
 // nearestPixiManifest is like [Options.nearestTo] for the manifest of a pixi workspace.
-func (o *Options) nearestPixiManifest(dir string) string {
-	for ; ; dir = filepath.Dir(dir) {
-		manifest := pixiManifestIn(dir)
-		if manifest != "" || !strings.HasPrefix(dir, o.Root+string(filepath.Separator)) {
+func (o *Options) nearestPixiManifest(start string) string {
+	for dir := range o.upFrom(start) {
+		if manifest := pixiManifestIn(dir); manifest != "" {
 			return manifest
 		}
 	}
+	return ""
 }
 
 // pixiManifestIn returns the path of the workspace's manifest in dir, or "" if there is none.

@@ -41,7 +41,7 @@ exit 1
 func (s pixiProgram) label() string      { return "pixi" }
 func (s pixiProgram) programs() Programs { return AnyProgram }
 
-// hook implements [hookSource].
+// hook returns the value of [wire.Layer.Hook]. Activation needs the worker's copy of the workspace.
 func (s pixiProgram) hook() []string {
 	if s.activated == "" {
 		return nil

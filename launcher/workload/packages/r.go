@@ -37,8 +37,7 @@ func (o *Options) findRenv() (interpreterSource, error) {
 	chosen := o.chosen(isRenvLock)
 	lock := chosen
 	for _, call := range calls {
-		from := Options{Dir: call.dir, Root: o.Root}
-		lock = cmp.Or(lock, from.nearest(renv.LockName))
+		lock = cmp.Or(lock, o.nearestTo(call.dir, renv.LockName))
 	}
 	lock = cmp.Or(lock, o.nearest(renv.LockName))
 	switch {
@@ -160,17 +159,15 @@ func (s *renvSource) prepare(w *preparation) error {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(p condaPackage) bool { return buildOf(p).Downloads() })
-	builds := buildsOf(list)
-	copies, differences := project.Compare(builds)
-	s.warnOfR(w, builds)
+	copies, differences := project.Compare(buildsOf(list))
+	s.warnOfR(w, versionIn(list, renv.Base))
 	s.warnOfLock(w)
 	warnOfDifferences(w, differences)
 
-	const prefix = install.Tree + "/env"
-	if err := w.addConda(list, prefix); err != nil {
+	if err := w.addConda(list, condaPrefix); err != nil {
 		return err
 	}
-	w.activateConda(prefix)
+	w.activateConda(condaPrefix)
 	for _, p := range copies {
 		if err := w.addDir(p.Dir, "library/"+p.Name); err != nil {
 			return err
@@ -179,7 +176,7 @@ func (s *renvSource) prepare(w *preparation) error {
 	if len(copies) > 0 {
 		// A copy replaces the version that another conda package depends on.
 		const replace = `for dir in library/*; do [ ! -e "$0/$dir" ] || mv "$0/$dir" "$1"; mv "$dir" "$0/$dir"; done`
-		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-ec", replace, prefix + "/lib/R", install.Temp}})
+		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-ec", replace, condaPrefix + "/lib/R", install.Temp}})
 	}
 	w.recipe.Env = append(w.recipe.Env,
 		"R_LIBS=",
@@ -265,7 +262,7 @@ func (w *preparation) solvedR(r condaRequest) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if version := versionIn(buildsOf(list), renv.Base); version != "" {
+	if version := versionIn(list, renv.Base); version != "" {
 		return version, nil
 	}
 	return "", errors.New("the conda packages do not include R")
@@ -282,17 +279,8 @@ func buildsOf(list []condaPackage) (builds []renv.Build) {
 	return builds
 }
 
-// versionIn returns the version of the named package among the builds, or "".
-func versionIn(builds []renv.Build, name string) string {
-	if i := slices.IndexFunc(builds, func(b renv.Build) bool { return b.Name == name }); i >= 0 {
-		return builds[i].Version
-	}
-	return ""
-}
-
-// warnOfR warns if workers get another version of R than the lock file or this machine has.
-func (s *renvSource) warnOfR(w *preparation, builds []renv.Build) {
-	r := versionIn(builds, renv.Base)
+// warnOfR warns if the workers' version r of R is not that of the lock file or of this machine.
+func (s *renvSource) warnOfR(w *preparation, r string) {
 	switch locked := s.project.R; {
 	case locked != "" && r != locked && !s.adds(renv.Base):
 		w.warn(hint.Add(fmt.Sprintf("renv.lock has R %s, which conda lacks, so workers get R %s", locked, r), "to choose another version, add --with r-base=VERSION"))

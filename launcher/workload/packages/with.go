@@ -8,7 +8,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
 // A withSource is a list of conda packages from --with and from a site's key "with".
@@ -25,12 +24,6 @@ type extensibleSource interface {
 	extended(specs []string) source
 }
 
-// projectTakesWith reports whether the packages of --with are installed in the project's own environment.
-func (o *Options) projectTakesWith() bool {
-	_, ok := o.project.(extensibleSource)
-	return ok
-}
-
 // labelWith returns the label of a source that is extended by the packages specs, which may be empty.
 func labelWith(label string, specs []string) string {
 	if len(specs) == 0 {
@@ -39,33 +32,44 @@ func labelWith(label string, specs []string) string {
 	return label + " with " + strings.Join(specs, ", ")
 }
 
-// withSpecs returns the conda packages that are added to the command at a site, except those that the layers
-// of R and Julia install.
-func (o *Options) withSpecs(site Site) []string { return o.specsClaimedBy(nil, site) }
-
-// specsClaimedBy returns the conda packages that are added at a site and whose [Options.claimant] is s.
-func (o *Options) specsClaimedBy(s source, site Site) []string {
-	specs := slices.Compact(slices.Sorted(slices.Values(slices.Concat(site.With, o.With))))
-	return slices.DeleteFunc(specs, func(spec string) bool { return o.claimant(spec) != s })
+// withSpecs returns the conda packages that --with and the site's key "with" add at a site.
+func (o *Options) withSpecs(site Site) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(site.With, o.With))))
 }
 
-// withLayers returns the layers for the conda packages that are added to the command. The packages of a
+// addedTo returns the packages of [Options.withSpecs] that are installed together with the source s. If s is nil,
+// it returns the packages that need a layer of their own.
+func (o *Options) addedTo(s source, site Site) []string {
+	if _, ok := s.(*pixiEnvironment); ok { // a task may run in any environment of the workspace
+		s = o.project
+	}
+	return slices.DeleteFunc(o.withSpecs(site), func(spec string) bool { return o.installerOf(spec) != s })
+}
+
+// installerOf returns the source that installs a package of --with, or nil if there is none. R and Julia install
+// their own packages. The project's environment installs the others, if it consists of conda packages.
+func (o *Options) installerOf(spec string) source {
+	for _, s := range o.interpreters {
+		if s.claims(conda.NameOf(spec)) {
+			return s
+		}
+	}
+	if s, ok := o.project.(extensibleSource); ok {
+		return s
+	}
+	return nil
+}
+
+// withLayers returns the layers for the packages of --with that no other source installs. The packages of a
 // site are resolved together with those of the command, so that they are in one environment.
 func (o *Options) withLayers() (List, error) {
-	for _, spec := range o.With {
-		if err := conda.CheckSpec(spec); err != nil {
-			return nil, fmt.Errorf("--with: %w", err)
-		}
-	}
-	if o.projectTakesWith() {
-		return nil, nil
-	}
-	key := func(site Site) string { return strings.Join(o.withSpecs(site), "\n") }
+	key := func(site Site) string { return strings.Join(o.addedTo(nil, site), "\n") }
 	return o.layersBySite(key, func(site Site) (*Layer, error) {
-		if len(o.withSpecs(site)) == 0 {
+		specs := o.addedTo(nil, site)
+		if len(specs) == 0 {
 			return nil, nil
 		}
-		return o.newLayer(&withSource{o, o.withSpecs(site)})
+		return o.newLayer(&withSource{o, specs})
 	})
 }
 
@@ -104,10 +108,9 @@ func (s *withSource) prepare(w *preparation) error {
 		text := fmt.Sprintf("the Python of the project comes first on the PATH, and does not see --with %s", strings.Join(hidden, ", "))
 		w.warn(hint.Add(text, "add Python packages to the project, or use only those of --with: add --packages none"))
 	}
-	const prefix = install.Tree + "/env"
-	if err := w.addConda(list, prefix); err != nil {
+	if err := w.addConda(list, condaPrefix); err != nil {
 		return err
 	}
-	w.activateConda(prefix)
+	w.activateConda(condaPrefix)
 	return nil
 }
