@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
@@ -25,21 +24,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// packageSets holds a job's packages as file sets for pilots to fetch, one set for each layer and
-// platform.
-type packageSets struct {
-	mu       sync.Mutex // held while a set is built
-	sets     map[string]packageSet
-	reported map[wire.Digest]bool // layers whose size has been reported
-	warned   map[string]bool      // warnings and notes that have been emitted
-}
-
-// A packageSet is the file set of one layer for one platform.
-type packageSet struct {
-	name  staging.Name
-	files []string // the keys of [packages.Estimate].Files
-}
-
 // PackageSites describes sites for [packages.Find].
 func PackageSites(list []*sites.Site) (described []packages.Site) {
 	for _, site := range list {
@@ -53,8 +37,6 @@ func PackageSites(list []*sites.Site) (described []packages.Site) {
 // fail for all sites.
 func (j *jobRun) preparePackages(ctx context.Context) error {
 	j.learnPlatforms(ctx)
-	j.packed.mu.Lock()
-	defer j.packed.mu.Unlock()
 	type key struct {
 		layer    wire.Digest
 		platform string
@@ -78,6 +60,10 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 			}
 			failed = cmp.Or(failed, results[k])
 		}
+		if failed != nil && ctx.Err() == nil && provision.KnownPackages(site).Platform != "" {
+			// Forget the platform, which may be out of date. No pilot would ever correct it, because none starts.
+			provision.NotePackages(site, "", nil, 0)
+		}
 		usable = usable || failed == nil
 	}
 	if !usable && len(errs) > 0 {
@@ -90,7 +76,7 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 }
 
 // prepareLayer calls [packages.Layer.Prepare], and emits the size of the layer and its warnings once for the
-// job. The caller must hold j.packed.mu.
+// job.
 func (j *jobRun) prepareLayer(ctx context.Context, layer *packages.Layer, platform string, lacks []string) (*packages.Set, error) {
 	set, err := layer.Prepare(ctx, platform, lacks, func(doing string) {
 		j.events.Emit(record.PackagesFound{From: layer.From, Step: doing})
@@ -98,27 +84,15 @@ func (j *jobRun) prepareLayer(ctx context.Context, layer *packages.Layer, platfo
 	if err != nil {
 		return nil, err
 	}
-	if !layer.IsFallback() && firstTime(&j.packed.reported, layer.Name) {
+	if !layer.IsFallback() && j.packed.emitted.First(layer.Name.String()) {
 		j.events.Emit(record.PackagesFound{From: layer.From, Bytes: set.Bytes})
 	}
 	for _, text := range set.Warnings {
-		if firstTime(&j.packed.warned, text) {
+		if j.packed.emitted.First(text) {
 			j.events.Emit(record.Warned{Text: text})
 		}
 	}
 	return set, nil
-}
-
-// firstTime adds key to the set seen, and reports whether it was new.
-func firstTime[K comparable](seen *map[K]bool, key K) bool {
-	if (*seen)[key] {
-		return false
-	}
-	if *seen == nil {
-		*seen = make(map[K]bool)
-	}
-	(*seen)[key] = true
-	return true
 }
 
 // describePackages returns a phrase that describes the packages that hosts install. If they are already on
@@ -132,7 +106,7 @@ func (j *jobRun) describePackages() string {
 		}
 		text := layer.String()
 		if set := layer.Ready(platformOf(j.cfg.Sites[i])); set != nil {
-			firstTime(&j.packed.reported, layer.Name)
+			j.packed.emitted.First(layer.Name.String())
 			text += ", " + bytesize.Format(set.Bytes)
 		}
 		phrases = append(phrases, text)
@@ -147,12 +121,11 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 	if layer == nil {
 		return packageSet{}, errors.New("the job has no such packages for this site")
 	}
-	key := fmt.Sprintf("%v %s %q", want.Layer, want.Platform, want.Lacks)
-	j.packed.mu.Lock()
-	defer j.packed.mu.Unlock()
-	if set, ok := j.packed.sets[key]; ok {
-		return set, nil
-	}
+	return j.packed.get(ctx, site, want, func() (packageSet, error) { return j.buildPackageSet(ctx, site, layer, want) })
+}
+
+// buildPackageSet prepares a layer for the host that a request describes, and offers the files to pilots.
+func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *packages.Layer, want *wire.PackagesWanted) (packageSet, error) {
 	made, err := j.prepareLayer(ctx, layer, want.Platform, want.Lacks)
 	if err != nil {
 		return packageSet{}, err
@@ -160,7 +133,7 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 	if made.Unfit != "" {
 		return packageSet{}, errors.New(made.Unfit)
 	}
-	if made.Note != "" && firstTime(&j.packed.warned, made.Note) {
+	if made.Note != "" && j.packed.emitted.First(made.Note) {
 		j.events.Emit(record.PackagesFound{From: layer.From, Site: site, Note: made.Note})
 	}
 	inputs := make([]staging.Input, len(made.Files))
@@ -174,11 +147,7 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 		return packageSet{}, err
 	}
 	j.agent.Offer(j.jobID, set.Set)
-	if j.packed.sets == nil {
-		j.packed.sets = make(map[string]packageSet)
-	}
-	j.packed.sets[key] = packageSet{set.Name(), slices.Collect(maps.Keys(layer.Describe(made).Files))}
-	return j.packed.sets[key], nil
+	return packageSet{set.Name(), slices.Collect(maps.Keys(layer.Describe(made).Files))}, nil
 }
 
 // waitEvery is the interval between "wait" replies to a pilot while its file set is built.
@@ -203,7 +172,7 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 			return staging.Name{}, cmp.Or(context.Cause(j.work), err)
 		}
 		j.managers.served(site, hub.Packages{Wanted: *want, Set: set.name})
-		if layer := j.job.Packages.Named(want.Layer); !layer.IsFallback() { // a fallback has its own note
+		if layer := j.job.Packages.UsedAt(site).Named(want.Layer); !layer.IsFallback() { // a fallback has its own note
 			j.installing(site, layer, set.files)
 		}
 		return set.name, nil
