@@ -83,3 +83,24 @@ func TestFallbackInSession(t *testing.T) {
 		t.Errorf("got %v, want an error for the changed library", err)
 	}
 }
+
+// A hostile site cannot put a path or an option into its platform tag.
+func TestPrepareRejectsUnsafePlatform(t *testing.T) {
+	lib := library{Name: "liba.so", Path: filepath.Join(t.TempDir(), "liba.so")}
+	if err := os.WriteFile(lib.Path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	lib.Stamp = fileStamp(lib.Path)
+	l := fallbackInSession(t, &librarySource{Libraries: []library{lib}})
+	for tag, valid := range map[string]bool{
+		"manylinux_2_28_x86_64":      true,
+		"manylinux_2_28_../../x":     false,
+		"musllinux_1_2_--index=host": false,
+		"linux_x86_64\nyes":          false,
+	} {
+		_, err := l.Prepare(t.Context(), tag, []string{lib.Name}, func(string) {})
+		if (err == nil) != valid {
+			t.Errorf("%q: got %v, want valid = %t", tag, err, valid)
+		}
+	}
+}

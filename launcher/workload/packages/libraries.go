@@ -176,10 +176,11 @@ func (s *librarySource) prepare(w *preparation) error {
 		if i < 0 {
 			return fmt.Errorf("the job has no library %.64q", name)
 		}
-		copied, n, err := w.cache.copyLibrary(s.Libraries[i])
+		copied, err := w.copyLibrary(s.Libraries[i])
 		if err != nil {
 			return err
 		}
+		n, _ := sizeOf(copied) // finish reports an error
 		size += n
 		w.add(copied, install.LibraryDir+"/"+name)
 	}
@@ -192,38 +193,29 @@ func (s *librarySource) prepare(w *preparation) error {
 }
 
 // copyLibrary copies a library into the cache, so that a later build does not affect a running job. It returns
-// the path and the size in bytes of the copy.
-func (c *Cache) copyLibrary(l library) (path string, size int64, err error) {
+// the path of the copy.
+func (w *preparation) copyLibrary(l library) (string, error) {
 	key := sha256.Sum256([]byte(l.Path + "\n" + l.Stamp))
-	path = c.join(filesName, hex.EncodeToString(key[:]))
-	if info, err := os.Stat(path); err == nil {
-		c.touch(path)
-		return path, info.Size(), nil
+	path := w.cache.join(filesName, hex.EncodeToString(key[:]))
+	if _, err := os.Stat(path); err == nil {
+		w.cache.touch(path)
+		return path, nil
 	}
-	temp := path + ".new"
-	defer os.Remove(temp)
-	if size, err = copyRegular(l.Path, temp); err != nil {
-		return "", 0, err
-	}
-	if fileStamp(l.Path) != l.Stamp {
-		return "", 0, hint.Errorf(fmt.Errorf("%s has changed since the job was submitted", l.Path), "start the job again with zorilla rerun")
-	}
-	return path, size, os.Rename(temp, path)
-}
-
-// copyRegular replaces dst with a copy of the file src, and returns its size in bytes. It follows a symbolic
-// link at src, but not at dst.
-func copyRegular(src, dst string) (int64, error) {
-	from, err := os.Open(src)
+	from, err := os.Open(l.Path)
 	if err != nil {
-		return 0, err
+		return "", err
 	}
 	defer from.Close()
-	os.Remove(dst) // if this fails, so does the next call
-	to, err := os.OpenFile(dst, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	to, err := os.OpenFile(filepath.Join(w.dir, "library"), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
-		return 0, err
+		return "", err
 	}
-	size, err := to.ReadFrom(from)
-	return size, errors.Join(err, to.Close())
+	_, err = to.ReadFrom(from)
+	if err := errors.Join(err, to.Close()); err != nil {
+		return "", err
+	}
+	if fileStamp(l.Path) != l.Stamp {
+		return "", hint.Errorf(fmt.Errorf("%s has changed since the job was submitted", l.Path), "start the job again with zorilla rerun")
+	}
+	return path, os.Rename(to.Name(), path)
 }

@@ -93,9 +93,8 @@ func (l *Layer) InstalledHere() bool {
 // DescribePlatform describes a platform tag for the user, such as "Linux on x86_64 with glibc 2.36". It returns
 // "" for an invalid tag.
 func DescribePlatform(tag string) string {
-	p, err := parsePlatform(tag)
-	isUnusual := func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') && (r < '0' || r > '9') }
-	if err != nil || strings.ContainsFunc(tag, isUnusual) {
+	p, err := parseHostPlatform(tag)
+	if err != nil {
 		return ""
 	}
 	return p.String()

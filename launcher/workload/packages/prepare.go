@@ -59,10 +59,10 @@ const setFileName = "set.json"
 
 // Prepare returns the files that a host of platform on (see [install.Platform]) needs to install the
 // packages. It downloads and generates them unless they are already in the cache. The lacks argument lists
-// the programs that such a host was found to lack. The report function is called with a description of
+// the items that such a host was found to lack. The report function is called with a description of
 // each slow step.
 func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report func(string)) (*Set, error) {
-	target, err := parsePlatform(on)
+	target, err := parseHostPlatform(on)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	if _, err := OpenCache(l.cache.Dir); err != nil { // a fallback creates the cache only when it is needed
 		return nil, err
 	}
-	lock, err := l.cache.lock(ctx, func() { report("waiting for another run that is preparing packages") })
+	lock, err := l.cache.lock(ctx, func() { report("waiting for the packages of another run or platform") })
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +101,15 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 		return nil, err
 	}
 	return &work.set, l.cache.prune(MaxCache)
+}
+
+// parseHostPlatform parses a platform tag that a site has sent. Parts of the tag appear in paths, URLs and the
+// arguments of tools, so only lower-case letters, digits and underscores are valid.
+func parseHostPlatform(tag string) (platform, error) {
+	if strings.Trim(tag, "abcdefghijklmnopqrstuvwxyz0123456789_") != "" {
+		return platform{}, fmt.Errorf("unknown platform %q", tag)
+	}
+	return parsePlatform(tag)
 }
 
 // setDir returns the cache directory of the set for a platform.
