@@ -42,15 +42,13 @@ type Link struct {
 // UsedAt reports whether workers at the named site use the layer.
 func (l *Layer) UsedAt(site string) bool { return slices.Contains(l.Sites, site) != l.Except }
 
-// layersSize returns the number of bytes of text in layers.
-func layersSize(layers []Layer) (total int) {
-	for _, l := range layers {
-		total += textSize(l.Sites, l.Env, l.Hook) + l.Needs.Size()
-		for _, link := range l.Links {
-			total += len(link.Path) + len(link.Target)
-		}
+// layersSize returns the number of bytes that layers count against [MaxProgram]. That is their encoded size,
+// because many short items would otherwise make a message larger than [MaxFrame].
+func layersSize(layers []Layer) int {
+	if len(layers) == 0 {
+		return 0
 	}
-	return total
+	return len(encodeList(layers))
 }
 
 func checkLayers(layers []Layer) error {

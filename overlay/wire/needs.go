@@ -53,13 +53,8 @@ type Import struct {
 	Versions []string `cbor:"2,keyasint,omitempty"` // symbol versions that the library must define, such as "GLIBCXX_3.4.30"
 }
 
-// Size returns the number of bytes that n counts against [MaxProgram]. A nil n has size 0.
-func (n *Needs) Size() int {
-	if n == nil {
-		return 0
-	}
-	return len(encodeList(n))
-}
+// Size returns the number of bytes that n counts against [MaxProgram].
+func (n *Needs) Size() int { return len(encodeList(n)) }
 
 // Validate reports the first field that is out of its limits. A nil n is valid.
 func (n *Needs) Validate() error {
