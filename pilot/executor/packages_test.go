@@ -194,3 +194,17 @@ func TestPackageHook(t *testing.T) {
 		undo.run()
 	}
 }
+
+// A job of sbatch finds its virtual environment at the usual path, also if a fallback is activated after it.
+func TestSubmittedEnvironmentBeforeFallback(t *testing.T) {
+	dir, err := newExecutor(t, 1).supervisor.NewWorkDir(0, "worker")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Remove() //nolint:errcheck // the test's directory is removed too
+	l := &launch{dir: dir, layers: []layer{{env: []string{"VIRTUAL_ENV=/installed"}}, {fallback: true}}}
+	binds, err := l.submitBinds(&wire.Submitted{Root: "/project", Environment: "/venv"})
+	if err != nil || binds[0].Path != "/venv" || binds[0].Real != "/installed" {
+		t.Errorf("got %+v, %v; want /installed at /venv", binds, err)
+	}
+}

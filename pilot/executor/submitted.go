@@ -95,15 +95,13 @@ func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error
 	for i, path := range s.Inputs {
 		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(dir, wire.InputName(i))})
 	}
-	if len(l.layers) > 0 && s.Environment != "" {
-		env := l.layers[len(l.layers)-1].env // the project's environment is activated last
-		prefix := cmp.Or(valueOf(env, "VIRTUAL_ENV"), valueOf(env, "CONDA_PREFIX"))
+	if s.Environment != "" {
+		prefix := cmp.Or(packagesVariable(l.layers, "VIRTUAL_ENV"), packagesVariable(l.layers, "CONDA_PREFIX"))
 		relative, inProject := strings.CutPrefix(s.Environment, s.Root+"/")
 		switch {
 		case prefix == "":
 		case inProject:
-			root := l.dir.Root()
-			err = errors.Join(root.MkdirAll(filepath.Dir(relative), 0o777), root.Symlink(prefix, relative))
+			err = createLink(l.dir.Root(), wire.Link{Path: relative, Target: prefix})
 		default:
 			binds = append(binds, mountns.Bind{Path: s.Environment, Real: prefix})
 		}
