@@ -23,11 +23,12 @@ func (r *resolver) findProject() error {
 		return nil
 	}
 	p, err := project.New(project.Options{
-		WorkDir: j.Dir,
-		Dir:     r.spec.Project,
-		Script:  c.Reads,
-		Command: slices.Clone(c.Args),
-		Own:     r.target.OwnDirs,
+		WorkDir:    j.Dir,
+		Dir:        r.spec.Project,
+		Script:     c.Reads,
+		Command:    slices.Clone(c.Args),
+		Own:        r.target.OwnDirs,
+		NoPackages: r.spec.Packages == packages.None,
 	})
 	if err != nil {
 		return err

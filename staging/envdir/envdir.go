@@ -34,8 +34,18 @@ func Is(dir string, has func(name string) bool) bool {
 		return ok && (parent == "" || strings.HasSuffix(parent, "/"))
 	}
 	isCondaCache := path.Base(dir) == "pkgs" && (has("urls.txt") || has("urls"))
-	isJuliaDepot := has("packages") && (has("registries") || has("compiled"))
-	return IsPrefix(has) || isCondaCache || isJuliaDepot || slices.ContainsFunc(places, isPlace)
+	return IsPrefix(has) || isCondaCache || isJuliaDepot(has) || slices.ContainsFunc(places, isPlace)
+}
+
+// isJuliaDepot reports whether a directory is a depot of Julia. The names in a depot are common in other
+// directories too, so three of them must be present.
+func isJuliaDepot(has func(name string) bool) bool {
+	if !has("packages") {
+		return false
+	}
+	others := []string{"registries", "compiled", "artifacts", "scratchspaces", "logs"}
+	found := slices.DeleteFunc(others, func(name string) bool { return !has(name) })
+	return len(found) >= 2 && (has("registries") || has("compiled"))
 }
 
 // IsPrefix reports whether a directory is a virtual or conda environment. These contain their own absolute

@@ -28,6 +28,8 @@ type Options struct {
 	// Own lists zorilla's own directories, such as the state directory. They are not sent, even if they
 	// are inside the project or will be created there.
 	Own []string
+	// NoPackages is set if the workers install no packages. Directories such as node_modules are then sent.
+	NoPackages bool
 }
 
 // A Project is the set of files that are sent with a command.
@@ -62,6 +64,8 @@ type Project struct {
 	all  bool   // send files that git ignores too, with no size limit; see [Whole]
 	thin string // directory of which only selected paths are sent; see [Project.Thin]
 
+	noPackages bool // see [Options]
+
 	listings  map[string][]string  // cache of [Project.listing]
 	gitOutput map[[2]string]string // cache of [Project.git]
 	contents                       // set by Scan
@@ -83,6 +87,7 @@ func New(o Options) (*Project, error) {
 	o.Script = o.Script || o.Dir != "" // an explicitly named directory is always sent
 	p := newProject(workDir, start, o.Script)
 	p.ownDirs, p.command = o.Own, o.Command
+	p.noPackages = o.NoPackages
 	p.namedOnly = isShared(start)
 	if p.namedOnly {
 		return p, nil
@@ -97,6 +102,7 @@ func New(o Options) (*Project, error) {
 	}
 	enclosing := newProject(workDir, start, true)
 	enclosing.ownDirs, enclosing.command = o.Own, o.Command
+	enclosing.noPackages = o.NoPackages
 	enclosing.Root, enclosing.Dir = root, slashed(root, start)
 	if err := enclosing.scanOnce(); err != nil {
 		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.tally.amount)
