@@ -28,8 +28,8 @@ func isCondaProgram(path string) bool {
 // environment's packages. Workers find a program by its name. The result ok is false for other arguments.
 func (c *Command) CondaWord(word string) (_ string, ok bool) {
 	path := strings.TrimPrefix(word, "--prefix=")
-	if !strings.Contains(path, "/") && !slices.Contains(c.Args, "-p") && !slices.Contains(c.Args, "--prefix") {
-		return "", false
+	if !strings.Contains(path, "/") { // search the arguments last, because there may be very many
+		return word, condaenv.Is(c.path(path)) && (slices.Contains(c.Args, "-p") || slices.Contains(c.Args, "--prefix"))
 	}
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
 		home, _ := os.UserHomeDir()
