@@ -8,7 +8,7 @@ import (
 
 // fields returns pointers to the fields that are set before [Project.Scan].
 func (p *Project) fields() []any {
-	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.workDir, &p.command, &p.script, &p.ownDirs, &p.namedOnly, &p.note,
+	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.workDir, &p.command, &p.script, &p.ownDirs, &p.noPackages, &p.namedOnly, &p.note,
 		&p.named, &p.forced, &p.requiredDirs, &p.inputs, &p.places, &p.placeOf, &p.sitePaths, &p.perTask, &p.common, &p.via, &p.all, &p.thin}
 }
 

@@ -107,6 +107,7 @@ func (p *Project) moveRootUp(root string) {
 	wider := newProject(p.workDir, p.start, p.script)
 	wider.Root, wider.Dir, wider.namedOnly = root, slashed(root, p.start), true
 	wider.ownDirs, wider.command = p.ownDirs, p.command
+	wider.noPackages = p.noPackages
 	wider.requireDir(wider.Dir)
 	if old := slashed(root, p.Root); !p.namedOnly {
 		wider.name(old)
