@@ -183,7 +183,7 @@ func (r *Resolver) solve(ctx context.Context, request Request, base solution, on
 		s.TooOld = minor
 	}
 	return s, hint.Errorf(fmt.Errorf("%s cannot resolve the packages for %s: %w", t.name, on.Subdir, err),
-		"check the names with %s search NAME; write a package of another channel as CHANNEL::NAME", t.name)
+		"check the names and the connection to the channels with %s search NAME; write a package of another channel as CHANNEL::NAME", t.name)
 }
 
 // solveOnce runs the tool in a temporary directory, and moves the credentials of the packages to the settings.

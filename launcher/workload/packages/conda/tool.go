@@ -68,6 +68,12 @@ func findTool() (tool, error) {
 	return tool{}, hint.Errorf(ErrNoTool, `install micromamba: "${SHELL}" <(curl -L micro.mamba.pm/install.sh)`)
 }
 
+// HasTool reports whether this machine has a program that can resolve conda packages.
+func HasTool() bool {
+	_, err := findTool()
+	return err == nil
+}
+
 // A toolError is the failure of a tool, with its explanation.
 type toolError struct {
 	text     string
@@ -119,7 +125,7 @@ func (t tool) run(ctx context.Context, dir string, env []string, result any, arg
 
 var (
 	preamble = lazyregexp.New(`(?s)^.*(Could not solve for environment specs\s+The following packages? (could not be installed|are incompatible)|Cannot solve the request because of:)`)
-	drawing  = lazyregexp.New(`[─│└├╰▶×]+| =\* \*|\b(critical|error|warning) +libmamba\b|^Error:`)
+	drawing  = lazyregexp.New(`[─│└├╰╭┬·▶×]+| =\* \*|\b(critical|error|warning) +libmamba\b|^Error:`)
 	// wrappedURL matches a line break after a slash or hyphen. pixi breaks URLs there, which could hide a token
 	// from [Redact].
 	wrappedURL = lazyregexp.New(`(\S[/-])\n\s*`)
@@ -140,9 +146,12 @@ func explanation(stdout []byte, stderr string) string {
 		}
 	}
 	problems := strings.ReplaceAll(strings.Join(report.Problems, "; "), "unsupported request", "a package is in none of the channels")
-	text = cmp.Or(text, problems, stderr)
-	text = drawing.ReplaceAllString(preamble.ReplaceAllString(text, ""), "")
-	text = wrappedURL.ReplaceAllString(text, "$1")
+	return OneLine(preamble.ReplaceAllString(cmp.Or(text, problems, stderr), ""))
+}
+
+// OneLine returns the message of a tool as one short line, without decoration and credentials.
+func OneLine(text string) string {
+	text = wrappedURL.ReplaceAllString(drawing.ReplaceAllString(text, ""), "$1")
 	text = strings.Join(strings.Fields(text), " ")
 	text = strings.TrimSuffix(Redact(text), ".")
 	const maxLength = 600

@@ -2,6 +2,9 @@ package pixi_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -95,5 +98,21 @@ func TestRecent(t *testing.T) {
 		if got := (&pixi.Tool{Version: version}).Recent(); got != want {
 			t.Errorf("%q: got %v, want %v", version, got, want)
 		}
+	}
+}
+
+// Pixi breaks a long URL into lines, possibly right before the token.
+func TestErrorHasNoToken(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("needs a POSIX shell")
+	}
+	tool := &pixi.Tool{Path: filepath.Join(t.TempDir(), "pixi")}
+	const script = "#!/bin/sh\necho 'Error:   × 401 for url (https://host/t/\n  │ SECRET/channel)' >&2\nexit 1\n"
+	if err := os.WriteFile(tool.Path, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	err := tool.Update(t.Context(), pixi.Call{})
+	if err == nil || strings.Contains(err.Error(), "SECRET") || !strings.Contains(err.Error(), "https://host/channel") {
+		t.Errorf("got %v, want an error with the channel and without its token", err)
 	}
 }

@@ -109,12 +109,10 @@ func (t *Tool) run(ctx context.Context, timeout time.Duration, args ...string) (
 	return out, nil
 }
 
-var decoration = lazyregexp.New(`[×│├╰╭─▶·┬]+`)
-
 // message returns the error in pixi's output as one line, without preceding warnings and without credentials.
 func message(output string) string {
 	if _, after, ok := strings.Cut(output, "Error: "); ok {
 		output = after
 	}
-	return strings.Join(strings.Fields(decoration.ReplaceAllString(conda.Redact(output), " ")), " ")
+	return conda.OneLine(output)
 }
