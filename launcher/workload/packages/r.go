@@ -96,7 +96,9 @@ var versionInR = lazyregexp.New(`version (\d+\.\d+\.\d+)`)
 func versionOfR(path string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	out, _ := exec.CommandContext(ctx, path, "--version").CombinedOutput()
+	cmd := exec.CommandContext(ctx, path, "--version")
+	cmd.WaitDelay = time.Second
+	out, _ := cmd.CombinedOutput() // old versions print to standard error
 	if m := versionInR.FindSubmatch(out); m != nil {
 		return string(m[1])
 	}

@@ -226,7 +226,9 @@ const toolTimeout = 30 * time.Second
 func (c Call) askTool(getenv func(string) string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
-	out, _ := exec.CommandContext(ctx, c.Program(getenv), "run", "-n", c.Name, "printenv", "CONDA_PREFIX").Output() // a failure prints no directory
+	cmd := exec.CommandContext(ctx, c.Program(getenv), "run", "-n", c.Name, "printenv", "CONDA_PREFIX")
+	cmd.WaitDelay = time.Second
+	out, _ := cmd.Output() // a failure prints no directory
 	text := strings.TrimSpace(string(out))
 	return text[strings.LastIndex(text, "\n")+1:] // activation scripts may print lines before it
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pelletier/go-toml/v2"
 
@@ -47,9 +48,14 @@ type Result struct {
 	Selectors []string
 }
 
+// instantiateTimeout limits [Installation.Instantiate], which may download several gigabytes.
+const instantiateTimeout = 2 * time.Hour
+
 // Instantiate lets Julia download the packages and artifacts that the user's depots lack. An environment
 // without a manifest is resolved first, and then has the resulting packages.
 func (in *Installation) Instantiate(ctx context.Context, r Request) (*Result, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, instantiateTimeout, fmt.Errorf("julia timed out after %v", instantiateTimeout))
+	defer cancel()
 	output := filepath.Join(r.Temp, "result.toml")
 	depots := strings.Join(append([]string{r.Depot}, in.Depots...), "\n")
 	args := []string{"--startup-file=no", "--color=no", "-O0", "-e", instantiateScript, output, depots, r.Triplet, strconv.FormatBool(r.Build)}
