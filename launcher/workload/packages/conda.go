@@ -2,8 +2,6 @@ package packages
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -180,9 +178,11 @@ func (w *preparation) condaArtefacts(list []condaPackage) (files []artefact, err
 			allowWeak: true,
 		}
 		if p.Path != "" && p.SHA256+p.MD5 == "" { // a local archive may be rebuilt under the same name
-			if a.Hashes["sha256"], err = sha256OfArchive(p.Path); err != nil {
+			local, err := localArtefact(p.Path)
+			if err != nil {
 				return nil, err
 			}
+			a.Hashes = local.Hashes
 		}
 		files = append(files, a)
 	}
@@ -203,18 +203,6 @@ func (w *preparation) fetchConda(files []artefact) error {
 		})
 	}
 	return err
-}
-
-// sha256OfArchive returns the SHA-256 of a file in hexadecimal.
-func sha256OfArchive(path string) (string, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	h := sha256.New()
-	_, err = io.Copy(h, f)
-	return hex.EncodeToString(h.Sum(nil)), err
 }
 
 // condaInstallScript is the name of [conda.InstallScript] in a set.

@@ -44,7 +44,8 @@ func (s *condaArchive) prepare(w *preparation) error {
 			"use a lock file, which works on both: --packages uv.lock (see zorilla help packages)")
 	}
 	if w.planOnly {
-		return nil
+		w.set.Bytes, err = sizeOf(s.archive)
+		return err
 	}
 	w.add(s.archive, "environment.tar.gz")
 	const tree = install.Tree

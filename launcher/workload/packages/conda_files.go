@@ -11,20 +11,31 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condafile"
 )
 
 // condaFiles is the rule for a project's pixi workspace, conda lock file or environment.yml, in that order. It
-// returns nil if the command would not use their packages, or if it runs Python and the project has a lock file
-// of a Python tool.
+// returns nil if the command would not use their packages. For Python, a lock file of a Python tool takes
+// precedence. So does requirements.txt if this machine has no conda tool.
 func (o *Options) condaFiles() (source, error) {
-	if o.usesPython() && o.nearest("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock") != "" {
+	if o.usesPython() && o.nearest(pythonLockFiles...) != "" {
 		return nil, nil
 	}
 	for _, find := range []func() (source, error){o.pixiProject, o.condaLockFile, o.environmentFile} {
-		if s, err := find(); s != nil || err != nil {
-			return s, err
+		s, err := find()
+		if err != nil {
+			return nil, err
 		}
+		if s == nil {
+			continue
+		}
+		if o.usesPython() && o.nearest("requirements.txt") != "" && !conda.HasTool() {
+			text := fmt.Sprintf("workers get the packages of requirements.txt, because %s needs conda, mamba, micromamba or pixi on this machine", s.label())
+			o.Warn(hint.Add(text, "add --packages requirements.txt to hide this warning"))
+			return nil, nil
+		}
+		return s, nil
 	}
 	return nil, nil
 }

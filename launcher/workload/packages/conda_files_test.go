@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 )
 
 // Small files for projects. The locks have the package "tool".
@@ -28,6 +29,7 @@ func findIn(t *testing.T, files map[string]string, choice string, command ...str
 	writeFiles(t, root, files)
 	writeFiles(t, bin, map[string]string{"sh": "", "hostname": "", "tool": "", "Rscript": "", "pixi": "#!/bin/sh\n"})
 	env := map[string]string{"PATH": bin, "PIXI_EXE": filepath.Join(bin, "pixi")}
+	t.Setenv("PIXI_EXE", env["PIXI_EXE"]) // for conda.HasTool
 	return Find(Options{
 		Command: command,
 		Calls:   [][]string{command},
@@ -116,5 +118,32 @@ func TestEnvironmentFileIdentity(t *testing.T) {
 	}
 	if find(t, dir, "python a.py", nil).Name == before {
 		t.Error("the layer has the same name after a change of the included file")
+	}
+}
+
+// An explicit list without hashes may name an archive on this machine, which the user builds again.
+func TestExplicitListIdentity(t *testing.T) {
+	dir := t.TempDir()
+	const archive = "noarch/tool-1-0.conda"
+	writeFiles(t, dir, map[string]string{"conda-linux-64.lock": "@EXPLICIT\n./" + archive + "\n", archive: "old"})
+	before := find(t, dir, "python a.py", nil).Name
+	writeFiles(t, dir, map[string]string{archive: "rebuilt"})
+	if find(t, dir, "python a.py", nil).Name == before {
+		t.Error("the layer has the same name after a change of the archive")
+	}
+}
+
+// A user without any conda tool runs Python with the packages of requirements.txt.
+func TestRequirementsWithoutCondaTool(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"environment.yml": testEnvironment, "requirements.txt": "", ".python-version": "3.12"})
+	for _, name := range []string{"PATH", "HOME", "MAMBA_EXE", "MAMBA_ROOT_PREFIX", "CONDA_EXE", "PIXI_EXE", "PIXI_HOME"} {
+		t.Setenv(name, dir)
+	}
+	if conda.HasTool() {
+		t.Skip("this machine has a system-wide conda")
+	}
+	if got := find(t, dir, "python a.py", nil).From; got != "requirements.txt" {
+		t.Errorf("got the packages of %s, want those of requirements.txt", got)
 	}
 }

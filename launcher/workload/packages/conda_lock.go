@@ -116,17 +116,20 @@ func (s *condaLockSource) identify(w io.Writer) error {
 	if len(s.added) > 0 {
 		s.o.identifyCondaSettings(w)
 	}
-	var local []string
+	local := make(map[string]condafile.Kind)
 	for _, list := range s.lock {
 		for _, p := range list {
-			if file := s.localFile(p); file != "" && p.Kind == condafile.PyPI {
-				local = append(local, file)
+			if file := s.localFile(p); file != "" {
+				local[file] = p.Kind
 			}
 		}
 	}
-	slices.Sort(local)
-	for _, file := range slices.Compact(local) {
-		s.o.identifyLocal(w, reference{path: file, editable: true})
+	for _, file := range slices.Sorted(maps.Keys(local)) {
+		if local[file] == condafile.PyPI {
+			s.o.identifyLocal(w, reference{path: file, editable: true})
+		} else {
+			fmt.Fprintln(w, file, fileStamp(file)) // an archive may be rebuilt under the same name
+		}
 	}
 	return nil
 }

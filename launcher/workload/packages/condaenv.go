@@ -117,7 +117,7 @@ func (s *condaEnvSource) secretWarning(name string) string {
 
 // identify implements [source].
 func (s *condaEnvSource) identify(w io.Writer) error {
-	fmt.Fprintf(w, "%q %q %v %q %q\n", s.prefix, s.added, s.inactive, s.names(), s.o.Variables)
+	fmt.Fprintf(w, "%q %q %v %q %q\n", s.prefix, s.added, s.inactive, s.names(), s.overriddenVariables())
 	fmt.Fprintln(w, s.o.sourcesConda())
 	s.o.identifyCondaSettings(w)
 	if err := condaenv.Fingerprint(w, s.prefix); err != nil {

@@ -254,24 +254,44 @@ func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
 // exportLine matches a line of a shell script that assigns a variable, and captures the name and the value.
 var exportLine = lazyregexp.New(`(?m)^[ \t]*(?:export[ \t]+|declare[ \t]+-x[ \t]+)?(\w+)=["']?(.*)`)
 
-// variables returns the names of the variables that are configured for the environment, or that its activation
-// scripts assign, except for secrets. It ignores unreadable files, which prepare reports.
-func (s *condaEnvSource) variables() (names []string) {
+// variables yields the names and values of the variables that are configured for the environment, or that its
+// activation scripts assign. It ignores unreadable files, which prepare reports.
+func (s *condaEnvSource) variables(yield func(name, value string) bool) {
 	configured, _ := condaenv.Variables(s.prefix)
 	for name, value := range configured {
-		if !jobscript.IsSecret(name, value) {
-			names = append(names, name)
+		if !yield(name, value) {
+			return
 		}
 	}
 	scripts, _ := filepath.Glob(filepath.Join(s.prefix, condaenv.ActivateDir, "*.sh"))
 	for _, script := range scripts {
 		text, _ := readSmall(script)
 		for _, m := range exportLine.FindAllStringSubmatch(string(text), -1) {
-			if !jobscript.IsSecret(m[1], m[2]) {
-				names = append(names, m[1])
+			if !yield(m[1], m[2]) {
+				return
 			}
 		}
 	}
+}
+
+// sentVariables returns the names of the environment's variables that are not secret.
+func (s *condaEnvSource) sentVariables() (names []string) {
+	for name, value := range s.variables {
+		if !jobscript.IsSecret(name, value) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// overriddenVariables returns the sorted names of the environment's variables that the user sets with --env.
+func (s *condaEnvSource) overriddenVariables() (names []string) {
+	for name := range s.variables {
+		if slices.Contains(s.o.Variables, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
 	return names
 }
 

@@ -73,7 +73,7 @@ func (o *Options) activeConda() (source, error) {
 	case o.Getenv("VIRTUAL_ENV") != "":
 		return nil, nil
 	case o.language() != python:
-	case o.projectEnvironment() != "" || o.script() != "" || o.nearest("uv.lock", "pylock.toml", "poetry.lock", "requirements.txt") != "":
+	case o.projectEnvironment() != "" || o.script() != "" || o.nearestPythonFile() != "":
 		return nil, nil
 	}
 	return top, nil

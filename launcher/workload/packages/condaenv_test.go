@@ -211,3 +211,20 @@ func TestCondaChangedFiles(t *testing.T) {
 	}
 	sh(t, home, "! grep -r s3cret cache")
 }
+
+// Hosts install an environment again only if --env names one of its own variables.
+func TestCondaIdentityWithEnvFlag(t *testing.T) {
+	t.Parallel()
+	o := condaOptions(t, condaHome(t), "lab", "show")
+	before, err := Find(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, wantSame := range map[string]bool{"SEED": true, "WORD": false, "API_TOKEN": false} {
+		o.Variables = []string{name}
+		after, err := Find(o)
+		if same := after.Digest() == before.Digest(); err != nil || same != wantSame {
+			t.Errorf("--env %s: same layer %v, error %v; want %v", name, same, err, wantSame)
+		}
+	}
+}

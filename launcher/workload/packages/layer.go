@@ -211,9 +211,9 @@ func (list List) Variables() (names []string) {
 	for _, l := range list {
 		switch s := l.source.(type) {
 		case *condaEnvSource:
-			names = append(names, s.variables()...)
+			names = append(names, s.sentVariables()...)
 		case *activatedSource:
-			names = append(names, s.env.variables()...)
+			names = append(names, s.env.sentVariables()...)
 		}
 	}
 	return names

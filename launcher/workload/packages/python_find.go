@@ -47,12 +47,20 @@ func (o *Options) activeVirtualEnvironment() (source, error) {
 	return o.virtualEnvironment(dir), nil
 }
 
+// pythonLockFiles are the names of the lock files of Python tools, in the order of preference.
+var pythonLockFiles = []string{"uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock"}
+
+// nearestPythonFile returns the path of the project's Python lock file or requirements.txt, or "".
+func (o *Options) nearestPythonFile() string {
+	return o.nearest(slices.Concat(pythonLockFiles, []string{"requirements.txt"})...)
+}
+
 // pythonFiles is the rule for the files of a project that specify Python packages.
 func (o *Options) pythonFiles() (source, error) {
 	if !o.usesPython() {
 		return nil, nil
 	}
-	if path := o.nearest("uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock", "requirements.txt"); path != "" {
+	if path := o.nearestPythonFile(); path != "" {
 		return o.named(path)
 	}
 	if script := o.script(); script != "" {

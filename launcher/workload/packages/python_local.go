@@ -182,8 +182,8 @@ func sumOf(data []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// localWheel returns the artefact for a wheel on this machine.
-func localWheel(path string) (artefact, error) {
+// localArtefact returns the artefact for a package file on this machine.
+func localArtefact(path string) (artefact, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return artefact{}, err

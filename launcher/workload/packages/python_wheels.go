@@ -96,7 +96,7 @@ func (s *wheelSet) addWheel(a artefact) error {
 		a.Path = pydist.PathOfURL(a.URL)
 	}
 	if a.Path != "" && (len(a.Hashes) == 0 || isFile(s.cache.fileOf(a))) {
-		now, err := localWheel(a.Path)
+		now, err := localArtefact(a.Path)
 		if err != nil {
 			return err
 		}
