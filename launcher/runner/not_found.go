@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -35,7 +36,7 @@ func notFoundWarning(exit wire.Exit, lastError string) string {
 	program := format.ProgramNotFound(lastError)
 	switch {
 	case program != "":
-		return hint.Add("there is no "+format.Shortened(program, maxEventText)+" on the PATH", format.WithHint(program))
+		return hint.Add("there is no "+format.Shortened(program, maxEventText)+" on the PATH", command.WithHint(program))
 	case strings.TrimSpace(lastError) == "":
 		return hint.Add("exit status 127 usually means that a program was not found", format.WithHint(""))
 	}

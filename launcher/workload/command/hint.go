@@ -1,9 +1,13 @@
 package command
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"os/exec"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
@@ -17,12 +21,32 @@ var moduleName = lazyregexp.New(`^\w[\w./+@-]*$`)
 // module that provides the program according to the site, or empty if there is none.
 func MissingProgramHint(program, module, site string) string {
 	if moduleName.MatchString(module) {
-		return fmt.Sprintf("load the module that provides it: add --set '%s.setup=module load %s'; or %s", site, module, format.WithHint(program))
+		return fmt.Sprintf("load the module that provides it: add --set '%s.setup=module load %s'; or %s", site, module, WithHint(program))
 	}
-	text := fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", format.WithHint(program), site)
+	text := fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", WithHint(program), site)
 	path, err := exec.LookPath(program)
 	if err != nil || isInterpreter(program) || readsDirectory(program) || isSystem(path) || strings.HasPrefix(path, "/usr/") {
 		return text
 	}
 	return fmt.Sprintf("to send the program from this machine, give its path: %s; or %s", shellquote.Readable(path), text)
 }
+
+// WithHint is like [format.WithHint], but suggests the version of Python that this machine has.
+func WithHint(program string) string {
+	if program == "python" || program == "python3" {
+		program = cmp.Or(localPython(), program)
+	}
+	return format.WithHint(program)
+}
+
+// localPython returns the name of this machine's Python with its version, such as "python3.12", or "" if there is
+// none.
+var localPython = sync.OnceValue(func() string {
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "python3", "-I", "-S", "-c", "import sys; print('python%d.%d' % sys.version_info[:2])")
+	cmd.WaitDelay = time.Second
+	out, _ := cmd.Output() // a failure prints no name
+	return strings.TrimSpace(string(out))
+})

@@ -71,11 +71,11 @@ func shellFor(line string) (string, error) {
 	return "", err
 }
 
-// A context is the quoting context of a piece of shell text.
-type context int
+// A quoting is the quoting context of a piece of shell text.
+type quoting int
 
 const (
-	plain      context = iota
+	plain      quoting = iota
 	double             // in "quotes"
 	single             // in 'quotes'
 	ansi               // in $'quotes'
@@ -87,14 +87,14 @@ const (
 // A leaf is a piece of literal text in a shell command line, given by its byte offsets.
 type leaf struct {
 	from, to int
-	context
+	quoting
 }
 
 // leaves returns the pieces of literal text in f, in order, and the shell words of f that may name files.
 func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
-	documents := make(map[*syntax.Word]context)
-	var stack []context
-	now := func() context {
+	documents := make(map[*syntax.Word]quoting)
+	var stack []quoting
+	now := func() quoting {
 		if len(stack) == 0 {
 			return plain
 		}
@@ -232,7 +232,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 			b.WriteString(names[i])
 			continue
 		}
-		switch texts[j].context {
+		switch texts[j].quoting {
 		case plain:
 			b.WriteString(`"` + value + `"`)
 		case single:
