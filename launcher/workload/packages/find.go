@@ -135,6 +135,7 @@ func (o *Options) findSources() (err error) {
 		return err
 	}
 	o.project = o.withStandIn(o.project)
+	o.warnAboutOwnExtensions()
 	o.interpreters, err = o.findInterpreters()
 	return err
 }

@@ -41,7 +41,7 @@ func languageOf(program string) string {
 
 // language returns the language whose packages the command may use, or "" if it uses none.
 func (o *Options) language() (language string) {
-	for _, program := range append([]string{o.Command[0]}, o.Starts...) {
+	for _, program := range o.allPrograms() {
 		switch one := languageOf(program); {
 		case one == python:
 			return python
@@ -60,7 +60,7 @@ func (o *Options) language() (language string) {
 
 // runsFrom reports whether, on this machine, one of the command's programs is in the environment in dir.
 func (o *Options) runsFrom(dir string) bool {
-	return slices.ContainsFunc(append([]string{o.Command[0]}, o.Starts...), func(program string) bool {
+	return slices.ContainsFunc(o.allPrograms(), func(program string) bool {
 		if filepath.Base(program) != program {
 			program = absolute(o.Dir, program)
 		}

@@ -297,9 +297,7 @@ func integrityOf(s string) map[string]string {
 
 // registryOf returns the URL of the registry that npm uses in dir.
 func registryOf(w *preparation, dir string) (string, error) {
-	cmd := exec.CommandContext(w.ctx, "npm", "config", "get", "registry")
-	cmd.Dir = dir
-	out, err := cmd.Output()
+	out, err := queryProgram(w.ctx, dir, "npm", "config", "get", "registry")
 	if errors.Is(err, exec.ErrNotFound) {
 		return "", hint.Errorf(errors.New("package-lock.json has no download URLs, and npm is not installed to provide the registry"),
 			"install npm, or regenerate the file without omit-lockfile-registry-resolved")
@@ -307,5 +305,5 @@ func registryOf(w *preparation, dir string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("npm config get registry: %w", err)
 	}
-	return strings.TrimRight(strings.TrimSpace(string(out)), "/"), nil
+	return strings.TrimRight(out, "/"), nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 )
@@ -40,10 +41,19 @@ func (o *Options) namesJavaScript() bool {
 	return slices.ContainsFunc(o.allPrograms(), func(program string) bool { return languageOf(program) == javascript })
 }
 
-// runsNode reports whether the command may need JavaScript packages. A shell or make may need them if the
-// project has no other packages.
+// runsNode reports whether the command may need JavaScript packages. For a shell or make, that requires a mention
+// of Node.js in the commands that it runs, or a program that no other environment can provide.
 func (o *Options) runsNode() bool {
-	return o.namesJavaScript() || o.project == nil && o.language() == either
+	if o.namesJavaScript() {
+		return true
+	}
+	if !slices.ContainsFunc(o.allPrograms(), func(program string) bool { return languageOf(program) == either }) {
+		return false
+	}
+	isNode := func(word string) bool {
+		return slices.Contains(nodePrograms, filepath.Base(word)) || strings.Contains(word, "node_modules")
+	}
+	return slices.ContainsFunc(wordsOf(o.commandText()), isNode) || o.project == nil && o.startsUnknownProgram()
 }
 
 // nodeProject returns the source of the command's JavaScript packages, or nil if there is none. Installed

@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
@@ -41,28 +41,21 @@ func (r nodeRuntime) major() string {
 	return major
 }
 
-// nodeVersionTimeout is the timeout for "node --version".
-const nodeVersionTimeout = 10 * time.Second
-
 // nodeVersion returns the version of Node.js on this machine, such as "20.20.2". It returns "" if there is
 // none, or if another layer provides Node.js.
 func (o *Options) nodeVersion() string {
 	path, err := exec.LookPath("node")
-	if err != nil || slices.ContainsFunc(o.With, func(spec string) bool { return strings.HasPrefix(spec, "nodejs") }) {
+	if err != nil || slices.ContainsFunc(o.With, func(spec string) bool { return conda.NameOf(spec) == "nodejs" }) {
 		return ""
 	}
 	if o.project != nil && o.project.programs() == AnyProgram && envdir.IsPrefix(envdir.Entries(filepath.Dir(filepath.Dir(path)))) {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), nodeVersionTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, "--version")
-	cmd.Dir = o.Dir // version managers choose by directory
-	out, err := cmd.Output()
+	out, err := queryProgram(context.Background(), o.Dir, path, "--version") // version managers choose by directory
 	if err != nil {
 		return ""
 	}
-	return strings.TrimPrefix(strings.TrimSpace(string(out)), "v")
+	return strings.TrimPrefix(out, "v")
 }
 
 // identify implements [source].
@@ -88,12 +81,16 @@ func (r nodeRuntime) add(w *preparation, needsNPM bool) (env []string, err error
 		return nil, nil
 	}
 	list, err := r.solve(w)
+	if w.ctx.Err() != nil {
+		return nil, context.Cause(w.ctx) // the set must not be cached without Node.js
+	}
+	const advice = "to choose another version, add --with nodejs=VERSION; or " + setupHint
 	if err != nil && isMissing && (needsNPM || !r.optional) {
-		return nil, fmt.Errorf("a host lacks Node.js or npm, and downloading them failed: %w", err)
+		return nil, hint.Errorf(fmt.Errorf("a host lacks Node.js or npm, and downloading them failed: %w", err), advice)
 	}
 	if err != nil {
 		text := fmt.Sprintf("a host lacks Node.js %s or npm, and downloading them failed, so it runs the command with its own programs: %s", r.major(), format.OneLine(err))
-		w.warn(hint.Add(text, setupHint))
+		w.warn(hint.Add(text, advice))
 		return nil, nil
 	}
 	const prefix = install.Tree + "/node"

@@ -6,10 +6,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
@@ -87,9 +85,7 @@ func (s *nodeSource) prepareWithScripts(w *preparation) error {
 	w.report("running npm ci with the project's install scripts")
 	ctx, cancel := context.WithTimeout(w.ctx, install.MaxTime)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "npm", "ci", "--include=dev", "--ignore-scripts=false", "--no-audit", "--no-fund")
-	cmd.Dir = dir
-	cmd.WaitDelay = time.Second
+	cmd := newCommand(ctx, dir, "npm", "ci", "--include=dev", "--ignore-scripts=false", "--no-audit", "--no-fund")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("npm ci: %s", errorMessage(string(out), err))
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -79,14 +78,7 @@ func (s *pythonSource) identify(w io.Writer) error {
 	fmt.Fprintf(w, "%d python %s\n%d\n%s\n%+v %q\n", s.kind, s.version(), len(text), text, uv, s.selection())
 	fmt.Fprintln(w, s.inProject(), s.synced, usesSystemPackages(s.env), s.envLinks(), s.systemVersions())
 	lists, local := s.references()
-	for _, file := range lists {
-		text, _ := readSmall(file) // uv reports the error later
-		at, _ := filepath.Rel(s.o.Root, file)
-		fmt.Fprintf(w, "%q %s\n", at, sumOf(text))
-	}
-	for _, r := range local {
-		s.o.identifyLocal(w, r)
-	}
+	s.o.identifyReferences(w, lists, local)
 	env, err := s.openEnv()
 	if err != nil {
 		return err
@@ -121,6 +113,9 @@ func (s *pythonSource) references() (lists []string, local []reference) {
 	if own := s.ownPackage(); own != nil {
 		local = append(local, reference{own.Directory.Path, true})
 	}
+	if s.toolLock != nil {
+		local = append(local, s.toolLock.references()...)
+	}
 	for _, requirement := range s.o.uv.With {
 		for _, r := range referencesIn("", requirement) {
 			local = append(local, reference{path: absolute(s.o.Dir, r.path)})
@@ -129,7 +124,7 @@ func (s *pythonSource) references() (lists []string, local []reference) {
 	return lists, local
 }
 
-// defaultPython is the default Python version.
+// defaultPython is the version for workers if this machine has no Python, and the project names no version.
 const defaultPython = "3.12"
 
 var minPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3\.\d+)`)
@@ -139,7 +134,7 @@ var minPython = lazyregexp.New(`(?m)^(?:# )?requires-python *= *["'] *[>~=]= *(3
 func (s *pythonSource) version() string {
 	version := s.o.uv.Python
 	if s.synced {
-		version = cmp.Or(environmentVersion(readScript(filepath.Join(s.env, "pyvenv.cfg"))), version)
+		version = cmp.Or(environmentVersion(s.env), version)
 	}
 	if version == "" {
 		version = cmp.Or(s.o.pythonVersion(), defaultPython)
@@ -169,15 +164,9 @@ func (o *Options) pythonVersion() string {
 		return v
 	}
 	for dir := o.Dir; ; dir = filepath.Dir(dir) {
-		if text, err := readSmall(filepath.Join(dir, ".python-version")); err == nil {
-			if v := minorVersion.FindString(string(text)); v != "" {
-				return v
-			}
-		}
-		if text, err := os.ReadFile(filepath.Join(dir, ".venv", "pyvenv.cfg")); err == nil {
-			if v := environmentVersion(string(text)); v != "" {
-				return v
-			}
+		pinned := minorVersion.FindString(readScript(filepath.Join(dir, ".python-version")))
+		if v := cmp.Or(pinned, environmentVersion(filepath.Join(dir, ".venv"))); v != "" {
+			return v
 		}
 		if dir == o.Root || dir == filepath.Dir(dir) {
 			break
@@ -189,9 +178,9 @@ func (o *Options) pythonVersion() string {
 	return o.describePython("python3", nil).Version // the command's PATH has no Python, but that of this process may
 }
 
-// environmentVersion returns the Python version in the text of a virtual environment's pyvenv.cfg.
-func environmentVersion(cfg string) string {
-	for line := range strings.Lines(cfg) {
+// environmentVersion returns the Python version of the virtual environment in dir, or "" if there is none.
+func environmentVersion(dir string) string {
+	for line := range strings.Lines(readScript(filepath.Join(dir, "pyvenv.cfg"))) {
 		if name, value, ok := strings.Cut(line, "="); ok && strings.HasPrefix(strings.TrimSpace(name), "version") {
 			return minorVersion.FindString(value)
 		}
@@ -242,7 +231,7 @@ func (s *pythonSource) collect(set *wheelSet) error {
 	if err != nil {
 		return err
 	}
-	if !s.synced && environmentVersion(readScript(filepath.Join(s.env, "pyvenv.cfg"))) != set.version {
+	if !s.synced && environmentVersion(s.env) != set.version {
 		env = new(pydist.Env) // uv would replace the environment
 	}
 	wanted, all, err := s.lock(set.preparation, set.version)
@@ -256,6 +245,10 @@ func (s *pythonSource) collect(set *wheelSet) error {
 		return err
 	}
 	set.warnAboutOtherVersions(wanted, s.systemVersions())
+	if variant := env.Variant(); variant != "" {
+		text := fmt.Sprintf("the virtual environment %s uses %s, but other machines get the standard Python %s", filepath.Base(env.Prefix), variant, set.version)
+		set.warn(hint.Add(text, "create a conda environment with that Python, and activate it"))
+	}
 	if usesSystemPackages(env.Prefix) {
 		set.warnAboutBasePackages(env)
 	}
@@ -265,6 +258,9 @@ func (s *pythonSource) collect(set *wheelSet) error {
 // ownPackage returns the project beside a list of packages if it is a package itself, because such a list may not
 // name it. It returns nil otherwise, and if the user chose a list that cannot name the project.
 func (s *pythonSource) ownPackage() *lockedPackage {
+	if s.toolLock != nil {
+		return nil // the tool's settings decide whether the project is installed
+	}
 	dir := filepath.Dir(s.path)
 	if s.kind != requirements && s.kind != standardLock || s.o.Choice != "" && filepath.Base(s.path) != "pyproject.toml" {
 		return nil
@@ -301,7 +297,8 @@ func (w *preparation) installSteps(venv, interpreter, version string, flags ...s
 	if slices.Contains(w.lacks, lacks) {
 		const home = install.Tree + "/python"
 		if err := w.addInterpreter(version, home); err != nil {
-			return hint.Errorf(fmt.Errorf("a host has no Python %s, and downloading one for it failed: %w", version, err), setupHint)
+			return hint.Errorf(fmt.Errorf("a host has no Python %s, and downloading one for it failed: %w", version, err),
+				"to take Python and its packages from conda, add --packages none --with python=VERSION --with PACKAGE; or %s", setupHint)
 		}
 		lacks = ""
 		interpreter = home + "/bin/python" + version

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
@@ -151,8 +150,8 @@ func (w *preparation) sourceOf(p lockedPackage, dir string) (string, error) {
 		{"-C", clone, "checkout", "--quiet", "--detach", p.VCS.Commit},
 		{"-C", clone, "submodule", "update", "--quiet", "--init", "--recursive"},
 	} {
-		cmd := exec.CommandContext(ctx, "git", args...)
-		cmd.Env, cmd.WaitDelay = append(os.Environ(), "GIT_TERMINAL_PROMPT=0"), time.Second
+		cmd := newCommand(ctx, "", "git", args...)
+		cmd.Env = append(os.Environ(), "GIT_TERMINAL_PROMPT=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("git: %s", errorMessage(string(out), err))
 		}

@@ -2,17 +2,17 @@ package packages
 
 import (
 	"archive/zip"
-	"bytes"
-	"debug/elf"
 	"fmt"
-	"io"
-	"io/fs"
 	"math"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 )
 
 // withNewestLibc returns the platform with a version of glibc that is new enough for any wheel.
@@ -41,63 +41,114 @@ func (s *wheelSet) checkCompiled(wheel string) error {
 		return hint.Errorf(fmt.Errorf("%s is compiled for this machine, and no wheel of it was found for Python %s on %v", name, s.version, s.platform),
 			"use sites of this machine's platform, or list the other packages in a file and add --packages requirements.txt")
 	}
-	for p := s.platform; fit(wheel, p, minorOf(s.version)) == 0; {
-		p.minor++
-		s.needGlibc(name, p.minor)
+	oldest := 0
+	for tag := range strings.SplitSeq(strings.TrimSuffix(parts[len(parts)-1], ".whl"), ".") {
+		made, err := parsePlatform(tag)
+		if err == nil && made.family == "manylinux" && (oldest == 0 || made.minor < oldest) {
+			oldest = made.minor
+		}
 	}
+	s.needGlibc(name, oldest)
 	return nil
 }
 
 // needGlibc marks the set as unfit if the platform is older than glibc 2.minor, which the named code needs.
-func (s *wheelSet) needGlibc(name string, minor int) {
-	if s.platform.family == "manylinux" && minor > s.platform.minor {
-		s.set.Unfit = fmt.Sprintf("%s is compiled for glibc 2.%d, but the host has 2.%d", name, minor, s.platform.minor)
+func (w *preparation) needGlibc(name string, minor int) {
+	if w.platform.family == "manylinux" && minor > w.platform.minor {
+		w.set.Unfit = fmt.Sprintf("%s is compiled for glibc 2.%d, but the host has 2.%d", name, minor, w.platform.minor)
 	}
 }
 
-// glibcOf returns the minor version of the glibc that an ELF file needs, and 0 for any other file.
-func glibcOf(r io.ReaderAt) (minor int) {
-	f, err := elf.NewFile(r)
+// checkExtensions checks the compiled modules among files, which were built on this machine and are sent with the
+// directory dir. It marks the set as unfit if they need a newer glibc, and warns about their shared libraries. The
+// name is that of their package.
+func (w *preparation) checkExtensions(name string, files []string, dir string) {
+	extensions := readExtensions(files)
+	for _, f := range extensions {
+		w.needGlibc(name, native.Glibc(&f.Binary))
+	}
+	if text := w.opts.librariesWarning(name, extensions, dir); text != "" {
+		w.warn(text)
+	}
+}
+
+// checkWheel calls [preparation.checkExtensions] for a wheel in the cache.
+func (s *wheelSet) checkWheel(a artefact) error {
+	z, err := zip.OpenReader(s.cache.fileOf(a))
 	if err != nil {
-		return 0
-	}
-	symbols, _ := f.ImportedSymbols() // a static file has none
-	for _, symbol := range symbols {
-		n := 0
-		if _, err := fmt.Sscanf(symbol.Version, "GLIBC_2.%d", &n); err == nil {
-			minor = max(minor, n)
-		}
-	}
-	return minor
-}
-
-// glibcOfFiles returns the highest result of glibcOf for the compiled modules among files.
-func glibcOfFiles(files []string) (minor int) {
-	for _, file := range files {
-		if !pydist.IsCompiled(file) {
-			continue
-		}
-		if f, err := os.Open(file); err == nil {
-			minor = max(minor, glibcOf(f))
-			f.Close()
-		}
-	}
-	return minor
-}
-
-// glibcOfWheel returns the highest result of glibcOf for the compiled modules in a wheel. It returns 0 for a
-// wheel whose name already states the version.
-func glibcOfWheel(path string) (minor int) {
-	z, err := zip.OpenReader(path)
-	if err != nil {
-		return 0
+		return err
 	}
 	defer z.Close()
+	dir, err := os.MkdirTemp(s.work, "wheel-")
+	if err != nil {
+		return err
+	}
+	defer removeDir(dir)
+	if err := os.CopyFS(dir, z); err != nil {
+		return err
+	}
+	var files []string
 	for _, f := range z.File {
-		if isLocalBuild(path) && pydist.IsCompiled(f.Name) {
-			data, _ := fs.ReadFile(z, f.Name) // the installer reports a damaged wheel
-			minor = max(minor, glibcOf(bytes.NewReader(data)))
+		files = append(files, filepath.Join(dir, filepath.FromSlash(f.Name)))
+	}
+	name, _, _ := strings.Cut(a.fileName(), "-")
+	s.checkExtensions(pydist.Normalize(name), files, dir)
+	return nil
+}
+
+// readExtensions returns the ELF files among the compiled modules of Python and Node.js in files.
+func readExtensions(files []string) (extensions []*native.File) {
+	for _, file := range files {
+		if !pydist.IsCompiled(file) && !isAddon(file) {
+			continue
+		}
+		if f, err := native.Read(project.Real(file)); err == nil {
+			extensions = append(extensions, f)
 		}
 	}
-	return minor
+	return extensions
+}
+
+// commonLibraries are the libraries that published wheels also expect on every host.
+var commonLibraries = []string{"libgcc_s.so.1", "libstdc++.so.6", "libz.so.1"}
+
+// librariesWarning returns a warning if compiled modules use shared libraries of this machine that are not sent,
+// and "" otherwise. The modules are sent with the directory dir, and name is that of their package.
+func (o *Options) librariesWarning(name string, extensions []*native.File, dir string) string {
+	if len(extensions) == 0 {
+		return ""
+	}
+	// Workers have dir at another path, so they find its libraries only relative to a module.
+	searchesNearby := slices.ContainsFunc(extensions, func(f *native.File) bool {
+		return strings.Contains(strings.Join(slices.Concat(f.RPath, f.RunPath), ":"), "ORIGIN")
+	})
+	var unsent []string
+	for _, f := range native.NewLoader(o.Dir, o.Getenv("LD_LIBRARY_PATH")).Resolve(extensions).Libraries {
+		switch {
+		case searchesNearby && native.Contains(dir, f.Path):
+		case o.hasCondaProject() && isDir(filepath.Join(f.Path, "..", "..", "conda-meta")):
+		case !f.Own && slices.Contains(commonLibraries, f.Name):
+		default:
+			unsent = append(unsent, f.Name)
+		}
+	}
+	if len(unsent) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%s was compiled on this machine, and needs shared libraries that are not sent: %s; other machines use their own, if they have them", name, someOf(unsent))
+	return hint.Add(text, "link them statically, or add them to a wheel with auditwheel repair; or "+setupHint)
+}
+
+// warnAboutOwnExtensions warns about the shared libraries of the compiled modules that the command's Python
+// scripts import from the project.
+func (o *Options) warnAboutOwnExtensions() {
+	if !o.hasOtherMachines() || !o.usesPython() {
+		return
+	}
+	_, files := o.importedModules()
+	for _, f := range readExtensions(files) {
+		if text := o.librariesWarning(filepath.Base(f.Path), []*native.File{f}, o.Root); text != "" {
+			o.Warn(text)
+		}
+	}
 }

@@ -78,7 +78,9 @@ func (o *Options) identifyEnv(w io.Writer, env *pydist.Env) error {
 			}
 		}
 	}
-	fmt.Fprintf(w, "%q\n", o.copied())
+	if env.Site != "" { // without an environment, projects with equal lists share their packages
+		fmt.Fprintf(w, "%q\n", o.copied())
+	}
 	return env.Fingerprint(w)
 }
 

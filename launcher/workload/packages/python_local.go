@@ -116,10 +116,22 @@ func withReferences(files ...string) (lists []string, local []reference) {
 	return lists, local
 }
 
+// identifyReferences writes to w everything that determines the packages for a result of [withReferences].
+func (o *Options) identifyReferences(w io.Writer, lists []string, local []reference) {
+	for _, file := range lists {
+		text, _ := readSmall(file) // uv reports the error later
+		fmt.Fprintf(w, "%q %s\n", slashRel(o.Root, file), sumOf(text))
+	}
+	for _, r := range local {
+		o.identifyLocal(w, r)
+	}
+}
+
 // identifyLocal writes to w everything that determines the wheel for a local file or directory.
 func (o *Options) identifyLocal(w io.Writer, r reference) {
 	files := sourceFiles(r.path)
-	if _, inside := o.inCopy(r.path); inside && r.editable {
+	if rel, inside := o.inCopy(r.path); inside && r.editable {
+		fmt.Fprintf(w, "editable %q\n", rel)
 		// Workers import the modules from their copy, so only the metadata counts, unless code is compiled.
 		compiles := slices.ContainsFunc(files, isCompilerInput)
 		files = slices.DeleteFunc(files, func(file string) bool {

@@ -35,7 +35,7 @@ func (s *wheelSet) addStrays(env *pydist.Env) error {
 			compiled = append(compiled, name)
 			continue
 		}
-		s.needGlibc(name, glibcOfFiles([]string{file}))
+		s.checkExtensions(name, []string{file}, env.Site)
 		s.changed[name] = file
 		if !isPathFile(name) {
 			continue

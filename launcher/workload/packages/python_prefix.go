@@ -2,7 +2,6 @@ package packages
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -109,13 +108,7 @@ func (o *Options) identifyRequirements(w io.Writer, lines []string, dir string) 
 		}
 	}
 	lists, more := withReferences(included...)
-	for _, file := range lists {
-		text, _ := readSmall(file) // uv reports the error later
-		fmt.Fprintln(w, sumOf(text))
-	}
-	for _, r := range append(local, more...) {
-		o.identifyLocal(w, r)
-	}
+	o.identifyReferences(w, lists, append(local, more...))
 }
 
 // addLockedPython adds locked packages for a Python version such as "3.12". It ignores their markers. Hosts

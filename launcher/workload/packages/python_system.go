@@ -6,11 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
@@ -27,18 +25,11 @@ type interpreter struct {
 //go:embed python_system.py
 var describeScript string
 
-// describeTimeout is the timeout for [Options.describePython].
-const describeTimeout = 30 * time.Second
-
 // describePython runs the Python at the path program to describe it. The result is empty if that fails.
 func (o *Options) describePython(program string, modules []string) (found interpreter) {
-	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, append([]string{"-B", "-c", describeScript}, modules...)...)
-	cmd.Dir = o.Dir // pyenv chooses the version by the directory
-	cmd.WaitDelay = time.Second
-	out, err := cmd.Output()
-	if err != nil || json.Unmarshal(out, &found) != nil {
+	args := append([]string{"-B", "-c", describeScript}, modules...)
+	out, err := queryProgram(context.Background(), o.Dir, program, args...) // pyenv chooses the version by the directory
+	if err != nil || json.Unmarshal([]byte(out), &found) != nil {
 		return interpreter{}
 	}
 	return found
@@ -60,7 +51,7 @@ func (o *Options) warnAboutSystemPackages() {
 	if !o.hasOtherMachines() || len(o.With) > 0 || !o.usesPython() {
 		return
 	}
-	modules := o.importedModules()
+	modules, _ := o.importedModules()
 	if len(modules) == 0 {
 		return
 	}
@@ -97,8 +88,8 @@ func importsOf(code string) (modules []string) {
 }
 
 // importedModules returns the modules from outside the project that the command's Python scripts import, directly
-// or through the modules beside them.
-func (o *Options) importedModules() []string {
+// or through the modules beside them. It also returns the paths of the project's compiled modules that they may import.
+func (o *Options) importedModules() (modules, compiled []string) {
 	type code struct{ text, dir string }
 	queue := []code{{o.commandText(), o.Dir}}
 	seen := make(map[string]bool)
@@ -123,13 +114,16 @@ func (o *Options) importedModules() []string {
 			if isFile(path + ".py") {
 				files = append(files, path+".py")
 			}
+			inPackage, _ := filepath.Glob(filepath.Join(path, "*.so"))
+			tagged, _ := filepath.Glob(path + ".*so") // NAME.so or NAME.TAG.so
+			compiled = slices.Concat(compiled, inPackage, tagged)
 			if len(files) == 0 {
 				outside[name] = true
 			}
 			read(files, queue[i].dir)
 		}
 	}
-	return slices.Sorted(maps.Keys(outside))
+	return slices.Sorted(maps.Keys(outside)), slices.Compact(slices.Sorted(slices.Values(compiled)))
 }
 
 // warnAboutOtherVersions warns if a list gives workers other versions than the command would use on this

@@ -1,8 +1,11 @@
 package packages
 
 import (
+	"math"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -155,4 +158,68 @@ os.system('zorilla_grid')`,
 	}
 	checkOutput(t, layer, "new new None data TREE/venv\nours")
 	checkPrepareError(t, layer, "manylinux_2_28_ppc64le", "fast 1.0")
+}
+
+// The project's own package is installed only if the tool would install it, and local packages count by content.
+func TestLocalPackagesOfToolLocks(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{
+		".python-version": "3.12",
+		"pyproject.toml":  "[project]\nname = 'p'\n[build-system]\n[tool.poetry]\npackage-mode = false",
+		"poetry.lock":     "",
+		"Pipfile.lock":    `{"_meta": {}, "default": {"lib": {"path": "./lib"}}}`,
+		"lib/a.py":        "old",
+	})
+	if own := find(t, dir, "python3", nil).source.(*pythonSource).ownPackage(); own != nil {
+		t.Errorf("%s is installed despite package-mode = false", own.Name)
+	}
+	pipenv := func(o *Options) { o.Choice = "Pipfile.lock" }
+	before := find(t, dir, "python3", pipenv).Name
+	writeFiles(t, dir, map[string]string{"lib/a.py": "new"})
+	if find(t, dir, "python3", pipenv).Name == before {
+		t.Error("an edit of a local package did not change the name")
+	}
+}
+
+func TestRunsNode(t *testing.T) {
+	t.Parallel()
+	for recipe, want := range map[string]bool{"gcc a.c": false, "npx tsc": true, "node_modules/.bin/tsc": true} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{"Makefile": "all:\n\t" + recipe + "\n", "make": ""})
+		o := Options{Command: []string{"make"}, Calls: [][]string{{"make"}}, Dir: dir, Root: dir}
+		if got := o.runsNode(); got != want {
+			t.Errorf("make with the recipe %q: runsNode() = %v", recipe, got)
+		}
+	}
+}
+
+// A shared library of a compiled module is reported, unless workers find it in the same directory tree.
+func TestLibrariesOfExtensions(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("cc"); err != nil || runtime.GOOS != "linux" {
+		t.Skip("needs Linux and a C compiler")
+	}
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"x.py": "import near, far", "empty.c": ""})
+	sh(t, dir, `cc -c empty.c; link="cc -shared -nostdlib empty.o -L. -Wl,--no-as-needed"; $link -o libown.so
+		$link -o near.so -lown '-Wl,-rpath,$ORIGIN'; $link -o far.abi3.so -lown "-Wl,-rpath,$PWD"`)
+	var warnings []string
+	o := &Options{Command: []string{"python3", "x.py"}, Dir: dir, Root: dir, Getenv: func(string) string { return "" }}
+	o.Warn = func(text string) { warnings = append(warnings, text) }
+	o.warnAboutOwnExtensions()
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "far.abi3.so") || !strings.Contains(warnings[0], "libown.so") {
+		t.Errorf("got the warnings %q, want one about libown.so of far.abi3.so", warnings)
+	}
+}
+
+// A host reports its own platform, so the check must end quickly for any version of glibc.
+func TestCheckCompiledGlibc(t *testing.T) {
+	const wheel = "a-1-py3-none-manylinux_2_28_x86_64.manylinux_2_24_x86_64.whl"
+	for minor, unfit := range map[int]bool{24: false, 23: true, math.MinInt: true} {
+		s := &wheelSet{preparation: &preparation{platform: platform{"manylinux", 2, minor, "x86_64"}}, version: "3.12"}
+		if err := s.checkCompiled(wheel); err != nil || (s.set.Unfit != "") != unfit {
+			t.Errorf("glibc 2.%d: got the error %v and the reason %q, want unfit = %v", minor, err, s.set.Unfit, unfit)
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 )
 
@@ -50,6 +51,16 @@ func (o *Options) lockOfTool(run *toolRun, file string) (source, error) {
 // identify is [source.identify] for the parts of a source that are not in the lock file's text.
 func (l *toolLock) identify(w io.Writer) {
 	fmt.Fprintf(w, "%v %s\n", l.Packages, sumOf(l.run.manifest))
+}
+
+// references returns the local files and directories that the locked packages come from.
+func (l *toolLock) references() (local []reference) {
+	for _, p := range l.Packages {
+		if p.Path != "" {
+			local = append(local, reference{absolute(l.run.dir, filepath.FromSlash(p.Path)), p.Editable})
+		}
+	}
+	return local
 }
 
 // pythonBound matches one comparison in a range of Python versions, such as ">=3.10" or "~3.11".
@@ -165,7 +176,7 @@ func (l *toolLock) lookUp(w *preparation, version string, index pytool.Index, pi
 	hashes := make(map[string][]string)
 	for _, p := range pins {
 		lines = append(lines, p.Name+"=="+p.Version)
-		hashes[pytool.Normalize(p.Name)] = p.Hashes
+		hashes[pydist.Normalize(p.Name)] = p.Hashes
 	}
 	if index.URL != "" {
 		usual := w.uv.env

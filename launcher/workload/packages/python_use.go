@@ -120,19 +120,24 @@ func (o *Options) usesPython() bool {
 		return true
 	case language != either:
 		return false
-	case len(o.Calls) == 0, slices.Equal(o.Command, []string{"sh"}): // the commands are unknown, as for a job from sbatch
-		return true
 	}
 	env := cmp.Or(o.activeEnvironment(), o.projectEnvironment())
 	isPython := func(word string) bool {
 		return languageOf(word) == python || slices.Contains([]string{"pip", "pip3", "snakemake"}, word) || env != "" && isFile(filepath.Join(binOf(env), word))
 	}
+	return o.startsUnknownProgram() || len(o.namedEnvironments()) > 0 || slices.ContainsFunc(wordsOf(o.commandText()), isPython)
+}
+
+// startsUnknownProgram reports whether a shell or make may start a program that is not on this machine's PATH.
+func (o *Options) startsUnknownProgram() bool {
+	if len(o.Calls) == 0 || slices.Equal(o.Command, []string{"sh"}) { // the commands are unknown, as for a job from sbatch
+		return true
+	}
 	isUnknown := func(program string) bool {
 		isName := !strings.ContainsAny(program, "/ \t\n")
 		return program == "" || isName && !slices.Contains(shellBuiltins, program) && !isFile(filepath.Join(o.Dir, program)) && o.programPath(program) == ""
 	}
-	startsUnknown := slices.ContainsFunc(o.Calls, func(words []string) bool { return len(words) > 0 && isUnknown(words[0]) })
-	return startsUnknown || len(o.namedEnvironments()) > 0 || slices.ContainsFunc(wordsOf(o.commandText()), isPython)
+	return slices.ContainsFunc(o.Calls, func(words []string) bool { return len(words) > 0 && isUnknown(words[0]) })
 }
 
 // makeCall matches a call of make, and captures its arguments.

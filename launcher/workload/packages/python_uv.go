@@ -104,12 +104,10 @@ func (t *tool) run(ctx context.Context, dir string, args ...string) ([]byte, err
 	return out, err
 }
 
+// runWithStderr is like run, and also returns the standard error.
 func (t *tool) runWithStderr(ctx context.Context, dir string, args ...string) (stdout, stderr []byte, err error) {
-	cmd := exec.CommandContext(ctx, t.path, args...)
-	cmd.Dir, cmd.Env = dir, t.env
-	if args[len(args)-1] == "-" {
-		cmd.Stdin = strings.NewReader("uv\n")
-	}
+	cmd := newCommand(ctx, dir, t.path, args...)
+	cmd.Env = t.env
 	var out, errOutput bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errOutput
 	err = cmd.Run()
@@ -153,7 +151,7 @@ func (c *Cache) uvByPip(ctx context.Context, to string) error {
 			errs = append(errs, err)
 			continue
 		}
-		cmd := exec.CommandContext(ctx, found, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:", "--dest", dir, "uv")
+		cmd := newCommand(ctx, "", found, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:", "--dest", dir, "uv")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			errs = append(errs, fmt.Errorf("pip: %s", errorMessage(string(out), err)))
 			continue
@@ -209,12 +207,12 @@ func (w *preparation) uvFor() (string, error) {
 	if isFile(path) {
 		return path, nil
 	}
-	file := filepath.Join(w.dir, "pylock.uv.toml")
-	cmd := []string{"pip", "compile", "--python-platform", on.uv(), "--only-binary", ":all:", "--format", "pylock.toml", "--output-file", file, "-"}
-	if _, err := w.uv.run(w.ctx, w.dir, cmd...); err != nil {
+	list, err := w.tempList([]string{"uv"})
+	if err != nil {
 		return "", err
 	}
-	data, err := os.ReadFile(file)
+	defer os.Remove(list)
+	data, err := w.uv.run(w.ctx, w.dir, "pip", "compile", "--python-platform", on.uv(), "--only-binary", ":all:", "--format", "pylock.toml", list)
 	if err != nil {
 		return "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 )
 
 // uvRun holds the package settings from the flags of "uv run" or "uvx".
@@ -164,7 +165,7 @@ func readUVRun(command []string) (u uvRun) {
 func uvRunOf(commands [][]string) (all uvRun) {
 	for _, words := range commands {
 		i := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(filepath.Base(w), "uv") })
-		if i < 0 || i > 0 && !slices.Contains(starters, filepath.Base(words[0])) && words[0] != "exec" {
+		if i < 0 || i > 0 && !slices.Contains(slices.Concat(starters, pytool.Wrappers), filepath.Base(words[0])) {
 			continue
 		}
 		switch u := readUVRun(words[i:]); {

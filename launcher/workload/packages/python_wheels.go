@@ -53,6 +53,11 @@ func (w *preparation) addWheels(version, prefix string, fill func(*wheelSet) err
 	sent := pylock{Version: "1.0", Creator: "zorilla"}
 	for _, a := range s.wheels {
 		name := a.fileName()
+		if isLocalBuild(name) { // the tag of any other wheel states what a host needs
+			if err := s.checkWheel(a); err != nil {
+				return nil, fmt.Errorf("read %s: %w", name, err)
+			}
+		}
 		parts := strings.SplitN(name, "-", 3)
 		w.add(w.cache.fileOf(a), "wheels/"+name)
 		sent.Packages = append(sent.Packages, lockedPackage{
@@ -113,7 +118,7 @@ func (s *wheelSet) addWheel(a artefact) error {
 // Hints that several errors share.
 const (
 	buildHint = "add --build to build packages without a wheel on this machine"
-	setupHint = "load it at the site, for example with --set 'setup=module load NAME'"
+	setupHint = "use a module of the site: --set 'SITE.setup=module load NAME'"
 )
 
 // noWheel returns the error for a package that has no wheel for the platform.
@@ -158,7 +163,7 @@ func (s *wheelSet) addEnvironment(env *pydist.Env, wanted, all []lockedPackage, 
 	if s.opts.uv.has("--exact") && !synced {
 		unlocked = nil
 	}
-	if env.Site != "" && environmentVersion(readScript(filepath.Join(env.Prefix, "pyvenv.cfg"))) == s.version {
+	if env.Site != "" && environmentVersion(env.Prefix) == s.version {
 		s.python = filepath.Join(binOf(env.Prefix), "python")
 	}
 	return errors.Join(s.addLocked(missing), s.addDists(dists, published), s.addInstalled(unlocked, env))
@@ -298,7 +303,7 @@ func (s *wheelSet) addEditable(d *pydist.Dist) error {
 	if !inCopy {
 		return s.build(d.Name, d.Source)
 	}
-	s.needGlibc(d.Name, glibcOfFiles(modules))
+	s.checkExtensions(d.Name, modules, s.opts.Root)
 	return s.pack(d, d.Tag())
 }
 
@@ -335,6 +340,5 @@ func (s *wheelSet) addMade(path string) error {
 	if err := s.checkCompiled(filepath.Base(path)); err != nil {
 		return err
 	}
-	s.needGlibc(filepath.Base(path), glibcOfWheel(path))
 	return s.addWheel(artefact{Path: path})
 }

@@ -82,6 +82,19 @@ func siteOf(prefix string) string {
 	return ""
 }
 
+// standardLibrary matches the name of the directory that contains site-packages in an environment of CPython.
+var standardLibrary = lazyregexp.New(`^(python[\d.]+|Lib)$`)
+
+// Variant returns a name such as "pypy3.10" or "python3.13t" if the environment does not use the standard build of
+// CPython, and "" otherwise.
+func (e *Env) Variant() string {
+	name := filepath.Base(filepath.Dir(e.Site))
+	if e.Site == "" || standardLibrary.MatchString(name) {
+		return ""
+	}
+	return name
+}
+
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil

@@ -16,6 +16,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 )
 
 // A poetryLock holds the fields of a poetry.lock that this package uses.
@@ -123,19 +124,14 @@ func anyOf(markers []string) string {
 	return "(" + strings.Join(markers, ") or (") + ")"
 }
 
-var (
-	extraTest  = lazyregexp.New(`\bextra *(==|!=) *["']([^"']*)["']`)
-	separators = lazyregexp.New(`[-_.]+`)
-)
-
-// Normalize returns the standard form of the name of a package or extra (PEP 503).
-func Normalize(name string) string { return strings.ToLower(separators.ReplaceAllString(name, "-")) }
+// extraTest matches a test for an extra in a marker, and captures its operator and the name.
+var extraTest = lazyregexp.New(`\bextra *(==|!=) *["']([^"']*)["']`)
 
 // withoutExtras replaces each test for an extra in a marker by a test with the same result on every platform.
 func (c Choice) withoutExtras(marker string) string {
 	return extraTest.ReplaceAllStringFunc(marker, func(test string) string {
 		m := extraTest.FindStringSubmatch(test)
-		isChosen := c.AllExtras || slices.ContainsFunc(c.Extras, func(extra string) bool { return Normalize(extra) == Normalize(m[2]) })
+		isChosen := c.AllExtras || slices.ContainsFunc(c.Extras, func(extra string) bool { return pydist.Normalize(extra) == pydist.Normalize(m[2]) })
 		if isChosen == (m[1] == "==") {
 			return `python_version >= "3"`
 		}
@@ -155,7 +151,7 @@ func (l *poetryLock) markersOfUses(name string, manifest []byte) (markers []stri
 	}
 	for _, table := range tables {
 		for key, value := range table {
-			if Normalize(key) != Normalize(name) {
+			if pydist.Normalize(key) != pydist.Normalize(name) {
 				continue
 			}
 			uses, isList := value.([]any)
@@ -242,7 +238,7 @@ func pythonJSON(value any) string {
 // Login returns the user name and password that Poetry has for an index, from its environment variables or
 // its auth.toml. It does not read the system's keyring.
 func (x Index) Login() (user, password string) {
-	variable := "POETRY_HTTP_BASIC_" + strings.ToUpper(separators.ReplaceAllString(x.Name, "_"))
+	variable := "POETRY_HTTP_BASIC_" + strings.ToUpper(strings.ReplaceAll(pydist.Normalize(x.Name), "-", "_"))
 	user, password = os.Getenv(variable+"_USERNAME"), os.Getenv(variable+"_PASSWORD")
 	if user+password != "" {
 		return user, password

@@ -99,8 +99,8 @@ type Call struct {
 // neutralFlags change neither the environment nor the program.
 var neutralFlags = strings.Fields("-q --quiet -v -vv -vvv --verbose -n --no-interaction --non-interactive --ansi --no-ansi --no-color --no-plugins --no-cache --")
 
-// wrappers are the programs that run the command in their last arguments.
-var wrappers = strings.Fields("exec env time timeout nice nohup stdbuf taskset numactl xargs parallel srun mpirun mpiexec")
+// Wrappers are the programs that run the command in their last arguments.
+var Wrappers = strings.Fields("exec env time timeout nice nohup stdbuf taskset numactl xargs parallel srun mpirun mpiexec")
 
 // findTool returns the tool that a simple command runs, directly or through a wrapper, and the tool's arguments.
 func findTool(words []string) (*Tool, []string) {
@@ -109,7 +109,7 @@ func findTool(words []string) (*Tool, []string) {
 		if tool := first(func(t *Tool) bool { return t.Name == name }); tool != nil {
 			return tool, words[i+1:]
 		}
-		if i == 0 && !slices.Contains(wrappers, name) {
+		if i == 0 && !slices.Contains(Wrappers, name) {
 			break
 		}
 	}
