@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condafile"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 )
 
 // condaFiles is the rule for a project's pixi workspace, conda lock file or environment.yml, in that order. It
@@ -117,6 +119,9 @@ func (s *environmentFileSource) extended(specs []string) source {
 // identify implements [source].
 func (s *environmentFileSource) identify(w io.Writer) error {
 	fmt.Fprintf(w, "%q %q\n", s.text, s.o.expandAll(s.all.Channels))
+	for _, name := range slices.Sorted(maps.Keys(s.all.Variables)) {
+		fmt.Fprintln(w, slices.Contains(s.o.Variables, name))
+	}
 	s.o.identifyCondaSettings(w)
 	s.o.identifyRequirements(w, s.all.Pip, filepath.Dir(s.path))
 	return nil
@@ -141,16 +146,14 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 	if err := w.addConda(list, condaPrefix); err != nil {
 		return err
 	}
-	provided := make(map[string]string)
-	for _, p := range list {
-		provided[p.Name] = p.Version
-	}
-	if err := w.addPythonRequirements(e.Pip, filepath.Dir(s.path), provided, pythonIn(list), condaPrefix); err != nil {
+	if err := w.addPythonRequirements(e.Pip, filepath.Dir(s.path), pythonPackagesIn(list), pythonIn(list), condaPrefix); err != nil {
 		return err
 	}
 	w.activateConda(condaPrefix)
 	for _, name := range slices.Sorted(maps.Keys(e.Variables)) {
-		w.recipe.Env = append(w.recipe.Env, name+"="+e.Variables[name])
+		if !slices.Contains(s.o.Variables, name) { // --env takes precedence
+			w.recipe.Env = append(w.recipe.Env, name+"="+e.Variables[name])
+		}
 	}
 	return nil
 }
@@ -162,4 +165,29 @@ func (o *Options) expandAll(texts []string) (list []string) {
 		list = append(list, os.Expand(text, o.Getenv))
 	}
 	return list
+}
+
+// pypiNames maps the names of common conda packages to their different names on PyPI.
+var pypiNames = map[string]string{
+	"pytorch":            "torch",
+	"pytables":           "tables",
+	"matplotlib-base":    "matplotlib",
+	"seaborn-base":       "seaborn",
+	"dask-core":          "dask",
+	"msgpack-python":     "msgpack",
+	"python-tzdata":      "tzdata",
+	"python-graphviz":    "graphviz",
+	"python-xxhash":      "xxhash",
+	"python-flatbuffers": "flatbuffers",
+}
+
+// pythonPackagesIn returns the version of each Python package in a list, by its name on PyPI.
+func pythonPackagesIn(list []condaPackage) map[string]string {
+	versions := make(map[string]string)
+	for _, p := range list {
+		if p.DependsOn("python") && !strings.HasPrefix(p.Name, "_") { // such a name marks a helper for conda's solver
+			versions[cmp.Or(pypiNames[p.Name], pydist.Normalize(p.Name))] = p.Version
+		}
+	}
+	return versions
 }

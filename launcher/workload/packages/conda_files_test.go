@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -145,5 +146,18 @@ func TestRequirementsWithoutCondaTool(t *testing.T) {
 	}
 	if got := find(t, dir, "python a.py", nil).From; got != "requirements.txt" {
 		t.Errorf("got the packages of %s, want those of requirements.txt", got)
+	}
+}
+
+func TestPythonPackagesIn(t *testing.T) {
+	python := []string{"python >=3.12"}
+	got := pythonPackagesIn([]condaPackage{
+		{Name: "_openmp_mutex", Version: "4.5"},
+		{Name: "tzdata", Version: "2026c"},
+		{Name: "pytorch", Version: "2.4", Depends: python},
+		{Name: "typing_extensions", Version: "4.1", Depends: python},
+	})
+	if want := map[string]string{"torch": "2.4", "typing-extensions": "4.1"}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -214,6 +215,10 @@ func (list List) Variables() (names []string) {
 			names = append(names, s.sentVariables()...)
 		case *activatedSource:
 			names = append(names, s.env.sentVariables()...)
+		case *pixiEnvironment:
+			names = append(names, s.variables()...)
+		case *environmentFileSource:
+			names = slices.AppendSeq(names, maps.Keys(s.all.Variables))
 		}
 	}
 	return names

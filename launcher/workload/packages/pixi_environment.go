@@ -88,6 +88,18 @@ func (s *pixiEnvironment) installed() (*installation, error) {
 	return here, err
 }
 
+// variables returns the names of the variables that the activation of the environment sets.
+func (s *pixiEnvironment) variables() []string {
+	names, scripts := s.ws.Activation(s.environment)
+	for _, script := range scripts {
+		for _, m := range exportLine.FindAllStringSubmatch(readScript(s.ws.path(script)), -1) {
+			names = append(names, m[1])
+		}
+	}
+	names = append(names, "PIXI_PROJECT_ROOT", "PIXI_PROJECT_NAME", "PIXI_PROJECT_MANIFEST", "PIXI_PROJECT_VERSION", "PIXI_ENVIRONMENT_NAME")
+	return append(names, s.o.condaEnvironment(s.ws.path(".pixi", "envs", s.environment)).sentVariables()...)
+}
+
 // identify implements [source].
 func (s *pixiEnvironment) identify(w io.Writer) error {
 	fmt.Fprintf(w, "%v %q\n", s.ws.needsProgram(), s.ws.prefixInWorker(s.environment))

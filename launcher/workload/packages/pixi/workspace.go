@@ -32,8 +32,11 @@ type Workspace struct {
 type feature struct {
 	Tasks        map[string]any // a command, a list of dependencies, or a table
 	Dependencies map[string]any
-	Activation   map[string]any
-	Target       map[string]*feature // additions for particular platforms
+	Activation   struct {
+		Env     map[string]any
+		Scripts []string
+	}
+	Target map[string]*feature // additions for particular platforms
 }
 
 // A manifest is a pixi.toml, or the table tool.pixi of a pyproject.toml.
@@ -73,7 +76,7 @@ func ParseWorkspace(name string, data []byte) (*Workspace, error) {
 	}
 	for _, features := range w.environments {
 		for _, f := range withTargets(features) {
-			w.Activates = w.Activates || len(f.Activation) > 0
+			w.Activates = w.Activates || len(f.Activation.Env)+len(f.Activation.Scripts) > 0
 		}
 	}
 	return w, nil
@@ -124,6 +127,16 @@ func (w *Workspace) Dependencies(environment string) (names []string) {
 		names = slices.AppendSeq(names, maps.Keys(f.Dependencies))
 	}
 	return names
+}
+
+// Activation returns the names of the variables that the manifest sets for an environment, and the paths of its
+// activation scripts relative to the manifest. It includes those of all platforms.
+func (w *Workspace) Activation(environment string) (variables, scripts []string) {
+	for _, f := range withTargets(w.environments[environment]) {
+		variables = slices.AppendSeq(variables, maps.Keys(f.Activation.Env))
+		scripts = append(scripts, f.Activation.Scripts...)
+	}
+	return variables, scripts
 }
 
 // Tasks returns the sorted names of the tasks of all environments.
