@@ -133,6 +133,11 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
+	for _, line := range e.Pip {
+		if strings.Contains(line, "git+") && !s.o.Build {
+			return hint.Errorf(fmt.Errorf("the pip package %s comes from git, so it must be built from source", conda.Redact(line)), buildHint)
+		}
+	}
 	specs := slices.Concat(e.Specs, s.added)
 	if len(e.Pip) > 0 {
 		specs = append(specs, "pip") // conda adds it too, and with it Python

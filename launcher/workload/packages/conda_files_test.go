@@ -161,3 +161,16 @@ func TestPythonPackagesIn(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// A package from git needs --build. The error comes before any download, and has no password.
+func TestEnvironmentFileWithGit(t *testing.T) {
+	const text = "dependencies: [{pip: ['git+https://me:s3cret@example.org/own.git']}]"
+	list, err := findIn(t, map[string]string{"environment.yml": text}, "environment.yml", "python")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = list[0].Plan(t.Context(), "manylinux_2_28_x86_64")
+	if err == nil || !strings.Contains(err.Error(), "--build") || !strings.Contains(err.Error(), "own.git") || strings.Contains(err.Error(), "s3cret") {
+		t.Errorf("got %v, want an error with the repository and --build, and without the password", err)
+	}
+}
