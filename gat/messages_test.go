@@ -17,16 +17,16 @@ import (
 // foreignText lists the functions that may match the text of an error. That text comes from another
 // program or library, which offers no type or code for it.
 var foreignText = []string{
-	"backends/batch/sge.Dialect",         // the letters of Grid Engine's job states
-	"backends/ec2/sdk.classify",          // Amazon's client library
-	"backends/shell.fileError",           // SFTP servers and remote shells
-	"backends/ssh.checkCertificate",      // x/crypto/ssh
-	"backends/ssh.failure",               // x/crypto/ssh
-	"backends/ssh.handshakeError",        // x/crypto/ssh
-	"backends/ssh.noAuthority",           // x/crypto/ssh
-	"cmd/zorilla/help.FlagMistake",       // the flag parser
-	"launcher/sites.tomlProblem",         // the TOML parser
-	"launcher/workload/packages.compile", // uv
+	"backends/batch/sge.Dialect",            // the letters of Grid Engine's job states
+	"backends/ec2/sdk.classify",             // Amazon's client library
+	"backends/shell.fileError",              // SFTP servers and remote shells
+	"backends/ssh.checkCertificate",         // x/crypto/ssh
+	"backends/ssh.failure",                  // x/crypto/ssh
+	"backends/ssh.handshakeError",           // x/crypto/ssh
+	"backends/ssh.noAuthority",              // x/crypto/ssh
+	"cmd/zorilla/help.FlagMistake",          // the flag parser
+	"launcher/sites.tomlProblem",            // the TOML parser
+	"launcher/workload/packages.runCompile", // uv
 }
 
 var (

@@ -133,7 +133,7 @@ func TestJobIsExact(t *testing.T) {
 		output := bytes.Repeat([]byte(controltest.Awkward), 10_000)
 
 		s := startTestServer(t, func(_ context.Context, got workload.Job, opts runner.Options, _ runner.Stopper) runner.Result {
-			if d := cmp.Diff(job, got, cmpopts.IgnoreUnexported(jobscript.Directive{})); d != "" {
+			if d := cmp.Diff(job, got, cmpopts.IgnoreUnexported(jobscript.Directive{}, packages.Options{})); d != "" {
 				t.Errorf("job (-want +got):\n%s", d)
 			}
 			opts.Events(outputEvent(output))

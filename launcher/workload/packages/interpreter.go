@@ -85,6 +85,19 @@ func (o *Options) invocationsOf(names ...string) (list []invocation) {
 	return list
 }
 
+// mayStart reports whether a shell, make or a workflow tool may start one of the named programs, or a script
+// with the given extension.
+func (o *Options) mayStart(extension string, names ...string) bool {
+	if o.language() != either {
+		return false
+	}
+	mentions := func(word string) bool {
+		base := filepath.Base(word)
+		return slices.Contains(names, base) || base == "snakemake" || strings.EqualFold(filepath.Ext(base), extension)
+	}
+	return o.startsUnknownProgram() || slices.ContainsFunc(wordsOf(o.commandText()), mentions)
+}
+
 // isWrapper reports whether a command that begins with the words runs the program that follows them.
 func isWrapper(words []string) bool {
 	return languageOf(words[0]) == either || slices.Contains([]string{"exec", "timeout", "nohup"}, words[0]) || slices.Contains(words, "run")

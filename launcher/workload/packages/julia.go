@@ -43,7 +43,7 @@ func (o *Options) findJulia() (interpreterSource, error) {
 	calls := o.invocationsOf("julia")
 	chosen := o.chosen(juliaFile.MatchString)
 	implied := len(calls) == 0 && chosen == ""
-	if implied && (o.language() != either || o.nearest(julia.ProjectNames...) == "") {
+	if implied && (o.nearest(julia.ProjectNames...) == "" || !o.mayStart(".jl", "julia")) {
 		return nil, nil
 	}
 	in, prefix := o.localJulia(calls)

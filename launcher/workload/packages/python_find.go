@@ -149,6 +149,8 @@ var (
 	createsEnvironment = lazyregexp.New(`-m +venv\s|\bvirtualenv\s|\buv +venv\b`)
 	// inBin matches the end of the path of a program in a virtual environment.
 	inBin = lazyregexp.New(`[/\\](bin|Scripts)([/\\][^/\\]*)?$`)
+	// assignedWord matches the value of a shell variable, and captures its first word.
+	assignedWord = lazyregexp.New(`=["']?(` + wordPattern + `)`)
 	// unknownStart matches the start of a path that only a shell can compute, such as $PWD/.
 	unknownStart = lazyregexp.New(`^(\$\{?\w+\}?)?/`)
 	homeStart    = lazyregexp.New(`^(~|\$HOME|\$\{HOME\})/`)
@@ -162,9 +164,13 @@ func (o *Options) namedEnvironments() (list []namedEnvironment) {
 	if !slices.ContainsFunc(words, inBin.MatchString) || createsEnvironment.MatchString(text) {
 		return nil
 	}
+	assigned := make(map[string]bool)
+	for _, m := range assignedWord.FindAllStringSubmatch(text, -1) {
+		assigned[m[1]] = true
+	}
 	for _, word := range words {
 		typed := inBin.ReplaceAllString(word, "")
-		if typed == word && !strings.Contains(text, "="+word) && !strings.Contains(text, `="`+word) {
+		if typed == word && !assigned[word] {
 			continue // only a variable can turn a directory into the path of a program
 		}
 		dir := absolute(o.Dir, typed)

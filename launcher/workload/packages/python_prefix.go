@@ -28,7 +28,8 @@ func (o *Options) identifyInstalledPython(w io.Writer, local string, keep distFi
 	if err != nil {
 		return err
 	}
-	if env.Dists = keep.filter(env); len(env.Dists) == 0 && !isVirtualEnvironment(local) {
+	env.Dists = keep.filter(env)
+	if len(env.Dists) == 0 && !isVirtualEnvironment(local) {
 		return nil
 	}
 	return o.identifyEnv(w, env)

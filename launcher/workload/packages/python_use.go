@@ -10,9 +10,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
+// wordPattern matches a word of a shell script that may be a program or a path.
+const wordPattern = `[^\s"'=:;,&|<>()@\x60]+`
+
 var (
-	// scriptWord matches a word of a shell script that may be a program or a path.
-	scriptWord = lazyregexp.New(`[^\s"'=:;,&|<>()@\x60]+`)
+	scriptWord = lazyregexp.New(wordPattern)
 	comment    = lazyregexp.New(`(?m)(^|\s)#([^!].*)?$`)
 	// shellScript matches the first line of a shell script.
 	shellScript = lazyregexp.New(`\A#!.*[/ ](ba|da|k|z|c|tc)?sh\b`)
@@ -55,7 +57,8 @@ func (o *Options) scriptsText() string {
 	texts := []string{o.callsText()}
 	seen := make(map[string]bool)
 	add := func(text string) {
-		if text = comment.ReplaceAllString(text, ""); text != "" && !seen[text] {
+		text = comment.ReplaceAllString(text, "")
+		if text != "" && !seen[text] {
 			seen[text] = true
 			texts = append(texts, text)
 		}

@@ -44,7 +44,7 @@ func (o *Options) findRenv() (interpreterSource, error) {
 	case lock == "":
 		o.warnOfSiteR(calls)
 		return nil, nil
-	case chosen == "" && len(calls) == 0 && o.language() != either:
+	case chosen == "" && len(calls) == 0 && !o.mayStart(".R", "Rscript", "R", "quarto"):
 		return nil, nil
 	}
 	program := "Rscript"

@@ -140,7 +140,8 @@ func (p *Project) SendsAll() bool { return p.sendsRoot() && !p.namedOnly }
 // Require makes the project send files below Root even if they are ignored.
 func (p *Project) Require(files []string) {
 	for _, file := range files {
-		if file = Real(file); in(p.Root, file) {
+		file = Real(file)
+		if in(p.Root, file) {
 			p.force(slashed(p.Root, file))
 		}
 	}

@@ -175,7 +175,8 @@ func (c *check) checkImport(from importer, im wire.Import) error {
 	}
 	if !suitable || !Contains(c.WorkDir, found.Path) {
 		c.Lacks = append(c.Lacks, im.Name)
-		if found = c.findIn(from.scope.rpath(), im.Name, from.scope.machine); found != nil {
+		found = c.findIn(from.scope.rpath(), im.Name, from.scope.machine)
+		if found != nil {
 			c.Shadows = append(c.Shadows, found.Path)
 		}
 	}

@@ -29,7 +29,8 @@ func Features() []string {
 func readFeatures(cpuinfo io.Reader) []string {
 	for lines := bufio.NewScanner(cpuinfo); lines.Scan(); {
 		key, value, _ := strings.Cut(lines.Text(), ":")
-		if key = strings.TrimSpace(key); key == "flags" || key == "Features" {
+		key = strings.TrimSpace(key)
+		if key == "flags" || key == "Features" {
 			return slices.DeleteFunc(strings.Fields(value), func(name string) bool { return !instructionSet.MatchString(name) })
 		}
 	}
