@@ -58,7 +58,10 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 					errs = append(errs, fmt.Errorf("packages: %w", err))
 				}
 			}
-			failed = cmp.Or(failed, results[k])
+			failed = results[k]
+			if failed != nil {
+				break // the site is unusable, so do not download its other layers
+			}
 		}
 		if failed != nil && ctx.Err() == nil && provision.KnownPackages(site).Platform != "" {
 			// Forget the platform, which may be out of date. No pilot would ever correct it, because none starts.
