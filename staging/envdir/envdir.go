@@ -26,8 +26,8 @@ var places = []string{
 	"target/release/deps", "target/release/build", "target/release/incremental", "target/release/.fingerprint",
 }
 
-// Is reports whether the directory with the slash-separated path dir is an environment. The function has
-// reports whether the directory has an entry of the given name.
+// Is reports whether the directory with the slash-separated path dir is an environment. The argument has is
+// a function that reports whether the directory contains an entry of a given name.
 func Is(dir string, has func(name string) bool) bool {
 	isPlace := func(place string) bool {
 		parent, ok := strings.CutSuffix(dir, place)
@@ -49,7 +49,7 @@ func isJuliaDepot(has func(name string) bool) bool {
 }
 
 // IsPrefix reports whether a directory is a virtual or conda environment. These contain their own absolute
-// path, so a copy does not work even on the same host. See [Is] for has.
+// path, so a copy does not work even on the same host. The argument has is the same as for [Is].
 func IsPrefix(has func(name string) bool) bool { return has("pyvenv.cfg") || has("conda-meta") }
 
 // IsBookkeeping reports whether the entry with a slash-separated path is one that pixi writes beside its
@@ -59,7 +59,8 @@ func IsBookkeeping(entry string) bool {
 	return path.Base(dir) == ".pixi" && name != "envs"
 }
 
-// Entries returns the argument has of [Is] for a directory on disk.
+// Entries returns a function that reports whether the directory dir on disk has an entry of a given name. The
+// function can be passed to [Is] and [IsPrefix].
 func Entries(dir string) func(name string) bool {
 	return func(name string) bool {
 		_, err := os.Lstat(filepath.Join(dir, name))

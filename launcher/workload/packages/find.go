@@ -16,7 +16,7 @@ import (
 
 // Values of [Options.Choice] that are not file names.
 const (
-	None  = "none"  // send no packages; each site uses its own
+	None  = "none"  // send only the packages of --with; each site uses its own for the rest
 	Conda = "conda" // send the active conda environment, even if the command does not seem to use it
 )
 

@@ -30,7 +30,7 @@ const maxSteps = 64
 // archives.
 type Recipe struct {
 	Steps []Step `json:"steps"`
-	// Env lists variables for the workers, as K=V. {K} in V expands to the previous value of K.
+	// Env lists variables for the workers, in the form that [Environ] applies.
 	Env []string `json:"env,omitempty"`
 	// Activate is the optional directory etc/conda/activate.d of a conda environment. Its scripts run at the
 	// end of the installation. Workers get the variables that they set, and those that the environment declares.

@@ -1,8 +1,8 @@
 // Package condaenv reads the conda environments that are installed on this machine. They may have been
 // created by conda, mamba, micromamba or pixi, which all describe an environment in its conda-meta directory.
 //
-//	Locate       finds an environment by its name
 //	ParseCall    recognizes the commands that select an environment, such as "conda run"
+//	Call.Locate  finds the directory of the environment that such a command selects
 //	Read         lists the packages of an environment
 //	Env.Changes  lists the files that differ from those packages
 //	Env.Port     chooses the same versions for another platform

@@ -28,19 +28,20 @@ type Unsolvable struct{ Err error }
 func (e Unsolvable) Error() string { return e.Err.Error() }
 func (e Unsolvable) Unwrap() error { return e.Err }
 
-// A Difference is a package that the target platform gets in another version.
+// A Difference is a package that the target platform lacks, or gets in another version. Here is the version on
+// this machine, and There is the version on the target platform.
 type Difference struct {
 	Name, Here string
 	There      string // empty if the platform lacks the package
 }
 
 // Port finds the specs that give the target platform as many of the installed versions as possible, together
-// with the packages added. The last successful call of solve is the one with those specs. If sameBuilds is
-// set, Port first tries the installed builds.
+// with the additional specs in the list added. The caller takes the packages from the last successful call of
+// solve. If sameBuilds is set, Port first tries the installed builds.
 //
 // The solver chooses the dependencies of the requested packages, because they differ between platforms. Port
 // then pins those that it chose in another version. The differences do not include dependencies that the
-// target platform does not need, or packages that added names.
+// target platform does not need, or packages whose version is chosen by an additional spec.
 func (e *Env) Port(added []string, sameBuilds bool, solve Solver) ([]Difference, error) {
 	kept := slices.DeleteFunc(slices.Clone(e.Packages), func(p Package) bool {
 		return slices.ContainsFunc(added, func(spec string) bool { return conda.NameOf(spec) == p.Name && spec != p.Name })

@@ -31,8 +31,8 @@ func (e pixiEntry) location() string { return cmp.Or(e.Conda, e.CondaSource, e.P
 // ParsePixiLock parses a pixi.lock, and returns the lock of each environment by its name.
 //
 // A workspace may declare several variants of one platform, such as linux-64 with and without CUDA. An
-// environment that has several gets the first one. The variants map has the name of each variant that was
-// chosen in this way, by the name of the environment.
+// environment that has several gets the first one. For each such environment, the map variants has the
+// name of the chosen variant.
 func ParsePixiLock(data []byte) (locks map[string]Lock, variants map[string]string, err error) {
 	type platform struct{ Name, Subdir string }
 	var file struct {

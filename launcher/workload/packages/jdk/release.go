@@ -92,9 +92,9 @@ func readRelease(class io.ReadCloser) int {
 // longTermReleases lists the Java releases with long-term support, for which packages exist on every platform.
 var longTermReleases = []int{8, 11, 17, 21, 25}
 
-// ReleaseToSend returns the Java release for a command that needs at least the release needed. That is the
-// user's own release if it is new enough. A user of 0 means that the user has no Java, and a needed of 1 means
-// any release.
+// ReleaseToSend returns the Java release to send to a host. That is the user's own release if it is new enough,
+// and otherwise preferably one with long-term support. The argument needed is the oldest release that can run the
+// command, or 1 if any release can. The argument user is the release of the user's Java, or 0 if there is none.
 func ReleaseToSend(needed, user int) int {
 	if user >= needed {
 		return user

@@ -22,8 +22,8 @@ type Installation struct {
 // versionTimeout is the timeout for julia --version.
 const versionTimeout = 20 * time.Second
 
-// Inspect describes the Julia that command starts in dir. The command may be nil. DepotPath is the value of
-// JULIA_DEPOT_PATH.
+// Inspect describes the Julia that command starts in dir. The command is nil if this machine has no Julia.
+// The argument depotPath is the value of JULIA_DEPOT_PATH, and home is the user's home directory.
 func Inspect(command []string, dir, depotPath, home string) *Installation {
 	in := &Installation{Command: command, Depots: parseDepotPath(depotPath, home), home: home}
 	if command == nil {

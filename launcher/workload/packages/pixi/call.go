@@ -120,7 +120,8 @@ func CallsIn(words []string) (calls []Call) {
 	return calls
 }
 
-// CallsInText returns the pixi commands in the text of a shell script. It does not interpret quotes.
+// CallsInText returns the pixi commands in the text of a shell script. It removes quotes, so it also finds
+// commands inside strings.
 func CallsInText(text string) (calls []Call) {
 	text = strings.NewReplacer("\\\n", " ", `"`, "", "'", "", "$(", "$ (").Replace(text)
 	for command := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune("\n;&|()<>`", r) }) {

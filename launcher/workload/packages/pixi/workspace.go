@@ -161,8 +161,9 @@ func definitions(features []*feature, task string) (list []any) {
 }
 
 // Needs returns the sorted names of the environments that the calls may use. It follows the dependencies of
-// tasks, and the pixi commands inside tasks. An [Unknown] environment or task may be any. Needs returns an
-// error if a call that is not merely possible names an environment that does not exist.
+// tasks, and the pixi commands inside tasks. A call needs all environments if its environment is [Unknown], or
+// if it names none and its task is [Unknown]. Needs returns an error if a call names an environment that does not
+// exist, unless [Call.Possible] is set.
 func (w *Workspace) Needs(calls []Call) ([]string, error) {
 	s := &search{Workspace: w, needed: make(map[string]bool), visited: make(map[[2]string]bool)}
 	for _, c := range calls {

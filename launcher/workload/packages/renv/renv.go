@@ -1,8 +1,8 @@
 // Package renv reads the R packages of a project that uses renv, and maps them to conda packages.
 //
 // [Open] reads the lock file and the project's library. [Project.Select] chooses the conda packages to
-// request, and the installed packages to copy. [Project.Compare] lists how the solver's result differs from
-// the project.
+// request. [Project.Compare] takes the solver's result, and lists the installed packages to copy and the
+// differences that remain.
 //
 // The package never starts R, because R runs the project's .Rprofile, which may download renv.
 package renv
