@@ -201,7 +201,7 @@ func TestSubmittedEnvironmentBeforeFallback(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer dir.Remove() //nolint:errcheck // the test's directory is removed too
+	defer dir.Remove()
 	l := &launch{dir: dir, layers: []layer{{env: []string{"VIRTUAL_ENV=/installed"}}, {fallback: true}}}
 	binds, err := l.submitBinds(&wire.Submitted{Root: "/project", Environment: "/venv"})
 	if err != nil || binds[0].Path != "/venv" || binds[0].Real != "/installed" {
