@@ -314,7 +314,7 @@ func warnOfDifferences(w *preparation, differences []renv.Difference) {
 	for _, d := range differences {
 		name := d.Name + " " + d.Version
 		if d.Unreleased {
-			name += " (not from a repository)"
+			name += " (not from CRAN or Bioconductor)"
 		}
 		if d.Conda == "" {
 			missing = append(missing, name)

@@ -19,6 +19,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // LockName is the name of renv's lock file.
@@ -42,8 +44,8 @@ type Package struct {
 	Name, Version string
 	Locked        string // the version in the lock file; empty if the package is not locked
 	Bioconductor  bool
-	// Unreleased is set for a package from git, a URL or a local directory. Its code may differ from that of
-	// the release with the same version.
+	// Unreleased is set for a package from git, a URL, a local directory, or a repository other than CRAN and
+	// Bioconductor. Its code may differ from that of the release with the same version.
 	Unreleased bool
 
 	Dir      string // the installed package, without symbolic links; empty if it is not installed
@@ -53,6 +55,7 @@ type Package struct {
 // Open reads the project in dir. The argument r is the version of R on this machine. If r is empty, the
 // project's library is ignored.
 func Open(dir, r string, getenv func(string) string) (*Project, error) {
+	getenv = withRenviron(dir, getenv)
 	state := filepath.Join(dir, "renv")
 	lock := filepath.Join(dir, LockName)
 	root := libraryRoot(dir, getenv)
@@ -60,6 +63,11 @@ func Open(dir, r string, getenv func(string) string) (*Project, error) {
 	if profile := cmp.Or(getenv("RENV_PROFILE"), strings.TrimSpace(string(active)), "default"); profile != "default" {
 		lock = filepath.Join(state, "profiles", profile, LockName)
 		root = filepath.Join(state, "profiles", profile, "renv", "library")
+	}
+	if path := getenv("RENV_PATHS_LOCKFILE"); strings.HasSuffix(path, "/") {
+		lock = absolute(dir, path+LockName, getenv)
+	} else if path != "" {
+		lock = absolute(dir, path, getenv)
 	}
 	data, err := os.ReadFile(lock)
 	if err != nil {
@@ -83,23 +91,74 @@ func Open(dir, r string, getenv func(string) string) (*Project, error) {
 	return p, nil
 }
 
+var (
+	// assignment matches a line of a .Renviron, and captures the name and the value without quotes.
+	assignment = lazyregexp.New(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*["']?(.*?)["']?[ \t\r]*$`)
+	// reference matches ${NAME} and ${NAME-DEFAULT}, and captures the name and the default.
+	reference = lazyregexp.New(`\$\{(\w+)(?::?-([^{}]*))?\}`)
+)
+
+// withRenviron returns a function like getenv for the variables that renv sees in the project in dir. The
+// project's .Renviron takes precedence over the user's, and both take precedence over getenv.
+func withRenviron(dir string, getenv func(string) string) func(string) string {
+	variables := make(map[string]string)
+	lookup := func(name string) string {
+		if value, ok := variables[name]; ok {
+			return value
+		}
+		return getenv(name)
+	}
+	expand := func(text string) string {
+		m := reference.FindStringSubmatch(text)
+		return cmp.Or(lookup(m[1]), m[2])
+	}
+	for _, file := range []string{cmp.Or(getenv("R_ENVIRON_USER"), "~/.Renviron"), ".Renviron"} {
+		data, _ := os.ReadFile(absolute(dir, file, getenv)) // both files are optional
+		for _, m := range assignment.FindAllStringSubmatch(string(data), -1) {
+			variables[m[1]] = reference.ReplaceAllStringFunc(m[2], expand)
+		}
+	}
+	return lookup
+}
+
+// absolute returns the absolute form of a path that is relative to dir or starts with "~/".
+func absolute(dir, path string, getenv func(string) string) string {
+	if rest, ok := strings.CutPrefix(path, "~/"); ok {
+		return filepath.Join(getenv("HOME"), rest)
+	}
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+// publicRepository matches the name or URL of CRAN, Bioconductor or one of their mirrors.
+var publicRepository = lazyregexp.New(`(?i)^(rspm|p3m|ppm|bioc(soft|ann|exp|workflows|books))$|\b(cran|bioconductor)\b|//(cloud\.r-project\.org|bioc-release\.)`)
+
 // parseLock returns the version of R in a lock file, and the packages by name.
 func parseLock(data []byte) (r string, packages map[string]Package, err error) {
 	var lock struct {
-		R        struct{ Version string }
-		Packages map[string]struct{ Version, Source string }
+		R struct {
+			Version      string
+			Repositories []struct{ Name, URL string }
+		}
+		Packages map[string]struct{ Version, Source, Repository string }
 	}
 	if err := json.Unmarshal(data, &lock); err != nil {
 		return "", nil, err
 	}
 	packages = make(map[string]Package)
 	for name, entry := range lock.Packages {
+		public := entry.Repository == "" || entry.Source == "Bioconductor" || publicRepository.MatchString(entry.Repository)
+		for _, repository := range lock.R.Repositories { // users choose the names of their mirrors
+			public = public || repository.Name == entry.Repository && publicRepository.MatchString(repository.URL)
+		}
 		packages[name] = Package{
 			Name:         name,
 			Version:      entry.Version,
 			Locked:       entry.Version,
 			Bioconductor: entry.Source == "Bioconductor",
-			Unreleased:   !slices.Contains([]string{"", "Repository", "CRAN", "Bioconductor"}, entry.Source),
+			Unreleased:   !public || !slices.Contains([]string{"", "Repository", "CRAN", "Bioconductor"}, entry.Source),
 		}
 	}
 	return lock.R.Version, packages, nil
@@ -107,10 +166,8 @@ func parseLock(data []byte) (r string, packages map[string]Package, err error) {
 
 // libraryRoot returns [Project.LibraryRoot] for the default profile of the project in dir.
 func libraryRoot(dir string, getenv func(string) string) string {
-	if root := getenv("RENV_PATHS_LIBRARY"); filepath.IsAbs(root) {
-		return root
-	} else if root != "" {
-		return filepath.Join(dir, root)
+	if root := getenv("RENV_PATHS_LIBRARY"); root != "" {
+		return absolute(dir, root, getenv)
 	}
 	shared := getenv("RENV_PATHS_LIBRARY_ROOT")
 	description := readDescription(dir)
@@ -121,7 +178,7 @@ func libraryRoot(dir string, getenv func(string) string) string {
 		return filepath.Join(dir, "renv", "library")
 	}
 	sum := md5.Sum([]byte(filepath.ToSlash(dir) + "\n"))
-	return filepath.Join(shared, fmt.Sprintf("%s-%x", filepath.Base(dir), sum[:4]))
+	return filepath.Join(absolute(dir, shared, getenv), fmt.Sprintf("%s-%x", filepath.Base(dir), sum[:4]))
 }
 
 // userCache returns the directory that R's function tools::R_user_dir uses for caches.
@@ -178,7 +235,7 @@ func readLibrary(library string) (packages []Package) {
 			Name:         d["Package"],
 			Version:      d["Version"],
 			Bioconductor: bioconductor,
-			Unreleased:   !fromRepository || d["Repository"] == "" && !bioconductor,
+			Unreleased:   !fromRepository || !bioconductor && !publicRepository.MatchString(d["Repository"]),
 			Dir:          dir,
 			Compiled:     err == nil,
 		})

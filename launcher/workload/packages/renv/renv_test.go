@@ -33,9 +33,11 @@ func TestOpen(t *testing.T) {
 	dir := writeFiles(t, map[string]string{
 		LockName: `{"R": {"Version": "4.4.1"}, "Packages": {
 			"limma": {"Version": "3.60.0", "Source": "Bioconductor"},
+			"inner": {"Version": "1", "Source": "Repository", "Repository": "company"},
 			"mine": {"Version": "0.1", "Source": "GitHub"},
 			"zoo": {"Version": "1.8-11", "Source": "Repository"}}}`,
 		library + "zoo/DESCRIPTION":                    "Package: zoo\nTitle: A\n  Version: 0\nVersion: 1.8-12\nRepository: CRAN\n",
+		library + "next/DESCRIPTION":                   "Package: next\nVersion: 3\nRepository: https://me.r-universe.dev\n",
 		library + "zoo/libs/zoo.so":                    "",
 		library + "fork/DESCRIPTION":                   "Package: fork\nVersion: 2\nRepository: CRAN\nRemoteType: github\n",
 		"renv/library/R-4.3/x86_64-pc/old/DESCRIPTION": "Package: old\nVersion: 1\n",
@@ -46,8 +48,10 @@ func TestOpen(t *testing.T) {
 	}
 	want := []Package{
 		{Name: "fork", Version: "2", Unreleased: true, Dir: filepath.Join(dir, library, "fork")},
+		{Name: "inner", Version: "1", Locked: "1", Unreleased: true},
 		{Name: "limma", Version: "3.60.0", Locked: "3.60.0", Bioconductor: true},
 		{Name: "mine", Version: "0.1", Locked: "0.1", Unreleased: true},
+		{Name: "next", Version: "3", Unreleased: true, Dir: filepath.Join(dir, library, "next")},
 		{Name: "zoo", Version: "1.8-12", Locked: "1.8-11", Dir: filepath.Join(dir, library, "zoo"), Compiled: true},
 	}
 	if diff := cmp.Diff(want, p.Packages); diff != "" || p.R != "4.4.1" {
@@ -64,6 +68,27 @@ func TestOpenProfile(t *testing.T) {
 	p, err := Open(dir, "", noVariables)
 	if err != nil || p.R != "4.1.0" {
 		t.Errorf("got %+v, %v; want R 4.1.0", p, err)
+	}
+}
+
+func TestOpenRenviron(t *testing.T) {
+	for _, c := range []struct{ user, project, r, root string }{
+		{"RENV_PROFILE=old", "", "4.1.0", "p/renv/profiles/old/renv/library"},
+		{"RENV_PROFILE=old", "RENV_PROFILE = 'default'\r\n", "4.4.1", "p/renv/library"},
+		{"RENV_PATHS_LIBRARY=~/lib", "# RENV_PROFILE=old", "4.4.1", "lib"},
+		{"", "RENV_PATHS_LOCKFILE=${HOME}/${UNSET-locks}/", "4.2.0", "p/renv/library"},
+	} {
+		home := writeFiles(t, map[string]string{
+			".Renviron":                     c.user,
+			"p/.Renviron":                   c.project,
+			"p/renv.lock":                   `{"R": {"Version": "4.4.1"}}`,
+			"p/renv/profiles/old/renv.lock": `{"R": {"Version": "4.1.0"}}`,
+			"locks/renv.lock":               `{"R": {"Version": "4.2.0"}}`,
+		})
+		p, err := Open(filepath.Join(home, "p"), "", func(name string) string { return map[string]string{"HOME": home}[name] })
+		if err != nil || p.R != c.r || p.LibraryRoot != filepath.Join(home, c.root) {
+			t.Errorf("got %+v, %v; want %+v", p, err, c)
+		}
 	}
 }
 
