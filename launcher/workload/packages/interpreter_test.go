@@ -84,6 +84,8 @@ func TestFindInterpreters(t *testing.T) {
 		"absolute path":              {julia(""), "julia --project=" + wire.DirMark + "/. x.jl", "", "julia project"},
 		"default environment":        {julia(""), "julia x.jl", "", "julia v1.12"},
 		"package from the default":   {julia("using Tool"), "julia --project=. x.jl", "", "julia project v1.12"},
+		"included file imports":      {files{"project/Project.toml": "", "project/x.jl": `include("src/a.jl")`, "project/src/a.jl": `include("a.jl"); using Tool`}, "julia --project x.jl", "", "julia project v1.12"},
+		"shared environment":         {files{".julia/environments/tools/Project.toml": "", "project/x.jl": `Pkg.activate("tools"; shared=true)`}, "julia x.jl", "", "julia tools v1.12"},
 		"program activates":          {julia("Pkg.activate(@__DIR__)"), "julia x.jl", "", "julia project v1.12"},
 		"shell may set the project":  {julia(""), "bash job.sh; julia x.jl", "", "julia project v1.12"},
 		"script prints the version":  {julia(""), "bash job.sh; julia --version; julia --project x.jl", "", "julia project"},

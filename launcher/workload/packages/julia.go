@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/julia"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -95,12 +96,31 @@ func (s *juliaSource) addUsedBy(calls []invocation) error {
 	var active []*julia.Environment
 	usesStack := false // some call has no project, and therefore uses the environments of the load path
 	dirs := []string{o.Dir}
+	included := make(map[string]bool)
+	var include func(text, dir string) // adds the files that text includes, directly or indirectly
+	include = func(text, dir string) {
+		for _, name := range julia.Includes(text) {
+			file := absolute(dir, name)
+			if included[file] {
+				continue
+			}
+			included[file] = true
+			data, _ := readSmall(file) // the program may generate the file
+			code += string(data) + "\n"
+			if len(julia.Activations(string(data))) > 0 {
+				dirs = append(dirs, filepath.Dir(file))
+			}
+			include(string(data), filepath.Dir(file))
+		}
+	}
 	for _, c := range calls {
 		call := julia.ParseCall(c.args)
 		if call.NoProgram {
 			continue
 		}
-		code += c.code(".jl")
+		own := c.code(".jl")
+		code += own
+		include(own, filepath.Dir(absolute(c.dir, cmp.Or(call.Script, "script"))))
 		dirs = append(dirs, c.dir, filepath.Dir(absolute(c.dir, cmp.Or(call.Script, "script"))))
 		if !call.NoStartup {
 			s.startup = s.julia.InDepot("config/startup.jl")
@@ -118,6 +138,10 @@ func (s *juliaSource) addUsedBy(calls []invocation) error {
 	}
 	// The program may activate a project itself, and a shell may select one in ways that are not visible here.
 	guesses := julia.Activations(code)
+	if julia.ComputesActivation(code) && o.Choice == "" && o.hasOtherMachines() {
+		o.Warn(hint.Add("the program computes the argument of Pkg.activate, so workers at other sites may lack the packages of that environment",
+			"add --packages DIR/Project.toml"))
+	}
 	isStarter := func(program string) bool { return languageOf(program) == either }
 	if len(calls) == 0 || usesStack && slices.ContainsFunc(o.allPrograms(), isStarter) {
 		guesses = append(guesses, variable, "")
@@ -125,10 +149,11 @@ func (s *juliaSource) addUsedBy(calls []invocation) error {
 	for _, guess := range guesses {
 		for _, dir := range dirs {
 			file := s.julia.Resolve(cmp.Or(guess, "@."), dir, "")
-			if _, inside := o.inProject(file); !inside {
+			shared := strings.HasPrefix(guess, "@") && guess != variable
+			if _, inside := o.inProject(file); !inside && !shared {
 				continue
 			}
-			if _, err := s.add(file, ""); err != nil {
+			if _, err := s.add(file, guess); err != nil {
 				return err
 			}
 		}

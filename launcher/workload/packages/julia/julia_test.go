@@ -33,6 +33,30 @@ func TestCode(t *testing.T) {
 	}
 }
 
+func TestParseCallAfterExpansion(t *testing.T) {
+	if got := ParseCall([]string{"", "-v"}); got.NoProgram {
+		t.Errorf("got %+v, but -v may be an option of the script", got)
+	}
+}
+
+func TestActivations(t *testing.T) {
+	for argument, want := range map[string]struct {
+		name     string
+		computed bool
+	}{
+		`joinpath(@__DIR__, "..", "env")`: {name: "../env"},
+		`"tools"; shared=true`:            {name: "@tools"},
+		`@__DIR__`:                        {},
+		`ARGS[1]`:                         {computed: true},
+		`joinpath(root, "env")`:           {computed: true},
+	} {
+		code := "Pkg.activate(" + argument + ")"
+		if got := Activations(code); got[0] != want.name || ComputesActivation(code) != want.computed {
+			t.Errorf("%s: got %q, %v; want %+v", code, got, ComputesActivation(code), want)
+		}
+	}
+}
+
 func TestDepotPath(t *testing.T) {
 	p := Package{Name: "Leaf", UUID: "00000000-0000-4000-8000-000000000001", Tree: "a951d0ca9540ac9ae75ed4bdfc76b7d854977c75"}
 	if got, want := p.DepotPath(), "packages/Leaf/BpFNi"; got != want { // from Base.version_slug
