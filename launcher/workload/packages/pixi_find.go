@@ -42,6 +42,9 @@ type pixiWorkspace struct {
 func (o *Options) pixiCommand() (source, error) {
 	var manifests []string
 	for _, c := range o.pixiCalls() {
+		if c.Workspace != "" && !c.Possible {
+			return nil, hint.Errorf(errors.New("pixi's flag --workspace names a workspace that is registered only on this machine"), "replace the flag by --manifest-path DIR/pixi.toml")
+		}
 		manifests = append(manifests, c.Manifest)
 	}
 	slices.Sort(manifests)

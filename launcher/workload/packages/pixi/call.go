@@ -19,6 +19,7 @@ type Call struct {
 	Possible    bool   // the call was found in a text that need not be a command, such as a message
 	Exec        bool   // the command is "pixi exec", which uses no workspace
 	Manifest    string // value of --manifest-path; may be [Unknown]
+	Workspace   string // value of --workspace, which is a name in the user's registry of workspaces
 	Environment string // value of --environment; may be [Unknown]
 	Frozen      bool   // the lock file is used even if it is out of date
 	Locked      bool   // a lock file that is out of date is an error
@@ -51,6 +52,9 @@ func ParseCall(command []string) (c Call, ok bool) {
 		word := words[0]
 		if !strings.HasPrefix(word, "-") {
 			if ok {
+				if fields := strings.Fields(word); len(words) == 1 && len(fields) > 1 && !c.Exec {
+					word = fields[0] // pixi splits a single argument into words
+				}
 				c.Program = known(word)
 				break
 			}
@@ -88,10 +92,12 @@ func ParseCall(command []string) (c Call, ok bool) {
 			c.SkipDeps = true
 		case "-x", "--executable":
 			c.Executable = true
-		case "-s", "--spec", "-w", "--with":
+		case "-s", "--spec", "-w", "--with", "--workspace":
 			if c.Exec {
 				c.Specs = append(c.Specs, value)
 				guessSpec = guessSpec && (flag == "-w" || flag == "--with")
+			} else if flag == "-w" || flag == "--workspace" {
+				c.Workspace = known(value)
 			}
 		}
 	}

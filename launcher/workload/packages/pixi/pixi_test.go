@@ -23,6 +23,7 @@ func TestCallsIn(t *testing.T) {
 		"pixi shell-hook -s bash -e gpu":          {{Environment: "gpu"}},
 		"pixi exec -s r-base Rscript a.R":         {{Exec: true, Program: "Rscript", Specs: []string{"r-base"}}},
 		"pixi exec --with numpy python":           {{Exec: true, Program: "python", Specs: []string{"numpy", "python"}}},
+		"pixi run -w lab go":                      {{Workspace: "lab", Program: "go"}},
 		"pixi list run":                           nil,
 		"pixi --version":                          nil,
 		"which pixi":                              nil,
@@ -30,6 +31,12 @@ func TestCallsIn(t *testing.T) {
 		if diff := cmp.Diff(want, pixi.CallsIn(strings.Fields(line)), cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", line, diff)
 		}
+	}
+}
+
+func TestQuotedTask(t *testing.T) {
+	if c, _ := pixi.ParseCall([]string{"pixi", "run", "train --lr {}"}); c.Program != "train" {
+		t.Errorf("got the program %q, want train", c.Program)
 	}
 }
 
@@ -56,19 +63,20 @@ func TestNeeds(t *testing.T) {
 			t.Fatal(err)
 		}
 		for args, want := range map[string]string{
-			"python a.py":     "default",
-			"go":              "default",
-			"-e gpu go":       "gpu",
-			"check":           "lint",
-			"-x check":        "default",
-			"inline":          "own",
-			"all":             "default gpu lint",
-			"--skip-deps all": "default",
-			"nested":          "default gpu",
-			"preferred":       "gpu",
-			"loop":            "default",
-			"-e {} go":        "default gpu lint own",
-			"{}":              "default gpu lint own",
+			"python a.py":                  "default",
+			"go":                           "default",
+			"-e gpu go":                    "gpu",
+			"check":                        "lint",
+			"-x check":                     "default",
+			"inline":                       "own",
+			"all":                          "default gpu lint",
+			"--skip-deps all":              "default",
+			"--skip-deps all pixi run all": "default gpu lint",
+			"nested":                       "default gpu",
+			"preferred":                    "gpu",
+			"loop":                         "default",
+			"-e {} go":                     "default gpu lint own",
+			"{}":                           "default gpu lint own",
 		} {
 			got, err := w.Needs(pixi.CallsIn(strings.Fields("pixi run " + args)))
 			if err != nil || strings.Join(got, " ") != want {

@@ -165,7 +165,7 @@ func definitions(features []*feature, task string) (list []any) {
 // if it names none and its task is [Unknown]. Needs returns an error if a call names an environment that does not
 // exist, unless [Call.Possible] is set.
 func (w *Workspace) Needs(calls []Call) ([]string, error) {
-	s := &search{Workspace: w, needed: make(map[string]bool), visited: make(map[[2]string]bool)}
+	s := &search{Workspace: w, needed: make(map[string]bool), visited: make(map[visit]bool)}
 	for _, c := range calls {
 		s.call(c)
 	}
@@ -185,7 +185,13 @@ func (w *Workspace) Needs(calls []Call) ([]string, error) {
 type search struct {
 	*Workspace
 	needed  map[string]bool
-	visited map[[2]string]bool // pairs of an environment and a task
+	visited map[visit]bool
+}
+
+// A visit is a task that a search has followed in an environment.
+type visit struct {
+	environment, task string
+	skipDeps          bool
 }
 
 // call adds the environments of a pixi command.
@@ -199,7 +205,7 @@ func (s *search) call(c Call) {
 			continue
 		}
 		s.needed[environment] = true
-		key := [2]string{environment, task}
+		key := visit{environment, task, c.SkipDeps}
 		if s.visited[key] {
 			continue
 		}
