@@ -161,3 +161,17 @@ packages: [{conda: ` + toolURL + `, sha256: ab, size: 7}]`,
 		})
 	}
 }
+
+func TestExplicitArchiveOutsideChannel(t *testing.T) {
+	for header, want := range map[string]string{"": condafile.NoArch, "# platform: linux-64\n": "linux-64"} {
+		got, err := condafile.ParseExplicit([]byte(header + "@EXPLICIT\n/Downloads/tool-1-0.conda\n"))
+		if err != nil || len(got[want]) != 1 {
+			t.Errorf("%q: got %v, %v; want a package for %s", header, got, err, want)
+		}
+	}
+}
+
+func TestEmptyPixiEnvironment(t *testing.T) {
+	locks, _, err := condafile.ParsePixiLock([]byte("version: 6\nenvironments: {default: {packages: {}}}"))
+	checkLock(t, locks["default"], err, condafile.Lock{condafile.NoArch: nil})
+}

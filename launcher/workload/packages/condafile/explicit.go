@@ -4,6 +4,8 @@ import (
 	"crypto/md5"
 	"fmt"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // explicitMarker is the line that distinguishes a list of package URLs from a list of requirements.
@@ -19,11 +21,17 @@ func IsExplicit(data []byte) bool {
 	return false
 }
 
+var (
+	platformName    = lazyregexp.New(`^(linux|osx|win|freebsd)-(32|64|aarch64|arm\w+|ppc\w+|riscv\d+|s390x)$`)
+	platformComment = lazyregexp.New(`(?m)^# platform: (\S+)`)
+)
+
 // ParseExplicit parses an explicit list. The result has one platform, which is [NoArch] if no package needs a
 // particular one. It includes the Python packages that conda-lock lists in comments.
 func ParseExplicit(data []byte) (Lock, error) {
 	var list []Package
 	platform := NoArch
+	declared := platformComment.FindSubmatch(data)
 	for i, line := range strings.Split(string(data), "\n") {
 		line = strings.TrimSpace(line)
 		if requirement, ok := strings.CutPrefix(line, "# pip "); ok && strings.Contains(requirement, " @ ") {
@@ -45,8 +53,10 @@ func ParseExplicit(data []byte) (Lock, error) {
 		} else {
 			p.SHA256 = strings.TrimPrefix(sum, "sha256:")
 		}
-		if p.Subdir != NoArch {
+		if platformName.MatchString(p.Subdir) {
 			platform = p.Subdir
+		} else if p.Subdir != NoArch && platform == NoArch && declared != nil { // the archive is not in a channel
+			platform = string(declared[1])
 		}
 		list = append(list, p)
 	}

@@ -61,6 +61,9 @@ func ParsePixiLock(data []byte) (locks map[string]Lock, variants map[string]stri
 			}
 		}
 		lock := make(Lock)
+		if len(environment.Packages) == 0 { // an environment without packages lists no platform
+			lock[NoArch] = nil
+		}
 		chosen := make(map[string]string)
 		for _, p := range platforms {
 			references, locked := environment.Packages[p.Name]
