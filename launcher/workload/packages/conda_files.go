@@ -133,6 +133,12 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 	if err != nil {
 		return err
 	}
+	for _, spec := range e.Specs {
+		if conda.Redact(spec) != spec { // other users can read the arguments of the conda tool
+			return hint.Errorf(fmt.Errorf("%s: the package %s has a password or token in its URL", filepath.Base(s.path), conda.Redact(spec)),
+				"move the channel's URL to the list channels, and write only the package's name and version")
+		}
+	}
 	for _, line := range e.Pip {
 		if strings.Contains(line, "git+") && !s.o.Build {
 			return hint.Errorf(fmt.Errorf("the pip package %s comes from git, so it must be built from source", conda.Redact(line)), buildHint)

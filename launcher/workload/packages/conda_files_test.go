@@ -109,6 +109,17 @@ func TestLockForOtherPlatform(t *testing.T) {
 	}
 }
 
+func TestEnvironmentFileWithToken(t *testing.T) {
+	list, err := findIn(t, map[string]string{"environment.yml": "dependencies: ['https://example.org/t/s3cret/c::tool']"}, "", "tool")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = list[0].Plan(t.Context(), "manylinux_2_28_aarch64")
+	if err == nil || !strings.Contains(err.Error(), "https://example.org/c::tool") || strings.Contains(err.Error(), "s3cret") {
+		t.Errorf("got %v, want an error with the package and without the token", err)
+	}
+}
+
 // A file that the pip section includes is a part of the environment's identity.
 func TestEnvironmentFileIdentity(t *testing.T) {
 	dir := t.TempDir()

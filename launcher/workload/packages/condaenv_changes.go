@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -103,6 +104,7 @@ type overlay struct {
 	marked []string // the files that contain prefixMarker
 
 	unfit   []string // the files that are left out because they do not work on the platform
+	private []string // the files that are left out because they may hold credentials
 	outside []string // the files that refer to a path which hosts do not have
 }
 
@@ -159,6 +161,9 @@ func (v *overlay) add(name string) error {
 		return v.addLink(name)
 	case !info.Mode().IsRegular():
 		return nil
+	case project.IsWithheld(filepath.Dir(file), fs.FileInfoToDirEntry(info)), hasLogin(file):
+		v.private = append(v.private, name)
+		return nil
 	}
 	f, err := os.Open(file)
 	if err != nil {
@@ -186,6 +191,20 @@ func (v *overlay) add(name string) error {
 		data = []byte(exportLine.ReplaceAllStringFunc(string(data), v.filterExport))
 	}
 	return v.writeText(name, data, info.Mode())
+}
+
+var (
+	settingsName = lazyregexp.New(`^\.?(npm|yarn|conda|mamba|net)rc(\.ya?ml)?$|^pip\.(conf|ini)$`)
+	loginSetting = lazyregexp.New(`(?i)_auth|authToken|password|://[^/\s]+@|://\S+/t/`)
+)
+
+// hasLogin reports whether a file has the settings of a package manager, and contains a password or token.
+func hasLogin(file string) bool {
+	if !settingsName.MatchString(filepath.Base(file)) {
+		return false
+	}
+	text, err := readSmall(file)
+	return err != nil || loginSetting.Match(text)
 }
 
 // addLink copies a symbolic link, unless it leaves the environment.
@@ -338,6 +357,10 @@ func (v *overlay) warn() {
 	if len(v.unfit) > 0 {
 		text := fmt.Sprintf("%s: files that were not installed by conda or pip are left out, because they do not fit %v: %s", v.name, v.w.platform, someOf(v.unfit))
 		v.w.warn(hint.Add(text, "install the software as a package, with conda install NAME"))
+	}
+	if len(v.private) > 0 {
+		text := fmt.Sprintf("%s: changed files are left out, because they may contain credentials: %s", v.name, someOf(v.private))
+		v.w.warn(hint.Add(text, "if the command needs a secret, pass it with --env NAME"))
 	}
 	if len(v.outside) > 0 {
 		v.w.warn(fmt.Sprintf("%s: these files refer to paths that exist only on this machine: %s", v.name, someOf(v.outside)))

@@ -189,6 +189,8 @@ func TestCondaChangedFiles(t *testing.T) {
 	writeFiles(t, lab, map[string]string{
 		"bin/where":                    "#!/bin/sh\necho " + lab + "/share " + lab + "2 $MINE $DB_PASSWORD $API_TOKEN",
 		"etc/conda/activate.d/mine.sh": "export MINE=$WORD\nif true; then\n  export DB_PASSWORD='s3cret'\nfi\n",
+		"etc/npmrc":                    "//example.org/:_authToken=s3cret",
+		"etc/pip.conf":                 "index-url = https://me:s3cret@example.org",
 		"bin/mac":                      "\xcf\xfa\xed\xfe\x0c\x00\x00\x01" + strings.Repeat("\x00", 24),
 	})
 	list, err := Find(condaOptions(t, home, "lab", "show"))
@@ -204,7 +206,7 @@ func TestCondaChangedFiles(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	warnings := strings.Join(list[0].Ready(LocalPlatform()).Warnings, "\n")
-	for _, name := range []string{"API_TOKEN", "DB_PASSWORD", "bin/mac"} {
+	for _, name := range []string{"API_TOKEN", "DB_PASSWORD", "bin/mac", "etc/npmrc", "pip.conf"} {
 		if !strings.Contains(warnings, name) {
 			t.Errorf("no warning names %s:\n%s", name, warnings)
 		}
