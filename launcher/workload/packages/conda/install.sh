@@ -41,13 +41,15 @@ if [ -f "$temp/failed" ]; then
 	exit 1
 fi
 
-# Workers cannot write bytecode, because the environment is read-only. Packages for one platform contain theirs, so
-# this compiles only noarch packages. micromamba's own compilation fails silently if Python cannot start a process
-# pool. Some packages contain files that do not compile, so errors are ignored.
+# Workers cannot write bytecode, because the environment is read-only. Many packages contain theirs, and this
+# compiles the rest. micromamba's own compilation fails silently if Python cannot start a process pool. Some
+# packages contain files that do not compile, so errors are ignored. pip and the tests of packages are skipped,
+# because they would take a third of the installation's time.
+rarely_imported='/site-packages/(pip|.*/tests)/'
 if [ -x "$prefix/bin/python" ]; then
 	modules=$("$prefix/bin/python" -I -c 'import sysconfig; print(sysconfig.get_path("purelib"))') || exit 0
 	for processes in 4 1; do
-		"$prefix/bin/python" -I -m compileall -qq -j $processes "$modules" >/dev/null 2>&1 && break
+		"$prefix/bin/python" -I -m compileall -qq -j $processes -x "$rarely_imported" "$modules" >/dev/null 2>&1 && break
 	done
 fi
 exit 0
