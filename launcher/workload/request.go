@@ -33,7 +33,12 @@ func (r Request) Save(stateDir string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(stateDir, requestFile), data, 0o600)
+	// Replace the file in one step, because another command may be reading it.
+	path := filepath.Join(stateDir, requestFile)
+	if err := os.WriteFile(path+".part", data, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(path+".part", path)
 }
 
 // SaveRequest saves the request of the job in the state directory of its run. Out is the absolute path of
