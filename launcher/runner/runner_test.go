@@ -143,6 +143,10 @@ func TestJobIsPlainData(t *testing.T) {
 		if _, ok := reflect.PointerTo(of).MethodByName("GobEncode"); ok || path == "Job.StdinFrom" || strings.HasSuffix(path, ".Script.Directives") {
 			return // the type encodes itself, or only the command reads the field
 		}
+		switch strings.TrimPrefix(path, "Job.PackagesFrom.") {
+		case "Getenv", "Warn", "Updating":
+			return // a job's query has none of these functions
+		}
 		switch of.Kind() {
 		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 			walk(path, of.Elem())
@@ -150,8 +154,11 @@ func TestJobIsPlainData(t *testing.T) {
 			t.Errorf("%s is a %s", path, of.Kind())
 		case reflect.Struct:
 			for f := range of.Fields() {
-				if walk(path+"."+f.Name, f.Type); !f.IsExported() && f.Name != "_" {
-					t.Errorf("%s.%s is not exported", path, f.Name)
+				switch name := path + "." + f.Name; {
+				case f.IsExported():
+					walk(name, f.Type)
+				case f.Name != "_" && name != "Job.PackagesFrom.findings": // Find fills in only its own copy
+					t.Errorf("%s is not exported", name)
 				}
 			}
 		}
