@@ -37,7 +37,7 @@ type PackagesPlan struct {
 	Send      int64 `json:"send"`      // bytes of the package files that the site's hosts do not have
 }
 
-// String describes the packages and what the site has of them, in at most four lines.
+// String describes the packages in at most four lines, including which of them the site has cached.
 func (p *PackagesPlan) String() string {
 	name := record.PackagesOf(p.From)
 	switch {

@@ -26,7 +26,7 @@ type toolRun struct {
 }
 
 // readToolRun returns the command's use of "poetry run" or the like, or nil if there is none. It returns an
-// error if workers cannot do what the tool would do.
+// error if the command uses a feature of the tool that workers do not support.
 func (o *Options) readToolRun() (*toolRun, error) {
 	var run *toolRun
 	var installCall *pytool.Call

@@ -53,7 +53,7 @@ func (w *preparation) addWheels(version, prefix string, fill func(*wheelSet) err
 	sent := pylock{Version: "1.0", Creator: "zorilla"}
 	for _, a := range s.wheels {
 		name := a.fileName()
-		if isLocalBuild(name) { // the tag of any other wheel states what a host needs
+		if isLocalBuild(name) { // other wheels declare their minimum glibc in their platform tag
 			if err := s.checkWheel(a); err != nil {
 				return nil, fmt.Errorf("read %s: %w", name, err)
 			}

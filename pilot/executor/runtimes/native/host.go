@@ -36,7 +36,7 @@ func ThisHost(l *Loader) *Host {
 	return &Host{Loader: l, Machine: runtime.GOARCH, Features: Features}
 }
 
-// A Verdict says what a host needs in order to run some programs.
+// A Verdict is the result of checking whether a host can run some programs.
 type Verdict struct {
 	// Lacks lists the libraries that the launcher must send, sorted by name.
 	Lacks []string
