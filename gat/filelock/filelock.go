@@ -100,8 +100,11 @@ func Held(path string) (bool, error) {
 }
 
 // Release unlocks f and closes it. Closing alone does not end the lock while a child has the
-// descriptor, as every child has between fork and exec.
+// descriptor, as every child has between fork and exec. Release does nothing if f is nil.
 func Release(f *os.File) {
+	if f == nil {
+		return
+	}
 	unlock(f)
 	f.Close()
 }

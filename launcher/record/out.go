@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -69,11 +70,11 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if err := checkEmpty(path); err != nil {
-		o.lock.Close()
+		filelock.Release(o.lock)
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if o.Root, err = os.OpenRoot(path); err != nil {
-		o.lock.Close()
+		filelock.Release(o.lock)
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	if err := umask.WriteFile(o.Root, ignoreName, []byte(ignoreAll)); err != nil {
@@ -97,7 +98,7 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if o.Root, err = os.OpenRoot(path); err != nil {
-		o.lock.Close()
+		filelock.Release(o.lock)
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	o.becomeLast()
@@ -270,7 +271,7 @@ func (o *Out) Discard() {
 
 // Close unlocks and closes the directory.
 func (o *Out) Close() error {
-	o.lock.Close() // closing a nil file is harmless
+	filelock.Release(o.lock)
 	return o.Root.Close()
 }
 

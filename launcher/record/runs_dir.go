@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -191,7 +192,7 @@ func RemoveOutput(path string) error {
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // closing a nil file is harmless
+	defer filelock.Release(lock)
 	err = disk.RemoveExceptMounts(path)
 	if err != nil {
 		// Restore the .gitignore that marks the directory as Zorilla's, so that a later call can remove

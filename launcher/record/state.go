@@ -248,7 +248,7 @@ func (r *Dir) Close() error {
 	}
 	errs = append(errs, r.Operations.close())
 	if r.lock != nil {
-		errs = append(errs, r.lock.Close())
+		filelock.Release(r.lock)
 		r.lock = nil
 	}
 	return errors.Join(errs...)

@@ -105,7 +105,10 @@ func (l *Log) Flush() error {
 func (l *Log) unwrittenLines() string { return string(l.unwritten) }
 
 // Close flushes the log and releases its lock, which shows readers that the queue has ended.
-func (l *Log) Close() error { return errors.Join(l.Flush(), l.file.Close(), l.lock.Close()) }
+func (l *Log) Close() error {
+	defer filelock.Release(l.lock)
+	return errors.Join(l.Flush(), l.file.Close())
+}
 
 // A queueDir is the directory of one queue, which may have ended.
 type queueDir struct {

@@ -177,7 +177,7 @@ func (p *Place) Close() (err error) {
 		err = disk.Remove(p.path)
 		os.Remove(p.path + lockSuffix)
 	}
-	p.lock.Close()
+	filelock.Release(p.lock)
 	p.lock = nil
 	return err
 }
@@ -314,7 +314,7 @@ func (p *Place) remove() (gone bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer f.Close()
+	defer filelock.Release(f)
 	if err := disk.Remove(p.path); err != nil {
 		return false, err
 	}

@@ -167,3 +167,32 @@ func TestPruneEvictsLeastRecentlyUsed(t *testing.T) {
 		t.Errorf("trees after Prune: %s, want c b used", got)
 	}
 }
+
+// A child process shares its parent's locks between fork and exec. That must not protect closed packages.
+func TestClearWhileProcessesStart(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	var starters sync.WaitGroup
+	defer starters.Wait()
+	defer cancel()
+	for range 4 {
+		starters.Go(func() {
+			for ctx.Err() == nil {
+				exec.Command("true").Run() //nolint:errcheck // only the fork matters
+			}
+		})
+	}
+	s := newStore(t)
+	for range 100 {
+		p, err := s.Open(ctx, "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(p.Install(ctx, &install.Recipe{}, "", nil), p.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if removed, err := s.Clear(); err != nil || len(removed) != 1 {
+			t.Fatalf("Clear removed %v, error %v; want one installation", removed, err)
+		}
+	}
+}
