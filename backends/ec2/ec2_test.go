@@ -75,6 +75,68 @@ func TestPrices(t *testing.T) {
 	}
 }
 
+// TestTable checks that every row of the built-in table is valid, and that the table covers the commercial regions.
+func TestTable(t *testing.T) {
+	for _, name := range []string{"XDG_CACHE_HOME", "HOME", "LocalAppData"} {
+		t.Setenv(name, t.TempDir())
+	}
+	withGPUs := strings.Fields(`af-south-1 ap-east-1 ap-northeast-1 ap-northeast-2 ap-northeast-3 ap-south-1
+		ap-southeast-1 ap-southeast-2 ap-southeast-3 ap-southeast-5 ca-central-1 eu-central-1 eu-central-2
+		eu-north-1 eu-south-1 eu-south-2 eu-west-1 eu-west-2 eu-west-3 il-central-1 me-central-1 me-south-1
+		sa-east-1 us-east-1 us-east-2 us-west-1 us-west-2`)
+	withoutGPUs := strings.Fields("ap-east-2 ap-south-2 ap-southeast-4 ap-southeast-6 ap-southeast-7 ca-west-1 mx-central-1")
+	parsed := 0
+	for _, region := range slices.Concat(withGPUs, withoutGPUs) {
+		c, _ := ec2.Address{Region: region}.Prices()
+		parsed += len(c.Types)
+		names, kinds := make(map[string]bool), make(map[string]bool)
+		for _, row := range c.Types {
+			gpuFamily := row.Name[0] == 'g' || row.Name[0] == 'p'
+			if names[row.Name] || !ec2.InTable(row.Name) || row.Price <= 0 || row.Cores <= 0 || row.Memory <= 0 ||
+				row.Arch != "amd64" && row.Arch != "arm64" || gpuFamily != (row.GPUs > 0) {
+				t.Errorf("%s: duplicate or invalid row %+v", region, row)
+			}
+			names[row.Name] = true
+			switch {
+			case row.Special:
+			case gpuFamily:
+				kinds["GPU"] = true
+			default:
+				kinds[row.Arch] = true
+			}
+		}
+		if !kinds["amd64"] || !kinds["arm64"] || !kinds["GPU"] && slices.Contains(withGPUs, region) {
+			t.Errorf("%s: the only kinds of ordinary types are %v", region, kinds)
+		}
+	}
+
+	// Prices skips rows that it cannot parse, so compare the number of rows.
+	data, err := os.ReadFile("prices.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	date, rows, _ := strings.Cut(string(data), "\n")
+	if _, err := time.Parse(time.DateOnly, date); err != nil {
+		t.Errorf("the first line is not a date: %v", err)
+	}
+	want := 0
+	for row := range strings.Lines(rows) {
+		if !strings.HasPrefix(row, "#") {
+			want++
+		}
+	}
+	if parsed != want {
+		t.Errorf("the known regions have %d valid rows, but the table has %d rows", parsed, want)
+	}
+
+	c, _ := ec2.Address{Region: "us-east-1"}.Prices()
+	for _, name := range []string{"c7i-flex.large", "m7i-flex.large", "t3.micro", "t3.small", "t4g.micro", "t4g.small"} {
+		if !slices.ContainsFunc(c.Types, func(row iaas.Type) bool { return row.Name == name && row.Special }) {
+			t.Errorf("the Free plan's type %s is missing or not special", name)
+		}
+	}
+}
+
 func TestOwnAddress(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, r.URL.Path[1:]) }))
 	defer server.Close()

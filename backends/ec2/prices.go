@@ -18,8 +18,8 @@ import (
 )
 
 // table holds the prices for accounts that are not allowed to read Amazon's price list. The command
-// pricetable generates it from a public catalog. With an account that can read the list, this command
-// generates it from the list:
+// pricetable generates it from public copies of the list. With an account that can read the list, this
+// command generates it from the list:
 //
 //	go run -tags ec2 ./cmd/zorilla-backend-ec2 prices us-east-1 eu-west-1 ... >new && mv new backends/ec2/prices.txt
 //
@@ -82,9 +82,9 @@ func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 // ListSource, followed by a date, names Amazon's list as the source of prices.
 const ListSource = "Amazon's list of "
 
-// TableHead returns the header of a price table with today's date.
-func TableHead() string {
-	return time.Now().Format(time.DateOnly) + "\n# region, type, processor, cores, MiB, GPUs, US dollars an hour on demand\n"
+// TableHead returns the header of a price table whose prices were valid on date (YYYY-MM-DD).
+func TableHead(date string) string {
+	return date + "\n# region, type, processor, cores, MiB, GPUs, US dollars an hour on demand\n"
 }
 
 // TableRows returns the lines of a table for the region's types.
@@ -115,7 +115,7 @@ func (a Address) Cache(types []iaas.Type) error {
 		return err
 	}
 	defer os.Remove(f.Name())
-	_, err = f.WriteString(TableHead() + a.TableRows(types))
+	_, err = f.WriteString(TableHead(time.Now().Format(time.DateOnly)) + a.TableRows(types))
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err // a truncated price would be too low
 	}
@@ -174,3 +174,10 @@ var usualType = lazyregexp.New(`^([cmr]([5-9]|[1-9][0-9])[agi]?|g4dn|[gp][5-9]e?
 // Special reports whether a type is used only when the user names it: one that is old,
 // slows down under load, or has hardware that few need.
 func Special(name string) bool { return !usualType.MatchString(name) }
+
+var tableType = lazyregexp.New(`^(c7i|[mr][67]i|[cmr][67]g|g4dn|g5|g6e?|p4d|p5)\.(medium|[0-9]*x?large)$|^([cm]7i-flex\.large|t(3|4g)\.(micro|small))$`)
+
+// InTable reports whether a type belongs in the built-in table. The table is limited to a few current
+// families, to keep it small. It also has the types that accounts on the Free plan can launch, although
+// they are [Special].
+func InTable(name string) bool { return tableType.MatchString(name) }

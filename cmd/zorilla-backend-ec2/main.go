@@ -17,6 +17,7 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/ec2/sdk"
@@ -49,7 +50,7 @@ func run(ctx context.Context, args []string) error {
 }
 
 func printPrices(ctx context.Context, regions []string) error {
-	text := ec2.TableHead()
+	text := ec2.TableHead(time.Now().Format(time.DateOnly))
 	for _, region := range regions {
 		c, err := sdk.Open(ctx, &url.URL{Host: region})
 		if err != nil {
@@ -59,7 +60,7 @@ func printPrices(ctx context.Context, regions []string) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", region, err)
 		}
-		text += ec2.Address{Region: region}.TableRows(slices.DeleteFunc(list, func(t iaas.Type) bool { return t.Special }))
+		text += ec2.Address{Region: region}.TableRows(slices.DeleteFunc(list, func(t iaas.Type) bool { return !ec2.InTable(t.Name) }))
 	}
 	_, err := fmt.Print(text)
 	return err
