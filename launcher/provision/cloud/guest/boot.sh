@@ -11,15 +11,23 @@ for group in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
 	[ ! -e $group/cgroup.procs ] || echo $$ >$group/cgroup.procs
 done
 
-# off terminates the instance. It needs no new process and no service manager.
-off() { exec poweroff -f; }
+# say writes to the console. The provider stores that output, also after the instance has ended.
+say() { echo "zorilla: $*" >>/dev/console; }
+
+# off terminates the instance for the reason $1. It needs no service manager. The console may block,
+# so the message is written in the background.
+off() {
+	say "powering off: $1" &
+	sleep 0.2
+	exec poweroff -f
+}
 
 # tick sets $up to the seconds since boot, which do not depend on the system date.
 tick() { IFS=. read -r up _ </proc/uptime; }
 
 # lifetime_timer starts first, in a process that does nothing else. The deadline survives a reboot.
 lifetime_timer() {
-	trap off EXIT TERM
+	trap 'off "the lifetime timer was killed"' EXIT TERM
 	echo -1000 >/proc/self/oom_score_adj
 	now=$(date +%s)
 	[ $((now + lifetime)) -gt "$expires" ] || expires=$((now + lifetime))
@@ -29,16 +37,17 @@ lifetime_timer() {
 	tick
 	end=$((up + lifetime))
 	while tick && [ "$up" -lt $end ] && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
-	off
+	off "the lifetime is over"
 }
 trap '' HUP
 lifetime_timer &
 
 # Power off after a reboot: the pilot is gone, and the traffic counters would restart at zero.
-[ ! -e $state/used ] || off
+[ ! -e $state/used ] || off "the instance has rebooted"
 
-# Only root may read the instance metadata, which contains this script. Traffic within the subnet is
-# free. SSH, the public hub and the launcher may use the whole quota, other traffic only a quarter.
+# The instance metadata contains this script, so only root may read it, unless workers need it for the
+# credentials of a role. Traffic within the subnet is free, except for SSH, which a jump host passes on.
+# SSH, the public hub and the launcher may use the whole quota, other traffic only a quarter.
 firewall() {
 	export DEBIAN_FRONTEND=noninteractive
 	for _ in 1 2 3 4 5; do # cloud-init may still be configuring the package repositories
@@ -48,19 +57,21 @@ firewall() {
 	done
 	device=$(ip -4 route show default | sed -n '1s/.* dev \([^ ]*\).*/\1/p')
 	own=$(ip -4 route show dev "$device" scope link | sed -n 's,^\([0-9.]*/[0-9]*\) .*,\1,p' | head -n 1)
+	[ -n "$role" ] || metadata='ip daddr 169.254.169.254 meta skuid != 0 drop'
 	nft -f - <<EOF
 table inet zorilla {
 	quota out { over $out bytes }
 	quota inner { over $inner bytes }
 	chain sent {
 		type filter hook output priority 0
-		ip daddr 169.254.169.254 meta skuid != 0 drop
+		$metadata
 		oifname "lo" accept
 		ip daddr 169.254.0.0/16 accept
+		tcp sport 22 goto internet
 		${own:+ip daddr $own accept}
 		${subnets:+ip daddr $subnets goto nearby}
-		tcp sport { 22, $hub } goto internet
-		ip daddr $allow goto internet
+		tcp sport $hub goto internet
+		${allow:+ip daddr $allow goto internet}
 		quota over $((out / 4)) bytes drop
 		goto internet
 	}
@@ -98,21 +109,21 @@ monitor() {
 	while sleep 5; do
 		[ -z "$spot" ] || ! reclaimed || notice "$spot"
 		sent=$(used out)
-		[ "$sent" -lt "$out" ] || off # the instance can no longer send results
+		[ "$sent" -lt "$out" ] || off "the traffic quota is used up"
 		[ "$sent" -lt $((out / 10 * 9)) ] && [ "$(used inner)" -lt $((inner / 10 * 9)) ] || notice "$traffic"
 	done
 }
 
 # watch is the idle timer. It also serves the two requests that need root: rekey and seal.
 watch() {
-	trap off EXIT TERM
+	trap 'off "the idle timer was killed"' EXIT TERM
 	echo -1000 >/proc/self/oom_score_adj
 	tick
 	end=$((up + login))
 	while tick && [ "$up" -lt $end ]; do
 		if [ ! -e $state/used ]; then
 			[ -e $ask/rekey ] || { sleep 0.2 || sleep 1; continue; }
-			: >$state/used && sync $state && mv $key.own $key || off
+			: >$state/used && sync $state && mv $key.own $key || off "cannot replace the host key"
 			reload
 			echo yes >$reply/rekey
 			end=$((up + join))
@@ -120,7 +131,7 @@ watch() {
 		if [ -e $ask/seal ]; then
 			nft insert rule inet zorilla sent quota over "$last" bytes drop && echo "$(used out) $(used inner)" >$reply/seal
 			sleep 10
-			off
+			off "the launcher has released the instance"
 		fi
 		if pgrep -u zorilla -f " agent $run"; then
 			end=$((up + idle))
@@ -129,7 +140,8 @@ watch() {
 		fi
 		sleep 1
 	done
-	off
+	[ -e $state/used ] || off "nobody logged in"
+	off "no pilot is running"
 }
 watch &
 
@@ -145,5 +157,16 @@ Subsystem sftp internal-sftp
 EOF
 reload
 
+# fail powers off after a step of the setup has failed. It first copies the end of the log to the console.
+fail() {
+	tail -n 3 $state/log | while read -r line; do say "$line"; done
+	off "$1"
+}
+
 # Logins work only after the quota is set. The boot continues, because installing nftables may need that.
-{ firewall && account || off; monitor >/dev/null 2>&1; } >$state/log 2>&1 &
+{
+	firewall || fail "cannot install or configure nftables"
+	account || fail "cannot create the user zorilla"
+	say "ready for logins" &
+	monitor >/dev/null 2>&1
+} >$state/log 2>&1 &

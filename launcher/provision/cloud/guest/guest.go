@@ -3,7 +3,7 @@
 //
 // The user-data is a cloud-init boothook. It first starts two timers, lifetime and idle. It then sets the
 // traffic quota, and only after that lets an unprivileged user log in. If a step fails, the instance
-// powers off, which terminates it.
+// writes the reason to its console and powers off, which terminates it.
 //
 // Anyone who can read the account's user-data knows the host key in it. That key is therefore used only
 // for the first login, which replaces it with a key that was generated on the instance.
@@ -50,6 +50,7 @@ type Boot struct {
 	Lifetime time.Duration // maximum running time from the first boot; it ends the instance even if its clock is wrong
 	Traffic  int64
 	Spot     bool
+	Role     string         // the instance's role in the cloud account, which workers may use; empty means none
 	Port     uint16         // port of a public hub; 0 means none
 	Allow    []netip.Prefix // the launcher's addresses
 	Inner    []netip.Prefix // addresses of the other instances
@@ -68,7 +69,7 @@ func (b Boot) UserData() []byte {
 		b.Expires.Unix(), b.Lifetime/time.Second, budget.LoginTimeout/time.Second, budget.JoinTimeout/time.Second, noAgentTimeout/time.Second,
 		b.Traffic, budget.InnerTraffic*b.Traffic, lastBytes, b.Port)
 	for _, v := range [][2]string{
-		{"run", b.Run}, {"spot", spot}, {"traffic", string(wire.ReasonTrafficUsed)}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
+		{"run", b.Run}, {"spot", spot}, {"role", b.Role}, {"traffic", string(wire.ReasonTrafficUsed)}, {"allow", set(b.Allow)}, {"subnets", set(b.Inner)},
 		{"host_key", string(b.Host.private)}, {"user_key", b.User.public},
 	} {
 		text = fmt.Appendf(text, "%s=%s\n", v[0], shellquote.Word(v[1]))
@@ -86,4 +87,23 @@ func set(list []netip.Prefix) string {
 		return ""
 	}
 	return "{ " + strings.Join(texts, ", ") + " }"
+}
+
+// consolePrefix begins each line that the boot script writes to the console.
+const consolePrefix = "zorilla: "
+
+// ConsoleSummary returns the last few lines that the boot script wrote to an instance's console, and reports
+// whether there are any. If there are none, it returns the last lines of the console.
+func ConsoleSummary(console []string) (lines []string, scriptRan bool) {
+	const most = 4
+	for _, line := range console {
+		if _, text, ok := strings.Cut(line, consolePrefix); ok {
+			lines = append(lines, text)
+		}
+	}
+	scriptRan = len(lines) > 0
+	if !scriptRan {
+		lines = console
+	}
+	return lines[max(0, len(lines)-most):], scriptRan
 }
