@@ -16,6 +16,8 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -47,6 +49,22 @@ func (Backend) Check(u *url.URL) error {
 
 // Installed reports whether zorilla-backend-ec2 is available.
 func (b Backend) Installed() bool { return b.Path != "" || plugin.Locate(scheme) != "" }
+
+// CheckCredentials returns an error if this machine has none of the variables and files in which the program
+// looks for credentials. It may still get them from a role, if this machine is itself an instance.
+func (Backend) CheckCredentials() error {
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AWS_WEB_IDENTITY_TOKEN_FILE",
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"} {
+		if os.Getenv(name) != "" {
+			return nil
+		}
+	}
+	home, _ := os.UserHomeDir()
+	if _, err := os.Stat(filepath.Join(home, ".aws")); err == nil {
+		return nil
+	}
+	return hint.Errorf(errors.New("there are no credentials in AWS_ACCESS_KEY_ID or in ~/.aws"), "run aws configure or aws configure sso")
+}
 
 // At returns the backend for a program that the caller has built.
 func (Backend) At(path string) gat.Backend { return Backend{Path: path} }

@@ -35,7 +35,9 @@ func callCloud[Result any](ctx context.Context, c cloud, op gat.Op, with any) (r
 }
 
 func (c cloud) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
-	return callCloud[iaas.Catalogue](ctx, c, gat.OpDescribe, q)
+	cat, err := callCloud[iaas.Catalogue](ctx, c, gat.OpDescribe, q)
+	cat.Warnings, cat.Unverified = printableLines(cat.Warnings), printableLines(cat.Unverified)
+	return cat, err
 }
 
 func (c cloud) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error) {
@@ -44,14 +46,30 @@ func (c cloud) Admit(ctx context.Context, f iaas.Firewall) (iaas.Firewall, error
 
 func (c cloud) Launch(ctx context.Context, o iaas.Order) (iaas.Answer, error) {
 	a, err := callCloud[iaas.Answer](ctx, c, "launch", o)
-	a.Refusal.Text = shell.Printable(a.Refusal.Text)
+	makePrintable(&a.Refusal)
 	return a, errors.Join(err, checkResources(a.Created))
 }
 
-func (c cloud) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
-	r, err := callCloud[iaas.Refusal](ctx, c, "explain", fleet)
-	r.Text = shell.Printable(r.Text)
-	return r, err
+func (c cloud) Explain(ctx context.Context, fleet string) (iaas.Progress, error) {
+	p, err := callCloud[iaas.Progress](ctx, c, "explain", fleet)
+	makePrintable(&p.Refusal)
+	return p, err
+}
+
+func (c cloud) Diagnose(ctx context.Context, instance string) (iaas.Diagnosis, error) {
+	d, err := callCloud[iaas.Diagnosis](ctx, c, "diagnose", instance)
+	return iaas.Diagnosis{Console: printableLines(d.Console), Network: printableLines(d.Network), Command: printable(d.Command)}, err
+}
+
+func makePrintable(r *iaas.Refusal) { r.Text, r.Hint = printable(r.Text), printable(r.Hint) }
+
+// printableLines makes messages safe to display. Each may have hints.
+func printableLines(messages []string) []string {
+	for i, message := range messages {
+		text, hints := hint.Split(message)
+		messages[i] = hint.Add(printable(text), printable(strings.Join(hints, "; ")))
+	}
+	return messages
 }
 
 func (c cloud) List(ctx context.Context, f iaas.Filter) (iaas.Listing, error) {
@@ -82,12 +100,15 @@ func checkResources(resources []iaas.Resource) error {
 		for _, text := range []*string{&t.Run, &t.Site, &t.Owner, &t.Type} {
 			*text = shell.Printable(*text)
 		}
+		t.Firewalls = printableLines(t.Firewalls)
+		makePrintable(&t.Ended)
 	}
 	return nil
 }
 
 // ServeCloud implements the plugin's side of the protocol for a cloud. It returns at the end of in.
-func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(context.Context, *url.URL) (iaas.Cloud, error)) error {
+// The function open logs in. Until it returns, it may prompt the user with its last argument.
+func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(context.Context, *url.URL, gat.Asker) (iaas.Cloud, error)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -99,14 +120,22 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 		json.NewEncoder(out).Encode(v) //nolint:errcheck // if the client is gone, the input ends too
 	}
 	write(greeting{Version: version, Can: []string{canHosts}})
-	var c iaas.Cloud
-	for lines := bufio.NewReader(in); ; {
-		var q request
+	lines := bufio.NewReader(in)
+	read := func() (q request, err error) {
 		line, err := readLine(lines)
+		if err != nil {
+			return q, err
+		}
+		err = json.Unmarshal(line, &q)
+		return q, err
+	}
+	var c iaas.Cloud
+	for {
+		q, err := read()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err = errors.Join(err, json.Unmarshal(line, &q)); err != nil {
+		if err != nil {
 			return err
 		}
 		if c != nil {
@@ -115,7 +144,11 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 		}
 		u, err := url.Parse(q.URL)
 		if err == nil {
-			c, err = open(ctx, u)
+			c, err = open(ctx, u, func(_ context.Context, _, question string, secret bool) (string, error) {
+				write(answer{ID: q.ID, Ask: question, Secret: secret})
+				reply, err := read()
+				return reply.Answer, err
+			})
 		}
 		write(answer{ID: q.ID, Error: faultOf(err)})
 	}
@@ -131,6 +164,8 @@ func serveCloud(ctx context.Context, c iaas.Cloud, q request) answer {
 		return serveCall(ctx, q, c.Launch)
 	case "explain":
 		return serveCall(ctx, q, c.Explain)
+	case "diagnose":
+		return serveCall(ctx, q, c.Diagnose)
 	case "list":
 		return serveCall(ctx, q, c.List)
 	case "destroy":

@@ -310,7 +310,7 @@ func (l *login) result(c *call, a answer) (answer, error) {
 	if a.Error == nil {
 		return a, nil
 	}
-	return a, &gat.Error{Class: parseClass(a.Error.Class), Op: c.op, Err: errors.New(shell.Printable(a.Error.Text)), Hint: shell.Printable(a.Error.Hint)}
+	return a, &gat.Error{Class: parseClass(a.Error.Class), Op: c.op, Err: errors.New(printable(a.Error.Text)), Hint: printable(a.Error.Hint)}
 }
 
 // call makes a request that has one answer.

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
@@ -23,6 +24,7 @@ const (
 	maxLine  = 4 << 20 // bytes of a line
 	maxChunk = 1 << 20 // bytes of content in one answer
 	maxShown = 80      // bytes of a wrong line that an error shows
+	maxText  = 2000    // bytes of a message for the user; a cloud provider's messages can be long
 )
 
 // A greeting is the first line that a program writes.
@@ -180,6 +182,9 @@ func decode(line []byte, to any) error {
 	}
 	return nil
 }
+
+// printable makes a message from the program safe to display.
+func printable(s string) string { return shell.PrintableUpTo(s, maxText) }
 
 // truncate truncates text from the program for use in an error message.
 func truncate(s string) string {

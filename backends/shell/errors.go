@@ -47,15 +47,18 @@ func Broken(err error) bool {
 
 // Printable makes untrusted text safe to display. It replaces control characters and truncates the text to
 // one line of about 200 bytes.
-func Printable(s string) string {
+func Printable(s string) string { return PrintableUpTo(s, 200) }
+
+// PrintableUpTo is like [Printable], but truncates the text to about limit bytes.
+func PrintableUpTo(s string, limit int) string {
 	s = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {
 			return '?'
 		}
 		return r
 	}, s)
-	if len(s) > 200 {
-		s = strings.ToValidUTF8(s[:200], "") + "..."
+	if len(s) > limit {
+		s = strings.ToValidUTF8(s[:limit], "") + "..."
 	}
 	return s
 }

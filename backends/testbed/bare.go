@@ -17,6 +17,12 @@ for dir in /opt /usr/local /usr/lib/jvm /usr/lib/R /usr/lib/python3* /usr/lib/no
 	[ ! -d "$dir" ] || mount -t tmpfs -o ro,size=4k none "$dir"
 done`
 
+// HideLanguages makes a running host like one of [BareHosts], except that /usr/local remains writable.
+func (h *Host) HideLanguages(ctx context.Context) error {
+	_, err := h.Exec(ctx, "sh", "-ec", hideLanguages+"\nmount -o remount,rw,size=64m,mode=755 /usr/local\nchmod 755 /usr/local\nmkdir /usr/local/bin /usr/local/sbin")
+	return err
+}
+
 // enlargeScratch is a script that makes room for R or Julia, each of which needs more than 1 GB.
 const enlargeScratch = "mount -o remount,size=6g /tmp\n"
 

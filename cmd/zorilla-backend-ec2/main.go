@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/ec2/sdk"
 	"github.com/zorilla-grid/zorilla/backends/plugin"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -40,8 +41,8 @@ func run(ctx context.Context, args []string) error {
 		return errors.New("this program is a plugin that zorilla starts; its only other use is: zorilla-backend-ec2 prices REGION [REGION ...]")
 	}
 	signal.Ignore(os.Interrupt, syscall.SIGHUP) // needed for the clean-up after Ctrl-C
-	return plugin.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL) (iaas.Cloud, error) {
-		c, err := sdk.Open(ctx, u)
+	return plugin.ServeCloud(ctx, os.Stdin, os.Stdout, func(ctx context.Context, u *url.URL, ask gat.Asker) (iaas.Cloud, error) {
+		c, err := sdk.Open(ctx, u, ask)
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +53,7 @@ func run(ctx context.Context, args []string) error {
 func printPrices(ctx context.Context, regions []string) error {
 	text := ec2.TableHead(time.Now().Format(time.DateOnly))
 	for _, region := range regions {
-		c, err := sdk.Open(ctx, &url.URL{Host: region})
+		c, err := sdk.Open(ctx, &url.URL{Host: region}, nil)
 		if err != nil {
 			return err
 		}

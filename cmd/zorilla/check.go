@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
@@ -26,6 +27,9 @@ The check leaves no files at the sites, and submits no job unless you add --deep
 "zorilla run", it builds a site's pilot if necessary. The search for Python and Java runs
 the site's setup commands. Unlike a worker, it does not read startup files such as
 ~/.bashrc.
+
+At a cloud, --deep rents the cheapest instance for about five minutes, after asking. It
+verifies that the provider applies the security group, and ends an expired instance.
 
 Examples:
    zorilla sites check
@@ -47,6 +51,7 @@ func checkCommand(stdout, stderr *os.File) *cli.Command {
 			ungrouped(setFlag()),
 			&cli.BoolFlag{Name: "deep", DisableDefaultText: true, Usage: "also run a small job, to check a compute node"},
 			&cli.StringFlag{Name: "wait", Usage: "let that job wait at most `TIME` in a queue", DefaultText: "5m"},
+			&cli.StringFlag{Name: "max-cost", Usage: "let that job cost up to `DOLLARS` at each cloud, without asking"},
 			&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "also show logins, scratch space, clocks and networks"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print all results as one line of JSON"},
@@ -69,8 +74,10 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	asker := terminal.NewAsker(screen)
 	o.Ask, o.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
 	defer asker.Close()
-	if !c.Bool("deep") && c.IsSet("wait") {
-		return usage("zorilla sites check", "--wait requires --deep")
+	for _, name := range []string{"wait", "max-cost"} {
+		if !c.Bool("deep") && c.IsSet(name) {
+			return usage("zorilla sites check", "--%s requires --deep", name)
+		}
 	}
 	o.Binaries = binary.New(binary.Options{Pilot: c.String("pilot"), Self: true, Log: o.Notify})
 	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
@@ -81,6 +88,12 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			return usage("", "--wait: %w", err)
 		}
 	}
+	var maxCost iaas.Money
+	if c.IsSet("max-cost") {
+		if maxCost, err = iaas.ParseMoney(c.String("max-cost")); err != nil {
+			return usage("", "--max-cost: %w", err)
+		}
+	}
 	if c.Bool("deep") {
 		opts := check.ProbeOptions{
 			Access:    o.Access,
@@ -88,6 +101,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			SelfPilot: true,
 			Version:   version(),
 			Command:   commandLine(),
+			MaxCost:   maxCost,
 		}
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
 			return check.ProbeSite(ctx, site, wait, opts)

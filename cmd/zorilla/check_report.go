@@ -162,6 +162,9 @@ func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
 		p.Host, terminal.Seconds(p.Waited), p.Slots, format.Plural(p.Slots, "slot"), p.Cores, format.Plural(p.Cores, "core")))
 	printWrapped(out, "  ", fmt.Sprintf("that host has Python %s, Java %s, and %s of scratch in %s",
 		cmp.Or(p.Python, "-"), javaVersion(p.Java), size(p.Free), p.Scratch))
+	for _, text := range p.Proved {
+		printWrapped(out, "  ", text)
+	}
 	if !verbose {
 		return
 	}

@@ -36,9 +36,13 @@ type Cloud interface {
 	// refusal, this call has started none.
 	Launch(ctx context.Context, o Order) (Answer, error)
 
-	// Explain returns the reason why a fleet (a group of instances from one order) has fewer instances
-	// than were ordered.
-	Explain(ctx context.Context, fleet string) (Refusal, error)
+	// Explain reports how far the provider has got with a fleet (a group of instances from one order), and
+	// why the fleet has fewer instances than were ordered.
+	Explain(ctx context.Context, fleet string) (Progress, error)
+
+	// Diagnose collects the information that may explain why an instance has died or is unreachable. It
+	// omits any part that the provider does not report.
+	Diagnose(ctx context.Context, instance string) (Diagnosis, error)
 
 	// List finds resources by their tags. Resources younger than [Lag] may be missing.
 	List(ctx context.Context, f Filter) (Listing, error)
@@ -59,8 +63,20 @@ type Query struct {
 	Types   []string `json:"types,omitempty"`
 	Image   string   `json:"image,omitempty"`
 	Subnets []string `json:"subnets,omitempty"`
+	GPU     bool     `json:"gpu,omitempty"`    // the default image must have GPU drivers
 	Priced  bool     `json:"priced,omitempty"` // the user has specified the instances' price
 	Rights  bool     `json:"rights,omitempty"` // also check that the account has all permissions that a run needs
+	Rules   Rules    `json:"rules,omitzero"`
+}
+
+// Rules are the settings that an institution's account may require of every instance.
+type Rules struct {
+	Labels    map[string]string `json:"labels,omitempty"`    // the user's own tags, for every resource
+	Encrypted bool              `json:"encrypted,omitempty"` // disks are encrypted
+	Key       string            `json:"key,omitempty"`       // the encryption key; empty means the account's default key
+	Firewalls []string          `json:"firewalls,omitempty"` // IDs of existing firewalls, which replace that of the run
+	Private   bool              `json:"private,omitempty"`   // instances get no public address
+	Role      string            `json:"role,omitempty"`      // the instances' access role in the account
 }
 
 // A Catalogue is what a cloud offers.
@@ -76,6 +92,9 @@ type Catalogue struct {
 	// Fleets is set if the provider itself terminates instances when they expire, and executes an order
 	// only once even if it is sent repeatedly.
 	Fleets bool `json:"fleets"`
+
+	Warnings   []string `json:"warnings,omitempty"`   // settings that will probably prevent instances from working
+	Unverified []string `json:"unverified,omitempty"` // permissions that [Query.Rights] could not check
 }
 
 // A Type is a kind of instance.
@@ -127,13 +146,16 @@ type Firewall struct {
 	Network string         `json:"network"`
 	Allow   []netip.Prefix `json:"allow,omitempty"` // empty means this machine's public address
 	Port    uint16         `json:"port,omitempty"`  // a TCP port that is open to everybody; 0 means none
+
+	Labels map[string]string `json:"labels,omitempty"` // see [Rules]
 }
 
 // MaxUserData is the largest [Order.UserData], in bytes.
 const MaxUserData = 16 << 10
 
-// An Order requests instances. Each instance has a public address, one disk and no access role in the
-// cloud account. An instance that powers off is terminated, and its disk and address are released.
+// An Order requests instances. Each instance has one disk. Unless the rules say otherwise, it has a public
+// address and no access role in the cloud account. An instance that powers off is terminated, and its disk
+// and address are released.
 type Order struct {
 	Tags
 	Count    int      `json:"count"`
@@ -143,15 +165,24 @@ type Order struct {
 	Image    Image    `json:"image"`
 	GiB      int      `json:"gib"`
 	Subnets  []string `json:"subnets"`
-	Firewall string   `json:"firewall"`
+	Firewall string   `json:"firewall,omitempty"` // the run's firewall; empty if the rules name firewalls
 	UserData []byte   `json:"user_data"`
+	Rules    Rules    `json:"rules,omitzero"`
+}
+
+// Firewalls returns the IDs of the firewalls that the order's instances are behind.
+func (o Order) Firewalls() []string {
+	if o.Firewall != "" {
+		return []string{o.Firewall}
+	}
+	return o.Rules.Firewalls
 }
 
 // Validate returns an error if the order is incomplete or its user data is too large. Without tags and an
 // expiry, its instances could not be found again or would never end.
 func (o Order) Validate() error {
 	switch {
-	case o.Run == "" || o.Order < 1 || o.Expires.IsZero() || o.Count < 1 || len(o.Types) == 0 || len(o.Subnets) == 0 || o.Firewall == "" || len(o.UserData) == 0:
+	case o.Run == "" || o.Order < 1 || o.Expires.IsZero() || o.Count < 1 || len(o.Types) == 0 || len(o.Subnets) == 0 || len(o.Firewalls()) == 0 || len(o.UserData) == 0:
 		return fmt.Errorf("the instance request %s is incomplete", o.Name())
 	case len(o.UserData) > MaxUserData:
 		return hint.Errorf(fmt.Errorf("the instances' user data is %d bytes long, but the limit is %d", len(o.UserData), MaxUserData), "name fewer addresses with --set allow=..., or fewer subnets with --set subnet=...")
@@ -168,19 +199,53 @@ type Answer struct {
 // A Refusal is the reason why a provider does not start instances. The zero value means no refusal.
 type Refusal struct {
 	Cause Cause  `json:"cause"`
-	Text  string `json:"text"`
+	Text  string `json:"text"`           // the provider's own message, complete
+	Hint  string `json:"hint,omitempty"` // the command or the page that fixes the cause
+
+	// Limit is the account's quota in cores, if Cause is [Quota] and the provider has stated the number.
+	Limit *int `json:"limit,omitempty"`
 }
+
+// Message returns the refusal's text with its hint.
+func (r Refusal) Message() string { return hint.Add(r.Text, r.Hint) }
 
 // A Cause is the reason why a cloud provider refused a request. The caller uses it to choose its next request.
 type Cause string
 
-// The reasons for which a provider refuses to start instances.
+// The causes after which another request may succeed.
 const (
 	Busy     Cause = "busy"     // the provider is busy; retry later
 	Capacity Cause = "capacity" // the provider has no such instances free; try another type, or switch between spot and on-demand
-	Quota    Cause = "quota"    // the account's quota is reached; switch between spot and on-demand
-	Final    Cause = "final"    // no retry will help
+	Quota    Cause = "quota"    // the account's quota is reached; ask for fewer cores, or switch between spot and on-demand
 )
+
+// The causes that persist until the user or an administrator acts.
+const (
+	Permission   Cause = "permission"   // the credentials lack a permission, or are invalid
+	ServiceRole  Cause = "service-role" // the account lacks a role that the provider itself needs
+	FreePlan     Cause = "free-plan"    // the account's plan does not include the instance type
+	Verification Cause = "verification" // the provider has not verified the account yet
+	Encryption   Cause = "encryption"   // the key for the disks cannot be used
+	Policy       Cause = "policy"       // a policy of the account's organisation forbids the request
+	Unknown      Cause = "unknown"      // any other cause
+)
+
+// Permanent reports whether c is a refusal that no other request will avoid.
+func (c Cause) Permanent() bool { return c != "" && c != Busy && c != Capacity && c != Quota }
+
+// Progress is the state of a fleet that may lack instances.
+type Progress struct {
+	Started int     `json:"started"`          // instances that have started, including those that are not listed yet
+	Failed  bool    `json:"failed,omitempty"` // the provider has reported an error for the fleet as a whole
+	Refusal Refusal `json:"refusal,omitzero"` // zero if the provider has given no reason so far
+}
+
+// A Diagnosis describes the surroundings of an instance. Network has one sentence for each finding.
+type Diagnosis struct {
+	Console []string `json:"console,omitempty"` // the last lines of the instance's console
+	Network []string `json:"network,omitempty"` // the addresses that its firewalls admit, and its subnet's route
+	Command string   `json:"command,omitempty"` // a command that prints the whole console
+}
 
 // A Filter selects resources.
 type Filter struct {
@@ -221,6 +286,9 @@ type Resource struct {
 	Type    string     `json:"type,omitempty"`
 	Public  netip.Addr `json:"public,omitzero"`
 	Private netip.Addr `json:"private,omitzero"`
+
+	Firewalls []string `json:"firewalls,omitempty"` // IDs of the firewalls that the instance is behind
+	Ended     Refusal  `json:"ended,omitzero"`      // why the instance has ended, according to the provider
 }
 
 // State is the lifecycle state of a [Resource].

@@ -66,6 +66,9 @@ type SiteCheck struct {
 	// Warnings are those Notes that the user may have to act on. The other notes are details.
 	Warnings []string `json:"warnings,omitempty"`
 
+	// Unverified lists the permissions and limits of a cloud account that only a test job can check.
+	Unverified []string `json:"unverified,omitempty"`
+
 	// Scheduler is the name of the site's scheduler as URLs have it, such as "slurm". It may be empty.
 	Scheduler string `json:"scheduler,omitempty"`
 
@@ -195,8 +198,6 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			checks[i].resolveWith(ctx, site)
 			if o.Probe != nil && traits.NeedsPublicHub {
 				checks[i].warn("no test job was submitted, because the site needs the public hub of another site")
-			} else if o.Probe != nil && traits.Paid {
-				checks[i].warn("no test job was submitted, because it would cost money")
 			} else if checks[i].Usable && o.Probe != nil {
 				probes <- struct{}{}
 				defer func() { <-probes }()

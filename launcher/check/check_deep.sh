@@ -8,6 +8,6 @@ awk '/^MemTotal:/ {print "memory", $2}' /proc/meminfo 2>/dev/null
 echo "free $(df -Pk . 2>/dev/null | awk 'NR==2 {print $4}')"
 echo "scratch $(pwd)"
 # The launcher stops this worker when it also knows how the pilot is connected.
-trap 'echo end; exec sleep 60' 0
+trap 'echo end; exec sleep 600' 0
 set -- ""
 

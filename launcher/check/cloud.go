@@ -3,8 +3,10 @@ package check
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -18,9 +20,14 @@ func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 	}
 	defer client.Close()
 	began := time.Now()
-	if c.Notes, err = client.Check(ctx, site); err != nil {
+	if c.Notes, c.Unverified, err = client.Check(ctx, o.config, site); err != nil {
 		c.fail("%v", err)
 		return
+	}
+	if o.Probe != nil {
+		c.Unverified = nil // the test job verifies them
+	} else if len(c.Unverified) > 0 {
+		c.note("%s", hint.Add("not verified, because that needs an instance: "+strings.Join(c.Unverified, ", "), "add --deep to try one instance for a few cents"))
 	}
 	c.Warnings = slices.Clone(c.Notes) // show all notes as warnings, because they are about prices and running instances
 	c.URL, c.Login = site.URLs[0].Scheme+"://"+site.URLs[0].Host, time.Since(began).Seconds()

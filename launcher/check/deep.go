@@ -15,9 +15,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -42,8 +44,9 @@ type ProbeCheck struct {
 	Network  string      `json:"network,omitempty"`  // how a job would get a private network; see [SiteCheck.Network]
 	Python   string      `json:"python,omitempty"`
 	Java     []JavaCheck `json:"java,omitempty"`
-	Link     string      `json:"link,omitempty"` // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
-	Hub      bool        `json:"hub,omitempty"`  // the pilot's connection that Link describes leads to a hub
+	Link     string      `json:"link,omitempty"`   // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
+	Hub      bool        `json:"hub,omitempty"`    // the pilot's connection that Link describes leads to a hub
+	Proved   []string    `json:"proved,omitempty"` // for a cloud, the properties of the provider that were verified
 	Error    string      `json:"error,omitempty"`
 }
 
@@ -64,11 +67,14 @@ type ProbeOptions struct {
 	SelfPilot bool
 	Version   string
 	Command   []string
+	MaxCost   iaas.Money
 }
 
 // ProbeSite runs one worker on one pilot of a site and returns the worker's report. The argument wait is
 // the timeout for a pilot to join. The probe is recorded as a normal run, so "zorilla gc" can remove any
 // leftovers.
+//
+// At a cloud, the worker runs until its instance's fleet has expired (see [cloud.Trial]), and wait is not used.
 func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o ProbeOptions) ProbeCheck {
 	p := &probe{ctx: ctx, stop: make(chan struct{}), began: time.Now()}
 	dir, err := os.MkdirTemp("", "zorilla-probe-")
@@ -88,7 +94,12 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		SelfPilot: o.SelfPilot,
 		Version:   o.Version,
 		Command:   o.Command,
+		MaxCost:   o.MaxCost,
 		Events:    p.event,
+	}
+	if provision.TraitsOf(site).Paid {
+		p.trial, p.notify = &cloud.Trial{Concluded: p.trialConcluded}, o.Notify
+		cfg.Trial, wait = p.trial, gat.DefaultAskTimeout+cloud.TrialTime
 	}
 	p.timer = time.AfterFunc(wait, p.timeOut)
 	p.overlay = func(run string) (record.Overlay, error) {
@@ -121,6 +132,9 @@ func reduceForProbe(site *sites.Site) *sites.Site {
 	if provision.TraitsOf(site).Scheduler != "" && (one.Walltime == 0 || one.Walltime > probeWalltime) {
 		one.Walltime = probeWalltime
 	}
+	if provision.TraitsOf(site).Paid {
+		one.Cloud.PublicHub, one.StopBefore = false, 10*time.Second
+	}
 	if one.Shape == gat.Multi {
 		one.Shape = gat.Single
 	}
@@ -135,6 +149,8 @@ type probe struct {
 	timer   *time.Timer
 	overlay func(run string) (record.Overlay, error)
 	polling sync.WaitGroup
+	trial   *cloud.Trial // nil unless the site is a cloud
+	notify  func(string) // reports the progress of a trial; may be nil
 
 	mu       sync.Mutex
 	check    ProbeCheck
@@ -142,6 +158,7 @@ type probe struct {
 	site     record.SiteChanged // last state of the site before any timeout
 	timedOut bool               // the probe timed out
 	polled   bool               // the queries for the type of the pilot's connection have finished
+	expiring bool               // the worker has run, and the trial waits for its fleet to expire
 	done     bool               // the probe was stopped because it is complete
 }
 
@@ -155,12 +172,39 @@ func (p *probe) timeOut() {
 	}
 }
 
-// finish stops the probe if the worker's output is complete and polling of the link has finished. The
-// caller must hold p.mu.
+// finish stops the probe if the worker's output is complete and polling of the link has finished. A trial
+// continues until it is concluded. The caller must hold p.mu.
 func (p *probe) finish() {
-	if p.polled && bytes.HasSuffix(p.out.Bytes(), []byte("\nend\n")) && !p.timedOut && !p.done {
+	if !p.polled || !p.outputComplete() || p.timedOut || p.done || p.expiring {
+		return
+	}
+	if p.trial != nil {
+		p.expiring = true
+		p.timer.Reset(cloud.TrialTime)
+		p.say("the test job has run; waiting a few minutes for the provider to end the instance")
+		return
+	}
+	p.done = true
+	close(p.stop)
+}
+
+func (p *probe) outputComplete() bool { return bytes.HasSuffix(p.out.Bytes(), []byte("\nend\n")) }
+
+// trialConcluded stops the probe if its worker has run. Otherwise the run fails by itself, with a better
+// explanation.
+func (p *probe) trialConcluded() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.outputComplete() && !p.timedOut && !p.done {
 		p.done = true
 		close(p.stop)
+	}
+}
+
+// say reports the progress of a trial. The caller must hold p.mu.
+func (p *probe) say(text string) {
+	if p.notify != nil {
+		p.notify("site " + p.site.Site + ": " + text)
 	}
 }
 
@@ -178,6 +222,12 @@ func (p *probe) event(e record.Event) {
 			p.check.Slots = d.Slots
 			p.timer.Reset(probeTimeout)
 			p.polling.Go(func() { p.pollLink(p.ctx, e.Run, d.Node) })
+		}
+	case record.Noted:
+		p.say(d.Text)
+	case record.Warned:
+		if !p.expiring { // the loss of the instance is expected then
+			p.say(d.Text)
 		}
 	case record.OutputWritten:
 		if p.out.Len() < maxProbeOut && d.Stream == record.Stdout {
@@ -264,7 +314,14 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 			c.Java = append(c.Java, JavaCheck{version, path})
 		}
 	}
+	var unproved error
+	if p.trial != nil && p.outputComplete() {
+		c.Proved, unproved = p.trial.Result()
+		p.done = true // the run may have failed first, because its only instance has ended
+	}
 	switch {
+	case unproved != nil:
+		c.Error = format.OneLine(unproved)
 	case p.timedOut && c.Waited == 0:
 		c.Error = fmt.Sprintf("no pilot joined within %v, and the site's state is %s", wait, p.site.State)
 		if p.site.Reason != "" {
@@ -272,6 +329,8 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 		}
 	case p.timedOut:
 		c.Error = fmt.Sprintf("the worker did not finish within %v", probeTimeout)
+	case !p.done && p.trial != nil && p.site.Error != "":
+		c.Error = gat.TrimSite(p.site.Site, p.site.Error)
 	case !p.done && r.Err != nil:
 		c.Error = format.OneLine(r.Err)
 	case !p.done && r.Outcome != record.OutcomeOK:

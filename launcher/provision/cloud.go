@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -57,7 +58,11 @@ func (cloudKind) describe(p *sitePlanner) error {
 	if port := p.request.PublicPort; port != 0 {
 		p.Hub.Public = fmt.Sprint("INSTANCE:", port)
 	}
-	p.port("SSH on each instance, open only to this machine's address or to the site's allow list; all ports between the instances")
+	if groups := p.request.Site.Cloud.Rules.Firewalls; len(groups) > 0 {
+		p.port("SSH on each instance, as far as the security group %s admits it", strings.Join(groups, ", "))
+	} else {
+		p.port("SSH on each instance, open only to %s; all ports between the instances", cloud.Admitted(p.request.Site))
+	}
 	p.runs(bootScriptName)
 	p.runs(loginScripts...)
 	return nil
@@ -120,9 +125,9 @@ func (d *cloudDriver) capacity(fit func(cores int) int) (workers int, known bool
 
 // Demand implements [cloud.Hosts].
 func (d *cloudDriver) Demand(ctx context.Context) (budget.Demand, error) {
-	demand := d.deps.Demand.Unpaid(d.Name())
+	demand, unfit := d.deps.Demand.Unpaid(d.Name())
 	err := d.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) {
-		demand.Want, demand.Busy = core.HostsOf(n, d.Name()).Load()
+		demand.Want, demand.Busy = core.HostsOf(n, d.Name()).Load(unfit)
 	})
 	if err != nil {
 		return budget.Demand{}, err

@@ -102,8 +102,8 @@ type Demand interface {
 	Short(site string) (bool, <-chan struct{})
 
 	// Unpaid returns the capacity that the jobs which may run at a cloud site get from sites that cost
-	// nothing.
-	Unpaid(site string) budget.Demand
+	// nothing. It also returns the jobs for which no instances must be rented there.
+	Unpaid(site string) (demand budget.Demand, unfit []wire.JobID)
 }
 
 // A Workload summarizes the jobs that pilots are needed for.

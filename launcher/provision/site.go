@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -143,7 +145,11 @@ func (s *Site) PilotUp(p wire.Peer) {
 // PilotDown counts a pilot that has left. The site replaces it while there is work.
 func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	if p.Offer.Slots == 0 {
-		if err := host.Denied(s.Name(), p.Name, reason, 0); err != nil {
+		err := host.Denied(s.Name(), p.Name, reason, 0)
+		if e, ok := errors.AsType[*gat.Error](err); ok && s.Paid() && reason.Code == wire.ReasonMissingProgram {
+			e.Hint = command.WithHint(reason.Name) // an instance has no environment modules
+		}
+		if err != nil {
 			s.driver.pilotDenied(p, err)
 		}
 		return
@@ -315,7 +321,7 @@ func goneText(p wire.Peer, reason wire.Reason) string {
 
 // maxErrorText is the maximum length in bytes of an error message in an event. The limit is needed because
 // each failed host can add to the message.
-const maxErrorText = 600
+const maxErrorText = 2500
 
 // shortText returns an error as one line of limited length.
 func shortText(err error) string { return format.Shortened(format.OneLine(err), maxErrorText) }

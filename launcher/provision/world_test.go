@@ -450,8 +450,8 @@ func (w *world) admits(rec *boot.Record) (ok bool) {
 
 type demand struct{ *world }
 
-func (demand) Over() bool                  { return false }
-func (demand) Unpaid(string) budget.Demand { return budget.Demand{} }
+func (demand) Over() bool                                  { return false }
+func (demand) Unpaid(string) (budget.Demand, []wire.JobID) { return budget.Demand{}, nil }
 
 // Workload also checks the lock order. The session calls MayGrow with its own lock held, so a
 // site that asks for the workload while it holds its lock can deadlock. Here it always does.

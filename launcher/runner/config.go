@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -36,6 +37,8 @@ type Config struct {
 	// MaxCost caps the cost of all clouds together, and is the user's consent to spend that much.
 	// If it is 0, the user is asked about the cap of each site.
 	MaxCost iaas.Money
+	// Trial, if set, makes [Run] test the provider of its only site, which must be a cloud.
+	Trial *cloud.Trial
 
 	// Lease is how long workers keep running without contact to the launcher. A site's own lease
 	// takes precedence. Zero means 16 hours.

@@ -92,5 +92,10 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if err != nil {
 		return nil, err
 	}
+	for i, site := range p.Sites {
+		if c := &p.Capacity.Sites[i]; site.Pilots < c.Pilots { // a cloud rents fewer instances than it may
+			c.Pilots, c.Workers = site.Pilots, c.Workers/c.Pilots*site.Pilots
+		}
+	}
 	return p, nil
 }

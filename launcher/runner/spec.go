@@ -182,7 +182,7 @@ func (j *jobRun) needs() wire.Requirements {
 
 // account returns the budget for the cloud instances that may be rented for the job.
 func (j *jobRun) account() *cloud.Account {
-	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Workload{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}}
+	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Workload{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}, Trial: j.cfg.Trial}
 }
 
 // platformsOf returns the platforms that an application runs on. Nil means all platforms.

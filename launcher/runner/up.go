@@ -90,7 +90,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		Idle:       cmp.Or(cfg.Idle, defaultIdle),
 		Walltime:   cmp.Or(cfg.Size.Walltime, defaultPilotTime),
 		JobNetwork: true,
-		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}},
+		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}, Idle: cmp.Or(cfg.Idle, defaultIdle)},
 	}
 	pilots.RequiredWalltime = cfg.Size.Walltime
 	if cache, err := packages.OpenCache(""); err == nil { // ignore an error here; the first job with packages reports it

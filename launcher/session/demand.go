@@ -29,6 +29,7 @@ type Demand struct {
 	needs wire.Requirements
 
 	excluded map[wire.NodeID]string // pilots that get no more workers of the job, with the reasons
+	unfit    []string               // the paid sites at which all pilots were excluded, so that no more are rented for the job
 	opened   bool                   // the job was submitted
 	began    bool                   // the job was granted its first workers
 	over     bool                   // the job has ended
@@ -50,7 +51,14 @@ func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) 
 
 // Open records that the job was submitted. From now on the [Supply] may end the job for lack of pilots.
 func (d *Demand) Open() {
-	d.u.update(func() { d.opened = true })
+	d.u.update(func() {
+		d.opened = true
+		for _, r := range d.u.sites {
+			if r.Paid() && d.mayUse(r.Name()) {
+				d.u.largestNew[r.Name()] = max(d.u.largestNew[r.Name()], min(d.work(), d.job.Workers))
+			}
+		}
+	})
 	d.u.nudge()
 }
 
@@ -97,8 +105,25 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 
 // Exclude records that workers of the job fail to start on a pilot. The text becomes a part of the job's
 // error if too few pilots remain.
+//
+// The instances of a cloud are all alike. If none that is up can start workers, no more are rented for the job.
 func (d *Demand) Exclude(p wire.Peer, text string) {
-	d.u.update(func() { d.excluded[p.ID] = "site " + p.Site + ": " + text })
+	d.u.update(func() {
+		d.excluded[p.ID] = "site " + p.Site + ": " + text
+		for id, other := range d.u.peers {
+			if other.Site == p.Site && d.excluded[id] == "" {
+				return
+			}
+		}
+		if r := named(d.u.sites, p.Site); r != nil && r.Paid() && d.mayUse(p.Site) {
+			d.unfit = append(d.unfit, p.Site)
+		}
+	})
+}
+
+// mayUse reports whether new pilots may be started for the job at a site. The caller must hold the supply's mutex.
+func (d *Demand) mayUse(site string) bool {
+	return d.needs.AllowsSite(site) && !slices.Contains(d.unfit, site)
 }
 
 // count returns the number of ranks whose newest attempt is in one of the given states.

@@ -33,6 +33,7 @@ type Supply struct {
 	changed    chan struct{}             // closed and replaced after each change
 	seen       map[string]history        // the pilots that each site has had, by site name
 	lifetimes  map[wire.NodeID]lifetime
+	largestNew map[string]int // for each paid site, the workers of the largest job that was submitted since the last call of Unpaid
 }
 
 // A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
@@ -53,14 +54,15 @@ type source interface {
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
 func newSupply(pilots Pilots, giveUp func(wire.JobID)) *Supply {
 	return &Supply{
-		idle:      pilots.Idle,
-		walltime:  pilots.Walltime,
-		required:  pilots.RequiredWalltime,
-		giveUp:    giveUp,
-		peers:     make(map[wire.NodeID]wire.Peer),
-		changed:   make(chan struct{}),
-		seen:      make(map[string]history),
-		lifetimes: make(map[wire.NodeID]lifetime),
+		idle:       pilots.Idle,
+		walltime:   pilots.Walltime,
+		required:   pilots.RequiredWalltime,
+		giveUp:     giveUp,
+		peers:      make(map[wire.NodeID]wire.Peer),
+		changed:    make(chan struct{}),
+		seen:       make(map[string]history),
+		lifetimes:  make(map[wire.NodeID]lifetime),
+		largestNew: make(map[string]int),
 	}
 }
 
@@ -178,11 +180,13 @@ func (u *Supply) Short(site string) (bool, <-chan struct{}) {
 }
 
 // Unpaid returns, for the jobs that may run at a cloud site, the room that the sites which cost nothing
-// have, whether those sites may provide more, and how many workers the jobs need to start.
-func (u *Supply) Unpaid(site string) (b budget.Demand) {
+// have, whether those sites may provide more, and how many workers the jobs need to start. It also
+// returns the jobs that have failed to start at the site. They do not count as jobs that may run there.
+func (u *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	b.More = u.undetected > 0
+	b.More, b.Opened = u.undetected > 0, u.largestNew[site]
+	delete(u.largestNew, site)
 	var (
 		unpaidWork int  // workers of the jobs that have room at sites which cost nothing
 		stranded   bool // a job is restricted to sites without such room
@@ -195,7 +199,10 @@ func (u *Supply) Unpaid(site string) (b budget.Demand) {
 		room := d.unpaidRoom()
 		b.Min = max(b.Min, 1)
 		b.More = b.More || d.allowsAny(func(r source) bool { return !r.Paid() && r.MayGrow() })
-		if !d.needs.AllowsSite(site) {
+		if slices.Contains(d.unfit, site) {
+			unfit = append(unfit, d.id)
+		}
+		if !d.mayUse(site) {
 			b.Elsewhere = b.Elsewhere || room > 0
 			continue
 		}
@@ -214,13 +221,13 @@ func (u *Supply) Unpaid(site string) (b budget.Demand) {
 	if stranded { // that job cannot use the room that the other jobs leave free
 		b.Others = min(b.Others, unpaidWork)
 	}
-	return b
+	return b, unfit
 }
 
 // allowsAny reports whether the job may run at a site for which match returns true. The caller must hold
 // the supply's mutex.
 func (d *Demand) allowsAny(match func(source) bool) bool {
-	return slices.ContainsFunc(d.u.sites, func(r source) bool { return d.needs.AllowsSite(r.Name()) && match(r) })
+	return slices.ContainsFunc(d.u.sites, func(r source) bool { return d.mayUse(r.Name()) && match(r) })
 }
 
 // unpaidRoom returns the number of workers that fit on the pilots that cost nothing, without the slots that

@@ -166,7 +166,7 @@ func (d *Demand) fitsAt(site string) (now, later bool) {
 
 // mayFit reports whether the next pilots of a site may have room for a worker.
 func (d *Demand) mayFit(site string) bool {
-	if !d.needs.AllowsSite(site) {
+	if !d.mayUse(site) {
 		return false
 	}
 	h := d.u.seen[site]

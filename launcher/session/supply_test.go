@@ -74,6 +74,8 @@ func (r plainSource) Name() string                       { return r.name }
 func (r plainSource) Paid() bool                         { return r.paid }
 func (plainSource) MayGrow() bool                        { return true }
 func (plainSource) MaxWorkers() int                      { return 0 }
+func (plainSource) Nudge()                               {}
+func (plainSource) Failure() error                       { return nil }
 func (plainSource) PilotUp(wire.Peer)                    {}
 func (plainSource) WalltimeLimit(d time.Duration) string { return "limit for " + d.String() }
 
@@ -106,12 +108,35 @@ func TestRestrictedJobsAtCloud(t *testing.T) {
 			}
 			u.Demand(wire.JobID{byte(i)}, wanted, wire.Requirements{Sites: names})
 		}
-		if diff := cmp.Diff(tt.want, u.Unpaid("cloud")); diff != "" {
+		got, _ := u.Unpaid("cloud")
+		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s: %s", tt.name, diff)
 		}
 		if short, _ := u.Short("cloud"); short != tt.short {
 			t.Errorf("%s: short is %v, want %v", tt.name, short, tt.short)
 		}
+	}
+}
+
+func TestNoMoreInstancesForJobThatCannotStart(t *testing.T) {
+	t.Parallel()
+	u := newSupply(Pilots{}, func(wire.JobID) {})
+	u.add(plainSource{name: "lab"})
+	u.add(plainSource{name: "cloud", paid: true})
+	d := u.Demand(wire.JobID{1}, sites.Wanted{Workers: 3, Min: 1}, wire.Requirements{})
+	d.Open()
+	var pilots []wire.Peer
+	for i := range byte(2) {
+		pilots = append(pilots, wire.Peer{ID: wire.NodeID{i + 1}, Role: wire.RolePilot, Site: "cloud", Offer: wire.Offer{Slots: 1}})
+		u.peerUp(pilots[i])
+	}
+	d.Exclude(pilots[0], "no python")
+	if demand, unfit := u.Unpaid("cloud"); demand.Opened != 3 || len(unfit) > 0 {
+		t.Errorf("with one usable instance: %+v, unfit jobs %v; want a new job of 3 workers, and none", demand, unfit)
+	}
+	d.Exclude(pilots[1], "no python")
+	if demand, unfit := u.Unpaid("cloud"); demand.Opened != 0 || len(unfit) != 1 {
+		t.Errorf("with no usable instance: %+v, unfit jobs %v; want no new job, and one", demand, unfit)
 	}
 }
 

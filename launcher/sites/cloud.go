@@ -3,10 +3,12 @@ package sites
 import (
 	"maps"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
@@ -24,6 +26,9 @@ type Cloud struct {
 	Lifetime time.Duration
 	Idle     time.Duration
 	Traffic  int64 // bytes that an instance may send to the internet
+
+	Rules iaas.Rules // settings that the account may require
+	Jump  *url.URL   // the SSH host through which instances are reached; nil means none
 
 	PublicHub bool // pilots of other sites may connect to the hub on the first instance
 
@@ -74,6 +79,40 @@ func (f *siteField) networks() (list []netip.Prefix) {
 	return list
 }
 
+// labels reads the user's own tags for cloud resources.
+func (f *siteField) labels() map[string]string {
+	labels := make(map[string]string)
+	for _, text := range f.texts("project=climate", true) {
+		key, value, ok := strings.Cut(text, "=")
+		_, repeated := labels[key]
+		switch {
+		case !ok || key == "" || repeated || strings.ContainsFunc(text, unicode.IsControl):
+			f.errorf("%q is not KEY=VALUE, or repeats a key", text)
+			f.hintf("write, for example, %s", f.assignment("project=climate"))
+		case strings.HasPrefix(key, "zorilla-") || strings.HasPrefix(strings.ToLower(key), "aws:"):
+			f.errorf(`the tag %q is reserved, as are all that begin with "zorilla-" or "aws:"`, key)
+		}
+		labels[key] = value
+	}
+	return labels
+}
+
+// jumpHost reads an SSH host, written as [USER@]HOST[:PORT] or as an ssh or openssh URL.
+func (f *siteField) jumpHost() *url.URL {
+	const example = "me@bastion.example.org"
+	text := f.name(example)
+	if !strings.Contains(text, "://") {
+		text = "ssh://" + text
+	}
+	u, err := url.Parse(text)
+	if err == nil && (u.Scheme == "ssh" || u.Scheme == "openssh") && u.Host != "" && u.Path == "" && !strings.Contains(u.User.String(), ":") {
+		return u
+	}
+	f.errorf("the value is not an SSH host without a password")
+	f.hintf("write, for example, %s", f.assignment(example))
+	return nil
+}
+
 // cloud rejects cloud keys at other sites and the keys in notForClouds at clouds, and validates the
 // settings of a cloud. Keys from [defaults] are not rejected: they apply only to the sites for which they
 // are valid.
@@ -87,6 +126,9 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 			r.misplacedf(append(path, key), s.Name, "%q applies only to clouds, such as ec2://eu-west-1", key)
 		}
 	}
+	rules := &s.Cloud.Rules
+	rules.Private = rules.Private || s.Cloud.Jump != nil
+	rules.Encrypted = rules.Encrypted || rules.Key != ""
 	c := s.Cloud
 	switch {
 	case !s.Kind.MakesHosts:
@@ -97,7 +139,12 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 		r.hintf("add, for example, %s", r.assignment(append(path, "price"), "type", "c7i.large"))
 	case c.Lifetime > maxLifetime:
 		r.errorf(append(path, "lifetime"), s.Name, "lifetime: must be at most 30 days")
-	case c.Endpoint != "" && len(c.Allow) == 0:
+	case c.PublicHub && (rules.Private || len(rules.Firewalls) > 0):
+		r.errorf(append(path, "public_hub"), s.Name, `"public_hub" needs a public address and an open port, so it excludes "private", "jump" and "security_group"`)
+	case len(c.Allow) > 0 && len(rules.Firewalls) > 0:
+		r.errorf(append(path, "allow"), s.Name, `"allow" has no effect with "security_group", because an existing group is never changed`)
+		r.hintf(`remove one of the keys`)
+	case c.Endpoint != "" && len(c.Allow)+len(rules.Firewalls) == 0 && !rules.Private:
 		r.errorf(append(path, "endpoint"), s.Name, `"endpoint" requires "allow", the addresses that you log in from`)
 		r.hintf("add, for example, %s", r.assignment(append(path, "endpoint"), "allow", "203.0.113.0/24"))
 	}

@@ -109,7 +109,7 @@ url = "local:"
 			File: "sites.toml", Line: 22,
 		},
 	}}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a == b || a != nil && b != nil && a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
 	request := got.List[0].Request()
@@ -311,7 +311,7 @@ url = "ssh://me@d"
 			Array: true, Directives: []string{"#BSUB -q {queue}"}, Env: map[string]string{"GAT_JOB": "$LSB_JOBID"},
 		}},
 	}
-	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
+	if d := cmp.Diff(want, got, cmp.Comparer(func(a, b *url.URL) bool { return a == b || a != nil && b != nil && a.String() == b.String() }), cmpopts.IgnoreFields(sites.Site{}, "Keys"), cmpopts.IgnoreUnexported(sites.Site{}, sites.File{})); d != "" {
 		t.Errorf("sites (-want +got):\n%s", d)
 	}
 	if got.List[1].Kind.Queue == "" || got.List[2].Kind.Queue != "" || sites.LocalSite().Kind.Queue != "" {

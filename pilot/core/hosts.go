@@ -21,14 +21,17 @@ func HostsOf(n *Node, site string) Hosts {
 }
 
 // Load returns the number of workers for which the jobs still have work, over all sites. It omits jobs
-// that may not run at this site. The map reports, by name, which hosts have workers or undelivered results.
-func (h Hosts) Load() (workers int, busy map[string]bool) {
+// that may not run at this site, and the work of the jobs in except. The map reports, by name, which hosts
+// have workers or undelivered results.
+func (h Hosts) Load(except []wire.JobID) (workers int, busy map[string]bool) {
 	busy = make(map[string]bool)
 	for _, p := range h.n.jobs.primaries {
 		if !p.AllowsSite(h.site) {
 			continue
 		}
-		workers += p.Remaining()
+		if !slices.Contains(except, p.id) {
+			workers += p.Remaining()
+		}
 		for _, peer := range h.peers {
 			busy[peer.Name] = busy[peer.Name] || p.Uses(peer.ID)
 		}

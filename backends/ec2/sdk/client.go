@@ -7,7 +7,7 @@
 // without fleets, and never as a fallback when the quota of fleets is reached.
 //
 // Quotas are not read in advance, because that needs another service and permission, and other users of
-// the account consume them too. The first refusal is reported, and is final for that market.
+// the account consume them too. The caller learns the quota from the first refusal.
 //
 // The library retries throttled calls, except for calls that start instances. Their caller must know
 // whether an earlier try may have succeeded.
@@ -20,13 +20,11 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	api "github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
@@ -50,22 +48,16 @@ type Client struct {
 	id atomic.Pointer[string] // the account's ID; nil until it is known
 }
 
-// Open finds the user's credentials as Amazon's own tools do.
-func Open(ctx context.Context, u *url.URL) (*Client, error) {
+// Open finds the user's credentials as Amazon's own tools do. If the profile needs a one-time code, Open
+// prompts for it with ask, which may be nil.
+func Open(ctx context.Context, u *url.URL, ask gat.Asker) (*Client, error) {
 	at, err := ec2.Parse(u)
 	if err = cmp.Or(err, at.CheckRegion()); err != nil {
 		return nil, err
 	}
 	c := &Client{at: at}
-	c.cfg, err = config.LoadDefaultConfig(ctx, config.WithRegion(at.Region), config.WithSharedConfigProfile(at.Profile))
-	if err == nil {
-		_, err = c.cfg.Credentials.Retrieve(ctx)
-	}
-	if err != nil {
-		return nil, &gat.Error{Class: gat.Denied, Hint: "run aws configure or aws sso login",
-			Err: fmt.Errorf("no credentials in AWS_ACCESS_KEY_ID, in profile %q of %s and %s, or from a role of this machine: %w",
-				cmp.Or(at.Profile, os.Getenv("AWS_PROFILE"), "default"), cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), "~/.aws/credentials"),
-				cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config"), err)}
+	if c.cfg, err = logIn(ctx, at, ask); err != nil {
+		return nil, err
 	}
 	c.api = api.NewFromConfig(c.cfg, func(o *api.Options) {
 		if at.Endpoint != "" {
@@ -115,7 +107,6 @@ func contains(text string, codes ...string) bool {
 }
 
 func throttled(err error) bool { return has(err, "RequestLimitExceeded", "Throttl") }
-func denied(err error) bool    { return has(err, "UnauthorizedOperation", "AccessDenied") }
 
 // lacks reports whether an endpoint other than Amazon's does not know an action.
 func (c *Client) lacks(err error) bool {
@@ -128,6 +119,18 @@ func rejected(err error) bool {
 	return errors.As(err, &r) && r.HTTPStatusCode()/100 == 4 && !has(err, "Idempotent") || throttled(err) || has(err, "Insufficient")
 }
 
+// failureOf returns the provider's description of a failed call, if err has one.
+func failureOf(err error) (f ec2.Failure, ok bool) {
+	if op, ok := errors.AsType[*smithy.OperationError](err); ok {
+		f.Action = op.OperationName
+	}
+	e, ok := errors.AsType[smithy.APIError](err)
+	if ok {
+		f.Code, f.Message = e.ErrorCode(), e.ErrorMessage()
+	}
+	return f, ok
+}
+
 // classify converts the error of an API call to a [gat.Error] with a class and, if possible, a hint.
 func (c *Client) classify(err error) error {
 	op, ok := errors.AsType[*smithy.OperationError](err)
@@ -135,16 +138,17 @@ func (c *Client) classify(err error) error {
 		return err
 	}
 	e := &gat.Error{Class: gat.Transient, Err: fmt.Errorf("%s: %w", op.OperationName, op.Err)}
-	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
-		text, _, _ := strings.Cut(apiErr.ErrorMessage(), " Encoded authorization")
-		e.Err = fmt.Errorf("%s: %s: %.300s", op.OperationName, apiErr.ErrorCode(), text)
+	var r iaas.Refusal
+	if f, ok := failureOf(err); ok {
+		r = c.at.Refusal(f)
+		e.Err, e.Hint = fmt.Errorf("%s: %s", op.OperationName, r.Text), r.Hint
 	}
 	dns, _ := errors.AsType[*net.DNSError](err)
 	switch {
-	case denied(err):
-		e.Class, e.Hint = gat.Denied, fmt.Sprintf(`add {"Effect": "Allow", "Action": "ec2:%s", "Resource": "*"} to your IAM policy; examples/cloud/policy.json lists all permissions that a run needs`, op.OperationName)
-	case has(err, "Expired", "AuthFailure", "InvalidClientTokenId", "Signature", "OptInRequired"), strings.Contains(err.Error(), "get credentials"):
-		e.Class, e.Hint = gat.Denied, "if the credentials are expired or wrong, run aws sso login; also check this machine's clock, and that the account has enabled the region"
+	case strings.Contains(err.Error(), "get credentials"):
+		e.Class, e.Hint = gat.Denied, "if the credentials have expired, run aws sso login"
+	case r.Cause == iaas.Permission, r.Cause == iaas.Policy:
+		e.Class = gat.Denied
 	case has(err, "NotFound", "Malformed"):
 		e.Class = gat.NotFound
 	case dns != nil && dns.IsNotFound:
@@ -155,37 +159,23 @@ func (c *Client) classify(err error) error {
 	return e
 }
 
-// refusal converts the error of a call that started no instance to an [iaas.Refusal].
-func (c *Client) refusal(err error) iaas.Refusal {
-	e, ok := errors.AsType[*gat.Error](c.classify(err))
-	if !ok {
-		text, hints := hint.Split(err.Error()) // a refusal has only one line
-		if len(hints) > 0 {
-			text += " (" + hints[0] + ")"
-		}
-		return iaas.Refusal{Cause: iaas.Final, Text: text}
+// refusal converts the error of a call that started no instance of an order to an [iaas.Refusal].
+func (c *Client) refusal(err error, o iaas.Order) iaas.Refusal {
+	f, ok := failureOf(err)
+	if len(o.Types) > 0 {
+		f.Type = o.Types[0]
 	}
-	r := refusalOf(e.Err.Error())
-	switch {
-	case throttled(err), has(err, "LaunchTemplate", "InvalidGroup") && e.Class == gat.NotFound: // just created, and not yet visible
-		r = iaas.Refusal{Cause: iaas.Busy, Text: e.Err.Error()}
-	case r.Cause == iaas.Final && e.Class == gat.Transient:
+	r := c.at.Refusal(f)
+	if !ok {
+		text, hints := hint.Split(err.Error())
+		r = iaas.Refusal{Cause: iaas.Unknown, Text: text, Hint: strings.Join(hints, "; ")}
+	}
+	class := gat.ClassOf(c.classify(err))
+	notVisibleYet := class == gat.NotFound && (has(err, "LaunchTemplate") || has(err, "InvalidGroup") && o.Firewall != "")
+	if notVisibleYet || r.Cause == iaas.Unknown && class == gat.Transient {
 		r.Cause = iaas.Busy
-	case e.Hint != "":
-		r.Text += " (" + e.Hint + ")"
 	}
 	return r
-}
-
-// refusalOf classifies a provider's message from an error or from a fleet's history.
-func refusalOf(text string) iaas.Refusal {
-	switch {
-	case contains(text, "LimitExceeded", "CountExceeded", "vCPU limit"):
-		return iaas.Refusal{Cause: iaas.Quota, Text: "an account quota is reached (see Service Quotas in the provider's console): " + text}
-	case contains(text, "Insufficient", "Unfulfillable", "Unsupported:", "launchSpecUnusable", "Blacklisted"):
-		return iaas.Refusal{Cause: iaas.Capacity, Text: text}
-	}
-	return iaas.Refusal{Cause: iaas.Final, Text: text}
 }
 
 // A paginator is the library's iterator over a paged response.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ import (
 
 const (
 	debianAccount = "136693071363"
+	gpuImage      = "Base OSS Nvidia Driver GPU AMI (Ubuntu 24.04) ????????" // the name ends with a date
 	pricesTimeout = 30 * time.Second
 )
 
@@ -35,7 +37,7 @@ func filter(name string, values ...string) types.Filter {
 // Describe implements [iaas.Cloud].
 func (c *Client) Describe(ctx context.Context, q iaas.Query) (iaas.Catalogue, error) {
 	cat := iaas.Catalogue{Fees: c.at.Fees(), Images: make(map[string]iaas.Image)}
-	for _, step := range []func(context.Context, iaas.Query, *iaas.Catalogue) error{c.subnets, c.images, c.types, c.fleets, c.rights} {
+	for _, step := range []func(context.Context, iaas.Query, *iaas.Catalogue) error{c.subnets, c.groups, c.routes, c.images, c.types, c.fleets, c.rights} {
 		if err := step(ctx, q, &cat); err != nil {
 			return cat, c.classify(err)
 		}
@@ -85,17 +87,84 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 	return err
 }
 
-// images finds the user's image, or the newest Debian image for each architecture.
+// groups checks the existing security groups that the user has named.
+func (c *Client) groups(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
+	if len(q.Rules.Firewalls) == 0 {
+		return nil
+	}
+	out, err := c.api.DescribeSecurityGroups(ctx, &api.DescribeSecurityGroupsInput{GroupIds: q.Rules.Firewalls})
+	if err != nil {
+		return err
+	}
+	ssh, members := false, false
+	for _, g := range out.SecurityGroups {
+		if network := aws.ToString(g.VpcId); network != cat.Network {
+			err := fmt.Errorf("the security group %s is in the network %s, but the subnets are in %s", aws.ToString(g.GroupId), network, cat.Network)
+			return hint.Errorf(err, "choose a subnet of the group's network: --set subnet=subnet-ID")
+		}
+		ssh = ssh || len(sshSources(g)) > 0
+		members = members || slices.ContainsFunc(g.IpPermissions, func(rule types.IpPermission) bool {
+			return aws.ToString(rule.IpProtocol) == "-1" || aws.ToInt32(rule.ToPort) == math.MaxUint16
+		})
+	}
+	group := q.Rules.Firewalls[0]
+	command := fmt.Sprintf("aws ec2 authorize-security-group-ingress --region %s --group-id %s", c.at.Region, group)
+	if !ssh {
+		cat.Warnings = append(cat.Warnings, hint.Add("the security group admits no SSH logins", "run "+command+" --protocol tcp --port 22 --cidr ADDRESS/32"))
+	}
+	if !members {
+		cat.Warnings = append(cat.Warnings, hint.Add("the security group does not admit connections between instances, so only one instance will work",
+			"run "+command+" --protocol all --source-group "+group))
+	}
+	return nil
+}
+
+// routes checks that instances in the subnets can be reached. Only a NAT gateway certainly rules that out,
+// because other gateways may lead to a firewall that forwards connections.
+func (c *Client) routes(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
+	tables, err := c.routeTables(ctx, cat.Network)
+	if err != nil || c.at.Endpoint != "" {
+		return nil //nolint:nilerr // a run needs no permission to read routes
+	}
+	const advice = "choose a public subnet with --set subnet=subnet-ID, or log in through a jump host with --set jump=HOST"
+	for _, subnet := range cat.Subnets {
+		gateway := tables.defaultRoute(subnet)
+		text := describeRoute(subnet, gateway)
+		switch {
+		case q.Rules.Private && (gateway == "" || strings.HasPrefix(gateway, "igw-")):
+			text = fmt.Sprintf("private instances in the subnet %s cannot reach the internet, so their image must include nftables", subnet)
+			cat.Warnings = append(cat.Warnings, hint.Add(text, "choose a subnet with a NAT gateway, or an image such as Ubuntu's with --set image=ami-ID"))
+		case q.Rules.Private, strings.HasPrefix(gateway, "igw-"):
+			continue
+		case strings.HasPrefix(gateway, "nat-"):
+			return hint.Errorf(errors.New(text), advice)
+		default:
+			cat.Warnings = append(cat.Warnings, hint.Add(text+", so its instances may be unreachable", advice))
+		}
+		break
+	}
+	return nil
+}
+
+// images finds the user's image, or the newest default image for each architecture. That is Debian, or
+// Amazon's Deep Learning Base image for GPUs.
 func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	in := &api.DescribeImagesInput{ImageIds: []string{q.Image}}
-	if q.Image == "" {
-		in = &api.DescribeImagesInput{Owners: []string{debianAccount}, Filters: []types.Filter{filter("name", "debian-??-a??64-2*"), filter("state", "available")}}
+	name, available := q.Image, filter("state", "available")
+	switch {
+	case q.Image != "":
+	case q.GPU:
+		name = "with GPU drivers"
+		in = &api.DescribeImagesInput{Owners: []string{"amazon"}, Filters: []types.Filter{filter("name", "Deep Learning "+gpuImage, "Deep Learning ARM64 "+gpuImage), available}}
+	default:
+		name = "of Debian"
+		in = &api.DescribeImagesInput{Owners: []string{debianAccount}, Filters: []types.Filter{filter("name", "debian-??-a??64-2*"), available}}
 	}
 	out, err := c.api.DescribeImages(ctx, in)
 	if err != nil {
 		return err
 	}
-	err = hint.Errorf(fmt.Errorf("%s has no image %s", c.at.Region, cmp.Or(q.Image, "of Debian")), "choose a Linux image with cloud-init: --set image=ami-ID")
+	err = hint.Errorf(fmt.Errorf("%s has no image %s", c.at.Region, name), "choose a Linux image with cloud-init: --set image=ami-ID")
 	for _, i := range out.Images {
 		image := iaas.Image{ID: aws.ToString(i.ImageId), Name: aws.ToString(i.Name), Root: aws.ToString(i.RootDeviceName)}
 		for _, m := range i.BlockDeviceMappings {
@@ -148,11 +217,12 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 		return err
 	}
 	for _, i := range out.InstanceTypes {
-		if i.VCpuInfo == nil || i.MemoryInfo == nil || i.ProcessorInfo == nil {
+		if i.VCpuInfo == nil || i.MemoryInfo == nil {
 			continue
 		}
 		t := iaas.Type{Name: string(i.InstanceType), Cores: int(aws.ToInt32(i.VCpuInfo.DefaultVCpus)), Memory: aws.ToInt64(i.MemoryInfo.SizeInMiB) << 20}
-		for _, arch := range i.ProcessorInfo.SupportedArchitectures {
+		x86 := &types.ProcessorInfo{SupportedArchitectures: []types.ArchitectureType{types.ArchitectureTypeX8664}} // some endpoints report no processor
+		for _, arch := range cmp.Or(i.ProcessorInfo, x86).SupportedArchitectures {
 			t.Arch = cmp.Or(t.Arch, ec2.Arch(string(arch)))
 		}
 		for _, gpu := range cmp.Or(i.GpuInfo, new(types.GpuInfo)).Gpus {
@@ -190,33 +260,57 @@ func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 	return ec2.HighestPrices(list), err
 }
 
-// rights checks the account's permissions by making a run's calls with DryRun. It ignores all errors but
-// denials, because the resources that the calls name do not exist. It does not check other endpoints,
-// since some ignore DryRun.
+// rights checks the account's permissions by making a run's calls with DryRun. A call that fails for another
+// reason than a denial is listed as unverified, because the resources that it names do not exist. Other
+// endpoints are not checked, since some ignore DryRun.
 func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
-	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool { return cat.Images[t.Arch].ID != "" })
-	if !q.Rights || c.at.Endpoint != "" || at < 0 {
+	if !q.Rights {
+		return nil
+	}
+	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool {
+		return cat.Images[t.Arch].ID != "" && (len(q.Types) > 0 || !t.Special && t.GPUs > 0 == q.GPU)
+	})
+	if c.at.Endpoint != "" || at < 0 {
+		cat.Unverified = []string{"all permissions to create and remove resources"}
 		return nil
 	}
 	const none = "-00000000000000000"
 	t, dry, group := cat.Types[at], aws.Bool(true), aws.String("sg"+none)
-	o := iaas.Order{Tags: iaas.Tags{Run: "check", Expires: time.Now().Add(time.Minute)}, Count: 1, Types: []string{t.Name}, Image: cat.Images[t.Arch], GiB: cat.Images[t.Arch].GiB, Subnets: cat.Subnets, Firewall: *group}
-	template, fleet, run, firewall := templateInput(o), fleetInput(o), runInput(o), groupInput(iaas.Firewall{Tags: o.Tags, Network: cat.Network})
-	template.DryRun, fleet.DryRun, run.DryRun, firewall.DryRun, run.NetworkInterfaces[0].Groups = dry, dry, dry, dry, nil
+	o := iaas.Order{
+		Tags:    iaas.Tags{Run: "check", Expires: time.Now().Add(time.Minute)},
+		Count:   1,
+		Types:   []string{t.Name},
+		Image:   cat.Images[t.Arch],
+		GiB:     cat.Images[t.Arch].GiB,
+		Subnets: cat.Subnets,
+		Rules:   q.Rules,
+	}
 	var first error
 	try := func(_ any, err error) {
-		if denied(err) {
+		f, answered := failureOf(err)
+		switch cause := c.at.Refusal(f).Cause; {
+		case err == nil, has(err, "DryRunOperation"):
+		case answered && cause.Permanent() && cause != iaas.Unknown:
 			first = cmp.Or(first, err)
+		default:
+			cat.Unverified = append(cat.Unverified, "ec2:"+f.Action)
 		}
 	}
-	try(c.api.CreateSecurityGroup(ctx, firewall, once))
-	try(c.api.AuthorizeSecurityGroupIngress(ctx, &api.AuthorizeSecurityGroupIngressInput{DryRun: dry, GroupId: group}, once))
+	if len(q.Rules.Firewalls) == 0 {
+		firewall := groupInput(iaas.Firewall{Tags: o.Tags, Network: cat.Network, Labels: q.Rules.Labels})
+		firewall.DryRun = dry
+		try(c.api.CreateSecurityGroup(ctx, firewall, once))
+		try(c.api.AuthorizeSecurityGroupIngress(ctx, &api.AuthorizeSecurityGroupIngressInput{DryRun: dry, GroupId: group}, once))
+		try(c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{DryRun: dry, GroupId: group}, once))
+	}
+	template, fleet, run := templateInput(o), fleetInput(o), runInput(o)
+	template.DryRun, fleet.DryRun, run.DryRun = dry, dry, dry
 	try(c.api.CreateLaunchTemplate(ctx, template, once))
 	try(c.api.CreateFleet(ctx, fleet, once))
 	try(c.api.RunInstances(ctx, run, once))
 	try(c.api.TerminateInstances(ctx, &api.TerminateInstancesInput{DryRun: dry, InstanceIds: []string{"i" + none}}, once))
 	try(c.api.DeleteFleets(ctx, &api.DeleteFleetsInput{DryRun: dry, TerminateInstances: dry, FleetIds: []string{"fleet-00000000-0000-0000-0000-000000000000"}}, once))
 	try(c.api.DeleteLaunchTemplate(ctx, &api.DeleteLaunchTemplateInput{DryRun: dry, LaunchTemplateId: aws.String("lt" + none)}, once))
-	try(c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{DryRun: dry, GroupId: group}, once))
+	cat.Unverified = append(cat.Unverified, "the service-linked role AWSServiceRoleForEC2Fleet", "the vCPU quota", "the account's plan and verification", "the use of the disks' encryption key")
 	return first
 }

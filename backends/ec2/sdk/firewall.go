@@ -96,6 +96,6 @@ func tcpFrom(addresses string, port int32) types.IpPermission {
 func groupInput(f iaas.Firewall) *api.CreateSecurityGroupInput {
 	return &api.CreateSecurityGroupInput{
 		GroupName: aws.String(f.Name()), Description: aws.String("instances of one run of zorilla"), VpcId: &f.Network,
-		TagSpecifications: tagged(f.Tags, types.ResourceTypeSecurityGroup),
+		TagSpecifications: tagged(f.Tags, f.Labels, types.ResourceTypeSecurityGroup),
 	}
 }

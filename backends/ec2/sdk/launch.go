@@ -20,7 +20,7 @@ import (
 // Launch implements [iaas.Cloud].
 func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err error) {
 	if err := o.Validate(); err != nil {
-		return iaas.Answer{Refusal: c.refusal(err)}, nil
+		return iaas.Answer{Refusal: c.refusal(err, o)}, nil
 	}
 	made := func(kind iaas.Kind, id *string) {
 		a.Created = append(a.Created, iaas.Resource{Tags: o.Tags, Kind: kind, ID: aws.ToString(id)})
@@ -30,7 +30,7 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 		case err == nil && out.LaunchTemplate != nil:
 			made(iaas.KindTemplate, out.LaunchTemplate.LaunchTemplateId)
 		case err != nil && !has(err, "AlreadyExists"):
-			return iaas.Answer{Refusal: c.refusal(err)}, nil
+			return iaas.Answer{Refusal: c.refusal(err, o)}, nil
 		}
 		var out *api.CreateFleetOutput
 		if out, err = c.api.CreateFleet(ctx, fleetInput(o), once); err == nil {
@@ -45,7 +45,7 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 		}
 	}
 	if rejected(err) {
-		a.Refusal, err = c.refusal(err), nil
+		a.Refusal, err = c.refusal(err, o), nil
 	}
 	return a, c.classify(err)
 }
@@ -67,6 +67,33 @@ const (
 	freeThroughput = 125
 )
 
+// optional returns a pointer to v, or nil if v is zero, which omits the parameter from a request.
+func optional[T comparable](v T) *T {
+	var zero T
+	if v == zero {
+		return nil
+	}
+	return &v
+}
+
+// profileOf returns either the name or the ARN of the instance profile that gives an order's instances their role.
+func profileOf(o iaas.Order) (name, arn *string) {
+	if strings.HasPrefix(o.Rules.Role, "arn:") {
+		return nil, &o.Rules.Role
+	}
+	return &o.Rules.Role, nil
+}
+
+// instanceParts returns the kinds of resource that are created and tagged with an instance. A policy that
+// requires tags may require them of network interfaces too.
+func instanceParts(o iaas.Order) []types.ResourceType {
+	parts := []types.ResourceType{types.ResourceTypeInstance, types.ResourceTypeVolume}
+	if len(o.Rules.Labels) > 0 {
+		parts = append(parts, types.ResourceTypeNetworkInterface)
+	}
+	return parts
+}
+
 func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 	yes := aws.Bool(true)
 	data := &types.RequestLaunchTemplateData{
@@ -78,20 +105,24 @@ func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 			HttpEndpoint: "enabled", HttpTokens: "required", HttpPutResponseHopLimit: aws.Int32(1),
 		},
 		NetworkInterfaces: []types.LaunchTemplateInstanceNetworkInterfaceSpecificationRequest{
-			{DeviceIndex: aws.Int32(0), AssociatePublicIpAddress: yes, DeleteOnTermination: yes, Groups: []string{o.Firewall}},
+			{DeviceIndex: aws.Int32(0), AssociatePublicIpAddress: aws.Bool(!o.Rules.Private), DeleteOnTermination: yes, Groups: o.Firewalls()},
 		},
 		BlockDeviceMappings: []types.LaunchTemplateBlockDeviceMappingRequest{{DeviceName: &o.Image.Root, Ebs: &types.LaunchTemplateEbsBlockDeviceRequest{
 			DeleteOnTermination: yes, VolumeSize: aws.Int32(int32(o.GiB)), VolumeType: types.VolumeTypeGp3, Iops: aws.Int32(freeIOPS), Throughput: aws.Int32(freeThroughput),
+			Encrypted: optional(o.Rules.Encrypted), KmsKeyId: optional(o.Rules.Key),
 		}}},
+	}
+	if name, arn := profileOf(o); o.Rules.Role != "" {
+		data.IamInstanceProfile = &types.LaunchTemplateIamInstanceProfileSpecificationRequest{Name: name, Arn: arn}
 	}
 	for _, device := range o.Image.Other {
 		data.BlockDeviceMappings = append(data.BlockDeviceMappings, types.LaunchTemplateBlockDeviceMappingRequest{DeviceName: &device, NoDevice: new(string)})
 	}
-	for _, s := range tagged(o.Tags, types.ResourceTypeInstance, types.ResourceTypeVolume) {
+	for _, s := range tagged(o.Tags, o.Rules.Labels, instanceParts(o)...) {
 		data.TagSpecifications = append(data.TagSpecifications, types.LaunchTemplateTagSpecificationRequest{ResourceType: s.ResourceType, Tags: s.Tags})
 	}
 	name := o.Name()
-	return &api.CreateLaunchTemplateInput{LaunchTemplateName: &name, ClientToken: &name, LaunchTemplateData: data, TagSpecifications: tagged(o.Tags, types.ResourceTypeLaunchTemplate)}
+	return &api.CreateLaunchTemplateInput{LaunchTemplateName: &name, ClientToken: &name, LaunchTemplateData: data, TagSpecifications: tagged(o.Tags, o.Rules.Labels, types.ResourceTypeLaunchTemplate)}
 }
 
 // fleetInput returns the request for o's fleet. It sets no maximum spot price, so the on-demand price is
@@ -106,7 +137,7 @@ func fleetInput(o iaas.Order) *api.CreateFleetInput {
 	}
 	in := &api.CreateFleetInput{
 		Type: types.FleetTypeRequest, ValidUntil: aws.Time(o.Expires.Truncate(time.Second)), TerminateInstancesWithExpiration: aws.Bool(true),
-		ClientToken: &name, TagSpecifications: tagged(o.Tags, types.ResourceTypeFleet), LaunchTemplateConfigs: []types.FleetLaunchTemplateConfigRequest{config},
+		ClientToken: &name, TagSpecifications: tagged(o.Tags, o.Rules.Labels, types.ResourceTypeFleet), LaunchTemplateConfigs: []types.FleetLaunchTemplateConfigRequest{config},
 		TargetCapacitySpecification: &types.TargetCapacitySpecificationRequest{TotalTargetCapacity: aws.Int32(int32(o.Count)), DefaultTargetCapacityType: types.DefaultTargetCapacityTypeOnDemand},
 	}
 	if o.Spot {
@@ -121,16 +152,21 @@ func runInput(o iaas.Order) *api.RunInstancesInput {
 	yes := aws.Bool(true)
 	in := &api.RunInstancesInput{
 		MinCount: aws.Int32(1), MaxCount: aws.Int32(int32(o.Count)), ImageId: &o.Image.ID, InstanceType: types.InstanceType(o.Types[0]),
-		ClientToken: aws.String(o.Name()), TagSpecifications: tagged(o.Tags, types.ResourceTypeInstance, types.ResourceTypeVolume),
+		ClientToken: aws.String(o.Name()), TagSpecifications: tagged(o.Tags, o.Rules.Labels, instanceParts(o)...),
 
 		UserData:                          aws.String(base64.StdEncoding.EncodeToString(o.UserData)),
 		InstanceInitiatedShutdownBehavior: types.ShutdownBehaviorTerminate,
 		CreditSpecification:               credits(o),
 		MetadataOptions:                   &types.InstanceMetadataOptionsRequest{HttpEndpoint: "enabled", HttpTokens: "required", HttpPutResponseHopLimit: aws.Int32(1)},
 		NetworkInterfaces: []types.InstanceNetworkInterfaceSpecification{
-			{DeviceIndex: aws.Int32(0), AssociatePublicIpAddress: yes, DeleteOnTermination: yes, Groups: []string{o.Firewall}, SubnetId: &o.Subnets[o.Order%len(o.Subnets)]},
+			{DeviceIndex: aws.Int32(0), AssociatePublicIpAddress: aws.Bool(!o.Rules.Private), DeleteOnTermination: yes, Groups: o.Firewalls(), SubnetId: &o.Subnets[o.Order%len(o.Subnets)]},
 		},
-		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: &o.Image.Root, Ebs: &types.EbsBlockDevice{DeleteOnTermination: yes, VolumeSize: aws.Int32(int32(o.GiB))}}},
+		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: &o.Image.Root, Ebs: &types.EbsBlockDevice{
+			DeleteOnTermination: yes, VolumeSize: aws.Int32(int32(o.GiB)), Encrypted: optional(o.Rules.Encrypted), KmsKeyId: optional(o.Rules.Key),
+		}}},
+	}
+	if name, arn := profileOf(o); o.Rules.Role != "" {
+		in.IamInstanceProfile = &types.IamInstanceProfileSpecification{Name: name, Arn: arn}
 	}
 	for _, device := range o.Image.Other {
 		in.BlockDeviceMappings = append(in.BlockDeviceMappings, types.BlockDeviceMapping{DeviceName: &device, NoDevice: new(string)})
@@ -139,25 +175,4 @@ func runInput(o iaas.Order) *api.RunInstancesInput {
 		in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{MarketType: types.MarketTypeSpot}
 	}
 	return in
-}
-
-// Explain implements [iaas.Cloud]. A fleet reports its errors only in its history.
-func (c *Client) Explain(ctx context.Context, fleet string) (iaas.Refusal, error) {
-	out, err := c.api.DescribeFleetHistory(ctx, &api.DescribeFleetHistoryInput{FleetId: &fleet, StartTime: aws.Time(time.Now().Add(-24 * time.Hour))})
-	if err != nil {
-		return iaas.Refusal{}, c.classify(err)
-	}
-	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the fleet's history reports no reason"}
-	for _, record := range out.HistoryRecords {
-		if e := record.EventInformation; e != nil {
-			r := refusalOf(aws.ToString(e.EventSubType) + ": " + aws.ToString(e.EventDescription))
-			if r.Cause == iaas.Quota {
-				return r, nil
-			}
-			if r.Cause != iaas.Final || strings.Contains(string(record.EventType), "error") {
-				why = r
-			}
-		}
-	}
-	return why, nil
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -17,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"github.com/aws/smithy-go"
 
+	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -29,12 +31,16 @@ const (
 	tagExpires = "zorilla-expires"
 )
 
-func tagged(t iaas.Tags, kinds ...types.ResourceType) (list []types.TagSpecification) {
+// tagged returns the tags for new resources of the given kinds. The user's labels may replace only the name.
+func tagged(t iaas.Tags, labels map[string]string, kinds ...types.ResourceType) (list []types.TagSpecification) {
+	values := map[string]string{"Name": t.Name()}
+	maps.Copy(values, labels)
+	maps.Copy(values, map[string]string{
+		tagRun: t.Run, tagSite: t.Site, tagOwner: t.Owner, tagOrder: strconv.Itoa(t.Order), tagExpires: t.Expires.UTC().Format(time.RFC3339),
+	})
 	var tags []types.Tag
-	for _, tag := range [][2]string{
-		{"Name", t.Name()}, {tagRun, t.Run}, {tagSite, t.Site}, {tagOwner, t.Owner}, {tagOrder, strconv.Itoa(t.Order)}, {tagExpires, t.Expires.UTC().Format(time.RFC3339)},
-	} {
-		tags = append(tags, types.Tag{Key: &tag[0], Value: &tag[1]})
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		tags = append(tags, types.Tag{Key: &key, Value: aws.String(values[key])})
 	}
 	for _, kind := range kinds {
 		list = append(list, types.TagSpecification{ResourceType: kind, Tags: tags})
@@ -78,7 +84,10 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 		for _, r := range p.Reservations {
 			for _, i := range r.Instances {
 				t := resourceOf(iaas.KindInstance, i.InstanceId, string(cmp.Or(i.State, new(types.InstanceState)).Name), i.Tags)
-				t.Type = string(i.InstanceType)
+				t.Type, t.Firewalls = string(i.InstanceType), groupsOf(i)
+				if why := i.StateReason; t.State != iaas.Alive && why != nil && aws.ToString(why.Message) != "" {
+					t.Ended = c.at.Refusal(ec2.Failure{Code: aws.ToString(why.Code), Message: aws.ToString(why.Message), Type: t.Type})
+				}
 				t.Public, _ = netip.ParseAddr(aws.ToString(i.PublicIpAddress))
 				t.Private, _ = netip.ParseAddr(aws.ToString(i.PrivateIpAddress))
 				add(t)

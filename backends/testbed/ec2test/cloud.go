@@ -5,8 +5,8 @@
 // The proxy listens in the testbed's isolated network. A program that a test runs on the testbed's client
 // therefore cannot reach a real provider.
 //
-// The package does not simulate systemd, cloud-init on each instance (see [Boot] and [BootByCloudInit]),
-// or packet filtering by security groups.
+// Where Amazon answers otherwise than moto, the proxy follows Amazon's documentation and the messages in public
+// reports. Instances have no Java or Python, and their security group filters connections to their public address.
 package ec2test
 
 import (
@@ -45,6 +45,7 @@ type Cloud struct {
 	faults    Faults
 	calls     []url.Values
 	answers   map[string]answer // cached responses, by action and client token
+	fleets    map[string]fleet  // by ID
 	instances []*Instance
 	booted    int
 }
@@ -54,10 +55,19 @@ type Faults struct {
 	// Fail returns the error code for an API call, [Lost], or "" for success. It is never called
 	// concurrently.
 	Fail   func(q url.Values) string
-	NoBoot bool          // instances run nothing, not even their user-data
-	Empty  string        // if set, fleets get no instances, and this is the reported reason
-	Lag    time.Duration // the API reports new instances as nonexistent for this long
-	Ahead  time.Duration // how far the cloud's clock is ahead
+	NoBoot bool // instances run nothing, not even their user-data
+
+	Refuse string // if set, fleets get no instances, and only their history reports this error code
+	Quota  int    // the account's quota of vCPUs for on-demand instances; 0 means none
+	Die    string // if set, instances end at their launch, with this code as their state reason
+	Route  string // the gateway of every subnet's default route; empty means an internet gateway, and "none" no route
+	Setup  string // a script that changes the image before an instance boots
+
+	NoExpiry    bool // fleets do not terminate their instances when they expire
+	IgnoreGroup bool // instances get a default security group that admits everything
+
+	Lag   time.Duration // the API reports new instances as nonexistent for this long
+	Ahead time.Duration // how far the cloud's clock is ahead
 
 	OtherAccount bool // all credentials belong to another account
 }
@@ -71,17 +81,20 @@ type Instance struct {
 	Spot   bool
 	Host   *testbed.Host // nil if it has not booted
 	Booted time.Time
-	Ended  string // how the instance ended: "api", "poweroff" or "expiry"; empty while it runs
+	Ended  string // how the instance ended: "api", "poweroff", "expiry" or the code of Faults.Die; empty while it runs
 
 	made, expires time.Time
 	group         string
+	cores         int
+	private       bool
+	console       []byte // set when the instance ends
 	remove        func()
 }
 
 // Start starts a cloud in a grid and stops it when the test ends.
 func Start(t testing.TB, grid *testbed.Grid, faults Faults) *Cloud {
 	t.Helper()
-	c := &Cloud{t: t, grid: grid, faults: faults, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer)}
+	c := &Cloud{t: t, grid: grid, faults: faults, account: fmt.Sprint(1e11 + rand.Int64N(1e11)), answers: make(map[string]answer), fleets: make(map[string]fleet)}
 	var l net.Listener
 	var err error
 	if c.moto, err = moto(); err == nil {
@@ -139,11 +152,19 @@ func (c *Cloud) Calls(action string) []url.Values {
 
 func (in *Instance) end(by string) {
 	if in.Ended == "" {
-		in.Ended = by
+		in.Ended, in.console = by, in.readConsole()
 		if in.remove != nil {
 			in.remove()
 		}
 	}
+}
+
+func (in *Instance) readConsole() []byte {
+	if in.console != nil || in.Host == nil {
+		return in.console
+	}
+	text, _ := in.Host.ReadFile("/dev/console") // an ordinary file on a testbed host
+	return text
 }
 
 // step ends the instances that have powered off or expired.
@@ -156,7 +177,9 @@ func (c *Cloud) step() {
 			continue
 		case in.Host != nil && PoweredOff(in.Host):
 			in.end("poweroff")
-		case !in.expires.IsZero() && time.Now().Add(c.faults.Ahead).After(in.expires):
+		case c.faults.Die != "":
+			in.end(c.faults.Die)
+		case !in.expires.IsZero() && !c.faults.NoExpiry && time.Now().Add(c.faults.Ahead).After(in.expires):
 			in.end("expiry")
 		default:
 			continue
@@ -171,13 +194,14 @@ func (c *Cloud) follow(q url.Values) error {
 		Instances []struct {
 			ID        string `xml:"instanceId"`
 			State     string `xml:"instanceState>name"`
+			Type      string `xml:"instanceType"`
 			Lifecycle string `xml:"instanceLifecycle"`
 		} `xml:"reservationSet>item>instancesSet>item"`
 	}
 	err := xml.Unmarshal([]byte(c.CallMoto("DescribeInstances")), &listed)
 	for _, l := range listed.Instances {
 		if i := slices.IndexFunc(c.instances, func(in *Instance) bool { return in.ID == l.ID }); i < 0 {
-			in := &Instance{ID: l.ID, Spot: l.Lifecycle == "spot", made: time.Now()}
+			in := &Instance{ID: l.ID, Spot: l.Lifecycle == "spot", made: time.Now(), cores: coresOf(l.Type)}
 			c.instances = append(c.instances, in)
 			err = errors.Join(err, c.boot(in, q))
 		} else if l.State == "terminated" {
@@ -198,15 +222,19 @@ func (c *Cloud) boot(in *Instance, q url.Values) error {
 	}
 	for key, want := range map[string]string{
 		"InstanceInitiatedShutdownBehavior": "terminate", "BlockDeviceMapping.1.Ebs.DeleteOnTermination": "true",
-		"MetadataOptions.HttpTokens": "required", "IamInstanceProfile.Name": "", "IamInstanceProfile.Arn": "",
+		"MetadataOptions.HttpTokens": "required",
 	} {
 		if got := q.Get(prefix + key); got != want {
 			return fmt.Errorf("the instance was launched with %s=%q, want %q", key, got, want)
 		}
 	}
 	in.group = q.Get(prefix + "NetworkInterface.1.SecurityGroupId.1")
+	in.private = q.Get(prefix+"NetworkInterface.1.AssociatePublicIpAddress") != "true"
+	if c.faults.IgnoreGroup {
+		in.group = "sg-default"
+	}
 	data, err := base64.StdEncoding.DecodeString(q.Get(prefix + "UserData"))
-	if err != nil || c.faults.NoBoot {
+	if err != nil || c.faults.NoBoot || c.faults.Die != "" {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -215,8 +243,27 @@ func (c *Cloud) boot(in *Instance, q url.Values) error {
 	if in.Host, in.remove, err = c.grid.Add(ctx, c.booted-1); err != nil {
 		return err
 	}
+	if err := in.Host.HideLanguages(ctx); err != nil {
+		return err
+	}
+	if _, err := in.Host.Exec(ctx, "sh", "-ec", c.packetFilter(in)+c.faults.Setup); err != nil {
+		return err
+	}
 	in.Booted = time.Now()
 	return Boot(ctx, in.Host, data)
+}
+
+// Bastion starts a host that has a public address and can reach the private addresses of instances.
+func (c *Cloud) Bastion() *testbed.Host {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.booted++
+	h, remove, err := c.grid.Add(c.t.Context(), c.booted-1)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(remove)
+	return h
 }
 
 // Interrupt sends a spot interruption notice to an instance, using Amazon's mock of the metadata service.

@@ -2,6 +2,7 @@ package ec2test
 
 import (
 	"fmt"
+	"html"
 	"io"
 	"net/http"
 	"net/url"
@@ -21,7 +22,7 @@ func refuse(code string) answer {
 	if code == "RequestLimitExceeded" || strings.HasPrefix(code, "Insufficient") {
 		status = http.StatusServiceUnavailable
 	}
-	return answer{status, "<Response><Errors><Error><Code>" + code + "</Code><Message>refused</Message></Error></Errors></Response>"}
+	return answer{status, "<Response><Errors><Error><Code>" + codeOf(code) + "</Code><Message>" + html.EscapeString(Message(code)) + "</Message></Error></Errors></Response>"}
 }
 
 // CallMoto calls moto directly, bypassing the proxy, and returns the response body. Pairs holds parameter names
@@ -40,7 +41,7 @@ func (c *Cloud) CallMoto(action string, pairs ...string) string {
 
 func (c *Cloud) forward(account string, q url.Values) answer {
 	service := "ec2"
-	if q.Get("Action") == "GetCallerIdentity" {
+	if q.Get("Action") == "GetCallerIdentity" || q.Get("Action") == "AssumeRole" {
 		service = "sts"
 	}
 	r, _ := http.NewRequest(http.MethodPost, c.moto, strings.NewReader(q.Encode()))
@@ -70,6 +71,9 @@ func (c *Cloud) Leftovers() (left []string) {
 	return left
 }
 
+// AccessKey is the parameter under which [Cloud.Calls] reports the access key that signed a call.
+const AccessKey = "AccessKey"
+
 // ServeHTTP implements the proxy.
 func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := r.ParseForm(); err != nil {
@@ -79,6 +83,13 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.Form
 	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".GetProducts") {
 		q.Set("Action", "GetProducts")
+	}
+	if r.URL.Path == "/federation/credentials" {
+		q.Set("Action", "GetRoleCredentials")
+	}
+	if _, scope, ok := strings.Cut(r.Header.Get("Authorization"), "Credential="); ok {
+		key, _, _ := strings.Cut(scope, "/")
+		q.Set(AccessKey, key)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,8 +110,11 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, a.body)
 }
 
-const product = `{"product":{"attributes":{"instanceType":"c7i.large","vcpu":"2","memory":"4 GiB"}},` +
-	`"terms":{"OnDemand":{"a":{"priceDimensions":{"b":{"unit":"Hrs","pricePerUnit":{"USD":"0.1000000000"}}}}}}}`
+// product returns an entry of the price list.
+func product(name string, gpus int, price string) string {
+	return fmt.Sprintf(`{"product":{"attributes":{"instanceType":%q,"vcpu":"%d","memory":"%d GiB","gpu":"%d"}},`+
+		`"terms":{"OnDemand":{"a":{"priceDimensions":{"b":{"unit":"Hrs","pricePerUnit":{"USD":%q}}}}}}}`, name, coresOf(name), 2*coresOf(name), gpus, price)
+}
 
 func (c *Cloud) answer(q url.Values) answer {
 	action := q.Get("Action")
@@ -108,17 +122,29 @@ func (c *Cloud) answer(q url.Values) answer {
 	if a, ok := c.answers[token]; ok {
 		return a
 	}
+	var created fleet
 	some := func(is func(*Instance) bool) bool { return slices.ContainsFunc(c.instances, is) }
 	switch {
 	case c.faults.OtherAccount:
 		return c.forward("999999999999", q)
 	case action == "GetProducts":
-		return answer{http.StatusOK, fmt.Sprintf(`{"PriceList": [%q]}`, product)}
-	case action == "CreateFleet" && c.faults.Empty != "":
-		q.Set("TargetCapacitySpecification.TotalTargetCapacity", "0")
+		return answer{http.StatusOK, fmt.Sprintf(`{"PriceList": [%q, %q, %q]}`,
+			product("c7i.large", 0, "0.1000000000"), product("c7i.2xlarge", 0, "0.4000000000"), product("g4dn.xlarge", 1, "0.6000000000"))}
+	case action == "GetRoleCredentials":
+		return answer{http.StatusOK, fmt.Sprintf(`{"roleCredentials": {"accessKeyId": %q, "secretAccessKey": "s", "sessionToken": "t", "expiration": %d}}`,
+			SSOKey, time.Now().Add(time.Hour).UnixMilli())}
+	case action == "AssumeRole" && q.Get("TokenCode") != MFACode:
+		return answer{http.StatusForbidden, "<ErrorResponse><Error><Code>AccessDenied</Code><Message>MultiFactorAuthentication failed with invalid MFA one time pass code.</Message></Error></ErrorResponse>"}
+	case action == "CreateFleet" && !q.Has("DryRun"):
+		created = c.fill(q)
+	case action == "DescribeFleets" && q.Has("FleetId.1"):
+		return c.fleets[q.Get("FleetId.1")].describe()
 	case action == "DescribeFleetHistory":
-		return answer{http.StatusOK, "<DescribeFleetHistoryResponse><historyRecordSet><item><eventType>error</eventType><eventInformation><eventSubType>launchSpecUnusable</eventSubType><eventDescription>" +
-			c.faults.Empty + "</eventDescription></eventInformation></item></historyRecordSet></DescribeFleetHistoryResponse>"}
+		return c.fleets[q.Get("FleetId")].history()
+	case action == "DescribeRouteTables":
+		return routeTable(c.faults.Route)
+	case action == "GetConsoleOutput":
+		return c.consoleOutput(q.Get("InstanceId"), q.Get("Latest") == "true")
 	case action == "TerminateInstances" && some(func(in *Instance) bool { return c.hides(in) && strings.Contains(q.Encode(), in.ID) }):
 		return refuse("InvalidInstanceID.NotFound")
 	case action == "DeleteSecurityGroup" && some(func(in *Instance) bool { return in.Ended == "" && in.group == q.Get("GroupId") }):
@@ -132,6 +158,9 @@ func (c *Cloud) answer(q url.Values) answer {
 		if action == "DeleteFleets" && strings.Contains(a.body, "No instances specified") { // moto deleted the fleet despite the error
 			a = answer{http.StatusOK, "<DeleteFleetsResponse/>"}
 		}
+		if m := fleetID.FindStringSubmatch(a.body); m != nil && action == "CreateFleet" {
+			c.fleets[m[1]] = created
+		}
 		if err := c.follow(q); err != nil {
 			c.t.Error(err)
 		}
@@ -144,12 +173,17 @@ func (c *Cloud) answer(q url.Values) answer {
 
 func (c *Cloud) hides(in *Instance) bool { return time.Since(in.made) < c.faults.Lag }
 
-var addresses = regexp.MustCompile(`<(privateI|i)pAddress>[^<]*</\w+>`)
+var (
+	fleetID = regexp.MustCompile(`<fleetId>([^<]*)<`)
 
-// rewrite replaces the addresses in a DescribeInstances response with those of the instances' hosts. The
+	// replaced matches the parts of a DescribeInstances response that the proxy replaces.
+	replaced = regexp.MustCompile(`(?s)<(privateI|i)pAddress>[^<]*</\w+>|<groupSet>.*?</groupSet>|<groupSet/>|<stateReason>.*?</stateReason>`)
+)
+
+// rewrite replaces the addresses, security groups and state reasons in a DescribeInstances response. The
 // response is empty while any instance is hidden by Faults.Lag.
 func (c *Cloud) rewrite(body string) string {
-	body = addresses.ReplaceAllString(body, "")
+	body = replaced.ReplaceAllString(body, "")
 	for _, in := range c.instances {
 		if c.hides(in) {
 			return "<DescribeInstancesResponse/>"
@@ -158,7 +192,14 @@ func (c *Cloud) rewrite(body string) string {
 		if in.Host != nil {
 			public, private = in.Host.Addr, in.Host.InnerAddr
 		}
-		body = strings.Replace(body, id, id+"<ipAddress>"+public+"</ipAddress><privateIpAddress>"+private+"</privateIpAddress>", 1)
+		more := "<privateIpAddress>" + private + "</privateIpAddress><groupSet><item><groupId>" + in.group + "</groupId></item></groupSet>"
+		if !in.private {
+			more += "<ipAddress>" + public + "</ipAddress>"
+		}
+		if in.Ended != "" {
+			more += stateReason(in.Ended)
+		}
+		body = strings.Replace(body, id, id+more, 1)
 	}
 	return body
 }

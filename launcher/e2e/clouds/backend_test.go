@@ -1,10 +1,12 @@
 package clouds_test
 
 import (
+	"context"
+	"crypto/sha1"
+	"fmt"
 	"net/netip"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,15 +20,20 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
+// backend returns a backend whose program runs on the user's laptop.
+func (u *user) backend() ec2.Backend {
+	program := filepath.Join(u.TempDir(), "backend")
+	argv := u.grid.Command(u.Context(), slices.Concat([]string{"env", "-i"}, u.env, []string{bin + "/zorilla-backend-ec2"})...).Args
+	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec '"+strings.Join(argv, "' '")+"'\n"), 0o700); err != nil {
+		u.Fatal(err)
+	}
+	return ec2.Backend{Path: program}
+}
+
 func TestContract(t *testing.T) {
 	u := newUser(t, ec2test.Faults{NoBoot: true})
-	program := filepath.Join(u.dir, "backend")
-	argv := u.grid.Command(t.Context(), slices.Concat([]string{"env", "-i"}, u.env, []string{bin + "/zorilla-backend-ec2"})...).Args
-	if err := os.WriteFile(program, []byte("#!/bin/sh\nexec '"+strings.Join(argv, "' '")+"'\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
 	open := func() iaas.Cloud {
-		l, err := ec2.Backend{Path: program}.Open(t.Context(), gat.Target{URL: &url.URL{Scheme: "ec2", Host: ec2test.Region}})
+		l, err := u.backend().Open(t.Context(), gat.Target{URL: &url.URL{Scheme: "ec2", Host: ec2test.Region}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,18 +59,48 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// The script that checks expiry on a real account also succeeds against the emulated provider.
-func TestProveExpiry(t *testing.T) {
+// The user is prompted once for the code of a profile with MFA. A profile with SSO needs no prompt.
+func TestProfiles(t *testing.T) {
 	u := newUser(t, ec2test.Faults{NoBoot: true})
-	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
-	if err != nil {
-		t.Fatal(err)
+	u.env = append(u.env, "AWS_ACCESS_KEY_ID=", "AWS_ENDPOINT_URL_STS="+u.cloud.URL, "AWS_ENDPOINT_URL_SSO="+u.cloud.URL)
+	u.write(u.home()+"/.aws/config", `[profile keys]
+aws_access_key_id = test
+aws_secret_access_key = test
+[profile mfa]
+source_profile = keys
+role_arn = arn:aws:iam::123456789012:role/lab
+mfa_serial = arn:aws:iam::123456789012:mfa/me
+[profile sso]
+sso_session = campus
+sso_account_id = 123456789012
+sso_role_name = Researcher
+[sso-session campus]
+sso_start_url = https://campus.invalid/start
+sso_region = eu-west-1
+`)
+	u.sites(`profile = "mfa"`)
+	u.start("sites check").end(1, "MFA .*mfa/me")
+	for _, code := range []string{"000000", ec2test.MFACode} {
+		ask := func(context.Context, string, string, bool) (string, error) { return code, nil }
+		l, err := u.backend().Open(t.Context(), gat.Target{URL: &url.URL{Scheme: "ec2", Host: ec2test.Region, RawQuery: "profile=mfa"}, Ask: ask})
+		if (err == nil) != (code == ec2test.MFACode) {
+			t.Fatalf("login with the code %s: %v", code, err)
+		}
+		if err == nil {
+			l.Close()
+		}
 	}
-	cmd := u.grid.Command(t.Context(), string(python), "../../../examples/cloud/prove_expiry.py", "ec2://"+ec2test.Region, "40")
-	cmd.Env = append(u.env, "PATH="+bin)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%v: %s", err, out)
+	u.start("sites check").end(0) // with the cached credentials
+	cached, _ := filepath.Glob(u.home() + "/.cache/zorilla/aws/*")
+	if info, err := os.Stat(strings.Join(cached, "")); err != nil || info.Mode() != 0o600 {
+		t.Errorf("the cached credentials %v are not one private file: %v", cached, err)
 	}
-	u.clean(2)
+
+	u.sites(`profile = "sso"`)
+	u.start("sites check").end(1, "aws sso login --profile sso")
+	u.write(fmt.Sprintf("%s/.aws/sso/cache/%x.json", u.home(), sha1.Sum([]byte("campus"))), `{"accessToken": "t", "expiresAt": "2099-01-01T00:00:00Z"}`)
+	u.start("sites check").end(0)
+	if calls := u.cloud.Calls("DescribeImages"); calls[len(calls)-1].Get(ec2test.AccessKey) != ec2test.SSOKey {
+		t.Error("the credentials from SSO were not used")
+	}
 }

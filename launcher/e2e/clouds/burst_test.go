@@ -178,16 +178,21 @@ func TestFiftyInstances(t *testing.T) {
 	}
 }
 
-// A session starts instances only when it has work. Its runs share one instance and one spending cap.
+// A session starts instances only when it has work. Its runs share one instance, until that has been
+// idle for the session's time, and one spending cap.
 func TestSession(t *testing.T) {
 	u := newUser(t, ec2test.Faults{})
-	u.start("up --max-cost 5").end(0)
+	u.start("up --max-cost 5 --idle 40s").end(0)
 	u.running(0)
 	u.start("run true").end(0, `c7i\.large`)
-	u.running(1)
+	<-time.After(10 * time.Second) // the user thinks
 	u.start("run true").end(0)
+	used := time.Now()
 	u.start("run --max-cost 9 true").end(2, "--max-cost")
 	u.start("ps").end(0, `default.*\$1\.4`) // the amount that is reserved for the instance
+	if u.running(0); time.Since(used) < 38*time.Second {
+		t.Errorf("the instance ended %v after the last job, want the idle time of 40s", time.Since(used))
+	}
 	u.start("down").end(0, `\b2 .*\$0\.0`)
 	u.clean(1)
 }

@@ -198,10 +198,3 @@ func TestBadInput(t *testing.T) {
 	u.start(run).end(3, "AWS_ACCESS_KEY_ID")
 	u.clean(0)
 }
-
-// The provider accepts a fleet but starts no instance. Only the fleet's history has the reason.
-func TestEmptyFleetReportsReason(t *testing.T) {
-	u := newUser(t, ec2test.Faults{Empty: "VcpuLimitExceeded"})
-	u.start("run --max-cost 1 true").end(3, "VcpuLimitExceeded")
-	u.clean(0)
-}

@@ -5,6 +5,7 @@ package clouds_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,7 +23,9 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 var bin string // the directory with the built programs
@@ -93,8 +96,18 @@ func (u *user) colleague() *user {
 
 // sites writes the sites file. The lines in more follow the keys of the cloud site.
 func (u *user) sites(more string) {
-	text := fmt.Sprintf("[site.sky]\nurl = \"ec2://%s\"\nallow = \"10.0.0.0/8\"\ncores = 2\n%s\n", ec2test.Region, more)
-	if err := os.WriteFile(filepath.Join(u.dir, "sites.toml"), []byte(text), 0o600); err != nil {
+	u.plainSites("allow = \"10.0.0.0/8\"\ncores = 2\n" + more)
+}
+
+// plainSites is like sites, but the cloud site has no keys of its own except for its URL.
+func (u *user) plainSites(more string) {
+	u.write(filepath.Join(u.dir, "sites.toml"), fmt.Sprintf("[site.sky]\nurl = \"ec2://%s\"\n%s\n", ec2test.Region, more))
+}
+
+func (u *user) home() string { return strings.TrimPrefix(u.env[0], "HOME=") }
+
+func (u *user) write(path, text string) {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 		u.Fatal(err)
 	}
 }
@@ -178,7 +191,7 @@ func (c *command) kill() {
 	<-c.ended
 }
 
-const waitTimeout = 3 * time.Minute
+const waitTimeout = budget.LoginTimeout + 2*time.Minute
 
 func (u *user) await(what string, ok func() bool) {
 	u.Helper()
@@ -205,7 +218,7 @@ func (u *user) running(want int) (all []ec2test.Instance) {
 
 // events returns the events so far of all the user's runs.
 func (u *user) events() []record.Event {
-	paths, _ := filepath.Glob(strings.TrimPrefix(u.env[0], "HOME=") + "/.local/state/zorilla/runs/*/events.jsonl")
+	paths, _ := filepath.Glob(u.home() + "/.local/state/zorilla/runs/*/events.jsonl")
 	var events []record.Event
 	for _, path := range paths {
 		events = append(events, e2e.ReadEvents(path)...)
@@ -224,11 +237,16 @@ func countEvents[T record.EventData](u *user, match func(T) bool) int {
 	return n
 }
 
+// pilots returns the number of pilots that have joined so far.
+func (u *user) pilots() int {
+	return countEvents(u, func(p record.PilotChanged) bool { return p.Role == wire.RolePilot && p.State == record.PilotUp })
+}
+
 // clean checks the total number of instances that were started, and that no resource or key is left.
 func (u *user) clean(instances int) {
 	u.Helper()
 	all, _ := u.cloud.Instances()
-	keys, _ := filepath.Glob(strings.TrimPrefix(u.env[0], "HOME=") + "/.local/state/zorilla/runs/*/keys-*")
+	keys, _ := filepath.Glob(u.home() + "/.local/state/zorilla/runs/*/keys-*")
 	if left := append(u.cloud.Leftovers(), keys...); len(left) > 0 || len(all) != instances {
 		u.Errorf("got %d instances, want %d; leftovers: %v", len(all), instances, left)
 	}

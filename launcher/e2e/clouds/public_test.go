@@ -17,7 +17,7 @@ func TestPublicHub(t *testing.T) {
 	grid := gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1})
 	u, head, ca := userIn(t, grid, ec2test.Faults{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, head, ca)
-	ca.Install(t, strings.TrimPrefix(u.env[0], "HOME="), ca.Issue(t, gatekeeper.User))
+	ca.Install(t, u.home(), ca.Issue(t, gatekeeper.User))
 	// The node can reach only hubs, so its pilot gets no direct link.
 	node := grid.Clusters[0].Nodes[0]
 	_, natErr := head.Exec(t.Context(), "sh", "-c", `echo 1 >/proc/sys/net/ipv4/ip_forward && nft add table ip nat &&

@@ -43,7 +43,7 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 		out := filepath.Join(filepath.Dir(path), "."+name)
 		defer os.Remove(out)
 		if err := f.BuildBackend(ctx, scheme, platform, out); err != nil {
-			return hint.Errorf(fmt.Errorf("%s is not installed, and cannot be built: %w", name, err), installHint)
+			return hint.Errorf(fmt.Errorf("%s is not installed, and cannot be built: %w", name, err), "%s", backendHint(scheme))
 		}
 		data, err := os.ReadFile(out)
 		if err == nil {
@@ -52,6 +52,17 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 		return err
 	})
 	return path, err
+}
+
+// backendHint says how to install the backend program for a URL scheme.
+func backendHint(scheme string) string {
+	return fmt.Sprintf("in a clone of Zorilla's repository, run go install -tags %[1]s ./cmd/zorilla-backend-%[1]s, and put the program beside zorilla or on the PATH", scheme)
+}
+
+// DescribeBackend says, for a plan, how a run gets a backend program that is not installed.
+func DescribeBackend(scheme string) string {
+	return fmt.Sprintf("%s is not installed: build it from Zorilla's source, which takes minutes the first time and fails without that source; to install it, %s",
+		BackendName(scheme, ""), backendHint(scheme))
 }
 
 // BuildBackend builds Zorilla's backend program (plugin) for a URL scheme, and writes it to the file out.

@@ -15,7 +15,7 @@ import (
 
 func config() budget.Config {
 	return budget.Config{
-		Types: []budget.Type{{Name: "dear", Workers: 2, Hourly: 20 * iaas.Cent}, {Name: "cheap", Workers: 2, Hourly: 10 * iaas.Cent}, {Name: "unpriced", Workers: 2}},
+		Types: []budget.Type{{Name: "dear", Cores: 2, Workers: 2, Hourly: 20 * iaas.Cent}, {Name: "cheap", Cores: 2, Workers: 2, Hourly: 10 * iaas.Cent}, {Name: "unpriced", Cores: 2, Workers: 2}},
 		Fees:  iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 100, Lifetime: 4 * time.Hour, MinLifetime: 15 * time.Minute, Idle: 3 * time.Minute, Fleets: true,
 	}
 }
@@ -26,6 +26,7 @@ type bench struct {
 	now       time.Time
 	demand    budget.Demand
 	refuse    func(*budget.Order) iaas.Cause
+	limit     *int // the quota that refusals state
 	hidden    bool // listings are empty
 	noBoot    bool
 	resources []iaas.Resource
@@ -52,6 +53,9 @@ func (b *bench) pass(d time.Duration) {
 		for _, in := range fx.Finish {
 			b.finished = append(b.finished, in.ID)
 		}
+		for _, in := range fx.Diagnose {
+			b.Diagnosed(in, "diagnosis")
+		}
 		for _, in := range fx.Terminate {
 			b.Sealed(in.ID, 0, 0)
 			b.resources[slices.IndexFunc(b.resources, func(t iaas.Resource) bool { return t.ID == in.ID })].State = iaas.Gone
@@ -63,7 +67,7 @@ func (b *bench) pass(d time.Duration) {
 		for _, o := range fx.Launch {
 			cause := b.refuse(o)
 			b.orders = append(b.orders, o)
-			b.Launched(b.now, o, iaas.Refusal{Cause: cause, Text: string(cause)})
+			b.Launched(b.now, o, iaas.Refusal{Cause: cause, Text: string(cause), Limit: b.limit})
 			for i := 0; i < o.Count && cause == ""; i++ {
 				at := netip.IPv6Loopback()
 				b.resources = append(b.resources, iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprint(len(b.resources)), Type: o.Types[0].Name, Public: at, Private: at})
@@ -184,28 +188,120 @@ func TestTypesWithoutCapacity(t *testing.T) {
 	}
 }
 
-func TestQuotaIsFinalAndThrottlingIsNot(t *testing.T) {
-	b := newBench(five(), config(), 2)
-	b.refuse = func(o *budget.Order) iaas.Cause { return []iaas.Cause{iaas.Busy, iaas.Quota}[o.Number-1] }
-	b.pass(time.Hour)
-	b.want(t, "1 cheap, 1 cheap", 0)
-	if b.MayGrow() || b.Err().Error() != "quota" || b.Committed() != 0 {
-		t.Errorf("MayGrow = %v, Err = %v, Committed = %v; want false, quota, 0", b.MayGrow(), b.Err(), b.Committed())
+func TestPermanentRefusalStopsTheSite(t *testing.T) {
+	for _, cause := range []iaas.Cause{iaas.Permission, iaas.ServiceRole, iaas.FreePlan, iaas.Verification, iaas.Encryption, iaas.Policy, iaas.Unknown} {
+		b := newBench(five(), config(), 2)
+		b.refuse = func(o *budget.Order) iaas.Cause { return []iaas.Cause{iaas.Busy, cause}[o.Number-1] }
+		b.pass(time.Hour)
+		b.want(t, "1 cheap, 1 cheap", 0)
+		if b.MayGrow() || b.Err().Error() != string(cause) || b.Committed() != 0 {
+			t.Errorf("MayGrow = %v, Err = %v, Committed = %v; want false, %s, 0", b.MayGrow(), b.Err(), b.Committed(), cause)
+		}
 	}
 }
 
-func TestNeverBoots(t *testing.T) {
-	b := newBench(five(), config(), 2)
-	b.noBoot = true
-	b.pass(time.Hour)
-	b.want(t, "1 cheap, 1 cheap, 1 cheap", 0)
-	if b.MayGrow() || !strings.Contains(b.Err().Error(), "cloud-init") {
-		t.Errorf("MayGrow = %v, Err = %v; want false and an error that names cloud-init", b.MayGrow(), b.Err())
+func TestSmallQuota(t *testing.T) {
+	for _, c := range []struct {
+		limit  *int
+		orders string
+	}{
+		{new(5), "4 large, 2 small"},
+		{nil, "4 large, 2 large, 4 small, 2 small"},
+		{new(64), "4 large, 2 large, 4 small, 2 small"}, // colleagues use most of the quota
+	} {
+		cfg := config()
+		cfg.Types = []budget.Type{{Name: "small", Cores: 2, Workers: 2, Hourly: 13 * iaas.Cent}, {Name: "large", Cores: 8, Workers: 8, Hourly: 40 * iaas.Cent}}
+		b := newBench(&budget.Budget{Cap: 50 * iaas.Dollar}, cfg, 32)
+		b.limit = c.limit
+		b.refuse = func(o *budget.Order) iaas.Cause {
+			return map[bool]iaas.Cause{true: iaas.Quota}[o.Count*o.Types[0].Cores > 5]
+		}
+		b.pass(time.Minute)
+		b.want(t, c.orders, 2)
+		b.resources[1].State = iaas.Gone
+		b.pass(2 * time.Minute)
+		b.want(t, c.orders+", 1 small", 2)
+	}
+}
+
+func TestQuotaTooSmallForJob(t *testing.T) {
+	b := newBench(five(), config(), 8)
+	b.demand.Min, b.limit = 8, new(5)
+	b.refuse = func(*budget.Order) iaas.Cause { return iaas.Quota }
+	b.pass(time.Minute)
+	if b.want(t, "4 cheap", 0); b.MayGrow() || !strings.HasSuffix(b.Err().Error(), string(iaas.Quota)) {
+		t.Errorf("MayGrow = %v, Err = %v; want false and the provider's text", b.MayGrow(), b.Err())
+	}
+}
+
+// A fleet that has failed is handled at once, and most of its money is available again within seconds.
+func TestFailedFleet(t *testing.T) {
+	b := newBench(&budget.Budget{Cap: 2 * iaas.Dollar}, config(), 16)
+	b.hidden = true
+	b.pass(5 * time.Second)
+	b.resources = nil
+	b.Explained(b.now, b.orders[0], iaas.Progress{Refusal: iaas.Refusal{Cause: iaas.Capacity}})
+	b.Explained(b.now, b.orders[0], iaas.Progress{Failed: true})
+	b.Explained(b.now, b.orders[0], iaas.Progress{Failed: true, Started: 1, Refusal: iaas.Refusal{Cause: iaas.Unknown}})
+	if b.Count() != 8 {
+		t.Fatal("the planner has given up on a fleet whose state is not final")
+	}
+	b.Explained(b.now, b.orders[0], iaas.Progress{Failed: true, Refusal: iaas.Refusal{Cause: iaas.Quota, Limit: new(4)}})
+	b.hidden = false
+	b.pass(20 * time.Second)
+	b.want(t, "8 cheap, 2 cheap", 2)
+}
+
+func TestFirstInstancesFail(t *testing.T) {
+	for name, fail := range map[string]func(*bench){
+		"never boot": func(*bench) {},
+		"one dies":   func(b *bench) { b.resources[0].State = iaas.Gone },
+	} {
+		b := newBench(five(), config(), 4)
+		b.noBoot = true
+		b.pass(2 * time.Second)
+		fail(b)
+		b.pass(time.Hour)
+		if b.want(t, "2 cheap", 0); b.MayGrow() || b.Err().Error() != "diagnosis" {
+			t.Errorf("%s: MayGrow = %v, Err = %v; want false and the diagnosis", name, b.MayGrow(), b.Err())
+		}
+	}
+}
+
+func TestEarlyDeathIsReplacedIfAnotherInstanceWorks(t *testing.T) {
+	b := newBench(five(), config(), 4)
+	b.pass(2 * time.Second)
+	b.resources[1].State = iaas.Gone
+	b.pass(2 * time.Minute)
+	b.want(t, "2 cheap, 1 cheap", 2)
+}
+
+func TestSessionRetainsInstances(t *testing.T) {
+	cfg := config()
+	cfg.Linger, cfg.Idle = true, 10*time.Minute
+	b := newBench(five(), cfg, 4)
+	b.pass(10 * time.Second)
+	b.demand.Want, b.demand.Min = 0, 0
+	clear(b.demand.Busy)
+	if b.pass(9 * time.Minute); len(b.finished) > 0 {
+		t.Fatalf("instances %q were released before the idle time", b.finished)
+	}
+	b.demand.Opened = 1 // a short job that needs one instance
+	b.pass(time.Second)
+	b.demand.Opened = 0
+	if b.pass(9 * time.Minute); len(b.finished) != 1 {
+		t.Fatalf("instances %q were released, want one", b.finished)
+	}
+	b.leave(b.finished...)
+	if b.pass(2 * time.Minute); len(b.finished) != 2 || b.Err() != nil {
+		t.Fatalf("instances %q were released, error %v; want two", b.finished, b.Err())
 	}
 }
 
 func TestUnlistedIsNotGone(t *testing.T) {
-	b := newBench(&budget.Budget{Cap: 10 * iaas.Cent}, config(), 2)
+	withoutFleets := config() // removing a fleet would terminate the instance
+	withoutFleets.Fleets = false
+	b := newBench(&budget.Budget{Cap: 10 * iaas.Cent}, withoutFleets, 2)
 	b.hidden = true
 	b.pass(iaas.Lag)
 	b.want(t, "1 cheap", 1) // the unlisted instance's money is not spent again
@@ -291,7 +387,7 @@ func TestPublicHub(t *testing.T) {
 
 func TestSizeOfInstances(t *testing.T) {
 	cfg := config()
-	cfg.Types = []budget.Type{{Name: "small", Workers: 2, Hourly: 11 * iaas.Cent}, {Name: "large", Workers: 8, Hourly: 41 * iaas.Cent}}
+	cfg.Types = []budget.Type{{Name: "small", Cores: 2, Workers: 2, Hourly: 11 * iaas.Cent}, {Name: "large", Cores: 8, Workers: 8, Hourly: 41 * iaas.Cent}}
 	for _, c := range []struct {
 		least int
 		spot  bool

@@ -19,6 +19,9 @@
 //
 // The head is the instance that runs the site's hub.
 //
+// Money is not spent twice on the same mistake. A refusal that no other request can avoid stops the site, and so
+// does an order whose instances all fail before any pilot of the site has joined.
+//
 // An instance that is missing from a listing is not considered gone. The provider must report that it
 // is terminated, or accept a call to terminate it and then omit it from listings for [iaas.Lag].
 package budget

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 )
 
@@ -53,7 +52,7 @@ func (s *Planner) Listed(l iaas.Listing) {
 	s.live = slices.DeleteFunc(s.live, func(in *Instance) bool { return in.state == gone })
 	for _, o := range s.orders {
 		o.listingGap = o.listingGap || l.Now.Sub(s.listed) > listingRetention
-		o.settle(l.Now)
+		o.settle(l.Now, s.cfg.Fleets)
 	}
 	s.listed, s.listingWanted = l.Now, false
 }
@@ -76,10 +75,13 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 		switch {
 		case now.Sub(s.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
 		case in.state < serving:
-			text := fmt.Sprintf("instance %s stopped before its pilot connected", in.ID)
-			s.fail(in.Order, hint.Add(text, "use an image that has nftables or can install it: --set image=ID"))
+			s.diagnose(in)
 		case in.state == serving:
-			s.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: it crashed, was terminated by someone else, or used up its traffic quota of %d MB", in.ID, in.Order.Traffic/1e6))
+			why := fmt.Sprintf("it crashed, was terminated by someone else, or used up its traffic quota of %d MB", in.Order.Traffic/1e6)
+			if t.Ended.Text != "" {
+				why += "; the provider says: " + t.Ended.Message()
+			}
+			s.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: %s", in.ID, why))
 		}
 		s.end(in)
 	}
@@ -87,11 +89,31 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 	case t.State == iaas.Gone:
 		s.markGone(now, in)
 		return
-	case in.state == booting && !in.connectEmitted && t.Public.IsValid() && t.Private.IsValid():
+	case in.state == booting && !in.connectEmitted && (t.Public.IsValid() || s.cfg.Private) && t.Private.IsValid():
 		in.connectEmitted = true
 		s.fx.Connect = append(s.fx.Connect, in)
 	}
 	in.lastListed = now
+}
+
+// diagnose asks the caller why an instance has failed before its pilot joined. One instance of each order is
+// enough, because the others have the same settings.
+func (s *Planner) diagnose(in *Instance) {
+	if !in.Order.diagnosed {
+		in.Order.diagnosed = true
+		s.undiagnosed++
+		s.fx.Diagnose = append(s.fx.Diagnose, in)
+	}
+}
+
+// Diagnosed records the explanation for an instance in [Effects.Diagnose].
+func (s *Planner) Diagnosed(in *Instance, reason string) {
+	s.undiagnosed--
+	if cause := in.Ended.Cause; cause == iaas.Busy || cause == iaas.Capacity { // not caused by the site's settings
+		s.fail(in.Order, reason)
+	} else {
+		s.failEarly(in.Order, reason)
+	}
 }
 
 // markGone marks an instance as terminated, and releases the unused part of the money that was reserved
@@ -132,6 +154,10 @@ func (s *Planner) Ready(now time.Time, id string) bool {
 func (s *Planner) Joined(now time.Time, id string) {
 	if in := s.byID[id]; in != nil && in.state == ready {
 		in.state, in.since, in.joined = serving, now, now
+		if s.firstFailure != nil {
+			s.warn("%v", s.firstFailure)
+		}
+		s.proven, s.firstFailure = true, nil
 	}
 }
 
@@ -156,7 +182,7 @@ func (s *Planner) Left(now time.Time, id string, reclaimed bool) {
 // Failed records that an instance is unusable, and schedules its termination.
 func (s *Planner) Failed(id, reason string) {
 	if in := s.byID[id]; in != nil && in.state < ending {
-		s.fail(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
+		s.failEarly(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
 		s.end(in)
 	}
 }
@@ -218,13 +244,16 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == ending:
 	case !now.Before(in.Order.Expires):
 		s.end(in)
-	case in.state == booting && waited >= LoginTimeout:
-		text := fmt.Sprintf("no SSH login succeeded within %.0f minutes", LoginTimeout.Minutes())
-		s.Failed(in.ID, hint.Add(text, "use an image with cloud-init (--set image=ID) and a subnet with a route to the internet (--set subnet=ID)"))
+	case in.state == booting && (waited >= LoginTimeout || !in.connectEmitted && !in.Public.IsValid() && in.lastListed.Sub(in.since) >= addressTimeout):
+		s.diagnose(in)
+		s.end(in)
 	case in.state == ready && waited >= JoinTimeout:
 		s.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
-		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute
+		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute || s.cfg.Linger
+	case in.state == serving && d.Opened > 0 && s.cfg.Linger:
+		// A short job may have come and gone between two ticks. If it did not need the instance, shrink releases it.
+		in.since = now
 	case in.state == serving && d.Min > 1 && s.expectsPilots():
 		// Not idle: the job cannot start until other instances have booted.
 		in.since = now
@@ -250,11 +279,24 @@ func (s *Planner) finish(now time.Time, in *Instance) {
 	s.fx.Finish = append(s.fx.Finish, in)
 }
 
+// peakDemand returns the number of workers for which the site retains instances. If more jobs may come, that
+// is the most that were wanted during the last Idle.
+func (s *Planner) peakDemand(now time.Time, d Demand) int {
+	if !s.cfg.Linger {
+		return d.Want
+	}
+	want := max(d.Want, d.Opened)
+	s.wanted = slices.DeleteFunc(s.wanted, func(w wantedAt) bool { return w.workers <= want || now.Sub(w.time) >= s.cfg.Idle })
+	s.wanted = append(s.wanted, wantedAt{now, want})
+	return s.wanted[0].workers
+}
+
 // shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
 // work, and last the one that runs the hub. It never interrupts a running worker.
 func (s *Planner) shrink(now time.Time, d Demand) {
 	// Surplus capacity in workers, with and without the pilots that have not joined yet.
-	spare, spareNow := s.room(d)-d.Want, d.Others-d.Want
+	want := s.peakDemand(now, d)
+	spare, spareNow := s.room(d)-want, d.Others-want
 	for _, site := range s.budget.sites {
 		for _, in := range site.live {
 			if in.state == serving {

@@ -107,6 +107,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	if s.cfg.Workers > 0 {
 		want = min(want, s.cfg.Workers-workers)
 	}
+	cores := s.freeCores()
 	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.MinLifetime))
 	// When comparing prices, count half an instance as wasted. One large instance is a little cheaper than
 	// several small ones, but it cannot be released in part, and if it runs the hub it is never a spot
@@ -119,7 +120,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	for i, t := range types {
 		var q Quote
 		fewest := max(1, (least+t.Workers-1)/t.Workers)
-		for n := min(s.cfg.Instances-instances, (want+t.Workers-1)/t.Workers); n >= fewest && q.Lifetime < good; n-- {
+		for n := min(s.cfg.Instances-instances, (want+t.Workers-1)/t.Workers, cores/t.Cores); n >= fewest && q.Lifetime < good; n-- {
 			q = Quote{Types: types[i : i+1 : i+1], Count: n}
 			q.Lifetime, q.Traffic = s.cfg.buys(free/iaas.Money(n), t.Hourly)
 		}
@@ -139,7 +140,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	// Adding similar types makes it more likely that the provider has capacity.
 	first := best.Types[0]
 	for _, t := range types[slices.Index(types, first)+1:] {
-		if s.cfg.Fleets && len(best.Types) < maxTypes && t.Arch == first.Arch && t.Workers == first.Workers && t.Hourly <= first.Hourly*4/3 &&
+		if s.cfg.Fleets && len(best.Types) < maxTypes && t.Arch == first.Arch && t.Workers == first.Workers && t.Cores == first.Cores && t.Hourly <= first.Hourly*4/3 &&
 			s.cfg.ceiling(t.Hourly, best)*iaas.Money(best.Count) <= free {
 			best.Types = append(best.Types, t)
 		}

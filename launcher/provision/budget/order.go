@@ -18,14 +18,17 @@ type Order struct {
 	Spot    bool
 	Expires time.Time
 
-	at         time.Time // when the money for the order was reserved
-	lastCall   time.Time // when the caller was last asked to send or to close the order
-	instances  []*Instance
-	unseenCost iaas.Money // money reserved for each ordered instance that no provider listing has included
+	at          time.Time // when the money for the order was reserved
+	lastCall    time.Time // when the caller was last asked to send or to close the order
+	lastExplain time.Time // when the caller was last asked for the state of the order's fleet
+	instances   []*Instance
+	unseenCost  iaas.Money // money reserved for each ordered instance that no provider listing has included
 
 	waiting    bool      // the order's instances are still expected
 	unanswered bool      // a call that sent the order got no reply, and no later call has succeeded
 	listingGap bool      // instances may have started and ended between two listings
+	explained  bool      // the provider's reason for the missing instances has been handled
+	diagnosed  bool      // the caller has been asked to diagnose one of the order's instances
 	failed     bool      // the order has been counted as a failure
 	closing    bool      // the order's fleet (the provider's group of its instances) is being removed
 	closed     bool      // the order's fleet has been removed, so the provider starts no more instances for it
@@ -67,6 +70,10 @@ func (s *Planner) grow(now time.Time, d Demand) {
 	if want <= 0 || s.err != nil {
 		return
 	}
+	if s.undiagnosed > 0 || s.firstFailure != nil { // new instances would probably fail in the same way
+		s.orderable = 0
+		return
+	}
 	cheaper := false
 	for _, other := range s.budget.sites {
 		if other != s && !forHub && !d.Sole {
@@ -98,6 +105,9 @@ func (s *Planner) grow(now time.Time, d Demand) {
 
 // explainNoOrder explains why nothing can be ordered; it returns nil if waiting may help.
 func (s *Planner) explainNoOrder(d Demand, want, least int) error {
+	if s.quota.known() && s.quotaRoom() < max(1, least) {
+		return s.explainQuota(d, least)
+	}
 	for _, site := range s.budget.sites {
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
 			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
@@ -168,16 +178,29 @@ func (s *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 		o.unanswered = false
 	case !o.unanswered: // ignore a refusal after a call without a reply, because that call may have succeeded
 		o.waiting, o.settled, o.unseenCost = false, true, 0
-		s.Explained(now, o, r)
+		s.refused(now, o, r)
 	}
 }
 
 // Unanswered records that the provider may or may not have accepted an order.
 func (s *Planner) Unanswered(o *Order) { o.unanswered = true }
 
-// Explained handles the provider's reason why the instances of an order do not start.
-func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
+// Explained handles the state of an order's fleet. Until the order has timed out, it acts only if the fleet
+// has failed, the provider has given a reason, and all instances that did start are listed.
+func (s *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
+	if o.unseen() == 0 || o.explained || o.waiting && (!p.Failed || p.Refusal.Cause == "" || len(o.instances) < p.Started) {
+		return
+	}
+	// The remaining instances may still start, so their money remains reserved.
+	o.waiting, o.explained = false, true
+	s.refused(now, o, p.Refusal)
+}
+
+// refused handles the provider's reason why the instances of an order do not start.
+func (s *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
+	case r.Cause == "":
+		s.fail(o, "the provider did not start all instances, and gave no reason")
 	case r.Cause == iaas.Busy:
 		s.pausedUntil = now.Add(retryPause)
 	case r.Cause == iaas.Capacity:
@@ -191,14 +214,19 @@ func (s *Planner) Explained(now time.Time, o *Order, r iaas.Refusal) {
 		s.warn("the provider has too few %s instances of %s, so they are not requested again for %.0f minutes: %s", market, strings.Join(o.Names(), ", "), NoCapacityPause.Minutes(), r.Text)
 	case o.Spot:
 		s.cfg.Spot = false
-		s.warn("spot instances are unavailable, so on-demand instances are used instead: %s", r.Text)
+		s.warn("spot instances are unavailable, so on-demand instances are used instead: %s", r.Message())
+	case r.Cause == iaas.Quota:
+		s.lowerQuota(now, o, r)
 	default:
-		s.Stop(errors.New(r.Text))
+		s.Stop(errors.New(r.Message()))
 	}
 }
 
 // Closed records that an order's fleet (the provider's group of its instances) has been removed.
-func (s *Planner) Closed(o *Order) { o.closed = true }
+func (s *Planner) Closed(o *Order) {
+	o.closed = true
+	s.listingWanted = s.listingWanted || o.unseen() > 0 && !o.settled // the next listing releases most of the money
+}
 
 func (s *Planner) tickOrder(now time.Time, o *Order) {
 	due := now.Sub(o.lastCall) >= retryPause
@@ -217,6 +245,10 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 			o.lastCall = now
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
+		if !o.unanswered && s.cfg.Fleets && s.listed.Sub(o.at) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval {
+			o.lastExplain = now
+			s.fx.Explain = append(s.fx.Explain, o)
+		}
 	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute:
 		// Do not close the order yet: the provider may have accepted it without listing it so far.
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
@@ -229,16 +261,30 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 
 // settle releases the money reserved for instances that never started, once enough time has passed that
 // the provider would have listed them.
-func (o *Order) settle(listed time.Time) {
+func (o *Order) settle(listed time.Time, fleets bool) {
 	switch {
 	case o.settled || !o.closed:
 	case o.closedAt.IsZero():
 		o.closedAt = listed
+		if fleets && !o.unanswered { // removing the fleet has terminated any instance that is not listed yet
+			o.unseenCost = min(o.unseenCost, o.rent(o.Hourly(), listed.Add(Slack)))
+		}
 	case listed.Sub(o.closedAt) >= iaas.Lag:
 		o.settled = true
 		if !o.listingGap {
 			o.unseenCost = 0
 		}
+	}
+}
+
+// failEarly records that an instance has failed before its pilot joined. If no pilot of the site has ever
+// joined, the cause is probably a setting. The site then orders nothing more, and stops unless one of its
+// other instances works.
+func (s *Planner) failEarly(o *Order, reason string) {
+	if s.proven {
+		s.fail(o, reason)
+	} else if s.firstFailure == nil {
+		s.firstFailure = errors.New(reason)
 	}
 }
 

@@ -15,6 +15,8 @@ const (
 	JoinTimeout     = 10 * time.Minute // maximum time from the login to an instance until its pilot joins
 	NoCapacityPause = 10 * time.Minute // pause before an instance type for which the provider had no capacity is ordered again
 
+	addressTimeout   = 90 * time.Second // time for a listed instance to get its address
+	explainInterval  = 5 * time.Second  // interval between queries for the state of a fleet that lacks instances
 	fillTimeout      = 90 * time.Second // time for the instances of an order to appear in a listing
 	retryPause       = 10 * time.Second // delay between retries of a call
 	spotNotice       = 3 * time.Minute  // time for the provider to reclaim a spot instance
@@ -30,6 +32,7 @@ const (
 // A Type is a kind of instance that suits the job.
 type Type struct {
 	Name, Arch string
+	Cores      int        // cores that one instance takes from the account's quota
 	Workers    int        // number of workers that fit on one instance
 	Hourly     iaas.Money // price per hour, including disk and address
 }
@@ -46,6 +49,8 @@ type Config struct {
 	Traffic     int64         // bytes that an instance may send to the internet; 0 means derive the quota from the available money
 	After       time.Duration // how long the unpaid sites must lack capacity before this site orders instances
 	Idle        time.Duration // how long an instance may have no worker
+	Linger      bool          // more jobs may come: retain instances for Idle after they were last needed
+	Private     bool          // instances have no public address
 	Spot        bool
 	Fleets      bool // the provider supports fleets, which are groups of instances that it terminates at an expiry time; see [iaas.Catalogue]
 	PublicHub   bool // pilots of other sites use this site's hub: start its instance at once, and retain it while they have a job
@@ -55,6 +60,7 @@ type Config struct {
 type Demand struct {
 	Want   int  // workers wanted, including running ones
 	Min    int  // minimum workers needed to start; 0 only if no job is active
+	Opened int  // workers of the largest job that was submitted since the last Demand; it may have ended already
 	Others int  // workers that fit on pilots that cost nothing
 	More   bool // more pilots may still start at sites that cost nothing
 
@@ -68,11 +74,12 @@ type Demand struct {
 // planner requests failed calls again.
 type Effects struct {
 	Warnings  []string
+	Diagnose  []*Instance // instances that died or are unreachable; find out why, and call Planner.Diagnosed
 	Gone      []*Instance // instances whose cost is now final
 	Connect   []*Instance // instances to log in to; report the result with Planner.Ready or Planner.Failed
 	Finish    []*Instance // instances whose pilots must leave once their workers have ended
 	Terminate []*Instance // instances to terminate; report success with Planner.Terminated
-	Explain   []*Order    // orders whose instances did not start; ask the provider why, and call Planner.Explained
+	Explain   []*Order    // orders that lack instances; ask the provider why, and call Planner.Explained
 	Close     []*Order    // orders whose fleet and launch template must be removed; report success with Planner.Closed
 	Launch    []*Order    // orders to send to the provider; report the result with Planner.Launched or Planner.Unanswered
 	List      bool        // whether to list the site's instances and pass the result to Planner.Listed
@@ -98,10 +105,21 @@ type Planner struct {
 	public                bool      // other sites need this site's public hub, so an instance must run for it
 	pausedUntil           time.Time
 	noCapacityUntil       map[market]time.Time // when each instance type (spot or on-demand) that had no capacity may be ordered again
+	quota                 quota
+	wanted                []wantedAt // the recent peaks of the demand: each is later and lower than the one before
 	failures              int
+	proven                bool  // a pilot has joined, so the site's settings work
+	firstFailure          error // why an instance failed while the site was not proven
+	undiagnosed           int   // number of instances for which the call of Diagnosed is pending
 	err                   error // why nothing more is ordered
 	blocked               error // why nothing can be ordered now
 	orderable             int   // number of workers for which the site could order instances now
+}
+
+// wantedAt is the number of workers that the jobs wanted at some time.
+type wantedAt struct {
+	time    time.Time
+	workers int
 }
 
 type market struct {
@@ -109,10 +127,10 @@ type market struct {
 	spot bool
 }
 
-// Add adds a site to a budget and returns its planner. Types that have no price or fit no worker are never
-// used.
+// Add adds a site to a budget and returns its planner. Types that have no price, no cores or no room
+// for a worker are never used.
 func (b *Budget) Add(cfg Config) *Planner {
-	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 })
+	cfg.Types = slices.DeleteFunc(slices.Clone(cfg.Types), func(t Type) bool { return t.Hourly <= 0 || t.Workers <= 0 || t.Cores <= 0 })
 	slices.SortStableFunc(cfg.Types, func(a, b Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	cfg.MinLifetime = max(cfg.MinLifetime, time.Second)
 	s := &Planner{cfg: cfg, budget: b, byID: make(map[string]*Instance), noCapacityUntil: make(map[market]time.Time)}
@@ -136,6 +154,10 @@ func (s *Planner) Tick(now time.Time, d Demand) Effects {
 	for _, o := range s.orders {
 		s.tickOrder(now, o)
 	}
+	if s.firstFailure != nil && !s.expectsPilots() {
+		s.Stop(s.firstFailure)
+	}
+	s.quota.expire(now)
 	s.grow(now, d)
 	if every := s.listEvery(); every > 0 && now.Sub(s.listRequested) >= every {
 		s.listRequested, s.fx.List = now, true

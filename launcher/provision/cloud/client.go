@@ -14,8 +14,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
-// callTimeout bounds one call to a provider.
-const callTimeout = time.Minute
+const (
+	callTimeout = time.Minute      // timeout for one call to a provider
+	promptPause = 10 * time.Minute // time after an unanswered prompt until the user is prompted again
+)
 
 // A Client calls one provider. It restarts the backend's program if that has exited. A Client is not safe
 // for concurrent use.
@@ -24,23 +26,32 @@ type Client struct {
 	target  gat.Target
 	login   gat.Login
 	account string // the account that the credentials must belong to; empty means any
+
+	wasLoggedIn bool
 }
 
 // buildable is a backend whose program can be built from Zorilla's source code.
 type buildable interface {
 	Installed() bool
+	CheckCredentials() error // returns an error if the program will probably find no credentials
 	At(path string) gat.Backend
 }
 
 // Open returns a client for a site. If the backend has to be built first, Open reports that through
 // notify, which may be nil.
 func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, notify func(string)) (*Client, error) {
-	c := &Client{backend: gat.Serving(cfg.Backends, u.Scheme), target: gat.Target{Site: site, URL: u, Ask: cfg.Ask}}
+	c := &Client{backend: gat.Serving(cfg.Backends, u.Scheme), target: gat.Target{Site: site, URL: u}}
+	if cfg.Ask != nil {
+		c.target.Ask = c.prompter(cfg.Ask)
+	}
 	if c.backend == nil {
 		err := fmt.Errorf("no backend supports the URL %s", u.Redacted())
 		return nil, hint.Errorf(err, "add --sites FILE with the sites file that the run used")
 	}
 	if b, ok := c.backend.(buildable); ok && !b.Installed() {
+		if err := b.CheckCredentials(); err != nil && notify != nil { // the user can fix this during the build
+			notify(err.Error())
+		}
 		finder := binary.New(binary.Options{Log: notify})
 		defer finder.Close()
 		path, err := finder.Backend(ctx, u.Scheme)
@@ -50,6 +61,30 @@ func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, noti
 		c.backend = b.At(path)
 	}
 	return c, nil
+}
+
+// prompter returns the function with which the backend prompts the user. The calls for a running job wait for
+// a prompt, so prompts after the first login time out sooner, and one that got no answer is not repeated at once.
+func (c *Client) prompter(ask gat.Asker) gat.Asker {
+	const codeHint = "run zorilla sites check on a terminal, and type the code there"
+	var failed time.Time
+	return func(ctx context.Context, site, question string, secret bool) (string, error) {
+		if time.Since(failed) < promptPause {
+			return "", hint.Errorf(errors.New("the credentials need a new one-time code"), codeHint)
+		}
+		timeout := gat.DefaultAskTimeout
+		if c.wasLoggedIn {
+			timeout = callTimeout
+		}
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		answer, err := ask(ctx, site, question, secret)
+		if err != nil {
+			failed = time.Now()
+			return "", hint.Errorf(fmt.Errorf("cannot ask for the %s: %v", question, err), codeHint) //nolint:errorlint // the class of err would hide this text
+		}
+		return answer, nil
+	}
 }
 
 // Close ends the backend's program.
@@ -64,11 +99,13 @@ func (c *Client) Close() {
 // listing from that account would suggest that the run's resources are gone.
 func (c *Client) logIn(ctx context.Context) error {
 	c.Close()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout+gat.DefaultAskTimeout) // the backend may prompt for a code
+	defer cancel()
 	login, err := c.backend.Open(ctx, c.target)
 	if err != nil {
 		return err
 	}
-	c.login = login
+	c.login, c.wasLoggedIn = login, true
 	provider, ok := login.(iaas.Cloud)
 	if !ok {
 		return errors.New("the site's backend cannot start cloud instances")
@@ -86,14 +123,14 @@ func (c *Client) logIn(ctx context.Context) error {
 
 // call calls a method of the provider with a timeout. It logs in first if necessary.
 func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), arg With) (r Result, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	if c.login == nil || c.login.Err() != nil {
 		if err := c.logIn(ctx); err != nil {
 			c.Close()
 			return r, err
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
 	if r, err = method(c.login.(iaas.Cloud), ctx, arg); gat.ClassOf(err) == gat.Denied {
 		c.Close() // the next call reads the credentials again, which the user may have renewed
 	}

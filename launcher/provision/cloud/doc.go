@@ -4,8 +4,9 @@
 // goroutine per instance logs in there. Its [Hosts] start the agents, as on any SSH host.
 //
 // One instance is the head. It runs the site's hub, which the other pilots call at its private
-// address. The launcher logs in to each instance at its public address. Results therefore count
-// towards the traffic quota of the instance that produced them, and any instance can replace the head.
+// address. The launcher logs in to each instance at its public address, or at its private address
+// if the site has no public ones. Results therefore count towards the traffic quota of the instance that
+// produced them, and any instance can replace the head.
 //
 // With public_hub the head also accepts pilots of other sites. These cannot follow to the next head,
 // which has a different address, so their sites replace them.

@@ -3,7 +3,6 @@ package cloud
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"path/filepath"
 	"sync"
@@ -33,6 +32,8 @@ type instance struct {
 	cancel context.CancelFunc
 	wake   chan struct{}
 
+	listedAt time.Time             // when the first login was attempted
+	loginErr atomic.Pointer[error] // why the last attempt at the first login failed
 	loggedIn atomic.Bool
 	finish   atomic.Bool // the pilot must be asked to leave
 }
@@ -50,12 +51,13 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	cfg.Name, cfg.Home = s.config.Name+"/"+id, filepath.Join(keysDir(s.Run, s.config.Name), id)
 	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
 	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
-	login, err := guest.NewLogin(cfg, in.Public, state.boot)
+	cfg.Dial = s.dial
+	login, err := guest.NewLogin(cfg, s.addressOf(in.Resource), state.boot)
 	if err != nil {
 		fail(err)
 		return
 	}
-	x := &instance{Resource: in.Resource, s: s, order: in.Order, login: login, wake: make(chan struct{}, 1)}
+	x := &instance{Resource: in.Resource, s: s, order: in.Order, login: login, listedAt: time.Now(), wake: make(chan struct{}, 1)}
 	ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.instances[id] = x
 	s.wg.Go(func() {
@@ -108,18 +110,15 @@ func (x *instance) broken() bool {
 // has no timeout of its own: the planner releases the instance after [budget.LoginTimeout].
 func (x *instance) logIn(ctx context.Context) (wanted bool) {
 	s := x.s
-	for began, warned := time.Now(), false; ; {
+	for {
 		err := x.login.Enter(ctx)
 		if err == nil {
 			break
 		}
 		s.locked(func(time.Time) { s.loginFailed = true })
-		if !warned && time.Since(began) > budget.LoginTimeout/2 {
-			warned = true
-			s.warn(fmt.Sprintf("still cannot log in to instance %s: %s", x.ID, format.OneLine(err)))
-		}
+		x.loginErr.Store(&err)
 		// Do not retry too often: recent versions of sshd block addresses whose logins fail repeatedly.
-		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(began)/5, 6*time.Second)) {
+		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(x.listedAt)/5, 6*time.Second)) {
 			return false
 		}
 	}
@@ -140,6 +139,9 @@ func (x *instance) serve(ctx context.Context) error {
 		return err
 	}
 	x.host = host
+	if trial := s.account.Trial; trial != nil {
+		trial.probeFirewall(ctx, s.dial, s.addressOf(x.Resource), s.config.Cloud.Rules)
+	}
 	pilotHub := "" // hub address last sent to the pilot
 	var lost time.Time
 	for ok := true; ok; ok = awaitSignal(ctx, time.Second, x.wake) {

@@ -52,6 +52,9 @@ func (s *Renter) Loop(ctx context.Context) {
 			}
 			count, err = s.plan.Count(), s.plan.Err()
 			loginFailed = s.loginFailed && time.Since(s.firewallChecked) > firewallCheckInterval
+			if s.account.Trial != nil {
+				s.plan.RequestListing()
+			}
 			if loginFailed {
 				s.loginFailed = false
 				s.plan.RequestListing()
@@ -88,6 +91,10 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	for _, in := range fx.Connect {
 		s.connect(ctx, in)
 	}
+	for _, in := range fx.Diagnose {
+		text := s.diagnose(ctx, in)
+		s.update(func(time.Time) { s.plan.Diagnosed(in, text) })
+	}
 	s.recordGone(fx.Gone)
 	for _, in := range fx.Finish {
 		if x := s.instances[in.ID]; x != nil {
@@ -98,6 +105,7 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	for _, x := range s.instances {
 		signal(x.wake) // wake every instance's goroutine, because the hub may have moved to another instance
 	}
+	s.warnIfUnreachable(ctx)
 	for _, o := range fx.Explain {
 		s.explain(ctx, o)
 	}
@@ -128,6 +136,16 @@ func (s *Renter) listed(l iaas.Listing) {
 		s.plan.Listed(l)
 	})
 	s.record(l.Resources...)
+	if s.account.Trial == nil {
+		return
+	}
+	for _, t := range l.Resources {
+		for o, state := range s.orders {
+			if t.Kind == iaas.KindInstance && t.Order == o.Number {
+				s.account.Trial.observe(l.Now, t, state.sent)
+			}
+		}
+	}
 }
 
 // record adds resources to the ledger once their IDs are known. Unrecorded resources can still be found by
@@ -158,6 +176,10 @@ func (s *Renter) recordGone(list []*budget.Instance) {
 }
 
 func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
+	if trial := s.account.Trial; trial != nil && len(list) > 0 {
+		s.list(ctx) // the provider may have ended the instance already
+		trial.released()
+	}
 	var ids []string
 	var resources []iaas.Resource
 	for _, in := range list {
@@ -177,9 +199,10 @@ func (s *Renter) tags(order int, expires time.Time) iaas.Tags {
 	return iaas.Tags{Run: s.Run.Name, Site: s.config.Name, Owner: begun.User + "@" + begun.Machine, Order: order, Expires: expires}
 }
 
-// updateFirewall ensures that the firewall exists and allows connections from this machine.
+// updateFirewall ensures that the firewall exists and allows connections from this machine. It does nothing
+// at the provider if the site names existing firewalls.
 func (s *Renter) updateFirewall(ctx context.Context, expires time.Time) error {
-	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: s.config.Cloud.Allow, Port: s.Request.PublicPort}
+	want := iaas.Firewall{Tags: s.tags(0, expires), Network: s.offer.Network, Allow: allowOf(s.config), Port: s.Request.PublicPort, Labels: s.config.Cloud.Rules.Labels}
 	if s.firewall.Run == "" {
 		entry, err := s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: record.Details{Name: want.Name(), Account: s.client.account}})
 		if err != nil {
@@ -189,6 +212,9 @@ func (s *Renter) updateFirewall(ctx context.Context, expires time.Time) error {
 		defer s.Run.Ledger.Confirm(entry, nil) //nolint:errcheck // an unconfirmed entry is enough for the cleanup
 	}
 	s.firewallChecked = time.Now()
+	if len(s.config.Cloud.Rules.Firewalls) > 0 {
+		return nil
+	}
 	got, err := callWithRetry(context.WithoutCancel(ctx), s.client, iaas.Cloud.Admit, want)
 	if err != nil {
 		return err
@@ -217,10 +243,13 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if err != nil {
 		return err
 	}
-	state := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot,
+	state := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot, Role: s.config.Cloud.Rules.Role,
 		Port: s.Request.PublicPort, Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
 	state.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
-		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: state.boot.UserData()}
+		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: state.boot.UserData(), Rules: s.config.Cloud.Rules}
+	if s.account.Trial != nil {
+		state.sent.Expires = o.Expires.Add(-trialWindow)
+	}
 	if err := errors.Join(state.sent.Validate(), ctx.Err()); err != nil {
 		return err
 	}
@@ -249,7 +278,7 @@ func (s *Renter) remainingLifetime(o *budget.Order) (d time.Duration) {
 func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 	if s.orders[o] == nil {
 		if err := s.prepare(ctx, o); err != nil {
-			r := iaas.Refusal{Cause: iaas.Final, Text: format.OneLine(err)}
+			r := iaas.Refusal{Cause: iaas.Unknown, Text: format.OneLine(err)}
 			if gat.ClassOf(err) == gat.Transient && s.failed(err) {
 				r.Cause = iaas.Busy
 			}
@@ -262,6 +291,7 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 	// are created.
 	a, err := call(context.WithoutCancel(ctx), s.client, iaas.Cloud.Launch, state.sent)
 	if s.failed(err) {
+		s.unansweredAt = time.Now()
 		s.update(func(time.Time) { s.plan.Unanswered(o) })
 		return
 	}
@@ -273,17 +303,21 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 	s.update(func(now time.Time) { s.plan.Launched(now, o, a.Refusal) })
 }
 
+// explain passes the state of an order's fleet to the planner.
 func (s *Renter) explain(ctx context.Context, o *budget.Order) {
-	why := iaas.Refusal{Cause: iaas.Capacity, Text: "the provider gave no reason"}
+	var progress iaas.Progress
 	for _, t := range s.orders[o].created {
-		if t.Kind != iaas.KindFleet {
-			continue
-		}
-		if r, err := call(ctx, s.client, iaas.Cloud.Explain, t.ID); !s.failed(err) {
-			why = r
+		switch t.Kind {
+		case iaas.KindInstance: // without a fleet, the provider starts as many instances as its capacity allows
+			progress.Refusal = iaas.Refusal{Cause: iaas.Capacity, Text: "it started only a part of the request"}
+		case iaas.KindFleet:
+			p, err := call(ctx, s.client, iaas.Cloud.Explain, t.ID)
+			if gat.ClassOf(err) != gat.NotFound && !s.failed(err) { // a new fleet may not be visible yet
+				progress = p
+			}
 		}
 	}
-	s.update(func(now time.Time) { s.plan.Explained(now, o, why) })
+	s.update(func(now time.Time) { s.plan.Explained(now, o, progress) })
 }
 
 // close removes the fleet (the provider's group of instances) and the launch template that an order

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
@@ -29,6 +30,7 @@ const (
 	lifetimeMargin  = 15 * time.Minute // added to a job's wall time to get an instance's lifetime; also the shortest useful lifetime
 	bootTime        = 8 * time.Minute  // minimum time by which an instance's lifetime must exceed the job's wall time, for booting and shutting down
 	systemGiB       = 8
+	gpuImageGiB     = 75 // size of the default image for GPUs, for plans that do not ask the provider
 	defaultScratch  = 20 << 30
 )
 
@@ -40,9 +42,9 @@ type Workload struct {
 
 var errNoCap = hint.Errorf(errors.New("cloud instances need a spending cap"), "add --max-cost 5 to allow five US dollars")
 
-func queryOf(site *sites.Site) iaas.Query {
+func queryOf(site *sites.Site, job Workload) iaas.Query {
 	c := site.Cloud
-	return iaas.Query{Types: c.Types, Image: c.Image, Subnets: c.Subnets, Priced: c.Price > 0}
+	return iaas.Query{Types: c.Types, Image: c.Image, Subnets: c.Subnets, GPU: job.GPUs+site.GPUs > 0, Priced: c.Price > 0, Rules: c.Rules}
 }
 
 // An offer is a provider's catalogue, together with the instance types and limits that apply to a job.
@@ -54,9 +56,12 @@ type offer struct {
 
 // offerOf chooses the instance types that suit a job. If the catalogue lists no images, it does not check
 // that an image exists for each type's architecture.
-func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, error) {
-	site := r.Site
+func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, error) {
+	site, job := r.Site, a.Job
 	c := site.Cloud
+	if c.Rules.Private {
+		cat.Fees.Address = 0
+	}
 	o := offer{Catalogue: cat, gib: systemGiB, config: budget.Config{
 		Fees:      cat.Fees,
 		Cap:       c.MaxCost,
@@ -65,7 +70,9 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		Lifetime:  cmp.Or(c.Lifetime, defaultLifetime),
 		Traffic:   c.Traffic,
 		After:     r.After,
-		Idle:      cmp.Or(c.Idle, defaultIdle),
+		Idle:      cmp.Or(c.Idle, a.Idle, defaultIdle),
+		Linger:    a.Idle > 0,
+		Private:   c.Rules.Private,
 		Spot:      c.Spot,
 		Fleets:    cat.Fleets,
 		PublicHub: r.PublicPort != 0,
@@ -75,14 +82,14 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 	if job.Walltime > 0 {
 		cfg.Lifetime, cfg.MinLifetime = cmp.Or(c.Lifetime, job.Walltime+lifetimeMargin), job.Walltime+bootTime
 	}
+	if a.Trial != nil {
+		a.Trial.configure(cfg)
+	}
 	gpus := max(job.GPUs, site.GPUs)
 	switch {
 	case cfg.MinLifetime > cfg.Lifetime:
 		err := fmt.Errorf("the instance lifetime of %s is too short for the job's wall time", format.FormatDuration(cfg.Lifetime))
 		return o, hint.Errorf(err, "add --set %s.lifetime=%s, or more", site.Name, format.FormatDuration(cfg.MinLifetime))
-	case gpus > 0 && c.Image == "":
-		err := errors.New("the default Debian image has no GPU drivers")
-		return o, hint.Errorf(err, "choose an image with GPU drivers: --set %s.image=ami-...", site.Name)
 	case c.Price > 0:
 		o.Source = "the site's price setting"
 	}
@@ -90,13 +97,16 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 	if err != nil {
 		return o, err
 	}
+	if gpus > 0 && cat.Images == nil {
+		o.gib = gpuImageGiB
+	}
 	for _, image := range cat.Images {
 		o.gib = max(o.gib, image.GiB)
 	}
 	scratch := cmp.Or(site.Disk, max(defaultScratch, 2*job.Disk))
 	o.gib += int(scratch>>30) + 1
 	needs := wire.Requirements{Cores: uint32(job.Cores), Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs)}
-	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR", site.Name)
+	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR, or choose another region", site.Name)
 	priceHint := "add --set " + site.Name + ".price=DOLLARS_PER_HOUR"
 	for _, t := range types {
 		// Estimate the resources that a pilot would offer on this type. A pilot offers nine tenths of the
@@ -108,7 +118,7 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		t.Price = cmp.Or(c.Price, t.Price)
 		switch {
 		case cat.Images != nil && cat.Images[t.Arch].ID == "":
-			why = fmt.Sprintf("has an %s processor, but image %s is for a different architecture", t.Arch, cmp.Or(c.Image, "Debian"))
+			why = fmt.Sprintf("has an %s processor, but %s is for a different architecture", t.Arch, cmp.Or(c.Image, "the default image"))
 		case len(job.Platforms) > 0 && !slices.Contains(job.Platforms, "linux/"+t.Arch):
 			why = fmt.Sprintf("is linux/%s, but the program runs on %s", t.Arch, strings.Join(job.Platforms, ", "))
 		case !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus:
@@ -116,7 +126,7 @@ func offerOf(r *sites.PilotRequest, job Workload, cat iaas.Catalogue) (offer, er
 		case t.Price <= 0 || t.Price > iaas.MaxMoney:
 			why = hint.Add("has no known price", priceHint)
 		default:
-			cfg.Types = append(cfg.Types, budget.Type{Name: t.Name, Arch: t.Arch, Workers: int(has.Slots) / slots, Hourly: t.Price + cat.Fees.Address + cat.Fees.Disk*iaas.Money(o.gib)})
+			cfg.Types = append(cfg.Types, budget.Type{Name: t.Name, Arch: t.Arch, Cores: t.Cores, Workers: int(has.Slots) / slots, Hourly: t.Price + cat.Fees.Address + cat.Fees.Disk*iaas.Money(o.gib)})
 		}
 		if why != "" && len(c.Types) > 0 {
 			err = fmt.Errorf("instance type %s %s", t.Name, why)
@@ -179,7 +189,23 @@ func (o offer) text(q budget.Quote) string {
 		q.Count, format.Plural(q.Count, "instance"), strings.Join(q.Names(), " or "), q.Hourly(), life, bytesize.Format(q.Traffic), q.Each*iaas.Money(q.Count))
 }
 
+// extras describes the parts of an instance that its hourly price includes.
+func (o offer) extras() string {
+	if o.config.Private {
+		return fmt.Sprintf("a %d GiB disk, but no fees of a NAT gateway", o.gib)
+	}
+	return fmt.Sprintf("a %d GiB disk and a public address", o.gib)
+}
+
 const withoutFleets = `only timers inside the instances enforce the spending cap: an instance that hangs or never runs its user-data costs money until this run or "zorilla gc" terminates it`
+
+// warningsOf returns the warnings for the user about a provider's catalogue.
+func warningsOf(cat iaas.Catalogue) []string {
+	if !cat.Fleets {
+		return append(cat.Warnings, "the provider does not support fleets, so "+withoutFleets)
+	}
+	return cat.Warnings
+}
 
 // limitOf returns the lower of the site's spending cap and the run's cap, all. A cap of zero is not set.
 func limitOf(site *sites.Site, all iaas.Money) iaas.Money {
@@ -212,11 +238,16 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	default:
 		step("spend at most %v in total, including replacement instances", limit)
 	}
+	scheme := site.URLs[0].Scheme
+	backend := gat.Serving(backends, scheme)
+	if b, ok := backend.(buildable); ok && !b.Installed() {
+		step("%s", binary.DescribeBackend(scheme))
+	}
 	var cat iaas.Catalogue
-	if b, ok := gat.Serving(backends, site.URLs[0].Scheme).(iaas.Priced); ok {
+	if b, ok := backend.(iaas.Priced); ok {
 		cat = b.Prices(site.URLs[0])
 	}
-	o, err := offerOf(r, job, cat)
+	o, err := a.offerOf(r, cat)
 	if limit == 0 { // the user has set no spending cap, so choose the instances as if the cap were unlimited
 		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
 	}
@@ -227,7 +258,13 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	} else {
 		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
 		step("rent %s", o.text(q))
-		step("prices are from %s, and include a %d GiB disk and a public address", o.Source, o.gib)
+		step("prices are from %s, and include %s", o.Source, o.extras())
+	}
+	if c := site.Cloud; c.Image == "" && queryOf(site, job).GPU {
+		step("boot Amazon's Deep Learning Base image, which has the GPU drivers")
+	}
+	if jump := site.Cloud.Jump; jump != nil {
+		step("log in to the private addresses of the instances through %s", jump.Host)
 	}
 	if r.PublicPort != 0 {
 		step("start one instance immediately for the public hub, and run it until the job ends; relayed data counts towards its traffic quota")
@@ -241,31 +278,37 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	return p
 }
 
-// Check asks the provider whether a site can be used, and returns notes on it. It creates nothing.
-func (c *Client) Check(ctx context.Context, site *sites.Site) (notes []string, err error) {
-	q := queryOf(site)
+// Check asks the provider whether a site can be used, and logs in to its jump host. It returns notes on the
+// site, and the permissions that it could not verify. It creates nothing.
+func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site) (notes, unverified []string, err error) {
+	q := queryOf(site, Workload{})
 	q.Rights = true
 	cat, err := call(ctx, c, iaas.Cloud.Describe, q)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	request := site.Request()
-	o, err := offerOf(&request, Workload{}, cat)
+	o, err := new(Account).offerOf(&request, cat)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	jump, err := logInToJump(ctx, cfg, site)
+	if err != nil {
+		return nil, nil, err
+	}
+	if jump != nil {
+		jump.Close()
 	}
 	l, err := call(ctx, c, iaas.Cloud.List, iaas.Filter{All: true})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
-	notes = append(notes, fmt.Sprintf("%s costs %v an hour including disk and address (price from %s), and boots image %q", t.Name, t.Hourly, o.Source, cat.Images[t.Arch].Name))
-	if !cat.Fleets {
-		notes = append(notes, "the provider does not support fleets, so "+withoutFleets)
-	}
+	notes = append(notes, fmt.Sprintf("%s costs %v an hour including %s (price from %s), and boots image %q", t.Name, t.Hourly, o.extras(), o.Source, cat.Images[t.Arch].Name))
+	notes = append(notes, warningsOf(cat)...)
 	if n := len(slices.DeleteFunc(l.Resources, func(t iaas.Resource) bool { return t.Kind != iaas.KindInstance || t.State == iaas.Gone })); n > 0 {
 		text := fmt.Sprintf("Zorilla runs currently rent %d %s there", n, format.Plural(n, "instance"))
 		notes = append(notes, hint.Add(text, "run zorilla gc to list their owners"))
 	}
-	return notes, nil
+	return notes, cat.Unverified, nil
 }

@@ -1,6 +1,7 @@
 package cloud
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,12 @@ import (
 type Account struct {
 	Cap iaas.Money // spending limit for all sites together, approved by the user; 0 means ask the user to approve each site's own limit
 	Job Workload
+
+	// Idle is how long a session retains an instance for its next job, unless the site sets its own time.
+	// It is 0 for a run with a single job.
+	Idle time.Duration
+
+	Trial *Trial // nil for an ordinary run
 
 	// mu guards the budget and the fields of each [Renter] that several goroutines use. It is never held
 	// while blocking.
@@ -85,15 +92,18 @@ type Renter struct {
 
 	// The mutex running guards the following fields.
 	client          *Client
+	jump            *gat.Site // the jump host; nil if there is none
 	offer           offer
 	user            guest.Key
 	firewall        iaas.Firewall
 	firewallChecked time.Time // when the firewall was last compared with this machine's address
+	unansweredAt    time.Time // when a request for instances last got no reply
 	orders          map[*budget.Order]*order
 	entries         map[string]int // ledger entry numbers by resource ID
 	instances       map[string]*instance
 	lastError       string // the last provider error that was logged
 	reported        string // the last reported reason why no more instances start
+	warnedOfLogin   bool   // the user has been warned that an instance is still unreachable
 	finished        bool
 
 	// Account.mu guards the following fields.
@@ -150,21 +160,31 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	defer s.locked(func(time.Time) { s.started = true })
 	a := s.account
 	limit := limitOf(s.config, a.Cap)
-	if limit == 0 {
+	if limit == 0 && a.Trial == nil {
 		return errNoCap
 	}
 	if s.client, err = Open(ctx, s.Gat, s.config.Name, s.config.URLs[0], s.warn); err != nil {
 		return err
 	}
-	cat, err := callWithRetry(ctx, s.client, iaas.Cloud.Describe, queryOf(s.config))
+	cat, err := callWithRetry(ctx, s.client, iaas.Cloud.Describe, queryOf(s.config, a.Job))
 	if err != nil {
 		return err
 	}
-	if s.offer, err = offerOf(s.Request, a.Job, cat); err != nil {
+	if s.offer, err = a.offerOf(s.Request, cat); err != nil {
 		return err
 	}
-	q, err := s.offer.quote(limit, a.Job)
+	q, err := s.offer.quote(cmp.Or(limit, iaas.MaxMoney), a.Job)
 	if err != nil {
+		return err
+	}
+	if a.Trial != nil && !cat.Fleets {
+		return notEnforced("the provider does not support fleets")
+	}
+	if a.Trial != nil { // allow for one instance, in whole cents
+		limit = min(cmp.Or(limit, iaas.MaxMoney), (q.Each/iaas.Cent+1)*iaas.Cent)
+		s.offer.config.Cap = limit
+	}
+	if s.jump, err = logInToJump(ctx, s.Gat, s.config); err != nil {
 		return err
 	}
 	// Check the permission to list resources now, because the cleanup depends on it.
@@ -174,8 +194,8 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	}
 	s.client.account = l.Account
 	epoch := l.Now.Add(-clock.Now())
-	if !cat.Fleets {
-		s.warn("the provider does not support fleets, so " + withoutFleets)
+	for _, text := range warningsOf(cat) {
+		s.warn(text)
 	}
 	if a.Cap == 0 {
 		if err := s.consent(ctx, limit, q); err != nil {
@@ -261,6 +281,9 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 	if s.client != nil {
 		defer s.client.Close()
 	}
+	if s.jump != nil {
+		defer s.jump.Close()
+	}
 	if s.firewall.Run == "" {
 		return false, nil
 	}
@@ -272,6 +295,10 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		s.listed(l)
 		return l.Resources
 	})
+	if err == nil && s.firewall.ID == "" && time.Since(s.unansweredAt) < iaas.Lag {
+		// Only the removal of the run's own firewall proves that no unlisted instance exists.
+		err = errors.New("the provider did not answer a recent request, whose instances may not be listed yet")
+	}
 	var fx budget.Effects
 	var spent iaas.Money
 	s.locked(func(now time.Time) {

@@ -2,6 +2,7 @@ package budgetsim
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"time"
 
@@ -17,6 +18,8 @@ type provider struct {
 	guests    []*guest
 	byID      map[string]*guest
 	fleets    map[*budget.Order]bool
+	refusals  map[*budget.Order]iaas.Refusal // why a fleet lacks instances
+	quota     int                            // cores of on-demand instances that the account may use at a time
 	downUntil time.Time
 }
 
@@ -47,32 +50,91 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 	cfg := budget.Config{
 		Fees: iaas.Fees{Out: 9 * iaas.Cent, Inner: 2 * iaas.Cent}, Instances: 1 + w.rand.IntN(12),
 		Lifetime: 20*time.Minute + w.upTo(4*time.Hour), MinLifetime: 15 * time.Minute, After: w.upTo(3 * time.Minute), Idle: 3 * time.Minute,
-		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0,
+		Spot: w.rand.IntN(2) == 0, Fleets: w.rand.IntN(5) > 0, PublicHub: w.rand.IntN(5) == 0, Linger: w.rand.IntN(4) == 0,
 	}
 	if w.rand.IntN(3) == 0 {
 		cfg.Cap = ledger.Cap / 2
 	}
 	for i := range 1 + w.rand.IntN(4) {
 		workers := 2 << w.rand.IntN(2)
-		cfg.Types = append(cfg.Types, budget.Type{Name: fmt.Sprint("t", i), Workers: workers, Hourly: iaas.Money(workers * (30_000 + w.rand.IntN(30_000)))})
+		cfg.Types = append(cfg.Types, budget.Type{Name: fmt.Sprint("t", i), Cores: workers, Workers: workers, Hourly: iaas.Money(workers * (30_000 + w.rand.IntN(30_000)))})
 	}
-	return &provider{world: w, cfg: cfg, site: ledger.Add(cfg), byID: make(map[string]*guest), fleets: make(map[*budget.Order]bool)}
+	p := &provider{
+		world:    w,
+		cfg:      cfg,
+		site:     ledger.Add(cfg),
+		byID:     make(map[string]*guest),
+		fleets:   make(map[*budget.Order]bool),
+		refusals: make(map[*budget.Order]iaas.Refusal),
+		quota:    math.MaxInt,
+	}
+	if w.fault(2) {
+		p.quota = w.rand.IntN(16)
+	}
+	return p
+}
+
+// refusal returns a random refusal. Most are temporary, so that most runs continue.
+func (p *provider) refusal() iaas.Refusal {
+	causes := []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Capacity, iaas.Capacity, iaas.Quota}
+	if p.rand.IntN(6) == 0 {
+		causes = []iaas.Cause{iaas.Permission, iaas.ServiceRole, iaas.FreePlan, iaas.Verification, iaas.Encryption, iaas.Policy, iaas.Unknown}
+	}
+	return iaas.Refusal{Cause: causes[p.rand.IntN(len(causes))]}
+}
+
+// overQuota reports whether the account's quota has no room for another instance of an order.
+func (p *provider) overQuota(o *budget.Order) bool {
+	used := o.Types[0].Cores
+	for _, g := range p.guests {
+		if !g.order.Spot && p.now.Before(g.end) {
+			used += g.kind.Cores
+		}
+	}
+	return !o.Spot && used > p.quota
+}
+
+// explain returns the state of an order's fleet. A fleet that has reported a failure may still start instances.
+func (p *provider) explain(o *budget.Order) (progress iaas.Progress) {
+	for _, g := range p.guests {
+		if g.order == o && !p.now.Before(g.start) {
+			progress.Started++
+		}
+	}
+	progress.Refusal = p.refusals[o]
+	progress.Failed = progress.Refusal.Cause != ""
+	return progress
 }
 
 // launch accepts a request for instances. If the provider has no fleets (groups of instances that it
 // manages), launch is not idempotent: each call starts new instances.
 func (p *provider) launch(o *budget.Order) iaas.Refusal {
-	if p.fault(1) {
-		return iaas.Refusal{Cause: []iaas.Cause{iaas.Busy, iaas.Busy, iaas.Capacity, iaas.Capacity, iaas.Quota}[p.rand.IntN(5)]}
+	if p.fault(0.5) {
+		return p.refusal()
 	}
 	if p.fleets[o] {
 		return iaas.Refusal{}
 	}
 	p.fleets[o] = p.cfg.Fleets
-	for range o.Count {
+	if p.cfg.Fleets && p.fault(0.5) { // only the fleet's history reports this refusal
+		p.refusals[o] = p.refusal()
+		return iaas.Refusal{}
+	}
+	for i := range o.Count {
+		if p.overQuota(o) {
+			r := iaas.Refusal{Cause: iaas.Quota}
+			if p.rand.IntN(2) == 0 {
+				r.Limit = &p.quota
+			}
+			if i == 0 && !p.cfg.Fleets {
+				return r
+			}
+			p.refusals[o] = r
+			break
+		}
 		start := p.now.Add(p.upTo(10 * time.Second))
 		if p.cfg.Fleets && p.fault(1) { // capacity comes late, or never
-			start = start.Add(p.upTo(2 * o.Lifetime))
+			start, p.refusals[o] = start.Add(p.upTo(2*o.Lifetime)), p.refusal()
 		}
 		if start.Before(o.Expires) {
 			p.start(o, start)
@@ -106,6 +168,11 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 		g.endBy(then)
 	case p.fault(0.3):
 		g.cut = then
+	case p.fault(0.2): // the instance dies at its launch
+		g.Ended = p.refusal()
+		g.endBy(at.Add(time.Second))
+	case p.fault(0.1): // the instance is never reachable
+		g.cut = at
 	case o.Spot && p.fault(2):
 		g.leaves = then
 		g.endBy(then.Add(2 * time.Minute))

@@ -115,6 +115,9 @@ func (p *provider) step(d budget.Demand) (room int) {
 	for _, in := range fx.Finish {
 		p.byID[in.ID].leaves = p.now.Add(p.upTo(10 * time.Minute))
 	}
+	for _, in := range fx.Diagnose {
+		p.site.Diagnosed(in, "failed")
+	}
 	if len(fx.Terminate) > 0 && p.call(func() {
 		for _, in := range fx.Terminate {
 			p.terminate(p.byID[in.ID])
@@ -123,7 +126,9 @@ func (p *provider) step(d budget.Demand) (room int) {
 		p.site.Terminated(fx.Terminate)
 	}
 	for _, o := range fx.Explain {
-		p.site.Explained(now, o, iaas.Refusal{Cause: iaas.Capacity})
+		var progress iaas.Progress
+		p.call(func() { progress = p.explain(o) })
+		p.site.Explained(now, o, progress)
 	}
 	for _, o := range fx.Close {
 		if p.call(func() { p.close(o) }) {

@@ -1,0 +1,201 @@
+package clouds_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+)
+
+// besideFullCluster returns a user whose Slurm cluster has no free node.
+func besideFullCluster(t *testing.T) *user {
+	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
+	cluster := u.grid.Clusters[0]
+	cluster.Fill(t, time.Hour)
+	u.plainSites(fmt.Sprintf("allow = \"10.0.0.0/8\"\ncores = 4\nafter = \"2s\"\nidle = \"15s\"\n[site.tulip]\nurl = \"slurm+ssh://alice@%s\"\npilots = 1", cluster.Head.Addr))
+	return u
+}
+
+func TestJarOnInstancesWithoutJava(t *testing.T) {
+	u := besideFullCluster(t)
+	u.write(u.dir+"/App.java", `class App { public static void main(String[] a) { System.out.println("java works"); } }`)
+	compile := exec.Command("sh", "-ec", "javac App.java; jar cfe app.jar App App.class; rm App.*")
+	compile.Dir = u.dir
+	if out, err := compile.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	u.start("plan --max-cost 2 -n 8 app.jar").end(0, "Java", `sky 2 4 8 `)
+	run := u.start("run --sites sites.toml --max-cost 2 -n 8 app.jar")
+	if run.end(0); strings.Count(run.output(), "java works") != 8 {
+		t.Error("want the output of 8 workers")
+	}
+	u.clean(2)
+}
+
+// The instance has no Python. It is released at once, and the job continues to wait for the cluster.
+func TestNoSecondInstanceForJobThatCannotStart(t *testing.T) {
+	u := besideFullCluster(t)
+	u.write(u.dir+"/sim.py", "print(1)\n")
+	run := u.start("run --max-cost 2 sim.py")
+	u.running(1)
+	u.running(0)
+	<-time.After(30 * time.Second) // twice the idle time, after which another instance used to be ordered
+	run.Process.Signal(os.Interrupt)
+	run.end(130, "python")
+	u.clean(1)
+}
+
+// In a session, a job that cannot start rents nothing more, and does not spoil the instance for other jobs.
+func TestSessionWithJobThatCannotStart(t *testing.T) {
+	u := newUser(t, ec2test.Faults{})
+	u.write(u.dir+"/sim.py", "print(1)\n")
+	u.start("up --max-cost 5").end(0)
+	u.start("run sim.py").end(3, "python")
+	u.start("run true").end(0)
+	u.start("down").end(0)
+	u.clean(1)
+}
+
+// Each permanent refusal ends the run after one order, with the provider's whole message and the fix.
+func TestPermanentRefusals(t *testing.T) {
+	u := newUser(t, ec2test.Faults{})
+	orders := 0
+	for code, fix := range map[string]string{
+		ec2test.FreePlan:      `type=c7i-flex\.large`,
+		ec2test.Organisation:  "zorilla help cloud",
+		"PendingVerification": `console\.aws\.amazon\.com/support`,
+		"AuthFailure.ServiceLinkedRoleCreationNotPermitted": "aws iam create-service-linked-role --aws-service-name ec2fleet",
+		"Client.InvalidKMSKey.InvalidState":                 "/kms/home",
+		"UnauthorizedOperation":                             `"Action": "ec2:`,
+		"SomethingNew":                                      "SomethingNew",
+	} {
+		for _, faults := range []ec2test.Faults{{Refuse: code}, {Fail: always("CreateFleet", code)}} {
+			u.cloud.Set(faults)
+			run := u.start("run --max-cost 5 true")
+			run.end(3, regexp.QuoteMeta(ec2test.Message(code)), fix)
+			orders++
+			if got := len(u.cloud.Calls("CreateFleet")); got != orders || strings.Contains(run.output(), "aws sso login") {
+				t.Fatalf("%s: %d orders in all, want %d, and no advice about credentials", code, got, orders)
+			}
+		}
+	}
+	u.clean(0)
+}
+
+func TestSmallQuota(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Quota: 5})
+	u.plainSites(`allow = "10.0.0.0/8"`)
+	u.start("run --max-cost 2 -n 8 true").end(3, "vCPU limit of 5 .* adjustment to this limit", "L-1216C47A")
+
+	u.sites(`type = "c7i.large"`)
+	run := u.start("run --max-cost 2 --array 1-64", gated)
+	run.await(1, "L-1216C47A")
+	u.await("pilots on two instances", func() bool { return u.pilots() == 2 })
+	if err := u.running(2)[1].Host.WriteFile("/run/powered-off", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	u.await("the replacement of the lost instance", func() bool { return u.pilots() == 3 })
+	u.open()
+	run.end(0)
+	u.clean(3)
+}
+
+func TestSmallQuotaGivesSmallerInstances(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Quota: 5})
+	u.plainSites(`allow = "10.0.0.0/8"`)
+	u.start("run --max-cost 20 --array 1-100 true").end(0, `c7i\.2xlarge.* 2 instances of c7i\.large`)
+	u.clean(2)
+}
+
+// An instance that dies or cannot be reached is explained after one order.
+func TestFailedInstances(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		faults ec2test.Faults
+		allow  string
+		want   []string
+	}{
+		"encryption key": {ec2test.Faults{Die: "Client.InvalidKMSKey.InvalidState"}, "10.0.0.0/8", []string{"KMS key provided is in an incorrect state", "AWSServiceRoleForEC2Fleet"}},
+		"setup fails":    {ec2test.Faults{Setup: "printf 'echo no such kernel module; exit 1' >/usr/local/sbin/nft; chmod +x /usr/local/sbin/nft"}, "10.0.0.0/8", []string{"InstanceInitiatedShutdown", "no such kernel module", "nftables"}},
+		"other address":  {ec2test.Faults{}, "203.0.113.7", []string{`203\.0\.113\.7/32`, "igw-1", "ready for logins", `sky\.allow=`}},
+		"no route":       {ec2test.Faults{Route: "none"}, "10.0.0.0/8", []string{`sg-\w+ .*10\.0\.0\.0/8; the subnet subnet-\w+ has no route`}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := newUser(t, c.faults)
+			u.plainSites(fmt.Sprintf("allow = %q\ncores = 2\ntype = \"c7i.large\"", c.allow))
+			u.start("run --max-cost 5 -n 4 true").end(3, c.want...)
+			u.clean(2)
+		})
+	}
+}
+
+func TestInstitutionalAccount(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Route: "nat-1", Fail: always("SecurityGroupIngress", ec2test.Organisation)})
+	u.start("run --max-cost 1 true").end(3, "nat-1", "jump=")
+
+	bastion := u.cloud.Bastion()
+	config, _ := os.ReadFile(u.home() + "/.ssh/config")
+	u.write(u.home()+"/.ssh/config", "StrictHostKeyChecking accept-new\n"+string(config))
+	group := regexp.MustCompile(`sg-\w+`).FindString(u.cloud.CallMoto("CreateSecurityGroup", "GroupName", "campus", "GroupDescription", "campus"))
+	u.cloud.CallMoto("AuthorizeSecurityGroupIngress", "GroupId", group, "IpPermissions.1.IpProtocol", "-1", "IpPermissions.1.IpRanges.1.CidrIp", "192.168.0.0/16")
+	u.plainSites(fmt.Sprintf("cores = 2\njump = \"alice@%s\"\nsecurity_group = %q\ntags = [\"cost-centre=4711\"]\nkms_key = \"alias/lab\"\nrole = \"reader\"", bastion.Addr, group))
+	u.start("run --max-cost 1 -n 4", "bash -c 'echo >/dev/udp/169.254.169.254/80'").end(0) // workers may ask for the role's credentials
+	template := u.cloud.Calls("CreateLaunchTemplate")[0]
+	for key, want := range map[string]string{
+		"NetworkInterface.1.AssociatePublicIpAddress": "false",
+		"NetworkInterface.1.SecurityGroupId.1":        group,
+		"BlockDeviceMapping.1.Ebs.Encrypted":          "true",
+		"BlockDeviceMapping.1.Ebs.KmsKeyId":           "alias/lab",
+		"IamInstanceProfile.Name":                     "reader",
+		"TagSpecification.1.Tag.2.Value":              "4711",
+		"TagSpecification.2.Tag.2.Value":              "4711",
+	} {
+		if got := template.Get("LaunchTemplateData." + key); got != want {
+			t.Errorf("%s = %q, want %q", key, got, want)
+		}
+	}
+	if u.clean(2); len(u.cloud.Calls("CreateSecurityGroup"))+len(u.cloud.Calls("DeleteSecurityGroup")) > 0 {
+		t.Error("the run has created or deleted a security group")
+	}
+}
+
+func TestGPUImage(t *testing.T) {
+	u := newUser(t, ec2test.Faults{Refuse: "VcpuLimitExceeded"})
+	u.start("run --max-cost 5 --gpus 1 true").end(3, `g4dn\.xlarge`, "L-DB2E81BA")
+	if image := u.cloud.Calls("CreateLaunchTemplate")[0].Get("LaunchTemplateData.ImageId"); image != "ami-gpu" {
+		t.Errorf("the image is %s, want ami-gpu", image)
+	}
+	if owner := u.cloud.Calls("DescribeImages")[0].Get("Owner.1"); owner != "amazon" {
+		t.Errorf("the image's owner may be %q, want only amazon", owner)
+	}
+	u.clean(0)
+}
+
+func TestDeepCheck(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		faults ec2test.Faults
+		status int
+		want   []string
+	}{
+		"passes":        {ec2test.Faults{}, 0, []string{`at most \$0\.0\d`, `a worker ran`, `sg-\w+, which .* blocked`, "terminated the on-demand instance"}},
+		"no expiry":     {ec2test.Faults{NoExpiry: true}, 1, []string{"still ran", "zorilla gc"}},
+		"group ignored": {ec2test.Faults{IgnoreGroup: true}, 1, []string{"sg-default instead of sg-"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			u := newUser(t, c.faults)
+			u.sites(`lifetime = "1m"`)
+			u.start("sites check").end(0, "AWSServiceRoleForEC2Fleet", "--deep")
+			u.start("sites check --deep").end(1, `--max-cost 0\.0`) // there is no terminal to ask on
+			u.clean(0)
+			u.start("sites check --deep --max-cost 1").end(c.status, c.want...)
+			u.clean(1)
+		})
+	}
+}

@@ -1,0 +1,94 @@
+package budget
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+)
+
+// A quota is the planner's estimate of the number of cores that the account lets the site use at a time. It is
+// learned from refusals. The zero value means no limit.
+type quota struct {
+	cores   int
+	until   time.Time // when the estimate is dropped, because other users of the account may have released cores
+	refusal iaas.Refusal
+	warned  bool
+}
+
+func (q *quota) known() bool { return !q.until.IsZero() }
+
+func (q *quota) expire(now time.Time) {
+	if now.After(q.until) {
+		q.until = time.Time{}
+	}
+}
+
+// usedCores returns the cores of the on-demand instances that run or are expected. Spot instances have a
+// quota of their own.
+func (s *Planner) usedCores() (cores int) {
+	for _, o := range s.orders {
+		if o.awaited() && !o.Spot {
+			cores += o.unseen() * o.Types[0].Cores
+		}
+	}
+	for _, in := range s.live {
+		if in.State == iaas.Alive && !in.Order.Spot {
+			cores += in.Order.Types[0].Cores
+		}
+	}
+	return cores
+}
+
+// freeCores returns the number of cores that the next order may have.
+func (s *Planner) freeCores() int {
+	if !s.quota.known() {
+		return math.MaxInt
+	}
+	return max(0, s.quota.cores-s.usedCores())
+}
+
+// lowerQuota updates the estimate after the provider has refused the remaining instances of an order.
+//
+// The limit that the provider states is for the whole account. If it does not explain the refusal, others
+// use a part of it, and the planner finds the free part by halving its request.
+func (s *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
+	used, refused := s.usedCores(), o.unseen()*o.Types[0].Cores
+	if len(o.instances) > 0 { // the provider has started as many as it could
+		refused = o.Types[0].Cores
+	}
+	cores := used + refused/2
+	if r.Limit != nil && *r.Limit < used+refused {
+		cores = *r.Limit
+	}
+	s.quota.cores, s.quota.until, s.quota.refusal = cores, now.Add(NoCapacityPause), r
+	if !s.quota.warned && (used > 0 || s.quotaRoom() > 0) { // otherwise the site's error says it all
+		s.quota.warned = true
+		s.warn("the account's quota is too small for all instances, so fewer or smaller ones are requested: %s", r.Message())
+	}
+	if !o.settled && len(o.instances) == 0 { // wait until the empty fleet is removed, which frees its money for the next order
+		s.pausedUntil = o.lastCall.Add(retryPause + 2*fastListInterval)
+	}
+}
+
+// quotaRoom returns the largest number of workers for which the quota allows another order.
+func (s *Planner) quotaRoom() (workers int) {
+	for _, t := range s.cfg.Types {
+		workers = max(workers, min(s.cfg.Instances, s.freeCores()/t.Cores)*t.Workers)
+	}
+	return workers
+}
+
+// explainQuota returns the reason why the quota allows no order for least workers. It returns nil if waiting
+// may help.
+func (s *Planner) explainQuota(d Demand, least int) error {
+	room := s.quotaRoom()
+	switch {
+	case room > 0 && d.More, s.has(func(in *Instance) bool { return in.state == ending }):
+		return nil
+	case least <= 0 && s.Count() > 0:
+		return ErrFull // the user has seen the warning about the quota
+	}
+	return fmt.Errorf("the account's quota leaves room for %d more workers, but the job needs %d: %s", room, max(1, least), s.quota.refusal.Message())
+}
