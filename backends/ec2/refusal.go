@@ -27,7 +27,7 @@ var signs = []struct {
 	cause iaas.Cause
 	words []string // in lower case
 }{
-	{iaas.Busy, []string{"requestlimitexceeded", "throttl", "server.internalerror", "serviceunavailable"}},
+	{iaas.Busy, []string{"requestlimitexceeded", "throttl", "requestresourcecountexceeded", "server.internalerror", "an internal error has occurred", "unavailable:"}},
 	{iaas.Policy, []string{"service control policy", "declarative policy", "tagpolicyviolation", "tag policy"}},
 	{iaas.ServiceRole, []string{"servicelinkedrole", "service-linked role", "iamfleetroleinvalid"}},
 	{iaas.FreePlan, []string{"free tier", "freetier"}},
@@ -36,8 +36,8 @@ var signs = []struct {
 	{iaas.Quota, []string{"limitexceeded", "countexceeded", "vcpu limit"}},
 	{iaas.Permission, []string{"unauthorizedoperation", "accessdenied", "not authorized to perform", "authfailure", "expiredtoken", "requestexpired",
 		"invalidclienttokenid", "signaturedoesnotmatch", "optinrequired"}},
-	{iaas.Capacity, []string{"insufficient", "unfulfillable", "do not have sufficient", "no spot capacity", "not supported in your requested availability zone",
-		"server.spotinstancetermination"}},
+	{iaas.Capacity, []string{"insufficientinstancecapacity", "insufficientcapacity", "insufficient capacity", "unfulfillable", "do not have sufficient",
+		"no spot capacity", "not supported in your requested availability zone", "server.spotinstancetermination"}},
 }
 
 var (
@@ -125,8 +125,8 @@ func quotaCode(instanceType string, spot bool) string {
 // It returns the zero value if they give no reason.
 //
 // A fleet tries each type in each zone, so one error may hide another. A lack of capacity is therefore the
-// reason only if there is no other. Records about a blacklist, or without a message, only repeat
-// that earlier attempts have failed.
+// reason only if there is no other. A record that all types are blacklisted only repeats that earlier
+// attempts have failed.
 func (a Address) FleetRefusal(history []Failure) (why iaas.Refusal) {
 	rank := func(c iaas.Cause) int {
 		order := []iaas.Cause{"", iaas.Busy, iaas.Capacity, iaas.Unknown}

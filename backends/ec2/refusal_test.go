@@ -18,6 +18,8 @@ func TestRefusal(t *testing.T) {
 		{"RequestLimitExceeded", "Request limit exceeded.", iaas.Busy, ""},
 		{"InsufficientInstanceCapacity", "We currently do not have sufficient c7i.large capacity.", iaas.Capacity, ""},
 		{"Unsupported", "Your requested instance type (c7i.large) is not supported in your requested Availability Zone (eu-west-1c).", iaas.Capacity, ""},
+		{"InsufficientFreeAddressesInSubnet", "There are not enough free addresses in the subnet.", iaas.Unknown, ""},
+		{"InternalError", "An internal error has occurred", iaas.Busy, ""},
 		{"Unsupported", "The requested configuration is currently not supported.", iaas.Unknown, ""},
 		{"VcpuLimitExceeded", "You have requested more vCPU capacity than your current vCPU limit of 5 allows.", iaas.Quota, "L-DB2E81BA"},
 		{"MaxSpotInstanceCountExceeded", "Max spot instance count exceeded", iaas.Quota, "L-3819A6DF"},

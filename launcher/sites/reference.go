@@ -536,7 +536,7 @@ var keys = []Key{
 		Example: "project=climate,cost-centre=4711",
 		Default: "none",
 		For:     ForCloud,
-		Doc:     "Additional tags for every resource that a run creates, each as KEY=VALUE.",
+		Doc:     "Additional tags for the instances, disks and other resources that a run creates, each as KEY=VALUE.",
 		read:    func(f *siteField, s *Site) { s.Cloud.Rules.Labels = f.labels() },
 	},
 	{

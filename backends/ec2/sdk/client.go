@@ -45,6 +45,8 @@ type Client struct {
 	cfg aws.Config
 	api *api.Client
 
+	cache codeCache
+
 	id atomic.Pointer[string] // the account's ID; nil until it is known
 }
 
@@ -56,7 +58,7 @@ func Open(ctx context.Context, u *url.URL, ask gat.Asker) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{at: at}
-	if c.cfg, err = logIn(ctx, at, ask); err != nil {
+	if c.cfg, err = c.logIn(ctx, ask); err != nil {
 		return nil, err
 	}
 	c.api = api.NewFromConfig(c.cfg, func(o *api.Options) {
@@ -142,6 +144,9 @@ func (c *Client) classify(err error) error {
 	if f, ok := failureOf(err); ok {
 		r = c.at.Refusal(f)
 		e.Err, e.Hint = fmt.Errorf("%s: %s", op.OperationName, r.Text), r.Hint
+	}
+	if r.Cause == iaas.Permission && has(err, "Expired", "AuthFailure", "InvalidClientTokenId") {
+		c.cache.remove()
 	}
 	dns, _ := errors.AsType[*net.DNSError](err)
 	switch {

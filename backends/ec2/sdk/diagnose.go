@@ -46,7 +46,7 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 	for _, record := range out.HistoryRecords {
 		e := cmp.Or(record.EventInformation, new(types.EventInformation))
 		f := ec2.Failure{Code: aws.ToString(e.EventSubType), Message: aws.ToString(e.EventDescription), Type: instanceType}
-		if contains(string(record.EventType), "error") || f.Code == "launchSpecUnusable" {
+		if contains(string(record.EventType), "error") || f.Code == "launchSpecUnusable" || f.Code == "launchSpecTemporarilyBlacklisted" {
 			history = append(history, f)
 		}
 	}

@@ -84,15 +84,9 @@ func profileOf(o iaas.Order) (name, arn *string) {
 	return &o.Rules.Role, nil
 }
 
-// instanceParts returns the kinds of resource that are created and tagged with an instance. A policy that
-// requires tags may require them of network interfaces too.
-func instanceParts(o iaas.Order) []types.ResourceType {
-	parts := []types.ResourceType{types.ResourceTypeInstance, types.ResourceTypeVolume}
-	if len(o.Rules.Labels) > 0 {
-		parts = append(parts, types.ResourceTypeNetworkInterface)
-	}
-	return parts
-}
+// instanceParts are the kinds of resource that are tagged when an instance is created. The role with which
+// Amazon launches a fleet's instances may not tag network interfaces.
+var instanceParts = []types.ResourceType{types.ResourceTypeInstance, types.ResourceTypeVolume}
 
 func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 	yes := aws.Bool(true)
@@ -118,7 +112,7 @@ func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 	for _, device := range o.Image.Other {
 		data.BlockDeviceMappings = append(data.BlockDeviceMappings, types.LaunchTemplateBlockDeviceMappingRequest{DeviceName: &device, NoDevice: new(string)})
 	}
-	for _, s := range tagged(o.Tags, o.Rules.Labels, instanceParts(o)...) {
+	for _, s := range tagged(o.Tags, o.Rules.Labels, instanceParts...) {
 		data.TagSpecifications = append(data.TagSpecifications, types.LaunchTemplateTagSpecificationRequest{ResourceType: s.ResourceType, Tags: s.Tags})
 	}
 	name := o.Name()
@@ -152,7 +146,7 @@ func runInput(o iaas.Order) *api.RunInstancesInput {
 	yes := aws.Bool(true)
 	in := &api.RunInstancesInput{
 		MinCount: aws.Int32(1), MaxCount: aws.Int32(int32(o.Count)), ImageId: &o.Image.ID, InstanceType: types.InstanceType(o.Types[0]),
-		ClientToken: aws.String(o.Name()), TagSpecifications: tagged(o.Tags, o.Rules.Labels, instanceParts(o)...),
+		ClientToken: aws.String(o.Name()), TagSpecifications: tagged(o.Tags, o.Rules.Labels, instanceParts...),
 
 		UserData:                          aws.String(base64.StdEncoding.EncodeToString(o.UserData)),
 		InstanceInitiatedShutdownBehavior: types.ShutdownBehaviorTerminate,

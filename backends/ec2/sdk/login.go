@@ -19,7 +19,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 
-	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
@@ -34,18 +33,18 @@ var errNoPrompt = errors.New("the profile needs a one-time code (MFA), but the u
 //
 // It prompts for a one-time code only before it returns. When those credentials expire, calls fail with class
 // Denied, and the launcher logs in again.
-func logIn(ctx context.Context, at ec2.Address, ask gat.Asker) (aws.Config, error) {
+func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
+	at := c.at
 	profile := cmp.Or(at.Profile, os.Getenv("AWS_PROFILE"), "default")
 	var returned atomic.Bool
 	defer returned.Store(true)
-	var cache codeCache
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithRegion(at.Region), config.WithSharedConfigProfile(at.Profile),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
 			o.Duration = cmp.Or(o.Duration, roleDuration)
 			device := aws.ToString(o.SerialNumber)
-			cache = "" // in a chain of roles, only the last role is cached
+			c.cache = "" // in a chain of roles, only the last role is cached
 			if device != "" {
-				cache = codeCacheFor(profile, o.RoleARN, device)
+				c.cache = codeCacheFor(profile, o.RoleARN, device)
 			}
 			o.TokenProvider = func() (string, error) {
 				if ask == nil || returned.Load() {
@@ -56,13 +55,13 @@ func logIn(ctx context.Context, at ec2.Address, ask gat.Asker) (aws.Config, erro
 			}
 		}))
 	if err == nil {
-		if cached, ok := cache.read(); ok {
+		if cached, ok := c.cache.read(); ok {
 			cfg.Credentials = aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return cached, nil })
 			return cfg, nil
 		}
 		var found aws.Credentials
 		if found, err = cfg.Credentials.Retrieve(ctx); err == nil {
-			cache.write(found)
+			c.cache.write(found)
 			return cfg, nil
 		}
 	}
@@ -109,6 +108,13 @@ func (c codeCache) read() (found aws.Credentials, ok bool) {
 		return found, false
 	}
 	return found, time.Until(found.Expires) > minCachedValid
+}
+
+// remove drops credentials that the provider has rejected, so that the next login prompts again.
+func (c codeCache) remove() {
+	if c != "" {
+		os.Remove(string(c))
+	}
 }
 
 // write stores credentials. It ignores errors, because without the cache the user is only prompted again.

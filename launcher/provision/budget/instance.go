@@ -180,9 +180,15 @@ func (s *Planner) Left(now time.Time, id string, reclaimed bool) {
 }
 
 // Failed records that an instance is unusable, and schedules its termination.
-func (s *Planner) Failed(id, reason string) {
+func (s *Planner) Failed(id, reason string) { s.giveUp(id, reason, s.failEarly) }
+
+// Interrupted is like [Planner.Failed] for a temporary cause, such as a lost connection. The instance is
+// replaced even if no pilot of the site has joined yet.
+func (s *Planner) Interrupted(id, reason string) { s.giveUp(id, reason, s.fail) }
+
+func (s *Planner) giveUp(id, reason string, fail func(*Order, string)) {
 	if in := s.byID[id]; in != nil && in.state < ending {
-		s.failEarly(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
+		fail(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
 		s.end(in)
 	}
 }

@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -199,11 +200,11 @@ func (s *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
 // refused handles the provider's reason why the instances of an order do not start.
 func (s *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
-	case r.Cause == "":
+	case r.Cause == "" && !o.Spot:
 		s.fail(o, "the provider did not start all instances, and gave no reason")
 	case r.Cause == iaas.Busy:
 		s.pausedUntil = now.Add(retryPause)
-	case r.Cause == iaas.Capacity:
+	case r.Cause == iaas.Capacity, r.Cause == "":
 		for _, t := range o.Types {
 			s.noCapacityUntil[market{t.Name, o.Spot}] = now.Add(NoCapacityPause)
 		}
@@ -211,7 +212,7 @@ func (s *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
 		if o.Spot {
 			market = "spot"
 		}
-		s.warn("the provider has too few %s instances of %s, so they are not requested again for %.0f minutes: %s", market, strings.Join(o.Names(), ", "), NoCapacityPause.Minutes(), r.Text)
+		s.warn("the provider has too few %s instances of %s, so they are not requested again for %.0f minutes: %s", market, strings.Join(o.Names(), ", "), NoCapacityPause.Minutes(), cmp.Or(r.Text, "it gave no reason"))
 	case o.Spot:
 		s.cfg.Spot = false
 		s.warn("spot instances are unavailable, so on-demand instances are used instead: %s", r.Message())

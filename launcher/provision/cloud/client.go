@@ -121,8 +121,18 @@ func (c *Client) logIn(ctx context.Context) error {
 	return err
 }
 
-// call calls a method of the provider with a timeout. It logs in first if necessary.
-func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), arg With) (r Result, err error) {
+// call calls a method of the provider with a timeout. It logs in first if necessary. If the provider denies the
+// call, the credentials of an earlier login may have expired, so call tries once more with a new login.
+func call[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), arg With) (Result, error) {
+	earlierLogin := c.login != nil
+	r, err := callOnce(ctx, c, method, arg)
+	if earlierLogin && gat.ClassOf(err) == gat.Denied {
+		return callOnce(ctx, c, method, arg)
+	}
+	return r, err
+}
+
+func callOnce[With, Result any](ctx context.Context, c *Client, method func(iaas.Cloud, context.Context, With) (Result, error), arg With) (r Result, err error) {
 	if c.login == nil || c.login.Err() != nil {
 		if err := c.logIn(ctx); err != nil {
 			c.Close()

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -41,7 +42,13 @@ type instance struct {
 // connect starts the goroutine that logs in to an instance and starts its hub and pilot.
 func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	id := in.ID
-	fail := func(err error) { s.update(func(time.Time) { s.plan.Failed(id, format.OneLine(err)) }) }
+	fail := func(err error) {
+		report := s.plan.Failed
+		if gat.ClassOf(err) == gat.Transient {
+			report = s.plan.Interrupted
+		}
+		s.update(func(time.Time) { report(id, format.OneLine(err)) })
+	}
 	state := s.orders[in.Order]
 	if state == nil {
 		fail(errors.New("its tags refer to a request that this run never sent"))

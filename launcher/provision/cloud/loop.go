@@ -176,9 +176,8 @@ func (s *Renter) recordGone(list []*budget.Instance) {
 }
 
 func (s *Renter) terminate(ctx context.Context, list []*budget.Instance) {
-	if trial := s.account.Trial; trial != nil && len(list) > 0 {
-		s.list(ctx) // the provider may have ended the instance already
-		trial.released()
+	if len(list) > 0 {
+		s.concludeTrial(ctx)
 	}
 	var ids []string
 	var resources []iaas.Resource

@@ -288,6 +288,7 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		return false, nil
 	}
 	cleaning()
+	s.concludeTrial(ctx)
 	s.locked(func(time.Time) { s.plan.Shutdown() })
 	s.release(slices.Collect(maps.Keys(s.instances)))
 	s.wg.Wait()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -23,6 +24,9 @@ const (
 	trialExpiry  = 5 * time.Minute // the longest time until the fleet of a trial expires
 	trialWindow  = budget.Slack    // how much later the instance's own lifetime ends
 	trialTraffic = 20e6            // bytes that the instance may send
+
+	expiryPolls        = 10
+	expiryPollInterval = 3 * time.Second
 
 	closedPort        = 7421 // a port that the run's firewall does not open, and on which nothing listens
 	closedPortTimeout = 3 * time.Second
@@ -42,6 +46,7 @@ type Trial struct {
 	Concluded func()
 
 	mu        sync.Mutex
+	expired   bool // the fleet's expiry time has passed
 	concluded bool
 	expiry    finding
 	firewalls string // the instance's firewalls, as the provider lists them
@@ -72,11 +77,14 @@ func (t *Trial) observe(now time.Time, in iaas.Resource, o iaas.Order) {
 		t.ordered = strings.Join(slices.Sorted(slices.Values(o.Firewalls())), ", ")
 	}
 	late := now.Sub(o.Expires.Truncate(time.Second))
+	t.expired = late >= 0
+	inTime := late <= trialWindow-time.Minute // after that, the instance's own timer may have ended it
 	switch {
+	case in.State == iaas.Alive && inTime:
 	case in.State == iaas.Alive:
-		if late > trialWindow-time.Minute { // the pilot and the instance's own timer will end it soon
-			t.conclude(finding{err: notEnforced(fmt.Sprintf("instance %s still ran %s after its fleet had expired", in.ID, format.FormatDuration(late)))})
-		}
+		t.conclude(finding{err: notEnforced(fmt.Sprintf("instance %s still ran %s after its fleet had expired", in.ID, format.FormatDuration(late)))})
+	case !inTime:
+		t.conclude(finding{err: fmt.Errorf("cannot tell when instance %s ended, because the provider was unreachable", in.ID)})
 	case late < 0:
 		t.conclude(finding{err: fmt.Errorf("instance %s ended before its fleet expired%s", in.ID, format.Because(in.Ended.Message()))})
 	default:
@@ -88,11 +96,29 @@ func notEnforced(why string) error {
 	return hint.Errorf(fmt.Errorf("%s, so %s", why, withoutFleets), "after a run that did not end normally, run zorilla gc")
 }
 
-// released records that the launcher is about to terminate the instance, after which its end proves nothing.
-func (t *Trial) released() {
+// concludeTrial ends the run's trial, if it has one. Call it before terminating the instance, after which the
+// instance's end proves nothing. The pilot may notice that the provider shuts the instance down before the
+// listings show it, so concludeTrial polls for a short time if the fleet has expired.
+func (s *Renter) concludeTrial(ctx context.Context) {
+	t := s.account.Trial
+	if t == nil {
+		return
+	}
+	for range expiryPolls {
+		s.list(ctx)
+		if !t.awaitsEnd() || !backoff.Sleep(ctx, expiryPollInterval) {
+			break
+		}
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.conclude(finding{})
+}
+
+func (t *Trial) awaitsEnd() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.expired && !t.concluded
 }
 
 // conclude records the result for the expiry, unless there is one already. The caller must hold t.mu.

@@ -178,7 +178,7 @@ func TestClearWhileProcessesStart(t *testing.T) {
 	for range 4 {
 		starters.Go(func() {
 			for ctx.Err() == nil {
-				exec.Command("true").Run() //nolint:errcheck // only the fork matters
+				exec.Command("true").Run() // only the fork matters
 			}
 		})
 	}
