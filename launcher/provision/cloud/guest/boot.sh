@@ -45,6 +45,9 @@ lifetime_timer &
 # Power off after a reboot: the pilot is gone, and the traffic counters would restart at zero.
 [ ! -e $state/used ] || off "the instance has rebooted"
 
+# try runs a command if it exists. Otherwise it fails silently, so that the log ends with the real error.
+try() { command -v "$1" >/dev/null && "$@"; }
+
 # The instance metadata contains this script, so only root may read it, unless workers need it for the
 # credentials of a role. Traffic within the subnet is free, except for SSH, which a jump host passes on.
 # SSH, the public hub and the launcher may use the whole quota, other traffic only a quarter.
@@ -53,7 +56,7 @@ firewall() {
 	for _ in 1 2 3 4 5; do # cloud-init may still be configuring the package repositories
 		! command -v nft || break
 		{ apt-get update && apt-get install -y -o DPkg::Lock::Timeout=120 nftables; } ||
-			dnf install -y nftables || yum install -y nftables || zypper -n install nftables || sleep 10
+			try dnf install -y nftables || try yum install -y nftables || try zypper -n install nftables || sleep 10
 	done
 	device=$(ip -4 route show default | sed -n '1s/.* dev \([^ ]*\).*/\1/p')
 	own=$(ip -4 route show dev "$device" scope link | sed -n 's,^\([0-9.]*/[0-9]*\) .*,\1,p' | head -n 1)
