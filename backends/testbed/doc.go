@@ -19,6 +19,8 @@
 //	        │             └─ inner2      no route from the client
 //	        └─ noforward ─── inner3      sshd forbids all forwarding
 //
+// A [SystemdHost] is the exception: it boots a root file system of its own, with systemd as process 1.
+//
 // The client is only a network namespace. [Net.Dial] makes connections from it, and [Net.Command] runs
 // programs in it, which see the machine's files.
 //
@@ -33,6 +35,6 @@
 // are skipped. With "use", they run with the installed Debian packages. With "install", missing packages
 // are installed first. See [Require].
 //
-// The package is not a container engine. It has no resource limits, no images and no security boundary.
+// The package is not a container engine. It has no resource limits and no security boundary.
 // Root on a host is root on the machine.
 package testbed

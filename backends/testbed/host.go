@@ -94,18 +94,9 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	if err != nil {
 		return err
 	}
-	l := &hostRun{init: init, ended: make(chan struct{})}
-	go func() {
-		_ = init.Wait()
-		close(l.ended)
-	}()
-	if l.pidfd, err = openPidfd(init.Process.Pid); err != nil {
-		_ = init.Process.Kill()
-		<-l.ended
+	l, err := h.track(init)
+	if err != nil {
 		return err
-	}
-	if last := h.run.Swap(l); last != nil {
-		last.pidfd.Close()
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		stdout.SetReadDeadline(deadline)
@@ -125,6 +116,24 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 		return h.takeBaseline()
 	}
 	return nil
+}
+
+// track records the started process init as the host's process 1, and waits for it in the background.
+func (h *Host) track(init *exec.Cmd) (l *hostRun, err error) {
+	l = &hostRun{init: init, ended: make(chan struct{})}
+	go func() {
+		_ = init.Wait()
+		close(l.ended)
+	}()
+	if l.pidfd, err = openPidfd(init.Process.Pid); err != nil {
+		_ = init.Process.Kill()
+		<-l.ended
+		return nil, err
+	}
+	if last := h.run.Swap(l); last != nil {
+		last.pidfd.Close()
+	}
+	return l, nil
 }
 
 // up reports whether the host is running.

@@ -92,6 +92,11 @@ func startInit(net *os.File, dir, name string, disks []disk, init *exec.Cmd, pop
 	init.Path = "/bin/sh"
 	init.Args = []string{"init", "-c", initScript}
 	init.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWPID}
+	return startInRoot(net, "/", dir, name, disks, init, populate)
+}
+
+// startInRoot is like startInit, but runs init as it is given, in an overlay on the directory lower.
+func startInRoot(net *os.File, lower, dir, name string, disks []disk, init *exec.Cmd, populate func() error) error {
 	return inNetwork(net, func() error {
 		if err := unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC); err != nil {
 			return fmt.Errorf("create namespaces: %w", err)
@@ -100,7 +105,7 @@ func startInit(net *os.File, dir, name string, disks []disk, init *exec.Cmd, pop
 		if err := unix.Sethostname([]byte(name)); err != nil {
 			return fmt.Errorf("set host name: %w", err)
 		}
-		if err := makeRoot(dir, disks); err != nil {
+		if err := makeRoot(lower, dir, disks); err != nil {
 			return err
 		}
 		if err := populate(); err != nil {
@@ -118,9 +123,9 @@ func openPidfd(pid int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "pidfd"), nil
 }
 
-// makeRoot changes the calling thread's root to an overlay on the machine's root. The thread must have its
+// makeRoot changes the calling thread's root to an overlay on the directory lower. The thread must have its
 // own mount namespace.
-func makeRoot(dir string, disks []disk) error {
+func makeRoot(lower, dir string, disks []disk) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
@@ -133,8 +138,8 @@ func makeRoot(dir string, disks []disk) error {
 			return err
 		}
 	}
-	if err := unix.Mount("overlay", root, "overlay", 0, "lowerdir=/,upperdir="+upper+",workdir="+work); err != nil {
-		return fmt.Errorf("mount overlay on /: %w", err)
+	if err := unix.Mount("overlay", root, "overlay", 0, "lowerdir="+lower+",upperdir="+upper+",workdir="+work); err != nil {
+		return fmt.Errorf("mount overlay on %s: %w", lower, err)
 	}
 	if err := hideMachine(root); err != nil {
 		return err

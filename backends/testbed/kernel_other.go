@@ -26,6 +26,8 @@ func ownerOf(fs.FileInfo) uint32                              { return 0 }
 
 func startInit(*os.File, string, string, []disk, *exec.Cmd, func() error) error { return errLinuxOnly }
 
+func (*SystemdHost) start(*Grid, string, string) error { return errLinuxOnly }
+
 // Linux310 returns an ordinary host. No host can be started on this system.
 func Linux310(name string) Oddity { return Oddity{Name: name} }
 
