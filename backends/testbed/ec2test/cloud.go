@@ -7,6 +7,7 @@
 //
 // Where Amazon answers otherwise than moto, the proxy follows Amazon's documentation and the messages in public
 // reports. Instances have no Java or Python, and their security group filters connections to their public address.
+// They run neither systemd nor cloud-init (see [Boot]); the instances of an [Image] run both.
 package ec2test
 
 import (

@@ -2,7 +2,6 @@ package guest_test
 
 import (
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -61,7 +60,7 @@ func (b *bench) await(what string, ok func() bool) {
 		select {
 		case <-tick:
 		case <-late:
-			b.Fatalf("timed out waiting for %s\n%s", what, b.root("cat /var/lib/zorilla/log /var/log/sshd.log"))
+			b.Fatalf("timed out waiting for %s\n%s", what, b.root("cat /var/lib/zorilla/log /var/log/sshd.log || true"))
 		}
 	}
 }
@@ -111,17 +110,13 @@ func TestFirstLogin(t *testing.T) {
 	b := newBench(t)
 	b.boot()
 	b.checkFirstLogin()
-}
-
-// The modules of cloud-init also create users and host keys. They must not undo the work of the boothook.
-func TestUnderCloudInit(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("downloads cloud-init: set ZORILLA_LONG=1")
+	if b.off() {
+		t.Fatal("the instance powered off too early")
 	}
-	b := newBench(t)
-	b.must(ec2test.BootByCloudInit(t.Context(), b.host, b.UserData(), t.TempDir()))
-	t.Log(b.root("cloud-init --version && cloud-init status --long && id debian"))
-	b.checkFirstLogin()
+	b.root("mv /run/zorilla /run/before") // simulate a reboot, which empties /run
+	if b.boot(); !b.off() {
+		t.Error("the instance did not power off after a reboot, so it got a new quota")
+	}
 }
 
 func (b *bench) checkFirstLogin() {
@@ -140,13 +135,6 @@ func (b *bench) checkFirstLogin() {
 		if run(script) == nil {
 			t.Errorf("the unprivileged user can run %s", script)
 		}
-	}
-	if b.off() {
-		t.Fatal("the instance powered off too early")
-	}
-	b.root("mv /run/zorilla /run/before") // simulate a reboot, which empties /run
-	if b.boot(); !b.off() {
-		t.Error("the instance did not power off after a reboot, so it got a new quota")
 	}
 }
 
