@@ -50,7 +50,7 @@ func TestRealGuest(t *testing.T) {
 				t.Fatalf("the checks ended %v after the deadline", -left)
 			}
 			b.awaitPowerOff(time.Until(b.Expires) + 10*time.Second)
-			if early := time.Until(b.Expires); early > time.Second {
+			if early := time.Until(b.Expires); early > 3*time.Second { // the script rounds its times to whole seconds
 				t.Errorf("the instance powered off %v before its deadline", early)
 			}
 			if after := b.messages(); len(after) != before+1 {
