@@ -43,9 +43,10 @@ type pilotStart struct {
 	host   *siteHost
 	number uint32
 
-	joined   bool
-	missed   bool // the pilot did not join, and is counted in hostsDriver.missed
-	replaced bool // another pilot was started to replace this one
+	submitted bool // the pilot is counted in the site's status
+	joined    bool
+	missed    bool // the pilot did not join, and is counted in hostsDriver.missed
+	replaced  bool // another pilot was started to replace this one
 }
 
 // startPilots starts count pilots on a host, minus those that a previous launcher has started.
@@ -126,6 +127,9 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		return err
 	}
 	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
+	d.mu.Lock()
+	start.submitted = true
+	d.mu.Unlock()
 	// Cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not
 	// join.
 	if h.instanceCtx == nil {
@@ -387,7 +391,9 @@ func (d *hostsDriver) stop(error) {
 		d.missed = max(d.missed, d.status.get().Submitted-d.joined)
 		d.idleHosts = nil
 		for _, start := range d.starts {
-			start.missed = !start.joined
+			if start.submitted { // a pilot that is still being started is not counted above, so its watcher must count it
+				start.missed = !start.joined
+			}
 		}
 	})
 }
