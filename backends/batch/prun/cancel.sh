@@ -1,7 +1,7 @@
 for gat_id; do
 	gat_dir=$HOME/.gat-prun-$gat_id
 	read -r gat_pid 2>/dev/null <"$gat_dir/pid" || continue
-	read -r gat_host <"$gat_dir/host"
+	read -r gat_host 2>/dev/null <"$gat_dir/host" || continue
 	[ "$gat_host" = "$(uname -n)" ] || { echo "job $gat_id can be cancelled only on $gat_host, where it was started" >&2; gat_s=1; continue; }
 	kill -INT -"$gat_pid" 2>/dev/null || continue
 	setsid /bin/sh -c '
