@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"time"
 
@@ -186,6 +187,8 @@ func (s *Site) connect(ctx, setup context.Context, target string, start bridge, 
 	if err != nil {
 		if conn.NoAgent() {
 			err = errNoAgent
+		} else if failure := conn.Failure(); failure != nil {
+			err = fmt.Errorf("%w (%w)", failure, err)
 		}
 		conn.Close()
 		cancel()

@@ -15,13 +15,17 @@ const maxSocketPath = 103
 
 // ListenUnix listens on a Unix socket of mode 0600. Unlike [net.Listen], it accepts a directory path of
 // any length and replaces a stale socket. Closing the listener does not remove the socket.
+//
+// The socket appears at path only when it accepts connections. It is created under another name, because
+// its first mode depends on the umask, which may deny access even to the owner.
 func ListenUnix(path string) (*net.UnixListener, error) {
-	short, done, err := shortSocket(path)
+	unfinished := path + "~"
+	short, done, err := shortSocket(unfinished)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
+	if err := os.Remove(unfinished); err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
@@ -29,8 +33,13 @@ func ListenUnix(path string) (*net.UnixListener, error) {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
 	l.SetUnlinkOnClose(false) // the socket is removed later, together with its directory
-	if err := os.Chmod(path, 0o600); err != nil {
+	err = os.Chmod(unfinished, 0o600)
+	if err == nil {
+		err = os.Rename(unfinished, path)
+	}
+	if err != nil {
 		l.Close()
+		os.Remove(unfinished)
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
 	return l, nil

@@ -1,8 +1,10 @@
 package host
 
 import (
+	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -18,17 +20,25 @@ type BridgeConn struct {
 	outputEnded atomic.Bool   // the bridge's output has ended
 	ended       chan struct{} // closed when the bridge has exited
 	status      int           // exit status; valid once ended is closed
+	stderr      chan string   // receives the start of the bridge's error output
 }
 
-// NewBridgeConn returns a connection over p. It calls moved with the byte counts of each write and read,
-// and discards the stderr of p.
+// maxBridgeOutput is the number of bytes of a bridge's error output that are stored.
+const maxBridgeOutput = 1024
+
+// NewBridgeConn returns a connection over p. It calls moved with the byte counts of each write and read.
 func NewBridgeConn(p gat.Process, moved func(sent, got int)) *BridgeConn {
-	c := &BridgeConn{Process: p, moved: moved, ended: make(chan struct{})}
+	c := &BridgeConn{Process: p, moved: moved, ended: make(chan struct{}), stderr: make(chan string, 1)}
 	go func() {
 		defer close(c.ended)
 		c.status, _ = p.Wait()
 	}()
-	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream; the exit status reports failures
+	go func() {
+		// The exit status reports failures, so errors of reading are ignored.
+		start, _ := io.ReadAll(io.LimitReader(p.Stderr(), maxBridgeOutput))
+		c.stderr <- string(start)
+		_, _ = io.Copy(io.Discard, p.Stderr())
+	}()
 	return c
 }
 
@@ -75,6 +85,25 @@ func (c *BridgeConn) awaitExit() bool {
 // pilot binary also counts, because hubs and pilots remove the binary when they exit.
 func (c *BridgeConn) NoAgent() bool {
 	return c.awaitExit() && (c.status == boot.ExitNoAgent || c.status == exitNotFound)
+}
+
+// Failure returns an error with the exit status and the error output of a bridge that has failed. It
+// returns nil if the bridge still runs or has succeeded. Call it at most once.
+func (c *BridgeConn) Failure() error {
+	select {
+	case <-c.ended:
+	default:
+		return nil
+	}
+	if c.status <= 0 {
+		return nil
+	}
+	select {
+	case text := <-c.stderr:
+		return fmt.Errorf("the relay command exited with status %d: %q", c.status, strings.TrimSpace(text))
+	case <-time.After(time.Second):
+		return fmt.Errorf("the relay command exited with status %d", c.status)
+	}
 }
 
 var _ io.ReadWriteCloser = (*BridgeConn)(nil)
