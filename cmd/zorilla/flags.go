@@ -23,6 +23,7 @@ const (
 	groupResources = "Resources for each worker or task"
 	groupFiles     = "Files"
 	groupSoftware  = "Software"
+	groupIsolation = "Isolation"
 	groupOther     = help.OtherFlags
 )
 
@@ -76,6 +77,11 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindBool(&s.Build, &cli.BoolFlag{Name: "build", Category: groupSoftware, Usage: "allow building packages and running install scripts"}),
 		bindString(&s.Runtime, &cli.StringFlag{Name: "runtime", Value: "auto", Category: groupSoftware, Usage: "`TYPE` of COMMAND: auto, command, native or jvm"}),
 		bindList(&s.JVM, &cli.StringSliceFlag{Name: "jvm-opt", Category: groupSoftware, Usage: "pass `OPTION` to java"}),
+
+		bindBool(&s.Sandbox, &cli.BoolFlag{Name: "sandbox", Category: groupIsolation, Usage: "confine workers to their own files and network"}),
+		bindBool(&s.AllowNetwork, &cli.BoolFlag{Name: "allow-network", Category: groupIsolation, Usage: "let sandboxed workers reach other hosts"}),
+		bindList(&s.Binds, &cli.StringSliceFlag{Name: "bind", Category: groupIsolation, Usage: "show the host's `PATH[:ro]` in the sandbox or image"}),
+		bindName(&s.Image, &cli.StringFlag{Name: "image", Category: groupIsolation, Usage: "run in `IMAGE`: docker://NAME, or a SIF, tar or OVA file"}),
 
 		bindOnEnd(&s.OnEnd, &cli.StringFlag{Name: onEndFlag, Category: groupOther, Usage: "run the shell command `CMD` here when the run ends"}),
 	}

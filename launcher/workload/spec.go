@@ -85,6 +85,10 @@ type Spec struct {
 	// Build allows packages to be built from source and to run their install scripts.
 	Build bool `json:"build,omitempty"`
 
+	// Image is the container image or virtual machine in which the workers run: a reference to a registry, a
+	// local file, or SITE:/PATH. Empty means the system of each host.
+	Image string `json:"image,omitempty"`
+
 	// Out is the output directory, which must be new or empty. Empty means zorilla-runs/RUN in Dir. If
 	// Out is Dir itself, result files go where a local run would have put them.
 	Out string `json:"out,omitempty"`

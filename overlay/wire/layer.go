@@ -31,7 +31,22 @@ type Layer struct {
 	// Hook is an optional command that prints the activated environment, as "env -0" does. It runs once in
 	// each worker's directory, so it can read the job's files. The worker gets the variables that it prints.
 	Hook []string `cbor:"6,keyasint,omitempty"`
+
+	// Image is set if the layer is the image in which the workers run. Only the first layer can be an image.
+	Image ImageKind `cbor:"30,keyasint,omitempty"`
 }
+
+// An ImageKind says how workers run in an image.
+type ImageKind string
+
+// The kinds of images.
+const (
+	ImageContainer ImageKind = "container" // a root file system, used with the host's kernel
+	ImageMachine   ImageKind = "machine"   // the disks of a virtual machine
+)
+
+// EntryPoint is the value of Argv[0] in a [Program] that runs the entry point of its container image.
+const EntryPoint = "(entry point)"
 
 // A Link is a symbolic link to create in each worker's directory.
 type Link struct {
@@ -55,7 +70,10 @@ func checkLayers(layers []Layer) error {
 	if len(layers) > MaxLayers {
 		return invalidf("too many layers of packages: %d", len(layers))
 	}
-	for _, l := range layers {
+	for i, l := range layers {
+		if l.Image != "" && (i > 0 || l.Image != ImageContainer && l.Image != ImageMachine) {
+			return invalidf("layer %d cannot be an image of kind %.64q", i, l.Image)
+		}
 		if err := l.validate(); err != nil {
 			return err
 		}

@@ -28,11 +28,19 @@ type WorkerOptions struct {
 	// Checkpoint are globs of the files in which the program saves its state. They are restored
 	// when a worker starts again.
 	Checkpoint []string `cbor:"41,keyasint,omitempty" json:"checkpoint,omitempty"`
+
+	// Sandbox confines each worker to its own files, and to the network of its job.
+	Sandbox bool `cbor:"100,keyasint,omitempty" json:"sandbox,omitempty"`
+	// AllowNetwork lets a sandboxed worker reach all hosts that its own host can reach.
+	AllowNetwork bool `cbor:"101,keyasint,omitempty" json:"allow_network,omitempty"`
+	// Binds lists paths of the worker's host that are visible in a sandbox or an image, in the form that
+	// [ParseBind] accepts.
+	Binds []string `cbor:"102,keyasint,omitempty" json:"binds,omitempty"`
 }
 
 // textSize returns the bytes of text that count towards [MaxProgram].
 func (o *WorkerOptions) textSize() int {
-	return textSize(o.Env, o.JVM, o.Outputs, o.Live, o.Checkpoint)
+	return textSize(o.Env, o.JVM, o.Outputs, o.Live, o.Checkpoint, o.Binds)
 }
 
 func textSize(lists ...[]string) (total int) {
@@ -54,7 +62,13 @@ func (o *WorkerOptions) validate() error {
 	if o.Memory < 0 || o.Memory > MaxBytes {
 		return invalidf("memory limit of %d bytes is out of range", o.Memory)
 	}
+	for _, text := range o.Binds {
+		if _, err := ParseBind(text); err != nil {
+			return invalidf("bind %.64q: %v", text, err)
+		}
+	}
 	return firstError(
+		checkList("binds", o.Binds, MaxBinds, 2*MaxPath),
 		checkList("environment", o.Env, MaxArgs, MaxText),
 		checkList("JVM options", o.JVM, MaxArgs, MaxText),
 		checkList("outputs", o.Outputs, MaxOutputs, MaxPath),

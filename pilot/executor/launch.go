@@ -27,6 +27,7 @@ type launch struct {
 	// The following fields describe the process to start.
 	spec      process.Spec
 	entry     enter.Spec
+	guest     guest                                      // runs the program in a container engine or a virtual machine; may be nil
 	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
 	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
 
@@ -34,7 +35,8 @@ type launch struct {
 	// feature.
 	gpus     []int // indexes into Config.GPUs
 	dir      *process.WorkDir
-	root     string  // path of the job's directory as the worker's commands see it
+	root     string // path of the job's directory as the worker's commands see it
+	image    *jobImage
 	layers   []layer // the packages, in the order of activation
 	baseline *staging.Baseline
 	follower *replica.Follower
@@ -45,6 +47,14 @@ type launch struct {
 	script   *batchjob.Allocation
 	once     *once
 	slot     *taskSlot
+}
+
+// A guest runs programs in a system that package enter cannot enter: a container of the host's engine, or a
+// virtual machine.
+type guest interface {
+	// Command returns the command line of a process on the host that represents argv in the guest. That process
+	// passes on its environment, working directory, standard streams and signals, and ends as argv does.
+	Command(argv []string) []string
 }
 
 // An outcome is the result of a worker whose process has exited.
@@ -71,6 +81,10 @@ func (l *launch) runExitHooks(o *outcome) {
 // It may be called again when the process has exited.
 func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	spec := l.spec
+	if l.guest != nil {
+		spec.Argv = l.guest.Command(spec.Argv)
+		spec.Program = ""
+	}
 	if !l.entry.Empty() {
 		// If the helper of package enter failed to start the program, that would look like a failure of
 		// the program itself.

@@ -10,8 +10,11 @@ import (
 	"path/filepath"
 )
 
-// A Bind makes the directory Real appear at Path. Both paths are absolute.
-type Bind struct{ Path, Real string }
+// A Bind makes the directory or file Real appear at Path. Both paths are absolute.
+type Bind struct {
+	Path, Real string
+	ReadOnly   bool
+}
 
 // InEffect reports whether b.Path already refers to the directory b.Real.
 func (b Bind) InEffect() bool {

@@ -10,7 +10,7 @@ import (
 func TestLink(t *testing.T) {
 	dir := t.TempDir()
 	os.Chmod(dir, 0o700)
-	b := Bind{filepath.Join(dir, "a/b/c"), t.TempDir()}
+	b := Bind{Path: filepath.Join(dir, "a/b/c"), Real: t.TempDir()}
 	remove, err := Link(b)
 	if err != nil || !b.InEffect() {
 		t.Fatalf("Link did not create the link: %v", err)
