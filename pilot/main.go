@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/network"
@@ -70,6 +71,8 @@ func mainWithPolicy(path string, args []string) int {
 		return enter.Main(rest)
 	case command == network.Command:
 		return network.Main(rest)
+	case command == install.UnpackCommand && len(rest) == 4:
+		return unpackMain(wire.ImageKind(rest[0]), rest[1], rest[2], rest[3])
 	case command == "reaper" && len(rest) == 2:
 		sessiondir.IgnoreSignals()
 		err = sessiondir.ReaperMain(os.Stdin, rest[0], rest[1])

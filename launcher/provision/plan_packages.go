@@ -20,6 +20,8 @@ type PackagesPlan struct {
 	From    string `json:"from"`               // the source that lists the packages, such as "uv.lock"
 	InPlace bool   `json:"in_place,omitempty"` // workers use the user's own environment
 	Error   string `json:"error,omitempty"`    // why the packages are not available at the site
+	Image   bool   `json:"image,omitempty"`    // the layer is the job's image, and From is its name
+	Digest  string `json:"digest,omitempty"`   // the image's digest, if it is known
 	// Condition is a sentence that says when the packages are sent, if only hosts that lack them get them.
 	Condition string `json:"condition,omitempty"`
 
@@ -40,9 +42,14 @@ type PackagesPlan struct {
 // String describes the packages in at most four lines, including which of them the site has cached.
 func (p *PackagesPlan) String() string {
 	name := record.PackagesOf(p.From)
+	if p.Image {
+		name = "image " + p.From
+	}
 	switch {
 	case p.Condition != "":
 		return p.Condition
+	case p.Error != "" && p.Image:
+		return "the image cannot be used at this site: " + p.Error
 	case p.Error != "":
 		return "the packages cannot be installed at this site: " + p.Error
 	case p.InPlace:
@@ -72,6 +79,9 @@ func (p *PackagesPlan) size() string {
 		}
 		parts = append(parts, size)
 	}
+	if p.Digest != "" {
+		parts = append(parts, p.Digest)
+	}
 	if len(parts) == 0 {
 		return ""
 	}
@@ -99,6 +109,8 @@ func (p *PackagesPlan) send() string {
 	switch {
 	case p.Send < p.Bytes:
 		return fmt.Sprintf("send %s to the site, which has the other %s cached", bytesize.Format(p.Send), bytesize.Format(p.Bytes-p.Send))
+	case p.Image:
+		return fmt.Sprintf("send %s to the site", bytesize.Format(p.Send))
 	case p.Bytes == 0 || p.Unsized > 0:
 		return "send all packages to the site, which has none of them cached"
 	}

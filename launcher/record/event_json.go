@@ -135,6 +135,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[Noted](line)
 	case "packages":
 		e.Data, err = decodeAs[PackagesFound](line)
+	case "image":
+		e.Data, err = decodeAs[ImageFound](line)
 	case "installed":
 		e.Data, err = decodeAs[PackagesInstalled](line)
 	case "progress":

@@ -41,6 +41,9 @@ type Report struct {
 
 	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
 
+	// Image is the image in which the workers ran, if any.
+	Image *ImageFound `json:"image,omitempty"`
+
 	// Packages has one entry for each distinct list of packages that workers had.
 	Packages []PackagesReport `json:"packages,omitempty"`
 }

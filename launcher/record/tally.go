@@ -77,6 +77,7 @@ type Tally struct {
 	tasks       *tasksTally           // nil unless the run is a sweep
 	checkpoints checkpoints
 	packages    []PackagesReport
+	image       *ImageFound
 }
 
 // Add updates the tally with the next event.
@@ -123,6 +124,8 @@ func (t *Tally) Add(e Event) {
 		}
 	case Checkpoint:
 		t.checkpoints[d.Of] = d
+	case ImageFound:
+		t.image = &d
 	case PackagesInstalled:
 		t.addPackages(d)
 	case RunEnded:
@@ -242,6 +245,7 @@ func (t *Tally) Report() Report {
 		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, EarlierRun: t.tasks.EarlierRun}
 	}
 	r.Checkpoints = t.checkpoints.list(true)
+	r.Image = t.image
 	r.Packages = slices.Clone(t.packages)
 	var first, last time.Time
 	var busy time.Duration

@@ -22,7 +22,11 @@ func (j *jobRun) checkSiteInputs() error {
 			continue
 		}
 		if err := session.CheckSource(j.cfg.Sites, in.Site); err != nil {
-			return fmt.Errorf("input %s:%s: %w", in.Site, in.Src, err)
+			flag := "input"
+			if in.IsImage() {
+				flag = "image"
+			}
+			return fmt.Errorf("%s %s:%s: %w", flag, in.Site, in.Src, err)
 		}
 		n++
 		if n > wire.MaxSiteInputs {

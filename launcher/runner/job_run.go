@@ -187,7 +187,9 @@ func (j *jobRun) check() (err error) {
 	if err != nil {
 		return err
 	}
-	if j.app, err = runtimes.InspectAs(want.App, kind); err != nil {
+	if kind == runtimes.Command && want.Packages.Image() != nil {
+		j.app = runtimes.App{Path: want.App, Kind: kind} // the program may be a path in the image
+	} else if j.app, err = runtimes.InspectAs(want.App, kind); err != nil {
 		return err
 	}
 	if j.largeArgs, err = largeArguments(want); err != nil {

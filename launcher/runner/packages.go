@@ -54,7 +54,11 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 			if _, tried := results[k]; !tried {
 				_, err := j.prepareLayer(ctx, layer, k.platform, nil)
 				results[k] = err
-				if err != nil {
+				if mayFitAnyway(site, err) {
+					delete(results, k)
+				} else if err != nil && layer.Image != "" {
+					errs = append(errs, fmt.Errorf("image %w", err))
+				} else if err != nil {
 					errs = append(errs, fmt.Errorf("packages: %w", err))
 				}
 			}
@@ -82,13 +86,13 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 // job.
 func (j *jobRun) prepareLayer(ctx context.Context, layer *packages.Layer, platform string, lacks []string) (*packages.Set, error) {
 	set, err := layer.Prepare(ctx, platform, lacks, func(doing string) {
-		j.events.Emit(record.PackagesFound{From: layer.From, Step: doing})
+		j.events.Emit(stepEvent(layer, "", doing))
 	})
 	if err != nil {
 		return nil, err
 	}
 	if !layer.IsFallback() && j.packed.emitted.First(layer.Name.String()) {
-		j.events.Emit(record.PackagesFound{From: layer.From, Bytes: set.Bytes})
+		j.events.Emit(foundEvent(layer, set))
 	}
 	for _, text := range set.Warnings {
 		if j.packed.emitted.First(text) {
@@ -104,7 +108,7 @@ func (j *jobRun) describePackages() string {
 	var phrases []string
 	for _, layer := range j.job.Packages.ToInstall() {
 		i := slices.IndexFunc(j.cfg.Sites, func(site *sites.Site) bool { return layer.UsedAt(site.Name) })
-		if i < 0 {
+		if i < 0 || layer.Image != "" { // an image has its own event
 			continue
 		}
 		text := layer.String()
@@ -143,7 +147,11 @@ func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *packag
 	for i, f := range made.Files {
 		inputs[i] = staging.Input{Src: f.Src, Dst: f.Dst}
 	}
-	step := progress.Start(ctx, "reading packages", 0)
+	doing := "reading packages"
+	if layer.Image != "" {
+		doing = "reading the image"
+	}
+	step := progress.Start(ctx, doing, 0)
 	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests(), Progress: step.Add})
 	step.End()
 	if err != nil {

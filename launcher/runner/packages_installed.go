@@ -108,7 +108,7 @@ func (j *jobRun) installing(site string, layer *packages.Layer, files []string) 
 	s.files = files
 	if !s.installing {
 		s.installing = true
-		j.events.Emit(record.PackagesFound{From: layer.From, Step: "installing", Site: site})
+		j.events.Emit(stepEvent(layer, site, "installing"))
 	}
 }
 
@@ -150,12 +150,17 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 	defer s.turn.Unlock()
 	if report.Waiting {
 		s.waiting.Do(func() {
-			j.events.Emit(record.PackagesFound{From: layer.From, Step: "waiting for another run or pilot to install", Site: site})
+			j.events.Emit(stepEvent(layer, site, "waiting for another run or pilot to install"))
 		})
 		return false, nil
 	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {
 		return false, nil
+	}
+	if layer.Image != "" {
+		s.lists = append(s.lists, report.List)
+		j.reportImage(layer, site, report)
+		return true, nil
 	}
 	list, known := l.find(report.List)
 	tooLong := !known && report.Count > inventory.MaxPackages

@@ -66,6 +66,14 @@ func planPackages(ctx context.Context, layers packages.List, list []*sites.Site)
 // planLayer describes a layer that a site installs, and how much of it the site has.
 func planLayer(layer *packages.Layer, e packages.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
 	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes, Estimated: !e.Exact}
+	if layer.Image != "" {
+		plan.Image, plan.Digest, plan.Estimated = true, e.Digest, false
+	}
+	if layer.AtSite() {
+		plan.Condition = fmt.Sprintf("install the %s once on each host; the image does not pass through this machine", layer)
+		plan.Bytes = 0
+		return plan
+	}
 	if provision.IsRemote(site) {
 		known := provision.KnownPackages(site)
 		plan.Platform = packages.DescribePlatform(platform)

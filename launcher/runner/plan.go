@@ -58,7 +58,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		p.Notes = append(p.Notes, fmt.Sprintf("each worker can reach port %d of this machine at localhost", port))
 	}
 	for _, in := range job.Inputs {
-		if in.IsRemote() {
+		if in.IsRemote() && !in.IsImage() {
 			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")
 		}
 	}

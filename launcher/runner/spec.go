@@ -120,6 +120,9 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 
 		Channel: want.Channel != "",
 	}
+	if j.app.Kind == runtimes.Command {
+		p.Argv[0] = want.App
+	}
 	p.Network = network(want, len(j.cfg.Sites))
 	// Look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks.
 	if want.Resume && len(want.Checkpoint) > 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
@@ -45,6 +46,13 @@ func (cfg *Config) Complete() (err error) {
 		if cfg.Spec.Packages, err = filepath.Abs(cfg.Spec.Packages); err != nil {
 			return err
 		}
+	}
+	if cfg.Spec.Image != "" {
+		image, err := packages.ParseImage("", cfg.Spec.Image)
+		if err != nil {
+			return err
+		}
+		cfg.Spec.Image = image.String()
 	}
 	root, err := absoluteDir(cmp.Or(cfg.Root, "."))
 	if err != nil {

@@ -35,14 +35,20 @@ type Batch struct {
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
-func (r *resolver) resolveBatch() (err error) {
+func (r *resolver) resolveBatch() error {
 	j, batch := r.job, r.spec.Batch
 	if len(r.spec.Command) == 0 || batch.Script.Submitted == nil {
 		return errors.New("a batch job needs a command and Script.Submitted")
 	}
+	if err := r.readImage(); err != nil {
+		return err
+	}
 	script := batch.Script
 	submitted := *script.Submitted
 	script.Submitted = &submitted
+	if r.hasImage() {
+		submitted.Environment = ""
+	}
 
 	j.App, j.Args, j.Name = r.spec.Command[0], r.spec.Command[1:], script.Name
 	j.Runtime = "command"
@@ -90,10 +96,15 @@ func (r *resolver) resolveBatch() (err error) {
 	for i := range query.Sites {
 		query.Sites[i].Local = false
 	}
-	j.Packages, j.Warnings, err = r.target.Packages.find(query, r.target.Updating)
+	if err := r.useImage(&query); err != nil {
+		return err
+	}
+	list, warnings, err := r.target.Packages.find(query, r.target.Updating)
 	if err != nil {
 		return err
 	}
+	j.Packages = list
+	j.Warnings = append(j.Warnings, warnings...)
 	r.calls = r.batchCalls()
 	return r.addFallbacks()
 }
@@ -116,6 +127,8 @@ type PackageCache struct {
 	packages packages.List
 	warnings []string
 	err      error
+
+	images map[packages.Image]packages.Image // see [PackageCache.pin]
 }
 
 // find calls [packages.Find], or returns its recent result for the same query.

@@ -48,6 +48,10 @@ func (r *resolver) readCommand() (err error) {
 	case r.script != nil:
 		r.command = r.script.command(j.Dir, words)
 		name = r.script.file
+	case r.hasImage() && (r.detectsRuntime() || name == wire.EntryPoint):
+		if r.command, err = r.readCommandInImage(words); err != nil {
+			return err
+		}
 	case !r.detectsRuntime():
 		r.command = command.Literal(j.Dir, words, j.Runtime == "command")
 		name = ""
@@ -57,6 +61,13 @@ func (r *resolver) readCommand() (err error) {
 		}
 	}
 	c := r.command
+	if r.hasImage() && !c.Site && (j.Runtime == "jvm" || r.detectsRuntime() && filepath.Ext(c.App) == ".jar") {
+		c.UseSiteJava()
+	}
+	if r.hasImage() && filepath.Base(c.App) == "java" {
+		c.Args = slices.Concat(j.JVM, c.Args)
+		j.JVM = nil
+	}
 	r.calls = c.AllCalls()
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)

@@ -18,7 +18,7 @@ import (
 // addFallbacks adds the layers that supply Java and shared libraries to hosts that lack them.
 func (r *resolver) addFallbacks() error {
 	j := r.job
-	if r.spec.Packages == packages.None || len(r.calls) == 0 {
+	if r.spec.Packages == packages.None || r.hasImage() || len(r.calls) == 0 {
 		return nil
 	}
 	query := packages.FallbackOptions{

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // An Input is a file or directory that each worker gets.
@@ -32,6 +33,9 @@ type Input struct {
 
 // IsRemote reports whether the input is not on this machine.
 func (in Input) IsRemote() bool { return in.Site != "" || in.SHA256 != "" }
+
+// IsImage reports whether the input is the job's image, which is stored at a site.
+func (in Input) IsImage() bool { return in.Site != "" && path.Dir(in.Dst) == wire.ImageInputDir }
 
 // String returns the source and the destination in the syntax of --input.
 func (in Input) String() string {

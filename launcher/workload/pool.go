@@ -25,6 +25,7 @@ func (r *resolver) resolvePool() {
 	j.Channel = pool.Channel
 	j.App = "python3" // the worker script looks for the right version
 	env := []string{"OMP_NUM_THREADS=" + strconv.Itoa(max(1, j.Cores))}
+	remote = remote || r.hasImage() // an image lacks the files of this machine
 	if !remote && len(j.Packages.ToInstall()) == 0 {
 		dir, name := filepath.Split(pool.Python)
 		j.App = name

@@ -29,6 +29,7 @@ func (r *resolver) findProject() error {
 		Command:    slices.Clone(c.Args),
 		Own:        r.target.OwnDirs,
 		NoPackages: r.spec.Packages == packages.None,
+		Image:      r.imagePaths(),
 	})
 	if err != nil {
 		return err
@@ -44,6 +45,9 @@ func (r *resolver) findProject() error {
 		if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
 			return word // the argument differs from task to task
 		}
+		if r.hasImage() && r.spec.Packages == packages.None {
+			return p.AddArg(word) // no environment of this machine is sent
+		}
 		if to, ok := c.CondaWord(word); ok {
 			return to
 		}
@@ -53,6 +57,7 @@ func (r *resolver) findProject() error {
 		return p.AddArg(word)
 	})
 	j.Args = c.Args
+	r.warnOfUnsentPaths(p)
 	program := j.App
 	if c.Site {
 		program = ""

@@ -59,6 +59,7 @@ func (j *Job) SaveRequest(stateDir, run, out string) error {
 		Out:      out,
 		Umask:    j.Umask,
 		HasOnEnd: j.HasOnEnd,
+		Image:    j.imageID(),
 	}
 	return r.Save(stateDir)
 }

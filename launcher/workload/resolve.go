@@ -48,7 +48,8 @@ type Target struct {
 	Stdin io.Reader
 	// Updating is [packages.Options.Updating]. It is nil for a plan.
 	Updating func(string)
-	// Packages caches the packages of jobs with Spec.Batch. It is needed only for such jobs.
+	// Packages caches the packages of jobs with Spec.Batch. It is needed only for such jobs. It also pins
+	// the images of all jobs that share it.
 	Packages *PackageCache
 }
 
@@ -68,6 +69,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 	// Each step may use the results of those before it.
 	for _, step := range []func() error{
 		r.readScript,
+		r.readImage,
 		r.checkExpansion,
 		r.readSweep,
 		r.readCommand,
@@ -81,6 +83,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.applyScript,
 		r.checkStdin,
 		r.findPackages,
+		r.compareImage,
 		r.addFallbacks,
 	} {
 		if err := step(); err != nil {
@@ -109,7 +112,8 @@ type resolver struct {
 	target Target
 
 	job     *Job
-	script  *scriptFile // nil unless the command is a job script
+	script  *scriptFile    // nil unless the command is a job script
+	image   packages.Image // zero unless the workers run in an image
 	command *command.Command
 	calls   []command.Call // the commands that the job may run, with the paths of this machine
 
@@ -250,6 +254,9 @@ func (r *resolver) findPackages() (err error) {
 	}
 	query.RootNotSent = j.Project == nil || !j.Project.SendsAll()
 	query.JuliaProject = valueOf(j.Env, "JULIA_PROJECT")
+	if err := r.useImage(&query); err != nil {
+		return err
+	}
 	j.PackagesFrom = query
 	query.Updating = r.target.Updating
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Spec describes a job as the user asks for it. Only Command is required. Most fields correspond
+// A Spec describes a job as the user asks for it. Only Command or Image is required. Most fields correspond
 // to a flag of "zorilla run", whose help has the details.
 type Spec struct {
 	// Dir is the directory in which the command would run locally, and the base of all relative
@@ -136,6 +136,8 @@ type Earlier struct {
 	Umask disk.Umask   `json:"umask"`
 	// HasOnEnd is set if that run has an OnEnd command, which the next run inherits.
 	HasOnEnd bool `json:"has_on_end,omitempty"`
+	// Image identifies the image of that run, if it had one.
+	Image string `json:"image,omitempty"`
 
 	// Same gives the tasks the files that the earlier run had, not the current ones.
 	Same bool `json:"same,omitempty"`

@@ -45,6 +45,10 @@ const (
 	ImageMachine   ImageKind = "machine"   // the disks of a virtual machine
 )
 
+// ImageInputDir is the directory in the Path of the [SiteInput] that holds an image which is stored at a site.
+// Workers do not get that input.
+const ImageInputDir = ".zorilla-image"
+
 // EntryPoint is the value of Argv[0] in a [Program] that runs the entry point of its container image.
 const EntryPoint = "(entry point)"
 

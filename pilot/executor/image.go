@@ -1,6 +1,14 @@
 package executor
 
-import "github.com/zorilla-grid/zorilla/overlay/wire"
+import (
+	"context"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/image"
+)
 
 // A jobImage is the image of a job, installed on this host.
 type jobImage struct {
@@ -13,4 +21,59 @@ type jobImage struct {
 	cmd        []string
 	// envScripts are the paths in the container of shell scripts that set further variables, in their order.
 	envScripts []string
+}
+
+// installImage sets l.image if the job has an image. The job's first worker installs the image, while the others
+// wait. The image remains until the job is dropped.
+func installImage(ctx context.Context, l *launch) (func(), error) {
+	t, layers := l.attempt, l.program.Packages
+	if len(layers) == 0 || layers[0].Image == "" {
+		return nil, nil
+	}
+	i := t.x.installs.of(t.start.Key.Job)
+	unlock, err := i.acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if i.image == nil {
+		err = t.installOnce(ctx, i, "install the image", func() error { return t.unpackImage(ctx, i, &layers[0]) })
+	}
+	l.image = i.image
+	return nil, err
+}
+
+// unpackImage installs the layer that holds the job's image, and records it in i.
+func (t *attempt) unpackImage(ctx context.Context, i *installation, wanted *wire.Layer) error {
+	report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
+	place, err := t.install(ctx, &report, nil)
+	if err != nil {
+		return err
+	}
+	i.places = append(i.places, place)
+	report.CachedFor = place.ExpiresIn()
+	img := &jobImage{kind: wanted.Image, dir: place.Tree()}
+	if img.kind == wire.ImageContainer {
+		var config image.Config
+		if img.dir, config, err = image.Installed(place.Tree()); err != nil {
+			return err
+		}
+		img.env = config.Env
+		img.entrypoint = config.Entrypoint
+		img.cmd = config.Cmd
+		img.envScripts = config.EnvScripts
+	}
+	i.image = img
+	i.imageReport = report
+	return nil
+}
+
+// imageInput returns the input that has the content of a layer, or nil unless the layer is an image that is stored
+// at a site.
+func (t *attempt) imageInput(layer wire.Digest) *siteInput {
+	i := slices.IndexFunc(t.siteInputs, (*siteInput).isImage)
+	if i < 0 || t.start.Program.Packages[0].Name != layer {
+		return nil
+	}
+	return t.siteInputs[i]
 }

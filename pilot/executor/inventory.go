@@ -19,7 +19,7 @@ func (t *attempt) reportLayers(i *installation) {
 	if i.reported == nil && len(i.places) > 0 && current.Primary == current.Launcher {
 		done := make(chan struct{})
 		i.reported = done
-		layers := i.layers
+		layers := append([]layer{{report: i.imageReport}}, i.layers...)
 		t.x.running.Go(func() {
 			defer close(done)
 			t.sendLayers(layers)

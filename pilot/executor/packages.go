@@ -50,6 +50,9 @@ type installation struct {
 	err     error            // why the packages cannot be installed on this host
 	primary wire.NodeID      // the job's managing node when err occurred; another managing node may have the packages
 
+	image       *jobImage        // nil until the job's image is ready
+	imageReport inventory.Report // zero until the job's image is ready
+
 	reported <-chan struct{} // closed when the launcher has the lists of the layers; nil until they are being sent
 }
 
@@ -71,6 +74,16 @@ func (i *installation) release() {
 		place.Close()
 	}
 	i.places = nil
+}
+
+// acquire waits until no other attempt installs for the job.
+func (i *installation) acquire(ctx context.Context) (unlock func(), err error) {
+	select {
+	case i.lock <- struct{}{}:
+		return func() { <-i.lock }, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }
 
 func (s *installs) of(job wire.JobID) *installation {
@@ -156,31 +169,43 @@ func (t *attempt) packages(ctx context.Context) ([]layer, error) {
 		return nil, nil
 	}
 	i := t.x.installs.of(t.start.Key.Job)
-	select {
-	case i.lock <- struct{}{}:
-		defer func() { <-i.lock }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	defer t.reportLayers(i)
-	if i.layers != nil || i.err != nil && i.primary == t.primary().Primary {
-		return i.layers, i.err
-	}
-	i.primary, i.err = t.primary().Primary, nil
-	layers, err := t.installLayers(ctx, i)
+	unlock, err := i.acquire(ctx)
 	if err != nil {
-		i.release()
-		if _, ok := errors.AsType[unfitError](err); !ok {
-			err = fmt.Errorf("install packages: %w", err)
-		}
-		if ctx.Err() == nil {
-			err = unfit(err) // the installation is not repeated for this job
-			i.err = err
-		}
 		return nil, err
 	}
-	i.layers = layers
-	return layers, nil
+	defer unlock()
+	defer t.reportLayers(i)
+	if i.layers == nil {
+		err = t.installOnce(ctx, i, "install packages", func() (err error) {
+			i.layers, err = t.installLayers(ctx, i)
+			return err
+		})
+	}
+	return i.layers, err
+}
+
+// installOnce calls install, unless an installation for the job has failed under its current managing node. The
+// text doing describes the step in errors. The caller must hold i.lock.
+func (t *attempt) installOnce(ctx context.Context, i *installation, doing string, install func() error) error {
+	if i.err != nil && i.primary == t.primary().Primary {
+		return i.err
+	}
+	i.primary, i.err = t.primary().Primary, nil
+	err := install()
+	if err == nil {
+		return nil
+	}
+	if _, ok := errors.AsType[unfitError](err); !ok {
+		err = fmt.Errorf("%s: %w", doing, err)
+	}
+	if ctx.Err() == nil {
+		err = unfit(err) // the installation is not repeated for this job
+		i.err = err
+	}
+	if i.image == nil { // other attempts may still use the image, which is released with the job
+		i.release()
+	}
+	return err
 }
 
 // installLayers installs the layers that this host needs, and adds their directories to i. The result is not
@@ -189,7 +214,7 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 	layers := []layer{}
 	for _, wanted := range t.start.Program.Packages {
 		switch {
-		case !wanted.UsedAt(t.x.Site):
+		case !wanted.UsedAt(t.x.Site), wanted.Image != "":
 		case wanted.Needs != nil:
 			supplied, err := t.installFallback(ctx, i, &wanted, layers)
 			if err != nil {
@@ -222,6 +247,9 @@ func (t *attempt) install(ctx context.Context, report *inventory.Report, lacks [
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
 	name := install.NameOf(variantOf(report.Layer, lacks), report.Platform)
+	if in := t.imageInput(report.Layer); in != nil {
+		name = install.NameOf(in.Root, report.Platform)
+	}
 	if t.x.installs.store.Installing(name) {
 		t.reportWaiting(ctx, *report)
 	}
@@ -281,6 +309,11 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err := staging.Materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
+	if in := t.imageInput(want.Layer); in != nil {
+		if err := in.link(ctx, workDir.Root()); err != nil {
+			return err
+		}
+	}
 	data, err := workDir.Root().ReadFile(install.RecipeName)
 	if err != nil {
 		return err
@@ -296,7 +329,12 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	// The installers' temporary files are removed with workDir.
 	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()})
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
-		return t.runStep(ctx, process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}, place.Tree())
+		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
+		if argv[0] == install.Pilot {
+			spec.Program = t.x.Program
+			spec.Argv = append([]string{t.x.Name}, argv[1:]...)
+		}
+		return t.runStep(ctx, spec, place.Tree())
 	})
 }
 
@@ -398,6 +436,9 @@ func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) e
 	}
 	if exit.Success() {
 		return nil
+	}
+	if spec.Program == t.x.Program && len(out[1].text) > 0 && exit.Code == 1 { // the pilot has printed a message for the user
+		return errors.New(strings.TrimSpace(string(out[1].text)))
 	}
 	output := out[1].String()
 	if output == "" {

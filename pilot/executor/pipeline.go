@@ -24,6 +24,7 @@ func newPipeline() pipeline {
 		{worker | sweep, writeInputs},
 		{worker | sweep, linkSiteInputs},
 		{worker | sweep, readLongArguments},
+		{worker | sweep, installImage},
 		{worker | sweep, installPackages},
 		{worker, exposeSubmitPaths},
 		{worker, takeBaseline}, // files that later stages write count as results

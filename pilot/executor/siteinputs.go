@@ -3,8 +3,11 @@ package executor
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -15,10 +18,14 @@ import (
 // if they belonged to a separate job, whose ID is the input's Key.
 type siteInput struct {
 	wire.SiteInput
-	done chan struct{} // closed when dir and err are set
-	dir  string        // directory with the single copy that all workers read
-	err  error
+	start func()        // starts the fetch, unless it has been started
+	done  chan struct{} // closed when dir and err are set
+	dir   string        // directory with the single copy that all workers read
+	err   error
 }
+
+// isImage reports whether the input is the job's image.
+func (in *siteInput) isImage() bool { return strings.HasPrefix(in.Path, wire.ImageInputDir+"/") }
 
 func (in *siteInput) failed() bool {
 	select {
@@ -41,17 +48,22 @@ func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*s
 		in := &siteInput{SiteInput: want, done: make(chan struct{})}
 		list = append(list, in)
 		open := func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) { return x.Agent.OpenExport(ctx, want) }
-		fetch := x.files.expectOver(ctx, core.Fetch{Job: in.Key, Root: in.Root, Times: in.Times, From: []wire.NodeID{in.Hub}, Swarm: s.Program.Swarm}, open)
-		x.Agent.Go(func() {
-			defer close(in.done)
-			share := x.files.store.ConfinedReadOnlyTree
-			if in.Site == x.Site {
-				share = x.files.store.ReadOnlyTree
-			}
-			if in.err = fetch(); in.err == nil {
-				in.dir, in.err = share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})
-			}
+		in.start = sync.OnceFunc(func() {
+			fetch := x.files.expectOver(ctx, core.Fetch{Job: in.Key, Root: in.Root, Times: in.Times, From: []wire.NodeID{in.Hub}, Swarm: s.Program.Swarm}, open)
+			x.Agent.Go(func() {
+				defer close(in.done)
+				share := x.files.store.ConfinedReadOnlyTree
+				if in.Site == x.Site {
+					share = x.files.store.ReadOnlyTree
+				}
+				if in.err = fetch(); in.err == nil {
+					in.dir, in.err = share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})
+				}
+			})
 		})
+		if !in.isImage() { // an image is fetched only if this host has not unpacked it
+			in.start()
+		}
 	}
 	if list != nil {
 		x.siteInputs[s.Key.Job] = list
@@ -71,24 +83,32 @@ func (x *Executor) dropSiteInputs(job wire.JobID) {
 // linkSiteInputs waits for the job's inputs that come from a site instead of the launcher, and links to
 // them from the worker's directory.
 func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
-	root := l.dir.Root()
 	for _, in := range l.attempt.siteInputs {
-		select {
-		case <-in.done:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if in.isImage() {
+			continue
 		}
-		name, err := filepath.FromSlash(in.Path), in.err
-		if err == nil {
-			_ = root.Remove(name) // the job's files may have an empty placeholder directory here
-			err = root.MkdirAll(filepath.Dir(name), 0o777)
-		}
-		if err == nil {
-			err = root.Symlink(filepath.Join(in.dir, name), name)
-		}
-		if err != nil {
+		if err := in.link(ctx, l.dir.Root()); err != nil {
 			return nil, fmt.Errorf("input %s: %w", in.Path, err)
 		}
 	}
 	return nil, nil
+}
+
+// link waits until the input is on this host, and links to it from root.
+func (in *siteInput) link(ctx context.Context, root *os.Root) error {
+	in.start()
+	select {
+	case <-in.done:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if in.err != nil {
+		return in.err
+	}
+	name := filepath.FromSlash(in.Path)
+	_ = root.Remove(name) // the job's files may have an empty placeholder directory here
+	if err := root.MkdirAll(filepath.Dir(name), 0o777); err != nil {
+		return err
+	}
+	return root.Symlink(filepath.Join(in.dir, name), name)
 }

@@ -34,7 +34,7 @@ var otherTools = []struct{ names, advice string }{
 	{"pipe i interactive", "use --stdin - to pass piped input to the workers"},
 
 	{"volume mount tf transferfile transfer basefile bf", "use --input FILE"},
-	{"image container container-image", "zorilla does not start containers; if the sites have Apptainer, use zorilla run apptainer exec docker://IMAGE COMMAND"},
+	{"container container-image", "use --image docker://NAME or --image FILE"},
 	{"return trc", "use --output GLOB"},
 	{"w workdir wd cwd chdir D", "use --dir DIR to send another directory than the current one"},
 	{"wrap", "put the command after the flags, and quote it if it needs a shell: 'COMMAND | COMMAND'"},

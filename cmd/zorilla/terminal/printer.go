@@ -244,6 +244,10 @@ func (p *Printer) line(e record.Event) string {
 		if !p.o.Quiet && p.packageLines.First(d.String()) { // the steps repeat for each platform
 			return d.String()
 		}
+	case record.ImageFound:
+		if !p.o.Quiet {
+			return d.String()
+		}
 	case record.PackagesInstalled:
 		if !p.o.Quiet {
 			return installedLine(d)

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A Command is an interpreted command line.
@@ -44,6 +45,7 @@ type Command struct {
 	line     int    // index in Args of the shell command line; 0 if there is none
 	shell    string // the shell that runs that line
 	lineOnly bool   // the shell command line was the user's only argument
+	inImage  bool   // the command runs in an image
 
 	condaPrograms []string // the paths that [Command.CondaWord] has replaced by names
 }
@@ -56,17 +58,40 @@ func Literal(dir string, words []string, atSites bool) *Command {
 
 // Read interprets a command that was typed in directory dir. An empty dir means the current directory. All
 // errors are mistakes of the user.
-func Read(dir string, words []string) (*Command, error) {
+func Read(dir string, words []string) (*Command, error) { return read(dir, words, false) }
+
+// ReadInImage is like [Read] for a command that runs in an image. If ofImage is set, the program is a path in the
+// image or its entry point. Interpreters keep their paths, and java is the image's own program.
+func ReadInImage(dir string, words []string, ofImage bool) (*Command, error) {
+	if !ofImage {
+		return read(dir, words, true)
+	}
+	c := Literal(dir, words, true)
+	c.inImage = true
+	c.useSiteProgram(filepath.Base(words[0]))
+	c.App = words[0]
+	c.Reads = c.Reads || c.App == wire.EntryPoint // the entry point may be any program
+	return c, nil
+}
+
+// UseSiteJava makes the command run the jar c.App with the java on the workers' PATH.
+func (c *Command) UseSiteJava() {
+	c.Args = append([]string{"-jar", c.App}, c.Args...)
+	c.App, c.Site, c.Reads = "java", true, true
+}
+
+func read(dir string, words []string, inImage bool) (*Command, error) {
 	if len(words) == 0 || words[0] == "" {
 		return nil, errors.New("the command is empty: its first argument must name a program")
 	}
 	c := Literal(dir, words, false)
+	c.inImage = inImage
 	info, err := os.Stat(c.path(c.App))
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
 	switch {
 	case err != nil && len(strings.Fields(c.App)) == 1 && strings.HasPrefix(c.App, "docker://"):
-		return nil, hint.Errorf(fmt.Errorf("%s is a container image, and zorilla does not start containers", c.App),
-			"where the sites have Apptainer, write zorilla run apptainer exec %s COMMAND", shellquote.Readable(c.App))
+		return nil, hint.Errorf(fmt.Errorf("%s is a container image, not a program", c.App),
+			"write zorilla run --image %s COMMAND", shellquote.Readable(c.App))
 	case err == nil && info.Mode().IsRegular() && filepath.Ext(c.App) == ".ipynb":
 		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
 			"write zorilla run jupyter nbconvert --to notebook --execute %s", shellquote.Readable(c.App))
@@ -107,7 +132,7 @@ func (c *Command) useSiteProgram(name string) {
 	c.App, c.Site = name, true
 	c.Reads = isInterpreter(name) || readsDirectory(name)
 	switch {
-	case name == "java":
+	case name == "java" && !c.inImage:
 		c.findJar()
 	case isInterpreter(name):
 		c.findScript()

@@ -28,6 +28,9 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 			return nil
 		}
 		if words := interpreterOf(string(line)); len(words) > 0 {
+			if path := strings.Fields(string(line))[0]; c.inImage && strings.HasPrefix(path, "/") && filepath.Base(path) == words[0] {
+				words[0] = path
+			}
 			c.useInterpreter(words)
 		}
 		return nil

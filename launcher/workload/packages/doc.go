@@ -36,6 +36,7 @@
 //	pixi*.go             pixi workspaces, pixi-pack                   pixi, condafile
 //	r.go                 renv.lock                                    renv
 //	julia*.go            Julia environments                           julia
+//	image*.go            the image of --image                         registry
 //	java.go              a Java runtime                               jdk
 //	libraries.go         the shared libraries of compiled programs
 package packages

@@ -38,6 +38,7 @@ type Options struct {
 
 	Choice string   // the value of --packages: a file, [None] or [Conda]; empty means detect
 	With   []string // the values of --with: conda packages to add, such as "r-base=4.4"
+	Image  Image    // the image in which the workers run; a reference must be pinned
 	Build  bool     // run install scripts, and build packages that have no wheel
 	Prefix string   // the virtual or conda environment in which a batch job was submitted, if any
 
@@ -179,6 +180,7 @@ func (o *Options) findProject() (source, error) {
 // first on a worker's PATH.
 func (o *Options) layers() (list List, err error) {
 	order := []func() (List, error){
+		o.imageLayers,
 		o.otherCondaLayers, // such as the conda environment below a virtual environment
 		o.nodeLayers,
 		o.withLayers,

@@ -76,8 +76,13 @@ const (
 // prepared or sent for such a layer.
 func (l *Layer) InPlace() bool { return l.Name.IsZero() }
 
-// String describes the layer by its source, such as "packages from uv.lock".
-func (l *Layer) String() string { return "packages from " + l.From }
+// String describes the layer by its source, such as "packages from uv.lock" or "image tools.sif".
+func (l *Layer) String() string {
+	if l.Image != "" {
+		return "image " + l.From
+	}
+	return "packages from " + l.From
+}
 
 // newLayer returns the layer that hosts install for a source.
 func (o *Options) newLayer(s source) (*Layer, error) {
@@ -229,6 +234,8 @@ func (list List) Variables() (names []string) {
 func (list List) Archives() (paths []string) {
 	for _, l := range list {
 		switch s := l.source.(type) {
+		case fileImage:
+			paths = append(paths, s.Path)
 		case *condaArchive:
 			paths = append(paths, s.archive)
 		case *pixiArchive:

@@ -21,6 +21,7 @@ type Estimate struct {
 	// Files has the sizes of the files that other sets may contain too, by a name that identifies the content.
 	Files    map[string]int64
 	Warnings []string // see [Set]
+	Digest   string   // see [Set]
 }
 
 // Plan estimates the set for a platform without downloading packages. It returns an error if some package is
@@ -44,6 +45,7 @@ func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 		return Estimate{}, fmt.Errorf("%s: %w", l.source.label(), err)
 	}
 	work.estimate.Bytes = work.set.Bytes
+	work.estimate.Digest = work.set.Digest
 	work.estimate.Warnings = work.set.Warnings
 	return work.estimate, nil
 }
@@ -71,7 +73,7 @@ func (w *preparation) planFetch(list []artefact) {
 
 // Describe returns the exact [Estimate] for a prepared set of the layer.
 func (l *Layer) Describe(set *Set) Estimate {
-	e := Estimate{Exact: true, Bytes: set.Bytes, Files: make(map[string]int64), Warnings: set.Warnings}
+	e := Estimate{Exact: true, Bytes: set.Bytes, Files: make(map[string]int64), Warnings: set.Warnings, Digest: set.Digest}
 	for _, f := range set.Files {
 		hasSuffix := func(suffix string) bool { return strings.HasSuffix(f.Dst, suffix) }
 		if slices.ContainsFunc([]string{".whl", ".conda", ".tar.bz2", ".tgz"}, hasSuffix) {

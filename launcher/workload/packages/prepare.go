@@ -32,6 +32,8 @@ type Set struct {
 	Unfit string
 	// Note describes the content of a fallback for the user. It is empty for other layers.
 	Note string `json:",omitempty"`
+	// Digest identifies the content of an image for the user, such as "sha256:HEX". It is empty for other layers.
+	Digest string `json:",omitempty"`
 }
 
 // A preparation is the state of building one [Set].

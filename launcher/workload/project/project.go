@@ -30,6 +30,8 @@ type Options struct {
 	Own []string
 	// NoPackages is set if the workers install no packages. Directories such as node_modules are then sent.
 	NoPackages bool
+	// Image is nil unless the workers run in an image.
+	Image *Image
 }
 
 // A Project is the set of files that are sent with a command.
@@ -66,6 +68,10 @@ type Project struct {
 
 	noPackages bool // see [Options]
 
+	hasImage    bool
+	image       Image
+	leftToImage []string // see [Project.LeftToImage]
+
 	listings  map[string][]string  // cache of [Project.listing]
 	gitOutput map[[2]string]string // cache of [Project.git]
 	contents                       // set by Scan
@@ -73,6 +79,14 @@ type Project struct {
 
 // New determines the project directory of a command.
 func New(o Options) (*Project, error) {
+	p, err := find(o)
+	if err == nil && o.Image != nil {
+		p.hasImage, p.image = true, *o.Image
+	}
+	return p, err
+}
+
+func find(o Options) (*Project, error) {
 	workDir, err := filepath.Abs(o.WorkDir)
 	if err != nil {
 		return nil, fmt.Errorf("find the working directory: %w", err)

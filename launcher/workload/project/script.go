@@ -108,6 +108,7 @@ func (p *Project) moveRootUp(root string) {
 	wider.Root, wider.Dir, wider.namedOnly = root, slashed(root, p.start), true
 	wider.ownDirs, wider.command = p.ownDirs, p.command
 	wider.noPackages = p.noPackages
+	wider.hasImage, wider.image = p.hasImage, p.image
 	wider.requireDir(wider.Dir)
 	if old := slashed(root, p.Root); !p.namedOnly {
 		wider.name(old)

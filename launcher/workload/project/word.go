@@ -85,6 +85,9 @@ func (p *Project) path(word string) (to string, ok bool) {
 	if word == "" || len(word) > wire.MaxPath || strings.ContainsAny(word, "\x00\n") || strings.Contains(word, "://") {
 		return "", false
 	}
+	if p.inImage(word) {
+		return word, true
+	}
 	typed, portable := p.absolute(word)
 	_, err := os.Stat(typed)
 	isHere := err == nil

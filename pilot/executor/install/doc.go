@@ -5,7 +5,7 @@
 // finds the tree. This package knows no language or installer. It manages the directories:
 //
 //	DIR/NAME.lock     shared lock while in use, exclusive lock while installing
-//	DIR/NAME/tree     the output of the commands; read-only afterwards
+//	DIR/NAME/tree     the output of the commands; read-only afterwards, unless it is an image
 //	DIR/NAME/ready    marks the tree as complete, and has its list of packages and the variables and links for workers
 //
 // A tree is built at its final path, because installed programs contain that path. The next user of

@@ -20,6 +20,13 @@ const (
 	Temp  = "{temp}"  // directory on the file system of the packages that is removed after the installation
 )
 
+// Pilot is the placeholder for the pilot's own binary. It is valid only as the program of a [Step].
+const Pilot = "{pilot}"
+
+// UnpackCommand is the pilot's subcommand that unpacks an image. Its arguments are the image's kind, its path,
+// [Tree] and [Temp].
+const UnpackCommand = "unpack"
+
 // LibraryDir is the directory in [Tree] in which a fallback layer installs shared libraries.
 const LibraryDir = "lib"
 
@@ -38,6 +45,8 @@ type Recipe struct {
 	// Links lists the symbolic links to create in each worker's directory. It maps a slash-separated path
 	// in that directory to the link's target.
 	Links map[string]string `json:"links,omitempty"`
+	// Image is set if the steps unpack an image. Its files keep their modes, and its packages are not listed.
+	Image bool `json:"image,omitempty"`
 }
 
 // A Step is one installation command. It runs in the directory of the downloaded package files.

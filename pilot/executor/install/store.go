@@ -200,10 +200,14 @@ func (p *Place) begin() error {
 	return nil
 }
 
-// finish makes the tree read-only, marks it as complete, and downgrades the lock to a shared one.
+// finish makes a tree of packages read-only, marks it as complete, and downgrades the lock to a shared one.
 func (p *Place) finish(r *Recipe, files string, more []string) error {
 	now := &ready{Env: append(p.expand(r.Env, files), more...), Made: time.Now()}
-	now.Packages = inventory.Read(p.Tree())
+	forbidden := fs.FileMode(0)
+	if !r.Image {
+		now.Packages = inventory.Read(p.Tree())
+		forbidden = 0o222
+	}
 	for from, to := range r.Links {
 		if now.Links == nil {
 			now.Links = make(map[string]string)
@@ -211,7 +215,7 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 		now.Links[from] = p.expand([]string{to}, files)[0]
 	}
 	var err error
-	if now.Bytes, err = protect(p.Tree()); err != nil {
+	if now.Bytes, err = protect(p.Tree(), forbidden); err != nil {
 		return err
 	}
 	data, err := json.Marshal(now)
@@ -232,8 +236,8 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 	return nil // another process took the lock while its mode changed; the tree is complete
 }
 
-// protect removes the write permission from everything in dir, and returns the total size of its files.
-func protect(dir string) (size int64, err error) {
+// protect removes the forbidden permissions from everything in dir, and returns the total size of its files.
+func protect(dir string, forbidden fs.FileMode) (size int64, err error) {
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.Type()&fs.ModeSymlink != 0 {
 			return err
@@ -245,8 +249,8 @@ func protect(dir string) (size int64, err error) {
 		if d.Type().IsRegular() {
 			size += info.Size()
 		}
-		if mode := info.Mode().Perm(); mode&0o222 != 0 {
-			return os.Chmod(path, mode&^0o222)
+		if mode := info.Mode().Perm(); mode&forbidden != 0 {
+			return os.Chmod(path, mode&^forbidden)
 		}
 		return nil
 	})

@@ -1,0 +1,51 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/image"
+)
+
+// stepEvent returns the event for a step in the preparation of a layer, or in its installation at a site. The site
+// may be empty.
+func stepEvent(layer *packages.Layer, site, step string) record.EventData {
+	if layer.Image == "" {
+		return record.PackagesFound{From: layer.From, Step: step, Site: site}
+	}
+	if site == "" {
+		return record.Noted{Text: fmt.Sprintf("%s: %s", layer, step)}
+	}
+	return record.Noted{Site: site, Text: fmt.Sprintf("%s the %s", step, layer)}
+}
+
+// foundEvent returns the event that reports the size of a prepared layer.
+func foundEvent(layer *packages.Layer, set *packages.Set) record.EventData {
+	if layer.Image == "" {
+		return record.PackagesFound{From: layer.From, Bytes: set.Bytes}
+	}
+	found := record.ImageFound{Name: layer.From, Kind: layer.Image, Digest: set.Digest}
+	if !layer.AtSite() && set.Digest != "" {
+		found.Bytes = set.Bytes
+	}
+	return found
+}
+
+// reportImage reports how long the first host of a site took to install the job's image.
+func (j *jobRun) reportImage(layer *packages.Layer, site string, report *inventory.Report) {
+	if report.Took > 0 {
+		j.events.Emit(record.Noted{Site: site, Text: fmt.Sprintf("installed the %s in %.1f s", layer, report.Took.Seconds())})
+	}
+}
+
+// mayFitAnyway reports whether err says only that an image does not fit the platform that is assumed for a site.
+// The site's hosts may have another platform.
+func mayFitAnyway(site *sites.Site, err error) bool {
+	_, mismatch := errors.AsType[*image.PlatformError](err)
+	return mismatch && provision.IsRemote(site) && provision.KnownPackages(site).Platform == ""
+}

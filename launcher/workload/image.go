@@ -1,0 +1,139 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// readImage parses Spec.Image. An image turns off the detection of packages, and makes the command optional.
+func (r *resolver) readImage() (err error) {
+	spec := &r.spec
+	if spec.Image == "" {
+		return nil
+	}
+	if r.image, err = packages.ParseImage(r.job.Dir, spec.Image); err != nil {
+		return err
+	}
+	spec.Packages = cmp.Or(spec.Packages, packages.None)
+	if r.image.Kind == wire.ImageContainer && (len(spec.Command) == 0 || strings.HasPrefix(spec.Command[0], "-")) {
+		spec.Command = append([]string{wire.EntryPoint}, spec.Command...)
+	}
+	return nil
+}
+
+// hasImage reports whether the workers run in an image. It is valid after [resolver.readImage].
+func (r *resolver) hasImage() bool { return r.image.Kind != "" }
+
+// readCommandInImage is [command.Read] for a job with an image.
+func (r *resolver) readCommandInImage(words []string) (*command.Command, error) {
+	program := words[0]
+	isLine := len(words) == 1 && strings.ContainsAny(program, " \t\n|;&<>")
+	inImage := program == wire.EntryPoint || strings.HasPrefix(program, "/") && !isLine && !project.Contains(r.job.Dir, r.spec.Project, program)
+	return command.ReadInImage(r.job.Dir, words, inImage)
+}
+
+// imagePaths returns the rules for the paths in the command, or nil if the job has no image.
+func (r *resolver) imagePaths() *project.Image {
+	if !r.hasImage() {
+		return nil
+	}
+	paths := new(project.Image)
+	for _, text := range r.spec.Binds {
+		if bind, err := wire.ParseBind(text); err == nil { // an invalid value is reported later
+			paths.Binds = append(paths.Binds, bind.Target)
+		}
+	}
+	if r.script != nil {
+		paths.Script = r.command.Script
+	}
+	return paths
+}
+
+// warnOfUnsentPaths warns of the arguments that name a file of the user, but that workers look up in the image.
+func (r *resolver) warnOfUnsentPaths(p *project.Project) {
+	if files := p.LeftToImage(); len(files) > 0 {
+		r.job.Warnings = append(r.job.Warnings, hint.Add(
+			fmt.Sprintf("workers look for %s in the image, because absolute paths outside the project are not sent", strings.Join(files, ", ")),
+			fmt.Sprintf("to send the file, add --input %s and write %s in the command; to use each host's file, add --bind %[1]s",
+				shellquote.Readable(files[0]), shellquote.Readable(filepath.Base(files[0])))))
+	}
+}
+
+// useImage adds the job's image, if any, to a query for packages. It pins a reference to a registry in the job's
+// request, so that a rerun uses the same image.
+func (r *resolver) useImage(query *packages.Options) (err error) {
+	j := r.job
+	if !r.hasImage() {
+		return nil
+	}
+	query.Image, err = r.target.Packages.pin(r.image, func(text string) { j.Warnings = append(j.Warnings, text) })
+	if err != nil {
+		return err
+	}
+	if r.image.Reference != "" {
+		j.Request.Spec.Image = query.Image.String()
+	}
+	if r.image.Site != "" {
+		j.Inputs = append(j.Inputs, Input{Site: r.image.Site, Src: r.image.Path, Dst: r.image.InputPath()})
+	}
+	// The environments of this machine and the packages of a site's key "with" do not belong in the image.
+	query.Sites = slices.Clone(query.Sites)
+	for i, site := range query.Sites {
+		query.Sites[i] = packages.Site{Name: site.Name}
+	}
+	return nil
+}
+
+// imageID returns a text that changes whenever the job's image changes. It returns "" if the job has no image.
+func (j *Job) imageID() string {
+	if layer := j.Packages.Image(); layer != nil {
+		return layer.Name.String()
+	}
+	return ""
+}
+
+// compareImage warns if the tasks of a sweep will not all have run in the same image. With --same, that is an error.
+func (r *resolver) compareImage() error {
+	j, earlier := r.job, r.spec.Earlier
+	if earlier == nil || !r.hasImage() || earlier.Image == j.imageID() {
+		return nil
+	}
+	changed := fmt.Sprintf("the image %s has changed since run %s", r.image.Name, earlier.Run)
+	if earlier.Same {
+		return hint.Errorf(fmt.Errorf("--same: %s", changed), "remove --same to use the current image")
+	}
+	j.Warnings = append(j.Warnings, changed+", so the remaining tasks run in another image than the finished ones")
+	return nil
+}
+
+// pin calls [packages.Image.Pin] once for each reference, so that all jobs of a session's client use the same image
+// and the registry gets one request. C may be nil.
+func (c *PackageCache) pin(img packages.Image, warn func(string)) (packages.Image, error) {
+	if c == nil {
+		return img.Pin("", warn)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if pinned, ok := c.images[img]; ok {
+		return pinned, nil
+	}
+	pinned, err := img.Pin("", warn)
+	if err != nil {
+		return img, err
+	}
+	if c.images == nil {
+		c.images = make(map[packages.Image]packages.Image)
+	}
+	c.images[img] = pinned
+	return pinned, nil
+}
