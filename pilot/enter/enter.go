@@ -1,25 +1,28 @@
-// Package enter starts a program inside a worker's namespaces, mounts and system call filters.
+// Package enter starts a program inside a worker's namespaces, mounts and system call filters. It
+// implements sandboxes and containers.
 //
 // These are inherited, but a process can only apply them to itself. So the pilot executes its own
 // binary as a helper, which applies one [Spec] and then executes the program. The order is fixed:
 //
 //  1. Join the namespaces of the job's network.
-//  2. Create a user and a mount namespace.
-//  3. Make the bind mounts, and drop the capability that they needed.
-//  4. Install the seccomp filter of the job's network.
-//  5. Lower the CPU priority if requested, and execute the program.
+//  2. Create a user and a mount namespace. For a sandbox, create PID, IPC and network namespaces too.
+//  3. Make the bind mounts or the new root directory, and drop the capabilities that they needed.
+//  4. Install the seccomp filter of the job's network, and lower the CPU priority if requested.
+//  5. Apply the Landlock rules and the seccomp filter of a sandbox.
+//  6. Execute the program.
 //
 // Namespaces come first because mounts need their capabilities. Filters come last because they
 // cannot be removed and would also apply to the helper's own work. A step that the Spec does not
 // ask for is skipped, and an empty Spec needs no helper at all.
 //
-// The executor passes every worker, task and command server through [Spec.Command]. Their
+// The executor passes every worker, task and command server through [Spec.Apply]. Their
 // descendants inherit the result: a job script and its srun steps, the ranks that mpirun starts
 // on other hosts, and the commands of "zorilla shell".
 //
 // Linux does not let a process with several threads change its user namespace, and every Go
-// program has several. Therefore nsenter(1) performs step 1. For step 2 the helper continues in a
-// child process, while the parent only forwards signals and the exit status.
+// program has several. Therefore nsenter(1) performs step 1. For step 2 the helper is started in the
+// new namespaces, either directly (see [Spec.Apply]) or by a first helper. A helper that has a child
+// only forwards signals and the exit status. In a PID namespace the program is such a child.
 package enter
 
 import (
@@ -33,6 +36,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -52,7 +58,34 @@ type Spec struct {
 	Shielded bool
 	// LowPriority gives the program the highest nice value.
 	LowPriority bool
+
+	// Image is the directory that becomes the program's root, or empty. Overlay adds a writable layer to it.
+	Image   string
+	Overlay bool
+	// Sandbox is the kind of sandbox, or empty. The program never runs with less than this kind provides.
+	Sandbox wire.SandboxLevel
+
+	// The following fields apply only to an image or a sandbox.
+
+	// Mounts lists the host's files that the program can use, besides Binds. No Real may lead through a
+	// symbolic link. A sandbox without namespaces cannot move files, so it ignores each Path.
+	Mounts []mountns.Bind
+	// Hidden lists paths that remain inaccessible although they are inside a mount.
+	Hidden []string
+	// Unlisted is [restrict.Files.Unlisted], for a sandbox without namespaces.
+	Unlisted []string
+	// Sockets lists the sockets with which a sandboxed program can reach its host's or its job's network. With
+	// namespaces only Internet matters: if it is not set, the program has a network with only localhost.
+	Sockets restrict.Sockets
 }
+
+// Isolated reports whether the program sees only the host's files in s.Mounts and s.Binds.
+func (s Spec) Isolated() bool { return s.Image != "" || s.Sandbox != "" }
+
+// HasRoot reports whether the program gets a new root directory, in which a file can have any path.
+func (s Spec) HasRoot() bool { return s.Image != "" || s.Sandbox.HasNamespaces() }
+
+func (s Spec) needsUserNamespace() bool { return s.HasRoot() || len(s.Binds) > 0 }
 
 // Namespaces names the user, network and UTS namespaces of a running process.
 type Namespaces struct {
@@ -63,41 +96,40 @@ type Namespaces struct {
 // Subcommand is the first argument with which the pilot's binary must call [Main].
 const Subcommand = "enter"
 
-// The command-line options of the helper process; see [Main].
-const (
-	optionBind        = "--bind"
-	optionFilter      = "--network-filter"
-	optionShielded    = "--shielded"
-	optionLowPriority = "--low-priority"
-	optionCloned      = "--cloned" // the helper is the child process that runs in the new user and mount namespaces
-)
-
 // Empty reports whether s changes nothing, so that a program can start without the helper process.
-func (s Spec) Empty() bool { return s.Namespaces == nil && len(s.options()) == 0 }
+func (s Spec) Empty() bool {
+	return s.Namespaces == nil && !s.Isolated() && len(s.Binds) == 0 && s.NetworkFilter == "" && !s.LowPriority
+}
 
-// options returns the command-line options for the helper process. They encode all of s except Namespaces,
-// which nsenter(1) joins.
-func (s Spec) options() []string {
-	var options []string
-	for _, b := range s.Binds {
-		options = append(options, optionBind, b.Path, b.Real)
+// Apply changes the description of a process, so that its program starts inside s. It does not modify the
+// description's slices.
+func (s Spec) Apply(p *process.Spec) {
+	if s.Empty() {
+		return
 	}
-	if s.NetworkFilter != "" {
-		options = append(options, optionFilter, s.NetworkFilter)
+	p.Program = ""
+	if s.escapes() {
+		p.Env = s.Environ(slices.Concat(p.Common, p.Env))
+		p.Common = nil
 	}
-	if s.LowPriority {
-		options = append(options, optionLowPriority)
+	if s.Namespaces != nil || !s.needsUserNamespace() {
+		p.Argv = s.Command(p.Argv)
+		return
 	}
-	if s.Shielded && len(options) > 0 {
-		options = append(options, optionShielded)
-	}
-	return options
+	// Let the guard create the namespaces, which saves one start of this binary. The helper is then in another
+	// user namespace than this process, and cannot follow its link in /proc.
+	p.Argv = s.command(p.Argv, optionCloned)
+	p.Program = "/proc/self/exe"
+	p.UserNamespace = true
 }
 
 // Command returns a command line that applies s and then runs argv. It returns argv itself if s is empty.
-// The command must be started by this process, or by a descendant to which no Spec has been applied.
-func (s Spec) Command(argv []string) []string {
-	if options := s.options(); len(options) > 0 {
+// The command must be started by this process, or by a descendant to which no Spec has been applied. Its
+// environment must come from [Spec.Environ].
+func (s Spec) Command(argv []string) []string { return s.command(argv) }
+
+func (s Spec) command(argv []string, more ...string) []string {
+	if options := append(s.options(), more...); len(options) > 0 {
 		argv = slices.Concat([]string{s.Program(), Subcommand}, options, []string{"--"}, argv)
 	}
 	if n := s.Namespaces; n != nil {
@@ -106,6 +138,18 @@ func (s Spec) Command(argv []string) []string {
 		argv = append(nsenter, argv...)
 	}
 	return argv
+}
+
+// Environ returns the environment for the command line of [Spec.Command], given that of the program.
+func (s Spec) Environ(env []string) []string {
+	if !s.escapes() {
+		return env
+	}
+	escaped := make([]string, len(env))
+	for i, kv := range env {
+		escaped[i] = escape + kv
+	}
+	return escaped
 }
 
 // Program returns a path of this binary that is valid in s.Namespaces, even if the binary's file has been
@@ -125,17 +169,40 @@ func IsProgram(argv0 string) bool {
 }
 
 // Try applies s, runs argv and waits for it to exit. Use it to find out whether this host permits the
-// namespaces, mounts and filter of s. If the command fails, the error contains the command's output.
+// namespaces, mounts and filter of s. If the command fails, the error contains its error output.
 func (s Spec) Try(ctx context.Context, argv ...string) error {
-	if !supported {
-		return errUnsupported
-	}
-	argv = s.Command(argv)
-	output, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
-	if err != nil && len(output) > 0 {
-		return errors.New(string(bytes.TrimSpace(bytes.TrimPrefix(output, []byte(ErrorPrefix)))))
-	}
+	_, err := s.Output(ctx, "", os.Environ(), argv...)
 	return err
+}
+
+// Output is like [Spec.Try], but runs argv in a directory and an environment, and returns its standard output.
+// No guard supervises the command, so it must be trusted.
+func (s Spec) Output(ctx context.Context, dir string, env []string, argv ...string) ([]byte, error) {
+	return s.output(ctx, dir, env, s.Command(argv))
+}
+
+func (s Spec) output(ctx context.Context, dir string, env, argv []string) ([]byte, error) {
+	if !supported {
+		return nil, errUnsupported
+	}
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append([]string{}, s.Environ(env)...) // nil would mean the environment of this process
+	output, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {
+		return nil, errors.New(string(bytes.TrimSpace(bytes.TrimPrefix(exit.Stderr, []byte(ErrorPrefix)))))
+	}
+	return output, err
+}
+
+// Locate applies s, and returns the path of the program that would run in a directory and an environment. The error
+// is [exec.ErrNotFound] if there is no such program. Any other error means that s cannot be applied.
+func (s Spec) Locate(ctx context.Context, dir string, env []string, name string) (string, error) {
+	path, err := s.output(ctx, dir, env, s.command([]string{name}, optionLocate))
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNotFound {
+		return "", exec.ErrNotFound
+	}
+	return string(path), err
 }
 
 // CheckBinds returns an error if this host does not permit a mount namespace with the binds.
@@ -151,50 +218,23 @@ const ErrorPrefix = "zorilla-pilot: "
 // exitFailed is the helper's exit status if the program could not be started.
 const exitFailed = 127
 
+// exitNotFound is the exit status with which the helper answers [Spec.Locate] if there is no such program.
+const exitNotFound = 3
+
 // Main is the entry point of the helper process, which applies a [Spec] and then executes a program. Args
 // are the arguments after [Subcommand]. Main returns an exit status, unless it replaces this process by
 // the program.
 func Main(args []string) int {
-	status, err := run(args)
+	var status int
+	var err error
+	if len(args) == 4 && args[0] == escapeCommand {
+		err = tryToEscape(args[1], args[2], args[3])
+	} else {
+		status, err = run(args)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, ErrorPrefix+err.Error())
 		return exitFailed
 	}
 	return status
-}
-
-// A request is the parsed command line of the helper.
-type request struct {
-	spec   Spec
-	cloned bool
-	argv   []string
-}
-
-func parse(args []string) (request, error) {
-	var r request
-	for len(args) > 1 {
-		switch option := args[0]; {
-		case option == "--":
-			r.argv = args[1:]
-			return r, nil
-		case option == optionBind && len(args) > 2:
-			r.spec.Binds = append(r.spec.Binds, mountns.Bind{Path: args[1], Real: args[2]})
-			args = args[3:]
-		case option == optionFilter:
-			r.spec.NetworkFilter = args[1]
-			args = args[2:]
-		case option == optionShielded:
-			r.spec.Shielded = true
-			args = args[1:]
-		case option == optionLowPriority:
-			r.spec.LowPriority = true
-			args = args[1:]
-		case option == optionCloned:
-			r.cloned = true
-			args = args[1:]
-		default:
-			return r, fmt.Errorf("unknown option %q", option)
-		}
-	}
-	return r, errors.New("no program given")
 }

@@ -1,7 +1,6 @@
 package enter
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/pilot/network/seccomp"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -23,101 +21,151 @@ const supported = true
 // lowestPriority is the highest nice value.
 const lowestPriority = 19
 
-// run applies the bind mounts, seccomp filter and CPU priority that args request, and then executes the
-// program. These are steps 2 to 5 of the package comment.
+// sigsetBytes is the size of the kernel's signal set.
+const sigsetBytes = 8
+
+// run applies the Spec that args encode, and then runs the program. These are steps 2 to 6 of the package comment.
 func run(args []string) (status int, err error) {
 	r, err := parse(args)
 	if err != nil {
 		return 0, err
 	}
-	runtime.LockOSThread() // capabilities, filters and the parent death signal belong to a thread
-	if len(r.spec.Binds) > 0 {
-		if !r.cloned {
-			return runInNewNamespaces(args)
-		}
-		if err := mountns.Mount(r.spec.Binds); err != nil {
-			return 0, err
-		}
-		if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil {
-			return 0, fmt.Errorf("drop capabilities: %w", err)
+	s := r.spec
+	runtime.LockOSThread() // namespaces, capabilities, filters and the parent death signal belong to a thread
+	if s.needsUserNamespace() && !r.cloned {
+		return runInNewNamespaces(args)
+	}
+	var pid1 *initProcess
+	switch {
+	case s.HasRoot():
+		pid1, err = s.enterRoot()
+	case len(s.Binds) > 0:
+		err = mountns.Mount(s.Binds)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if err := s.applyToThread(); err != nil {
+		return 0, err
+	}
+	env := r.environ()
+	path, err := lookPath(r.argv[0], env)
+	switch {
+	case r.locate && err != nil:
+		return exitNotFound, nil
+	case r.locate:
+		_, err = fmt.Print(path)
+		return 0, err
+	case err != nil:
+		return 0, err
+	case pid1 == nil:
+		return 0, execute(path, r.argv, env)
+	}
+	// The program gets no parent death signal, because process 1 ends the namespace when this process dies.
+	exit, err := supervise(path, r.argv, env, &syscall.SysProcAttr{})
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", r.argv[0], err)
+	}
+	pid1.stop()
+	return exitLike(exit), nil
+}
+
+// applyToThread sets the capabilities, filters and priority that the program inherits from the calling thread.
+func (s Spec) applyToThread() error {
+	if s.needsUserNamespace() || s.Sandbox != "" {
+		if err := dropCapabilities(); err != nil {
+			return err
 		}
 	}
-	if r.spec.NetworkFilter != "" {
-		if err := seccomp.Install(r.spec.NetworkFilter); err != nil {
-			return 0, err
+	if s.NetworkFilter != "" {
+		if err := seccomp.Install(s.NetworkFilter); err != nil {
+			return err
 		}
 	}
-	if r.spec.Shielded {
+	if s.Shielded {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2)
 	}
-	if r.spec.LowPriority { // the nice value belongs to this thread, which executes the program
+	if s.LowPriority {
 		if err := unix.Setpriority(unix.PRIO_PROCESS, 0, lowestPriority); err != nil {
-			return 0, fmt.Errorf("lower the CPU priority: %w", err)
+			return fmt.Errorf("lower the CPU priority: %w", err)
 		}
 	}
-	return 0, execute(r.argv)
+	if s.Sandbox != "" {
+		return s.restrict()
+	}
+	return nil
+}
+
+// lookPath finds a program on the PATH of env.
+func lookPath(name string, env []string) (string, error) {
+	if err := os.Setenv("PATH", valueOf(env, "PATH")); err != nil {
+		return "", err
+	}
+	path, err := exec.LookPath(name)
+	if errors.Is(err, exec.ErrDot) {
+		err = nil
+	}
+	return path, err
 }
 
 // execute replaces this process by a program. It returns only if that fails.
-func execute(argv []string) error {
-	path, err := exec.LookPath(argv[0])
-	if err != nil && !errors.Is(err, exec.ErrDot) {
-		return err
-	}
+func execute(path string, argv, env []string) error {
 	// The parent death signal is set only on the first thread, so set it on this one. The call cannot fail
 	// for a valid signal.
 	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
-	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, os.Environ()))
+	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, env))
 }
 
-// runInNewNamespaces runs the helper again, as a child in a new user and mount namespace, and
-// returns the child's exit status. If a signal kills the child, this process dies of the same one.
-//
-// The child has its own process group. So a signal for this process's group reaches it only once,
-// when this process forwards it.
+// runInNewNamespaces runs the helper again, as a child in a new user and mount namespace, and ends as the child
+// does.
 func runInNewNamespaces(args []string) (status int, err error) {
-	child := &exec.Cmd{
-		Path:   "/proc/self/exe",
-		Args:   append([]string{os.Args[0], Subcommand, optionCloned}, args...),
-		Stdin:  os.Stdin,
-		Stdout: os.Stdout,
-		Stderr: os.Stderr,
-		SysProcAttr: &syscall.SysProcAttr{
-			Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS,
-			UidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getuid(), HostID: os.Getuid(), Size: 1}},
-			GidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getgid(), HostID: os.Getgid(), Size: 1}},
-			AmbientCaps: []uintptr{unix.CAP_SYS_ADMIN},
-			Setpgid:     true,
-			Pdeathsig:   unix.SIGKILL,
-		},
+	attr := &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL}
+	mountns.Unshare(attr)
+	exit, err := supervise("/proc/self/exe", append([]string{os.Args[0], Subcommand, optionCloned}, args...), os.Environ(), attr)
+	if err != nil {
+		return 0, fmt.Errorf("this host does not allow user namespaces: %w", err)
 	}
+	return exitLike(exit), nil
+}
+
+// supervise runs a child until it exits, and forwards signals to it. The child has its own process group. So a
+// signal for this process's group reaches it only once.
+func supervise(path string, argv, env []string, attr *syscall.SysProcAttr) (unix.WaitStatus, error) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGCONT)
-	if err := child.Start(); err != nil {
-		return 0, fmt.Errorf("this host does not allow user namespaces: %w", cmp.Or(errors.Unwrap(err), err))
+	attr.Setpgid = true
+	pid, err := syscall.ForkExec(path, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: attr})
+	if err != nil {
+		return 0, err
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- child.Wait() }()
+	go func() { // ends with this process
+		for s := range signals {
+			_ = unix.Kill(-pid, s.(syscall.Signal)) // the child may have exited
+		}
+	}()
+	return waitFor(pid)
+}
+
+func waitFor(pid int) (status unix.WaitStatus, err error) {
 	for {
-		select {
-		case s := <-signals:
-			_ = unix.Kill(-child.Process.Pid, s.(syscall.Signal)) // the child may have exited
-		case err := <-exited:
-			if child.ProcessState == nil {
-				return 0, err
-			}
-			if s, ok := child.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
-				dieOf(s.Signal())
-			}
-			return process.ShellStatus(child.ProcessState), nil
+		if _, err := unix.Wait4(pid, &status, 0, nil); !errors.Is(err, unix.EINTR) {
+			return status, err
 		}
 	}
+}
+
+// exitLike returns the exit status of a child. If a signal has killed the child, this process dies of the same one.
+func exitLike(child unix.WaitStatus) int {
+	if child.Signaled() {
+		dieOf(child.Signal())
+		return 128 + int(child.Signal())
+	}
+	return child.ExitStatus()
 }
 
 // dieOf kills this process with a signal, without a core dump. It returns only if that fails.
 // The caller must be locked to its thread.
 func dieOf(sig syscall.Signal) {
-	const sigsetBytes = 8
 	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
 	// Restore the signal's default action with a raw system call, because package signal cannot. The call
 	// fails for SIGKILL, whose action cannot be changed anyway.

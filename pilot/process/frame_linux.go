@@ -38,6 +38,7 @@ const (
 	frameHeader = 5
 	withStdin   = 1 // flag bits of a frameLaunch
 	keepCommon  = 2
+	unshareUser = 4
 )
 
 var errFrame = errors.New("malformed frame")
@@ -45,6 +46,7 @@ var errFrame = errors.New("malformed frame")
 type launch struct {
 	seq          uint64
 	stdin        bool
+	unshare      bool // see Spec.UserNamespace
 	umask        disk.Umask
 	program, dir string
 	group        string // directory of the worker's control group; "" for none
@@ -99,6 +101,9 @@ func (l launch) append(b []byte) []byte {
 	}
 	if l.keep {
 		flags |= keepCommon
+	}
+	if l.unshare {
+		flags |= unshareUser
 	}
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(l.umask))
@@ -178,6 +183,7 @@ func (f *fields) launch() launch {
 	l := launch{seq: f.number()}
 	flags := f.number()
 	l.stdin, l.keep = flags&withStdin != 0, flags&keepCommon != 0
+	l.unshare = flags&unshareUser != 0
 	l.umask = disk.Umask(f.number())
 	l.program, l.dir, l.group = f.string(), f.string(), f.string()
 	l.argv = f.strings()

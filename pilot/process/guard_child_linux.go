@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 const (
@@ -46,6 +47,9 @@ func (g *guardState) launch(l launch) error {
 	}
 	if g.pidfd {
 		attr.Sys.PidFD = &fd
+	}
+	if l.unshare {
+		mountns.Unshare(attr.Sys)
 	}
 	var pid int
 	var err error

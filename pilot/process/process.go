@@ -116,6 +116,9 @@ type Spec struct {
 	// LowPriority lowers the priority of the worker's autogroup (see sched(7)). Where Linux uses autogroups,
 	// a nice value alone has no effect on the processes of other logins. The caller sets the nice value.
 	LowPriority bool
+	// UserNamespace starts the process in a new user and mount namespace, with the capabilities to make mounts
+	// there. It needs Linux.
+	UserNamespace bool
 	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
 	// the supervisor is closed, and for Kill with a negative grace.
 	KillGrace time.Duration

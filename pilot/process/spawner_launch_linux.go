@@ -80,6 +80,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	}
 	g, err := k.order(ctx, p, launch{
 		stdin:   p.spec.Stdin != nil,
+		unshare: p.spec.UserNamespace,
 		umask:   p.spec.Umask,
 		program: program,
 		dir:     dir,

@@ -3,17 +3,34 @@
 // There are two methods. [Mount] works in a user and mount namespace, which package enter creates.
 // It can use any path and changes nothing on the host, but some hosts forbid such namespaces.
 // [Link] makes a symbolic link, and so needs a place where the user may write.
+//
+// A [Root] goes further than Mount: it replaces the whole file system, for a sandbox or a container.
 package mountns
 
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 )
 
 // A Bind makes the directory or file Real appear at Path. Both paths are absolute.
 type Bind struct {
 	Path, Real string
-	ReadOnly   bool
+	ReadOnly   bool // applies only in a [Root]
+}
+
+// CoveredBy reports whether one of the binds already makes b.Real appear at b.Path, with at least the access of b.
+func (b Bind) CoveredBy(binds []Bind) bool {
+	return slices.ContainsFunc(binds, func(other Bind) bool {
+		rest, inside := strings.CutPrefix(b.Path+"/", other.Path+"/")
+		return inside && filepath.Join(other.Real, rest) == b.Real && (b.ReadOnly || !other.ReadOnly)
+	})
+}
+
+// Devices returns the paths of the devices that every program may use.
+func Devices() []string {
+	return []string{"/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/tty"}
 }
 
 // InEffect reports whether b.Path already refers to the directory b.Real.
