@@ -57,6 +57,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Site:        n.boot.Site,
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
+
+		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox,
 	}
 	if n.allocation.inJob() {
 		cfg.Preemption = n.preemption

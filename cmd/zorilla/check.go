@@ -120,6 +120,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	checks := check.Sites(ctx, chosen, o)
 	for i, s := range checks {
 		provision.NoteNetwork(chosen[i], s.Network)
+		provision.NoteSandbox(chosen[i], s.Sandbox)
 	}
 	for _, s := range found {
 		printCheck(terminal.PlainFile{File: stdout}, s, c.Bool("verbose"))

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // reportWidth is the maximum width of the output of sites check, in columns.
@@ -32,7 +33,7 @@ type checkTable struct {
 func newCheckTable(out io.Writer, list []*sites.Site) checkTable {
 	const maxType = 8
 	t := checkTable{
-		table: terminal.NewTable(out, "SITE", "USABLE", "TYPE", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "PYTHON", "JAVA"),
+		table: terminal.NewTable(out, "SITE", "USABLE", "TYPE", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "PYTHON", "JAVA", "SANDBOX"),
 		types: make(map[string]string),
 	}
 	name, kind, platform := len("SITE"), len("slurm"), len("linux/amd64")
@@ -45,11 +46,12 @@ func newCheckTable(out io.Writer, list []*sites.Site) checkTable {
 		}
 	}
 	t.widths = []int{name, len("USABLE"), kind, platform, len("CORES"), len("99.9 GB"), len("SCRATCH"), len("3.12.10")}
-	java := reportWidth
+	sandbox := len(wire.SandboxNamespaces)
+	java := reportWidth - sandbox - len("  ")
 	for _, width := range t.widths {
 		java -= width + len("  ")
 	}
-	t.widths = append(t.widths, max(len("JAVA"), min(java, len("17.0.15"))))
+	t.widths = append(t.widths, max(len("JAVA"), min(java, len("17.0.15"))), sandbox)
 	return t
 }
 
@@ -64,6 +66,7 @@ func (t checkTable) add(s check.SiteCheck) {
 		size(s.Free),
 		dash(s.Python),
 		javaVersion(s.Java),
+		dash(s.Sandbox),
 	}
 	for i, cell := range cells {
 		cells[i] = terminal.CutTo(cell, t.widths[i])
@@ -167,6 +170,9 @@ func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
 	}
 	if !verbose {
 		return
+	}
+	if p.Sandbox != "" {
+		printWrapped(out, "  ", "sandbox on that host: "+format.SandboxLevel(wire.SandboxLevel(p.Sandbox)))
 	}
 	if p.Network != "" {
 		printWrapped(out, "  ", "private network for jobs on that host: "+p.Network)

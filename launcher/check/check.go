@@ -32,6 +32,8 @@ var (
 	checkRuntimesScript string
 	//go:embed check_network.sh
 	checkNetworkScript string
+	//go:embed check_sandbox.sh
+	checkSandboxScript string
 )
 
 // inspectScript returns the single script that checks a host. The script takes three arguments, any of
@@ -42,7 +44,7 @@ func inspectScript() string {
 		return "echo '== " + name + "'\n(\nset -- " + args + "\n" + text + "\n)\n"
 	}
 	return "# Inspects a host for zorilla sites check. It creates no files.\n" +
-		part("around", `"$2"`, checkNetworkScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh \"$@\"")
+		part("around", `"$2"`, checkNetworkScript+checkSandboxScript+checkScript) + part("host", `- "$1" 0 ""`, host.ProbeScript) + part("java", `"$3"`, "shell=$(command -v bash) || shell=/bin/sh # as for the pilots\nexec \"$shell\" -c "+shellquote.Word(checkRuntimesScript)+" sh \"$@\"")
 }
 
 // Concurrency limits and timeouts of site checks.
@@ -102,6 +104,8 @@ type SiteCheck struct {
 	// settings: "seccomp", "namespaces" or "none". Compute nodes may differ.
 	Network string `json:"network,omitempty"`
 
+	// Sandbox is the level of sandbox that this host can provide: "full", "namespaces", "landlock" or "none".
+	Sandbox string `json:"sandbox,omitempty"`
 	// Policy describes the limits that the host's administrator has set. It is empty if there are none.
 	Policy string `json:"policy,omitempty"`
 
@@ -360,6 +364,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 
 	c.facts(site, seen.facts, cmp.Or(inspectErr, seen.factsErr))
 	c.recordProperties(seen.properties)
+	c.checkSandbox(site)
 	c.inUse(site, seen.properties)
 	if c.Forwarding == "no" {
 		c.note("the ssh server does not forward connections, so inner hosts are reached through a hub or a relay command")

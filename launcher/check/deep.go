@@ -42,6 +42,7 @@ type ProbeCheck struct {
 	Scratch  string      `json:"scratch,omitempty"`  // directory of the worker
 	Free     int64       `json:"free,omitempty"`     // free bytes in Scratch
 	Network  string      `json:"network,omitempty"`  // how a job would get a private network; see [SiteCheck.Network]
+	Sandbox  string      `json:"sandbox,omitempty"`  // the level of sandbox; see [SiteCheck.Sandbox]
 	Python   string      `json:"python,omitempty"`
 	Java     []JavaCheck `json:"java,omitempty"`
 	Link     string      `json:"link,omitempty"`   // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
@@ -83,7 +84,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	}
 	defer disk.Remove(dir) //nolint:errcheck // a leftover temporary directory does not change the result
 	app := filepath.Join(dir, "probe.sh")
-	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkRuntimesScript), 0o700); err != nil {
+	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkSandboxScript+checkRuntimesScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
 	cfg := runner.Config{
@@ -126,6 +127,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 func reduceForProbe(site *sites.Site) *sites.Site {
 	one := *site
 	one.Pilots, one.After = 1, 0
+	one.Sandbox = false // the test job inspects the host
 	if len(one.Hosts) > 1 {
 		one.Hosts = one.Hosts[:1]
 	}
@@ -293,6 +295,8 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 		switch key {
 		case "host":
 			c.Host = value
+		case "sandbox":
+			c.Sandbox = value
 		case "network":
 			c.Network, _, _ = strings.Cut(value, " ")
 		case "platform":

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // recordProperties records the host's memory, clock offset and network properties.
@@ -27,12 +28,23 @@ func (c *SiteCheck) recordProperties(s hostProperties) {
 	}
 	method, why, _ := strings.Cut(s.network, " ")
 	c.Network = method
+	c.Sandbox = s.sandbox
 	if why != "" {
 		c.note("%s", hint.Add(fmt.Sprintf("jobs cannot have a private network on this host: %s", why),
 			"add --network host to a run with -n that uses several sites"))
 	}
 	if s.outbound == "none" {
 		c.note("the host has no default route, so its programs can reach other sites only through zorilla")
+	}
+}
+
+// checkSandbox reports a host that cannot provide the sandbox that the site requires, and notes a weaker sandbox.
+func (c *SiteCheck) checkSandbox(site *sites.Site) {
+	switch {
+	case c.Sandbox == "none" && site.Sandbox && provision.TraitsOf(site).LoginRunsPilots:
+		c.fail("%s", hint.Add("the site requires a sandbox, but the host has neither user namespaces nor Landlock", "add "+sites.SetFlag(site.Name, "sandbox", "false")))
+	case c.Sandbox == string(wire.SandboxLandlock) && site.Sandbox:
+		c.warn("the host forbids user namespaces, so its sandbox has gaps; see zorilla help sandbox")
 	}
 }
 
@@ -72,6 +84,7 @@ type hostProperties struct {
 	offset   time.Duration   // how far the host's clock is ahead of the local one
 	outbound string          // "route" if the host has a default route, otherwise "none"
 	network  string          // the private network method, or "none" and a reason
+	sandbox  string          // the level of sandbox, or "none"
 	busy     int             // thousandths of a core that are in use
 	gpus     map[string]bool // whether each GPU is in use, by GPU index
 }
@@ -82,6 +95,8 @@ func parseProperties(out []byte, asked time.Time) (s hostProperties) {
 	for line := range strings.Lines(string(out)) {
 		key, value, _ := strings.Cut(strings.TrimRight(line, "\n"), " ")
 		switch key {
+		case "sandbox":
+			s.sandbox = value
 		case "network":
 			s.network = value
 		case "clock":

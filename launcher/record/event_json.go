@@ -137,6 +137,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[PackagesFound](line)
 	case "image":
 		e.Data, err = decodeAs[ImageFound](line)
+	case "sandbox":
+		e.Data, err = decodeAs[Sandboxed](line)
 	case "installed":
 		e.Data, err = decodeAs[PackagesInstalled](line)
 	case "progress":

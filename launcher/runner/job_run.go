@@ -92,6 +92,7 @@ type attachment struct {
 	saves   *results.Saves
 	gateway *gateway
 
+	sandboxes   format.Once // the kinds of sandboxes that have been reported, by site
 	lowPriority format.Once // the sites for which the user was notified that workers run at the lowest priority
 
 	work context.Context // context of the job's background work
@@ -176,7 +177,7 @@ func (j *jobRun) check() (err error) {
 	if err := j.checkSiteInputs(); err != nil {
 		return err
 	}
-	if err := checkNetwork(want); err != nil {
+	if err := cmp.Or(checkNetwork(want), checkIsolation(want, j.cfg.Sites)); err != nil {
 		return err
 	}
 	if j.opts.Saved != nil { // the job was checked at its start, and its files may be gone

@@ -168,6 +168,10 @@ func (t *jobTable) Event(e core.Event) {
 		if j := t.get(e.Job); j != nil {
 			j.pilotExcluded(e)
 		}
+	case core.PilotSandboxed:
+		if j := t.get(e.Job); j != nil {
+			j.reportSandbox(e)
+		}
 	case core.SlotsBorrowed:
 		if j := t.get(e.Job); j != nil {
 			j.reportLowPriority(e.Peer)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -25,12 +26,14 @@ func checkNetwork(job *workload.Job) error {
 }
 
 // network returns the kind of network (see --network) to request for the job's workers, in a run with the
-// given number of sites.
-func network(job *workload.Job, sites int) wire.Network {
+// given sites.
+func network(job *workload.Job, list []*sites.Site) wire.Network {
 	switch {
 	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
 		return ""
-	case sites == 1:
+	case maySandbox(job, list) && !job.AllowNetwork:
+		return wire.NetworkJob
+	case len(list) == 1:
 		return cmp.Or(job.Network, wire.NetworkHost)
 	case job.Min < job.Workers: // default to a private job network, because workers that start later may run at any site
 		return cmp.Or(job.Network, wire.NetworkJob)
@@ -39,8 +42,8 @@ func network(job *workload.Job, sites int) wire.Network {
 }
 
 // mayHaveNetwork reports whether the job may get a network of its own.
-func mayHaveNetwork(job *workload.Job, sites int) bool {
-	return network(job, sites) == wire.NetworkJob || network(job, sites) == wire.NetworkAuto
+func mayHaveNetwork(job *workload.Job, list []*sites.Site) bool {
+	return network(job, list) == wire.NetworkJob || network(job, list) == wire.NetworkAuto
 }
 
 // describeNetwork returns a one-line description of network n for the user.

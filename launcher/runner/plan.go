@@ -67,7 +67,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 			p.Notes = append(p.Notes, n.Text)
 		}
 	}
-	if n := network(&j.job, len(cfg.Sites)); n != "" {
+	p.Notes = append(p.Notes, planSandboxes(&j.job, cfg.Sites)...)
+	if n := network(&j.job, cfg.Sites); n != "" {
 		p.Notes = append(p.Notes, describeNetwork(&j.job, n))
 	}
 	for _, text := range append(j.job.Warnings, j.inputWarnings(set)...) {

@@ -92,7 +92,7 @@ func (j *jobRun) dedicatedPilots() session.Pilots {
 		Programs:   j.programs(),
 		Paths:      j.remotePaths(),
 		PackageDir: j.job.Packages.StoreDir(),
-		JobNetwork: mayHaveNetwork(&j.job, len(j.cfg.Sites)),
+		JobNetwork: mayHaveNetwork(&j.job, j.cfg.Sites),
 		Cloud:      j.account(),
 	}
 	if j.sweep != nil {

@@ -123,7 +123,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	if j.app.Kind == runtimes.Command {
 		p.Argv[0] = want.App
 	}
-	p.Network = network(want, len(j.cfg.Sites))
+	p.Network = network(want, j.cfg.Sites)
 	// Look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks.
 	if want.Resume && len(want.Checkpoint) > 0 {
 		p.ResumeBelow = uint32(want.Sweep.Count())

@@ -248,6 +248,15 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.With = f.condaSpecs() },
 	},
 	{
+		Name:    "sandbox",
+		Type:    Boolean,
+		Example: "true",
+		Default: "false",
+		For:     forAll,
+		Doc:     "Run the workers of every job at this site in a sandbox, as with --sandbox.",
+		read:    func(f *siteField, s *Site) { s.Sandbox = f.boolean() },
+	},
+	{
 		Name:    "scratch",
 		Type:    Text,
 		Example: "/scratch/me",

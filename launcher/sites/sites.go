@@ -58,6 +58,8 @@ type Site struct {
 	// not apply to a queueing system, which grants resources exclusively, or to the launcher's own
 	// machine, where the load of other users is ignored.
 	UseAll bool
+	// Sandbox runs the workers of all jobs in a sandbox.
+	Sandbox bool
 
 	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero
 	// means no limit, or the queue's default.

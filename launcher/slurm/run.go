@@ -115,6 +115,8 @@ func (r *run) event(e record.Event) {
 		if d.Code == record.WarnPilotExcluded {
 			r.excluded = append(r.excluded, "site "+d.Site+": "+d.Text)
 		}
+	case record.Sandboxed:
+		r.q.warn("", fmt.Sprintf("site %s: the sandbox is %s", d.Site, d))
 	case record.PackagesFound:
 		r.q.warn("", d.String())
 	}

@@ -229,7 +229,12 @@ func (s *scriptFile) sendVariables(j *Job) {
 		if slices.Contains(given, name) {
 			return "", false
 		}
-		return os.LookupEnv(name)
+		value, isSet := os.LookupEnv(name)
+		if isSet && j.Sandbox && !jobscript.OfHost(name) { // an untrusted script must not choose the variables that it gets
+			s.warn(hint.Add("not sending %s, which the script reads, to a sandbox", "add --env %[1]s"), name)
+			return "", false
+		}
+		return value, isSet
 	})
 	j.Env = append(v.Set, j.Env...)
 	s.Defaults, s.Withheld = v.Defaults, v.Withheld

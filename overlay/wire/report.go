@@ -150,6 +150,8 @@ type Status struct {
 	// Of is the pilot that ran the attempt. It is set only when a hub has taken over the pilot's results
 	// and reports them in its place; see [Handover].
 	Of NodeID `cbor:"6,keyasint,omitzero"`
+
+	Sandbox Sandbox `cbor:"7,keyasint,omitzero"` // set once the attempt has started in a sandbox
 }
 
 // Report sends the node that manages a job the status of those attempts on a pilot that have changed since
@@ -176,6 +178,9 @@ func (m *Report) Validate() error {
 		}
 		if s.State < WorkerGranted || s.State > WorkerGone || s.PID < 0 {
 			return invalidf("worker has an invalid state (%d) or process ID", s.State)
+		}
+		if err := s.Sandbox.validate(); err != nil {
+			return err
 		}
 		if (s.State == WorkerExited) != (s.Result != nil) {
 			return invalidf("worker in state %v must have a result if and only if it has exited", s.State)

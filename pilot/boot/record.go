@@ -127,6 +127,9 @@ type Record struct {
 
 	// Programs lists the commands that workers need on their PATH. A pilot whose host lacks one exits.
 	Programs []string `json:"programs,omitempty"`
+	// Sandbox means that the workers of all jobs run in a sandbox.
+	Sandbox bool `json:"sandbox,omitempty"`
+
 	// JobNetwork means that jobs may need a private network. The pilot then tests whether its host allows
 	// one.
 	JobNetwork bool `json:"job_network,omitempty"`

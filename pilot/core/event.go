@@ -9,7 +9,7 @@ import (
 )
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
-// [Misbehaved], [WorkerChanged], [PilotShunned], [GangDispersed], [SlotsBorrowed], [TasksDone],
+// [Misbehaved], [WorkerChanged], [PilotShunned], [PilotSandboxed], [GangDispersed], [SlotsBorrowed], [TasksDone],
 // [TasksAgain] and [JobEnded].
 type Event any
 
@@ -34,6 +34,13 @@ type WorkerChanged struct {
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
 	Placement job.Placement // where the worker runs and which network it uses; set when Granted
+}
+
+// PilotSandboxed reports that a pilot has begun to run a job's workers in a sandbox.
+type PilotSandboxed struct {
+	Job     wire.JobID
+	Peer    wire.Peer
+	Sandbox wire.Sandbox
 }
 
 // PilotShunned reports that a job assigns no more workers to a pilot, for example because workers

@@ -297,6 +297,10 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	js.tickSoon(now)
 	jx := js.jobEffects()
 	adverts := jx.Adverts
+	for _, s := range jx.Sandboxed {
+		js.emit(PilotSandboxed{p.id, js.overlay.Describe(s.Node), s.Sandbox})
+	}
+	jx.Sandboxed = nil
 	for _, u := range jx.Updates {
 		js.emit(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement})

@@ -111,7 +111,7 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 					}
 				}
 				for _, s := range fx.Starts {
-					n.Started(*now, s.Key, 100)
+					n.Started(*now, s.Key, 100, wire.Sandbox{})
 					n.Exited(*now, s.Key, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}})
 					again = true
 				}

@@ -176,7 +176,7 @@ func (s *stage) command(line string) {
 		n.Fetched(s.now, jobID(arg(1)), wire.Digest{1}, opt["error"])
 	case "run": // NAME JOB RANK.ATTEMPT...
 		for _, a := range args[2:] {
-			n.Started(s.now, key(arg(1), a), 100)
+			n.Started(s.now, key(arg(1), a), 100, wire.Sandbox{})
 		}
 	case "exit": // NAME JOB RANK.ATTEMPT... [code=] [signal=] [reason=start-failed] [root=NUMBER] [whole=yes]
 		exit := wire.Exit{Reason: wire.ExitProgram, Code: int32(number(opt["code"])), Signal: uint8(number(opt["signal"]))}

@@ -202,7 +202,7 @@ func TestOnlyThePrimaryEnds(t *testing.T) {
 			if fx := a.Ready(); len(fx.Starts) != 1 {
 				t.Fatal("the pilot did not start its worker")
 			}
-			a.Started(now, wire.Key{Job: jobID("J"), Attempt: 1}, 100)
+			a.Started(now, wire.Key{Job: jobID("J"), Attempt: 1}, 100, wire.Sandbox{})
 			a.Ready()
 			a.Receive(now, tt.from.ID, tt.m)
 			if got := len(a.Ready().Kills) > 0; got != tt.want {

@@ -236,9 +236,9 @@ func (n *Node) Fetched(now time.Duration, id wire.JobID, root wire.Digest, err s
 }
 
 // Started reports that a worker's process is running.
-func (n *Node) Started(now time.Duration, key wire.Key, pid int) {
+func (n *Node) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox) {
 	if c := n.jobs.hostedJob(key.Job); c != nil {
-		c.Started(now, key, pid, n.jobs.jobEffects())
+		c.Started(now, key, pid, sandbox, n.jobs.jobEffects())
 		n.jobs.absorb(now)
 	}
 	n.settle(now)

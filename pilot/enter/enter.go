@@ -67,9 +67,10 @@ type Spec struct {
 
 	// The following fields apply only to an image or a sandbox.
 
-	// Mounts lists the host's files that the program can use, besides Binds. No Real may lead through a
-	// symbolic link. A sandbox without namespaces cannot move files, so it ignores each Path.
-	Mounts []mountns.Bind
+	// System and Mounts list the host's files that the program can use, besides Binds: the host's software,
+	// and the files of the job. No Real may lead through a symbolic link. A sandbox without namespaces cannot
+	// move files, so it ignores each Path.
+	System, Mounts []mountns.Bind
 	// Hidden lists paths that remain inaccessible although they are inside a mount.
 	Hidden []string
 	// Unlisted is [restrict.Files.Unlisted], for a sandbox without namespaces.
@@ -79,7 +80,7 @@ type Spec struct {
 	Sockets restrict.Sockets
 }
 
-// Isolated reports whether the program sees only the host's files in s.Mounts and s.Binds.
+// Isolated reports whether the program sees only the host's files that s lists.
 func (s Spec) Isolated() bool { return s.Image != "" || s.Sandbox != "" }
 
 // HasRoot reports whether the program gets a new root directory, in which a file can have any path.

@@ -50,6 +50,7 @@ func (s Spec) options() (options []string) {
 	}
 	addBinds(optionBind, s.Binds)
 	if s.Isolated() {
+		addBinds(optionMount, s.System)
 		addBinds(optionMount, s.Mounts)
 		for _, path := range s.Hidden {
 			options = append(options, optionHidden, path)

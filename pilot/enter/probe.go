@@ -37,6 +37,27 @@ func SystemMounts() (mounts []mountns.Bind) {
 	return mounts
 }
 
+// ExpectedSandbox returns the level that [ProbeSandbox] will probably find, or "" for none. It only creates the
+// namespaces and mounts, and needs no files of its own.
+func ExpectedSandbox() wire.SandboxLevel {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for _, level := range possibleLevels() {
+		if _, err := (Spec{Sandbox: level, System: SystemMounts()}).Locate(ctx, "/", nil, "/bin/sh"); err == nil {
+			return level
+		}
+	}
+	return ""
+}
+
+// possibleLevels returns the levels that match the kernel's support for Landlock, strongest first.
+func possibleLevels() []wire.SandboxLevel {
+	if restrict.ABI() == 0 {
+		return []wire.SandboxLevel{wire.SandboxNamespaces}
+	}
+	return []wire.SandboxLevel{wire.SandboxFull, wire.SandboxLandlock}
+}
+
 // ProbeSandbox returns the strongest sandbox that works on this host. It does not rely on versions or settings:
 // it starts a process in each kind of sandbox, which tries to reach a file, a port and this process. The result's
 // gaps are the attempts that succeeded. If no kind protects the file, the error says why each one failed.
@@ -51,13 +72,11 @@ func ProbeSandbox(ctx context.Context, program, dir string) (wire.Sandbox, error
 		return wire.Sandbox{}, err
 	}
 	defer listener.Close()
-	levels := []wire.SandboxLevel{wire.SandboxFull, wire.SandboxLandlock}
 	var reasons []string
 	if restrict.ABI() == 0 {
-		levels = []wire.SandboxLevel{wire.SandboxNamespaces}
 		reasons = append(reasons, "the kernel has no Landlock")
 	}
-	for _, level := range levels {
+	for _, level := range possibleLevels() {
 		gaps, err := probeLevel(ctx, level, program, dir, listener.Addr().String())
 		if err == nil {
 			return wire.Sandbox{Level: level, Gaps: gaps}, nil

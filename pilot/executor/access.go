@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -112,6 +113,9 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 // dial connects to a port of the running worker.
 func (t *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
 	l, rank := t.gate.launch, t.start.Key.Rank
+	if l.hasEmptyNetwork() {
+		return nil, hint.Errorf(fmt.Errorf("the sandbox of worker %d has no network that can be reached", rank), "run the job with --allow-network")
+	}
 	conn, err := l.network.Dial(ctx, port)
 	if err != nil && l.network == nil && l.peers != nil {
 		// The worker may listen only on the address that the other workers use.

@@ -24,6 +24,7 @@ type attempt struct {
 	log        *slog.Logger
 	tasks      *tasks // the job's queue of tasks; nil unless the job is a sweep
 	siteInputs []*siteInput
+	installer  *launch // the launch whose sandbox or container also confines the installation of packages; may be nil
 
 	ctx    context.Context // ends when the attempt is discarded
 	cancel context.CancelFunc
@@ -129,7 +130,8 @@ func (t *attempt) startFailure(err error) wire.Result {
 // core.
 func (t *attempt) started(l *launch, pid int) {
 	t.gate.open(l)
-	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid) })
+	sandbox := l.sandbox
+	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid, sandbox) })
 }
 
 // kill stops the worker, or cancels its start, and does not wait. If save is set, all files that

@@ -3,11 +3,14 @@ package executor
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -28,7 +31,7 @@ func checkRuntime(_ context.Context, l *launch) (func(), error) {
 // defaults, the user's login environment, the job's variables, and zorilla's own.
 func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	p, host := l.program, l.x.Environment
-	login, err := host.get(ctx)
+	login, err := l.baseEnvironment(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,13 +41,35 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	env := mergeEnv(
 		l.torchVariables(slices.Concat(login, p.Env)),
 		login,
-		tempVariables(l.tempDir, host.desktop),
+		tempVariables(l.tempDir, host.desktop && !l.isolated()),
+		l.homeVariable(l.tempDir),
 		p.Env,
 		l.workerVariables(),
 		l.peers.variables(),
 	)
 	l.spec.Env = l.network.Environ(env)
 	return nil, nil
+}
+
+// baseEnvironment returns the login environment of the user, reduced and extended for a sandbox or an image.
+func (l *launch) baseEnvironment(ctx context.Context) ([]string, error) {
+	env, err := l.x.Environment.get(ctx)
+	if l.entry.Sandbox != "" {
+		env = l.x.Environment.forSandbox(env)
+	}
+	if l.imageKind() != "" {
+		env = slices.Concat(forImage(env), l.imageEnv)
+	}
+	return env, err
+}
+
+// homeVariable returns the variable that makes dir the home directory, if the worker cannot use the user's. A virtual
+// machine has its own.
+func (l *launch) homeVariable(dir string) []string {
+	if !l.isolated() || l.imageKind() == wire.ImageMachine {
+		return nil
+	}
+	return []string{"HOME=" + dir}
 }
 
 // mergeEnv concatenates environments. If a variable occurs twice, only its last value remains.
@@ -77,12 +102,15 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	if kind == runtimes.Command {
+	if kind == runtimes.Command && l.image == nil {
 		name := command.Argv[0]
 		command.Argv[0], err = runtimes.FindProgram(name, valueOf(l.spec.Env, "PATH"))
 		if err != nil {
 			return nil, unfit(missingProgram{err, name})
 		}
+	}
+	if l.isOnHostPath(command.Argv[0]) || kind != runtimes.Command {
+		l.exposeProgram(command.Argv[0])
 	}
 	l.spec.Argv = command.Argv
 	l.spec.Env = append(l.spec.Env, command.Env...)
@@ -92,7 +120,28 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	l.spec.Memory = p.Memory
 	l.spec.LowPriority = l.attempt.start.LowPriority
 	l.entry.LowPriority = l.attempt.start.LowPriority
-	return nil, nil
+	return nil, l.checkEntry(ctx)
+}
+
+// checkEntry enters a sandbox or container once, and looks for the program there. A mount that fails or a missing
+// program would otherwise look like a failure of each task.
+func (l *launch) checkEntry(ctx context.Context) error {
+	if !l.entry.Isolated() || l.guest != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	name := l.spec.Argv[0]
+	_, err := l.entry.Locate(ctx, l.startDir(), l.spec.Env, name)
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return err
+	case !errors.Is(err, exec.ErrNotFound):
+		return unfit(fmt.Errorf("cannot isolate the worker: %w", err))
+	case l.image != nil:
+		return unfit(hint.Errorf(fmt.Errorf("the image has no program %s: %w", name, err), "give the program's path in the image, or add it with --with PACKAGE"))
+	}
+	return nil // the start reports a file that is not executable
 }
 
 // missingProgram is the error for a program that is not on a worker's PATH.
@@ -116,7 +165,9 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	if err != nil {
 		return kind, runtimes.Launch{}, err
 	}
-	argv = wire.ExpandDirMarks(l.dir.Path(), argv)
+	if argv, err = l.image.withEntryPoint(wire.ExpandDirMarks(l.dir.Path(), argv)); err != nil {
+		return kind, runtimes.Launch{}, err
+	}
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {
 		return kind, runtimes.Launch{Argv: argv}, nil
 	}
@@ -133,6 +184,7 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 		JVMOpts: p.JVM,
 
 		JavaPath: packagesVariable(l.layers, "PATH"),
+		InImage:  l.image != nil,
 	})
 	return kind, command, err
 }

@@ -26,6 +26,7 @@ type Environment struct {
 	stop         context.CancelFunc
 	ready        chan struct{} // closed when env and the other results are set
 	env          []string
+	fromSetup    []string // the variables that the site's setup lines have set, as K=V
 	fromTerminal bool     // env comes from the user's terminal
 	desktop      bool     // env comes from a terminal on this machine
 	warnings     []string // why env may differ from the user's login environment
@@ -79,6 +80,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		s.End()
 		return nil, boot.SetupFailed(rec.SetupAt, err)
 	}
+	s.fromSetup = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return slices.Contains(s.env, kv) })
 	s.env = env
 	return s, nil
 }

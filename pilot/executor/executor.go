@@ -48,10 +48,16 @@ type Config struct {
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
 	Log         *slog.Logger
 
+	// RequireSandbox confines the workers of all jobs, as the site's key or the host's policy requires.
+	RequireSandbox bool
+
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.
 	Site, Queue, Account string
 }
+
+// workersDir returns the directory that holds the directories of all workers.
+func (c *Config) workersDir() string { return c.Dir.Own("workers") }
 
 // An Executor is the service of a pilot that runs its workers. Its maps belong to the agent's
 // loop. Slow work runs on other goroutines, which report with [agent.Agent.Do].
@@ -72,8 +78,9 @@ type Executor struct {
 	reversePorts access.ReversePorts
 	submitPaths  submitPaths
 	channels     channels
-	shellSlots   chan int               // the numbers of the free slots for "zorilla shell" sessions
-	programFile  func() (string, error) // returns the path of a copy of the pilot's binary; calls copyProgram once
+	shellSlots   chan int                     // the numbers of the free slots for "zorilla shell" sessions
+	programFile  func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
+	sandbox      func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
 	parked       *sessiondir.Results
 
 	attempts   map[wire.Key]*attempt
@@ -92,7 +99,7 @@ type Executor struct {
 // New returns an executor, and creates its directories in the session's directory.
 func New(cfg Config) (*Executor, error) {
 	supervisor, err := process.Open(process.Config{
-		Root:     cfg.Dir.Own("workers"),
+		Root:     cfg.workersDir(),
 		Slots:    min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
 		Guard:    []string{cfg.Name, "guard"},
 		Program:  cfg.Program,
@@ -147,6 +154,7 @@ func New(cfg Config) (*Executor, error) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
+	x.sandbox = sync.OnceValues(x.probeSandbox)
 	x.programFile = sync.OnceValues(x.copyProgram)
 	return x, nil
 }

@@ -101,7 +101,7 @@ func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
 func (f *fallback) requestJava(ctx context.Context, release int, notFound error) (layer, error) {
 	place, err := f.request(ctx, []string{runtimes.JavaLack(release)})
 	if err == nil {
-		return layer{env: place.Env()}, nil
+		return layer{env: place.Env(), dir: place.Dir()}, nil
 	}
 	problem, _ := hint.Split(notFound.Error())
 	err = hint.Errorf(fmt.Errorf("%s, and none could be sent: %w", problem, err), runtimes.JavaHint)
@@ -150,6 +150,7 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 			return layer{}, err
 		}
 		search.add(librariesLink, dir)
+		search.installed = place.Dir()
 	} else if p.Once != nil { // mpirun may give this host's LD_LIBRARY_PATH to a host that lacks libraries
 		search.entries = append(search.entries, "$ORIGIN/"+librariesLink)
 	}
@@ -162,13 +163,14 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	if libraryPath != "" { // an empty entry would mean the current directory
 		search.entries = append(search.entries, "{LD_LIBRARY_PATH}")
 	}
-	return layer{env: []string{"LD_LIBRARY_PATH=" + strings.Join(search.entries, ":")}, links: search.links}, nil
+	return layer{env: []string{"LD_LIBRARY_PATH=" + strings.Join(search.entries, ":")}, links: search.links, dir: search.installed}, nil
 }
 
 // A librarySearch collects the entries of LD_LIBRARY_PATH, and the links that they refer to.
 type librarySearch struct {
 	root        string   // the worker's directory
 	programDirs []string // the directories of the programs
+	installed   string   // the directory with the libraries from the launcher, if any
 	entries     []string
 	links       []wire.Link
 }

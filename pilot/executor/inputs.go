@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -22,6 +23,7 @@ func makeWorkDir(_ context.Context, l *launch) (func(), error) {
 	}
 	l.dir = dir
 	l.root = dir.Path()
+	l.expose(l.root, readWrite)
 	t := l.attempt
 	t.workDir = dir
 	t.results.dir = dir
@@ -49,11 +51,12 @@ func writeInputs(ctx context.Context, l *launch) (func(), error) {
 	if len(p.ReadOnly) == 0 {
 		return nil, staging.Materialize(ctx, set, files.store, l.dir.Root())
 	}
-	readOnly, err := files.store.ReadOnlyTree(ctx, job, set, p.ReadOnly)
+	shared, err := files.store.ReadOnlyTree(ctx, job, set, p.ReadOnly)
 	if err != nil {
 		return nil, err
 	}
-	return nil, staging.MaterializeWithReadOnly(ctx, set, files.store, l.dir.Root(), p.ReadOnly, readOnly)
+	l.expose(shared, readOnly)
+	return nil, staging.MaterializeWithReadOnly(ctx, set, files.store, l.dir.Root(), p.ReadOnly, shared)
 }
 
 // readLongArguments adds the arguments and variables that were too long for a message, and so came as a file.
@@ -110,7 +113,11 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 			if err != nil {
 				return fmt.Errorf("open a channel to the launcher: %w", err)
 			}
-			spec.Env = append(slices.Clip(spec.Env), access.ChannelDirVariable+"="+l.x.channelDir())
+			dir := l.x.channelDir()
+			if l.isolated() { // the workers of all jobs share the usual directory
+				dir = filepath.Join(l.tempDir, filepath.Base(dir))
+			}
+			spec.Env = append(slices.Clip(spec.Env), access.ChannelDirVariable+"="+dir)
 			return nil
 		}
 	}

@@ -9,8 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -38,6 +40,7 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+	l.expose(dir, readWrite)
 	l.spec.Argv = slices.Insert(l.spec.Argv, 0, starter)
 	l.spec.Env = append(l.spec.Env, variable)
 	l.script = job
@@ -87,13 +90,26 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
 func (l *launch) pilotProgram() (string, error) {
 	switch {
-	case l.program.Once != nil || l.submitted() != nil:
-		// Use a copy of the binary, because the worker may get a mount namespace.
-		return l.x.programFile()
+	case l.program.Once != nil || l.submitted() != nil || l.isolated():
+		return l.pilotFile() // the worker may get a mount namespace
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil
 	}
 	return l.x.Program, nil
+}
+
+// pilotFile returns the path of a copy of the pilot's binary, and exposes that file to the worker.
+func (l *launch) pilotFile() (string, error) {
+	program, err := l.x.programFile()
+	if err != nil {
+		return "", err
+	}
+	if file, err := native.Read(program); l.imageKind() == wire.ImageContainer && err == nil && file.Loader != "" {
+		return "", unfit(hint.Errorf(errors.New("the pilot is linked dynamically, so it cannot run inside the image"),
+			"build zorilla with CGO_ENABLED=0, or name a static pilot with --pilot"))
+	}
+	l.expose(program, readOnly)
+	return program, nil
 }
 
 // copyProgram returns the path of a file with the pilot's binary, which exists until the executor

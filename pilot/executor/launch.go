@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
@@ -36,8 +37,11 @@ type launch struct {
 	gpus     []int // indexes into Config.GPUs
 	dir      *process.WorkDir
 	root     string // path of the job's directory as the worker's commands see it
+	sandbox  wire.Sandbox
 	image    *jobImage
-	layers   []layer // the packages, in the order of activation
+	imageEnv []string // the variables that the container image sets
+	warnings []string // added to the result of the worker, or of each task
+	layers   []layer  // the packages, in the order of activation
 	baseline *staging.Baseline
 	follower *replica.Follower
 	peers    *peers
@@ -53,8 +57,9 @@ type launch struct {
 // virtual machine.
 type guest interface {
 	// Command returns the command line of a process on the host that represents argv in the guest. That process
-	// passes on its environment, working directory, standard streams and signals, and ends as argv does.
-	Command(argv []string) []string
+	// passes on its environment, working directory, standard streams and signals, and ends as argv does. Mounts
+	// lists the host's files that argv must see.
+	Command(argv []string, mounts []mountns.Bind) []string
 }
 
 // An outcome is the result of a worker whose process has exited.
@@ -81,18 +86,12 @@ func (l *launch) runExitHooks(o *outcome) {
 // It may be called again when the process has exited.
 func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	spec := l.spec
-	if l.guest != nil {
-		spec.Argv = l.guest.Command(spec.Argv)
-		spec.Program = ""
-	}
-	if !l.entry.Empty() {
+	if !l.entry.Empty() && l.image == nil {
 		// If the helper of package enter failed to start the program, that would look like a failure of
 		// the program itself.
 		if err := process.Startable(spec.Argv[0], l.startDir(), slices.Concat(spec.Common, spec.Env)); err != nil {
 			return nil, err
 		}
-		spec.Argv = l.entry.Command(spec.Argv)
-		spec.Program = ""
 	}
 	if l.openStdin != nil {
 		opened := spec // a separate copy, so that spec escapes to the heap only for processes with standard input
@@ -102,8 +101,22 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 		defer opened.Stdin.Close()
 		spec = opened
 	}
+	return l.startInside(ctx, spec)
+}
+
+// startInside starts a process inside the launch's namespaces, mounts, filters and guest. Every process that runs
+// code of the job or of its packages must start this way.
+func (l *launch) startInside(ctx context.Context, spec process.Spec) (*process.Process, error) {
+	if l.guest != nil {
+		spec.Argv = l.guest.Command(spec.Argv, l.entry.Mounts)
+		spec.Program = ""
+	}
+	l.entry.Apply(&spec)
 	return l.x.supervisor.Start(ctx, spec)
 }
+
+// warn adds a warning for the user to the launch's results.
+func (l *launch) warn(text string) { l.warnings = append(l.warnings, wire.Text(text)) }
 
 // startDir returns the absolute path of the directory in which the process starts.
 func (l *launch) startDir() string {

@@ -36,6 +36,7 @@ func joinMembership(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+	l.expose(tokenFile, readOnly)
 	l.onExit(func(o *outcome) { member.Close(o.Exit) })
 	undo := func() { member.Close(wire.Exit{}) } // has an effect only if the worker has not started
 

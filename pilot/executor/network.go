@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network"
 )
 
 // peers describes the other workers of a job whose workers communicate with each other.
@@ -40,12 +42,17 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 		return nil, err
 	}
 	table, _ := job.Soon(ctx, (*roster.Table).Complete) // an unresponsive pilot must not delay the others for long
-	l.peers = &peers{roster: job, table: table, hostsFile: l.x.Dir.Own("hosts-" + l.spec.ID)}
+	dir := l.x.Dir.Own("hosts-" + l.spec.ID)            // a mount of the file alone would not show its updates
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("write the hosts file: %w", err)
+	}
+	l.expose(dir, readOnly)
+	l.peers = &peers{roster: job, table: table, hostsFile: filepath.Join(dir, "hosts")}
 	return l.attempt.maintainHostsFile(job, l.peers.hostsFile, table.Hosts())
 }
 
 // maintainHostsFile writes text to a file, and rewrites the file whenever the workers' addresses change.
-// Calling stop removes the file.
+// Calling stop removes the file and its directory.
 func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte) (stop func(), err error) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		return nil, fmt.Errorf("write the hosts file: %w", err)
@@ -53,6 +60,7 @@ func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte
 	ctx, stop := context.WithCancel(t.ctx)
 	t.x.running.Go(func() {
 		draft := path + ".new"
+		defer os.Remove(filepath.Dir(path))
 		defer os.Remove(path)
 		defer os.Remove(draft)
 		for {
@@ -93,7 +101,12 @@ func joinNetwork(_ context.Context, l *launch) (func(), error) {
 		return nil, nil
 	}
 	key := l.attempt.start.Key
-	w, err := l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt})
+	confined := l.entry.Sandbox.HasNamespaces()
+	options := network.Options{Namespaces: confined, Closed: confined && !l.program.AllowNetwork}
+	w, err := l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, options)
+	if errors.Is(err, network.ErrNoNamespaces) {
+		err = unfit(err)
+	}
 	if err != nil {
 		return nil, err
 	}

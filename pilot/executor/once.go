@@ -89,6 +89,7 @@ func (o *once) meet(ctx context.Context) error {
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return err
 	}
+	l.expose(o.dir, readWrite)
 	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
 	offer.Dir, err = filepath.EvalSymlinks(l.dir.Path())
 	if err != nil {
@@ -99,7 +100,7 @@ func (o *once) meet(ctx context.Context) error {
 		offer.GPUs = append(offer.GPUs, cmp.Or(gpu.CUDA, gpu.ROCR))
 	}
 	if slices.ContainsFunc(mpi.Hosts(table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
-		offer.MPI = mpi.Find(ctx, cmp.Or(l.program.Once.MPI, "mpirun"), l.spec.Env)
+		offer.MPI = o.findMPI(ctx)
 	}
 	if key.Rank == 0 {
 		return o.lead(ctx, offer)
@@ -107,11 +108,26 @@ func (o *once) meet(ctx context.Context) error {
 	return o.attend(ctx, offer)
 }
 
+// findMPI returns the MPI installation that the worker would use.
+func (o *once) findMPI(ctx context.Context) mpi.Installation {
+	l := o.l
+	mpirun := cmp.Or(l.program.Once.MPI, "mpirun")
+	if l.image == nil {
+		return mpi.Find(ctx, mpirun, l.spec.Env)
+	}
+	// All workers have the same image, so their installations need no translation.
+	output, err := l.runHook(ctx, []string{mpirun, "--version"}, l.spec.Env)
+	if err != nil {
+		return mpi.Installation{}
+	}
+	return mpi.Installation{Version: mpi.VersionIn(output)}
+}
+
 // lead runs worker 0's side of the startup exchange with the other workers. It then creates the command's
 // host files, and the helper with which the command starts processes in other workers.
 func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	l := o.l
-	program, err := l.x.programFile()
+	program, err := l.pilotFile()
 	if err != nil {
 		return err
 	}
@@ -131,7 +147,7 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	}
 	spec := &l.spec
 	spec.Env = mergeEnv(defaults, spec.Env, fixed)
-	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil {
+	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil && l.image == nil {
 		spec.Argv = slices.Insert(spec.Argv, 1, mpi.Options(path)...)
 	}
 	listener, err := agent.ListenUnix(o.socket())
@@ -143,7 +159,12 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	return mpi.Begin(o.dir, spec.Env)
 }
 
+// socket returns the path at which worker 0's pilot serves mpirun.
 func (o *once) socket() string { return filepath.Join(o.dir, mpi.SocketName) }
+
+// serverSocket returns the path of the command server of another worker. It is outside o.dir, because a sandboxed
+// worker could replace a socket there, and make the pilot connect to any other.
+func (o *once) serverSocket() string { return o.dir + ".sock" }
 
 // dialMeeting connects to a worker for the startup exchange, and retries while that worker's files are
 // being prepared. If the worker is lost, the job ends the wait.
@@ -222,7 +243,7 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 	}
 	switch o := g.launch.once; {
 	case o != nil && op == access.Command:
-		to, err := agent.DialUnix(g.alive, o.socket())
+		to, err := agent.DialUnix(g.alive, o.serverSocket())
 		access.Relay(t.ctx, c, to, err)
 	case o != nil && op == access.Release:
 		o.released.Store(true)
@@ -258,7 +279,8 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 			err = fmt.Errorf("cannot give the working directory the same path as in worker 0: %w", err)
 			return unfit(hint.Errorf(err, "give all sites the same scratch directory with --set scratch=DIR"))
 		}
-		return l.serveCommandsAt(o.socket())
+		o.undo = append(o.undo, func() { _ = os.Remove(o.serverSocket()) })
+		return l.serveCommandsAt(o.serverSocket())
 	})
 }
 
@@ -285,6 +307,7 @@ func (o *once) applyPlace(place mpi.Place) {
 	l := o.l
 	p := l.program
 	l.root = place.Path
+	l.expose(place.Dir, readWrite) // the workers of a host share the first one's directory
 	if s := l.submitted(); s != nil {
 		l.root = s.Root
 	}
@@ -309,6 +332,10 @@ func (o *once) applyPlace(place mpi.Place) {
 // second choice is a mount, and the last is a link elsewhere.
 func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	l := o.l
+	if l.hasRoot() {
+		l.bind(root)
+		return nil
+	}
 	link := func() error {
 		remove, err := mountns.Link(root)
 		if err == nil {
@@ -325,10 +352,7 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	}
 	noNamespace := enter.CheckBinds(ctx, root)
 	if noNamespace == nil {
-		// Replace the bind mount of the worker's own directory that a job from zorilla's sbatch has at
-		// this path.
-		others := slices.DeleteFunc(l.entry.Binds, func(b mountns.Bind) bool { return b.Path == root.Path })
-		l.entry.Binds = append(others, root)
+		l.bind(root) // replaces the mount that a job from zorilla's sbatch has at this path
 		return nil
 	}
 	err = link()

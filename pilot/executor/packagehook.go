@@ -3,9 +3,12 @@ package executor
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // hookTimeout is the timeout for the hook of one layer of packages.
@@ -20,30 +23,36 @@ func runPackageHooks(ctx context.Context, l *launch) (func(), error) {
 		if len(layer.Hook) == 0 || !layer.UsedAt(l.x.Site) {
 			continue
 		}
-		output, err := l.runHook(ctx, layer.Hook)
+		variables, err := l.readEnvironment(ctx, layer.Hook, l.spec.Env)
 		if err != nil {
 			return nil, fmt.Errorf("activate packages with %s: %w", layer.Hook[0], err)
 		}
-		variables := slices.DeleteFunc(strings.Split(output, "\x00"), func(variable string) bool {
-			name, _, ok := strings.Cut(variable, "=")
-			return !ok || slices.Contains(shellVariables, name)
-		})
 		l.spec.Env = mergeEnv(l.spec.Env, variables)
 	}
 	return nil, nil
 }
 
-// runHook runs a command in the worker's directory and environment, and returns its standard output.
-func (l *launch) runHook(ctx context.Context, argv []string) (string, error) {
+// readEnvironment runs a command that prints its environment as "env -0" does, and returns the variables.
+func (l *launch) readEnvironment(ctx context.Context, argv, env []string) ([]string, error) {
+	output, err := l.runHook(ctx, argv, env)
+	return slices.DeleteFunc(strings.Split(output, "\x00"), func(variable string) bool {
+		name, _, ok := strings.Cut(variable, "=")
+		return !ok || slices.Contains(shellVariables, name)
+	}), err
+}
+
+// runHook runs a command in the worker's directory, and returns its standard output.
+func (l *launch) runHook(ctx context.Context, argv, env []string) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, hookTimeout, fmt.Errorf("timed out after %v", hookTimeout))
 	defer cancel()
-	var stdout strings.Builder
+	var stdout cappedOutput
 	var stderr outputTail
 	spec := l.spec
 	spec.Argv = argv
+	spec.Env = env
 	spec.Stdout = &stdout
 	spec.Stderr = &stderr
-	p, err := l.x.supervisor.Start(ctx, spec)
+	p, err := l.startInside(ctx, spec)
 	if err != nil {
 		return "", err
 	}
@@ -57,5 +66,16 @@ func (l *launch) runHook(ctx context.Context, argv []string) (string, error) {
 	if exit := p.Exit(); !exit.Success() {
 		return "", fmt.Errorf("%v: %s", exit, &stderr)
 	}
-	return stdout.String(), nil
+	return string(stdout.text), nil
+}
+
+// cappedOutput collects the output of a hook, and fails when it is larger than an environment can be.
+type cappedOutput struct{ text []byte }
+
+func (o *cappedOutput) Write(p []byte) (int, error) {
+	if len(o.text)+len(p) > wire.MaxExecTotal {
+		return 0, io.ErrShortWrite
+	}
+	o.text = append(o.text, p...)
+	return len(p), nil
 }

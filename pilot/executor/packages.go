@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -60,6 +61,7 @@ type installation struct {
 type layer struct {
 	env   []string // variables that activate the layer; see [install.Environ]
 	links []wire.Link
+	dir   string // the directory with the installed files; empty for a layer that is used in place
 
 	report   inventory.Report // zero for a layer that is used in place
 	packages inventory.List
@@ -123,10 +125,14 @@ func (s *installs) close() {
 // installPackages installs the job's packages, and makes the links by which programs find them in
 // the worker's directory. The packages remain until the job is dropped.
 func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
+	if l.isolated() && l.imageKind() != wire.ImageMachine {
+		l.attempt.installer = l
+	}
 	if l.layers, err = l.attempt.packages(ctx); err != nil {
 		return nil, err
 	}
 	for _, layer := range l.layers {
+		l.exposeLayer(layer)
 		for _, link := range layer.links {
 			if err := createLink(l.dir.Root(), link); err != nil {
 				return nil, fmt.Errorf("link packages into the working directory: %w", err)
@@ -157,6 +163,7 @@ func activatePackages(_ context.Context, l *launch) (func(), error) {
 	}
 	hasPackages := slices.ContainsFunc(l.layers, func(l layer) bool { return !l.fallback })
 	if s := l.submitted(); s != nil && s.Environment != "" && !hasPackages { // the host has the Python environment itself
+		l.exposeSoftware([]string{"VIRTUAL_ENV=" + s.Environment, "PATH=" + s.Environment + "/bin"})
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
 	return nil, nil
@@ -224,14 +231,14 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 		case wanted.Name.IsZero():
 			layers = append(layers, layer{env: wanted.Env, links: wanted.Links})
 		default:
-			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
+			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: t.platform()}
 			place, err := t.install(ctx, &report, nil)
 			if err != nil {
 				return nil, err
 			}
 			i.places = append(i.places, place)
 			report.CachedFor = place.ExpiresIn()
-			installed := layer{env: place.Env(), report: report, packages: place.Packages()}
+			installed := layer{env: place.Env(), dir: place.Dir(), report: report, packages: place.Packages()}
 			for path, target := range place.Links() {
 				installed.links = append(installed.links, wire.Link{Path: path, Target: target})
 			}
@@ -246,7 +253,7 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 func (t *attempt) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
-	name := install.NameOf(variantOf(report.Layer, lacks), report.Platform)
+	name := install.NameOf(variantOf(report.Layer, append(t.imageVariant(), lacks...)), report.Platform)
 	if in := t.imageInput(report.Layer); in != nil {
 		name = install.NameOf(in.Root, report.Platform)
 	}
@@ -322,20 +329,56 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	env, err := t.x.Environment.get(ctx)
+	installer := t.newInstaller(place, workDir.Path())
+	env, err := installer.baseEnvironment(ctx)
 	if err != nil {
 		return err
 	}
 	// The installers' temporary files are removed with workDir.
 	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()})
+	env = install.Environ(env, installer.homeVariable(workDir.Path()))
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
 		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
 		if argv[0] == install.Pilot {
 			spec.Program = t.x.Program
 			spec.Argv = append([]string{t.x.Name}, argv[1:]...)
 		}
-		return t.runStep(ctx, spec, place.Tree())
+		return t.runStep(ctx, installer, spec, place.Tree())
 	})
+}
+
+// newInstaller returns the launch in which the commands of an installation run. For an isolated worker they run in
+// its sandbox or container, where they can write only to place and to the directory files.
+func (t *attempt) newInstaller(place *install.Place, files string) *launch {
+	worker := t.installer
+	if worker == nil {
+		return &launch{x: t.x, program: new(wire.Program)}
+	}
+	l := &launch{x: t.x, program: worker.program, entry: worker.entry, guest: worker.guest, image: worker.image, imageEnv: worker.imageEnv}
+	l.entry.Mounts = slices.DeleteFunc(slices.Clone(l.entry.Mounts), func(b mountns.Bind) bool { return !b.ReadOnly })
+	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
+		l.expose(earlier.Dir(), readOnly)
+	}
+	l.expose(place.Dir(), readWrite)
+	l.expose(files, readWrite)
+	return l
+}
+
+// platform returns the platform tag for which the attempt's packages are installed.
+func (t *attempt) platform() string {
+	if l := t.installer; l != nil && l.image != nil {
+		return install.PlatformOf(l.image.dir)
+	}
+	return install.Platform()
+}
+
+// imageVariant returns the items that distinguish packages in a container from the same packages on the host, on
+// whose interpreter those may depend.
+func (t *attempt) imageVariant() []string {
+	if l := t.installer; l != nil && l.image != nil {
+		return []string{l.image.dir}
+	}
+	return nil
 }
 
 // servePlatform answers the launcher's request for the platform tag of this host.
@@ -391,8 +434,8 @@ func (s *installs) checkDisk(tree string) error {
 
 // runStep runs one command of a package installation in the worker's slot. If the command fails, the error
 // includes the end of its output.
-func (t *attempt) runStep(ctx context.Context, spec process.Spec, tree string) error {
-	p, err := t.x.supervisor.Start(ctx, spec)
+func (t *attempt) runStep(ctx context.Context, installer *launch, spec process.Spec, tree string) error {
+	p, err := installer.startInside(ctx, spec)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ func newPipeline() pipeline {
 	return pipeline{
 		// Resources of the host.
 		{worker | sweep, checkRuntime},
+		{worker | sweep, chooseSandbox},
 		{worker | sweep, reserveGPUs},
 		{worker | sweep, makeWorkDir},
 		{shell, reserveShellSlot},
@@ -25,7 +26,10 @@ func newPipeline() pipeline {
 		{worker | sweep, linkSiteInputs},
 		{worker | sweep, readLongArguments},
 		{worker | sweep, installImage},
+		{worker | sweep, enterContainer},
+		{worker | sweep, readImageEnvironment},
 		{worker | sweep, installPackages},
+		{worker | sweep, exposeBinds},
 		{worker, exposeSubmitPaths},
 		{worker, takeBaseline}, // files that later stages write count as results
 		{worker, restoreAndFollowFiles},
@@ -33,12 +37,15 @@ func newPipeline() pipeline {
 		// Network.
 		{worker, awaitRoster},
 		{worker, joinNetwork},
+		{worker | sweep, restrictNetwork},
 		{worker, startClock},
 		{worker | sweep, openReversePorts},
 
 		// Environment and command line.
 		{worker | sweep, makeTempDir},
 		{worker | sweep, buildEnvironment},
+		{worker | sweep, describeAccount},
+		{worker | sweep, exposeDevices},
 		{worker, joinMembership},
 		{worker | sweep, activatePackages},
 		{worker | sweep, runPackageHooks},

@@ -65,6 +65,8 @@ func newShellLaunch(worker *launch) *launch {
 			Umask: worker.spec.Umask,
 		},
 		entry: worker.entry,
+		guest: worker.guest,
+		image: worker.image,
 		root:  worker.root,
 	}
 }
@@ -84,6 +86,7 @@ func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
 		return release, err
 	}
 	l.dir = dir
+	l.expose(dir.Path(), readOnly) // the pilot connects to the socket there, so the worker must not replace it
 	return func() {
 		_ = dir.Remove() // ignore the error: the process supervisor tries again when it closes
 		release()
@@ -98,7 +101,7 @@ func runCommandServer(_ context.Context, l *launch) (func(), error) {
 // serveCommandsAt replaces the launch's command by the command server of package access, which
 // gets a listening socket as its standard input.
 func (l *launch) serveCommandsAt(socket string) error {
-	program, err := l.x.programFile()
+	program, err := l.pilotFile()
 	if err != nil {
 		return err
 	}

@@ -90,6 +90,7 @@ func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
 		if err := in.link(ctx, l.dir.Root()); err != nil {
 			return nil, fmt.Errorf("input %s: %w", in.Path, err)
 		}
+		l.expose(in.dir, readOnly)
 	}
 	return nil, nil
 }

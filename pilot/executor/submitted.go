@@ -68,13 +68,17 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		}
 	}
 	paths := &l.x.submitPaths
-	if _, ok := paths.checked.Load(s.Root); !ok {
+	if _, ok := paths.checked.Load(s.Root); !ok && !l.hasRoot() {
 		err = enter.CheckBinds(ctx, binds...)
 	}
 	switch {
 	case err == nil:
-		paths.checked.Store(s.Root, true)
-		l.entry.Binds = binds
+		if !l.hasRoot() {
+			paths.checked.Store(s.Root, true)
+		}
+		for _, b := range binds {
+			l.bind(b)
+		}
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, err

@@ -193,8 +193,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, exit wire.Exit, too
 		var result taskResult
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
-			result.warnings = append(result.warnings, l.script.Refusals()...)
-			result.warnings = append(result.warnings, t.x.Environment.warnings...)
+			result.warnings = slices.Concat(result.warnings, l.script.Refusals(), l.warnings, t.x.Environment.warnings)
 			t.tasks.ended(l.task, exit, took, result)
 			return nil
 		}

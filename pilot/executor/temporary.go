@@ -22,11 +22,12 @@ const MaxTemporary = 66
 // makeTempDir gives the worker an empty directory for temporary files.
 func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
-	path, err := temps.take(slot)
+	path, err := temps.take(slot, l.isolated())
 	if err != nil {
 		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
 	}
 	l.tempDir = path
+	l.expose(path, readWrite)
 	empty := sync.OnceFunc(func() {
 		if err := temps.clear(slot); err != nil {
 			log.Warn("cannot remove temporary files", "error", err)
@@ -44,10 +45,11 @@ type tempDirs struct{ dir string }
 func (t tempDirs) of(slot int) string { return filepath.Join(t.dir, strconv.Itoa(slot)) }
 
 // take creates the directory of a slot if necessary, and returns its path. It returns "" if the path would
-// be longer than MaxTemporary. The worker then uses the host's default directory.
-func (t tempDirs) take(slot int) (path string, err error) {
+// be longer than MaxTemporary. The worker then uses the host's default directory. An isolated worker cannot
+// do that, so it gets a path of any length.
+func (t tempDirs) take(slot int, isolated bool) (path string, err error) {
 	path = t.of(slot)
-	if len(path) > MaxTemporary {
+	if len(path) > MaxTemporary && !isolated {
 		return "", nil
 	}
 	err = os.Mkdir(path, 0o700)

@@ -17,7 +17,7 @@ func TestTempDirsCleared(t *testing.T) {
 	}
 	temps := tempDirs{dir}
 	defer temps.close()
-	if path, err := (tempDirs{strings.Repeat("/long", 20)}).take(0); path != "" || err != nil {
+	if path, err := (tempDirs{strings.Repeat("/long", 20)}).take(0, false); path != "" || err != nil {
 		t.Errorf("too long for sockets: got %q, %v", path, err)
 	}
 	for _, leave := range []func(path string) error{
@@ -27,7 +27,7 @@ func TestTempDirsCleared(t *testing.T) {
 		func(path string) error { return os.Chmod(path, 0) },
 		func(string) error { return nil },
 	} {
-		path, err := temps.take(0)
+		path, err := temps.take(0, false)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -43,7 +44,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	}
 	o.Stdout, _ = stdout.spool.Size()
 	o.Stderr, _ = stderr.spool.Size()
-	o.Warnings = append(o.Warnings, t.x.Environment.warnings...)
+	o.Warnings = slices.Concat(o.Warnings, l.warnings, t.x.Environment.warnings)
 	if o.Exit.OK() {
 		l.network.Flush(t.ctx)
 	}

@@ -108,7 +108,7 @@ func BenchmarkStart(b *testing.B) {
 				began := time.Now()
 				var in *Worker
 				if join {
-					in = must(p.Join(p.rosters.Job(testJob), self))
+					in = must(p.Join(p.rosters.Job(testJob), self, Options{}))
 					b.Cleanup(in.Close)
 				}
 				argv := in.Entry().Command([]string{"true"})

@@ -22,6 +22,8 @@ import (
 // A driver is a mechanism that intercepts the network traffic of a worker's programs.
 type driver struct {
 	name string
+	// confines is set if programs cannot bypass the driver.
+	confines bool
 	// open prepares the driver for a job with size workers. Its resources are freed when ctx ends.
 	open func(ctx context.Context, size int) (attachFunc, error)
 }
@@ -71,9 +73,9 @@ func Allowed() string {
 	return "private networks are supported, using " + name
 }
 
-func (n *Node) choose() (driver, error) {
+func (n *Node) choose(drivers []driver) (driver, error) {
 	var reasons []string
-	for _, w := range n.drivers {
+	for _, w := range drivers {
 		err := w.try()
 		if err == nil {
 			return w, nil

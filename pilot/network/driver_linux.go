@@ -16,7 +16,9 @@ import (
 )
 
 // drivers returns the mechanisms for intercepting a worker's traffic, in order of preference.
-func drivers() []driver { return []driver{{"seccomp", openSeccomp}, {"namespaces", openNamespaces}} }
+func drivers() []driver {
+	return []driver{{name: "seccomp", open: openSeccomp}, {name: "namespaces", confines: true, open: openNamespaces}}
+}
 
 func openSeccomp(ctx context.Context, size int) (attachFunc, error) {
 	n, err := seccomp.New(ctx, size)

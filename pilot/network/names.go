@@ -54,6 +54,10 @@ func (w *Worker) resolve(port uint16, server netip.AddrPort, message []byte) {
 		w.driver.Deliver(server, port, reply)
 		return
 	}
+	if w.job.closed { // a query could carry data to a name server of the program's choice
+		w.driver.Deliver(server, port, q.reply(noName, nil))
+		return
+	}
 	select {
 	case w.queries <- struct{}{}:
 	default:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,10 +24,11 @@ const (
 
 // A Node is a pilot's endpoint in the networks of its jobs.
 type Node struct {
-	rosters *roster.Node
-	log     *slog.Logger
-	drivers []driver
-	chosen  func() (driver, error)
+	rosters   *roster.Node
+	log       *slog.Logger
+	drivers   []driver
+	chosen    func() (driver, error)
+	confining func() (driver, error) // returns the driver for [Options.Namespaces]
 
 	buffers     tunnel.Buffers
 	connections chan struct{} // semaphore that enforces the limit on connections
@@ -42,7 +44,14 @@ type Node struct {
 func New(rosters *roster.Node, log *slog.Logger) *Node {
 	n := &Node{rosters: rosters, log: log, drivers: drivers(), jobs: make(map[*roster.Roster]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
-	n.chosen = sync.OnceValues(n.choose)
+	n.chosen = sync.OnceValues(func() (driver, error) { return n.choose(n.drivers) })
+	n.confining = sync.OnceValues(func() (driver, error) {
+		d, err := n.choose(slices.DeleteFunc(slices.Clone(n.drivers), func(d driver) bool { return !d.confines }))
+		if err != nil {
+			err = fmt.Errorf("%w: %w", ErrNoNamespaces, err)
+		}
+		return d, err
+	})
 	return n
 }
 
@@ -65,7 +74,9 @@ func (n *Node) release() { <-n.connections }
 // end with it.
 type job struct {
 	node   *Node
-	roster *roster.Roster
+	ctx    context.Context
+	roster *roster.Roster // nil for the network of [Node.Isolate]
+	closed bool           // see [Options.Closed]
 	size   int
 	attach attachFunc
 	search []string // the domains that the host's resolver appends to names
@@ -76,11 +87,30 @@ type job struct {
 	opening     map[wire.NodeID]chan struct{} // semaphores that enforce maxOpening, by pilot
 }
 
-func (n *Node) job(r *roster.Roster) (*job, error) {
-	driver, err := n.chosen()
+func (n *Node) newJob(ctx context.Context, size int, o Options) (*job, error) {
+	choose := n.chosen
+	if o.Namespaces {
+		choose = n.confining
+	}
+	driver, err := choose()
 	if err != nil {
 		return nil, err
 	}
+	j := &job{
+		node:        n,
+		ctx:         ctx,
+		closed:      o.Closed,
+		size:        size,
+		search:      searchDomains(),
+		workers:     make(map[int]*Worker),
+		connections: make(map[connectionID]*connection),
+		opening:     make(map[wire.NodeID]chan struct{}),
+	}
+	j.attach, err = driver.open(ctx, size)
+	return j, err
+}
+
+func (n *Node) job(r *roster.Roster, o Options) (*job, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if j := n.jobs[r]; j != nil {
@@ -90,11 +120,11 @@ func (n *Node) job(r *roster.Roster) (*job, error) {
 	if len(table.Members) > roster.MaxRanks {
 		return nil, hint.Errorf(fmt.Errorf("a private network supports at most %d workers", roster.MaxRanks), "add --network host")
 	}
-	j := &job{node: n, roster: r, size: len(table.Members), search: searchDomains(),
-		workers: make(map[int]*Worker), connections: make(map[connectionID]*connection), opening: make(map[wire.NodeID]chan struct{})}
-	if j.attach, err = driver.open(r.Context(), j.size); err != nil {
+	j, err := n.newJob(r.Context(), len(table.Members), o)
+	if err != nil {
 		return nil, err
 	}
+	j.roster = r
 	n.jobs[r] = j
 	go func() {
 		j.watch()

@@ -67,12 +67,15 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	switch rank, isWorker := roster.RankAt(to.Addr()); {
 	case service != nil:
 		targetConn, err = service(w.ctx)
-	case !roster.Private(to.Addr()):
+	case !roster.Private(to.Addr()) && !w.job.closed:
 		targetConn, err = (&net.Dialer{Timeout: connectTimeout}).DialContext(w.ctx, "tcp", to.String())
-	case !isWorker:
+	case !isWorker || rank >= w.job.size:
 		return errRefused
 	default:
 		neighbour := w.job.worker(rank)
+		if neighbour == nil && w.job.roster == nil {
+			return errRefused
+		}
 		if neighbour == nil {
 			r := w.request(kindConnect, rank)
 			r.FromPort, r.ToPort = port, to.Port()
@@ -89,7 +92,7 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	}
 	defer w.job.node.release()
 	if workerConn, err := accept(); err == nil {
-		proxyConns(w.job.roster.Context(), workerConn, targetConn)
+		proxyConns(w.job.ctx, workerConn, targetConn)
 	} else {
 		tunnel.Reset(targetConn)
 	}

@@ -33,7 +33,7 @@ func (w router) Send(port uint16, to netip.AddrPort, data []byte) {
 	case isWorker && rank < w.job.size:
 		if neighbour := w.job.worker(rank); neighbour != nil {
 			neighbour.driver.Deliver(attemptAddr(w.self, port), to.Port(), data)
-		} else {
+		} else if w.job.roster != nil {
 			w.sendRemote(port, rank, to.Port(), data)
 		}
 	case to.Port() == sock.DNSPort:
@@ -115,6 +115,9 @@ func (w *Worker) receiveDatagrams(s *transport.Stream, from wire.Attempt) {
 // sendOutside sends a datagram into the host's network, from a host socket that represents the worker's
 // port.
 func (w *Worker) sendOutside(port uint16, to netip.AddrPort, data []byte) {
+	if w.job.closed {
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	conn := w.outside[port]

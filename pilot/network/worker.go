@@ -46,19 +46,44 @@ type Worker struct {
 // worker's connection.
 type Service = func(context.Context) (net.Conn, error)
 
+// Options restrict a worker's network. All workers of a job on one pilot must have the same options.
+type Options struct {
+	// Namespaces selects package netns as the driver, which is the only one that a program cannot bypass.
+	Namespaces bool
+	// Closed refuses all traffic and name queries that would leave the job. It needs Namespaces.
+	Closed bool
+}
+
+// ErrNoNamespaces reports that a host cannot provide [Options.Namespaces].
+var ErrNoNamespaces = errors.New("cannot create the network of a sandbox")
+
 // Join adds an attempt to the network of its job. It fails if the attempt is lost or replaced, or if this
 // host supports no private networks. The caller must close the Worker.
-func (n *Node) Join(r *roster.Roster, self wire.Attempt) (*Worker, error) {
+func (n *Node) Join(r *roster.Roster, self wire.Attempt, o Options) (*Worker, error) {
 	if table, _ := r.Table(); !isCurrentAttempt(table, self) {
 		return nil, errors.New("a newer attempt has replaced this worker")
 	}
-	j, err := n.job(r)
+	j, err := n.job(r, o)
 	if err != nil {
 		return nil, fmt.Errorf("set up the job's network: %w", err)
 	}
+	return j.add(self)
+}
+
+// Isolate returns the only worker of a new closed network, which reaches nothing but the services of
+// [Worker.Serve]. Its connections last until ctx ends. The caller must close the Worker.
+func (n *Node) Isolate(ctx context.Context) (*Worker, error) {
+	j, err := n.newJob(ctx, 1, Options{Namespaces: true, Closed: true})
+	if err != nil {
+		return nil, err
+	}
+	return j.add(wire.Attempt{})
+}
+
+func (j *job) add(self wire.Attempt) (_ *Worker, err error) {
 	w := &Worker{job: j, self: self, attached: make(chan struct{}), queries: make(chan struct{}, maxQueries),
 		services: make(map[netip.AddrPort]Service), outboxes: make(map[int]chan []byte), outside: make(map[uint16]*net.UDPConn)}
-	w.ctx, w.cancel = context.WithCancel(r.Context())
+	w.ctx, w.cancel = context.WithCancel(j.ctx)
 	if w.driver, err = j.attach(w.ctx, int(self.Rank), router{w}); err != nil {
 		w.cancel()
 		return nil, fmt.Errorf("connect the worker to the job's network: %w", err)
@@ -113,7 +138,7 @@ func (w *Worker) Entry() enter.Spec {
 // Environ returns env with the variables that programs need in the worker's network. Existing variables
 // keep their values, except HOSTNAME.
 func (w *Worker) Environ(env []string) []string {
-	if w == nil {
+	if w == nil || w.job.roster == nil {
 		return env
 	}
 	table, _ := w.job.roster.Table()

@@ -122,7 +122,7 @@ func (w *world) worker(p *member, rank uint32) *Worker {
 	p.rosters.Apply(ctx, p.ep, &core.Effects{RosterWatches: []jobs.RosterWatch{{Job: testJob, Primary: w.primary.ep.ID()}}})
 	r := p.rosters.Job(testJob)
 	must(r.Wait(ctx, func(t *roster.Table) bool { return t.Member(int(rank)).State == roster.Live }))
-	worker := must(p.Join(r, wire.Attempt{Rank: rank, Attempt: 1}))
+	worker := must(p.Join(r, wire.Attempt{Rank: rank, Attempt: 1}, Options{}))
 	w.t.Cleanup(worker.Close)
 	return worker
 }

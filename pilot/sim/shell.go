@@ -132,7 +132,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 			return
 		}
 		p.running = true
-		w.input(n, func(n *node) { n.core.Started(w.local(n), p.key, 1000+int(p.key.Rank)) })
+		w.input(n, func(n *node) { n.core.Started(w.local(n), p.key, 1000+int(p.key.Rank), wire.Sandbox{}) })
 		if j.sweep != nil {
 			w.nextTask(n, p)
 			return

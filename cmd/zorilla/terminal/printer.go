@@ -244,6 +244,13 @@ func (p *Printer) line(e record.Event) string {
 		if !p.o.Quiet && p.packageLines.First(d.String()) { // the steps repeat for each platform
 			return d.String()
 		}
+	case record.Sandboxed:
+		if d.Gaps != 0 {
+			return fmt.Sprintf("warning: site %s: the sandbox on %s is %s", d.Site, d.Host, d)
+		}
+		if !p.o.Quiet {
+			return fmt.Sprintf("site %s: the sandbox is %s", d.Site, d)
+		}
 	case record.ImageFound:
 		if !p.o.Quiet {
 			return d.String()

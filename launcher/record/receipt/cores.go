@@ -13,13 +13,14 @@ import (
 // cores computes from a run's events for how long cores were allocated and used. The zero value is ready
 // to use.
 type cores struct {
-	tally   record.Tally
-	each    int // number of cores of each worker; 0 means the cores of one slot
-	pilots  map[string]*pilotSpan
-	workers map[attemptID]*workerSpan
-	ends    map[string]time.Time // when each site was cleaned up or failed
-	jobs    map[string]float64   // core-seconds of a session's jobs, by site
-	last    time.Time            // time of the last event
+	tally     record.Tally
+	each      int // number of cores of each worker; 0 means the cores of one slot
+	pilots    map[string]*pilotSpan
+	workers   map[attemptID]*workerSpan
+	ends      map[string]time.Time // when each site was cleaned up or failed
+	jobs      map[string]float64   // core-seconds of a session's jobs, by site
+	sandboxes []record.Sandboxed
+	last      time.Time // time of the last event
 }
 
 type attemptID struct{ rank, attempt int }
@@ -45,6 +46,8 @@ func (c *cores) add(e record.Event) {
 	switch d := e.Data.(type) {
 	case record.RunStarted:
 		c.each = d.Cores
+	case record.Sandboxed:
+		c.sandboxes = append(c.sandboxes, d)
 	case record.JobCounted:
 		for site, seconds := range d.Used {
 			c.jobs[site] += seconds

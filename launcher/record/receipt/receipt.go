@@ -79,6 +79,9 @@ type Site struct {
 	Operations []record.OperationCount `json:"operations,omitempty"` // logins, commands and other operations at the site, in the order in which they first ran
 	Resources  []Resource              `json:"things,omitempty"`     // resources created at the site, in order
 
+	// Sandboxes lists the kinds of sandboxes in which the site's workers ran. It is empty if they ran without one.
+	Sandboxes []record.Sandboxed `json:"sandboxes,omitempty"`
+
 	Check   Verdict   `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last resource was confirmed to be gone
 
@@ -166,7 +169,13 @@ func newReceipt(h record.History, use *cores) Receipt {
 	}
 	r.sites(h.Resources, st, h.Operations, use.seconds(r.now()))
 	for i := range r.Sites {
-		r.Total.add(r.Sites[i].Usage)
+		s := &r.Sites[i]
+		r.Total.add(s.Usage)
+		for _, sandbox := range use.sandboxes {
+			if sandbox.Site == s.Site {
+				s.Sandboxes = append(s.Sandboxes, sandbox)
+			}
+		}
 	}
 	return r
 }

@@ -174,6 +174,9 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	for i, text := range s.Unchecked {
 		w.row(0, label(i, "Unchecked"), "%s", text)
 	}
+	for i, sandbox := range s.Sandboxes {
+		w.row(0, label(i, "Sandbox"), "%s", sandbox)
+	}
 	if s.Allocated > 0 {
 		w.row(0, "Cores", "%s", coresText(s.Usage))
 	}

@@ -36,7 +36,7 @@ func Find(ctx context.Context, mpirun string, env []string) (none Installation) 
 	cmd := exec.CommandContext(ctx, path, "--version")
 	cmd.Env, cmd.WaitDelay = env, time.Second
 	output, _ := cmd.Output()
-	return Installation{versionIn(string(output)), filepath.Dir(filepath.Dir(file))}
+	return Installation{VersionIn(string(output)), filepath.Dir(filepath.Dir(file))}
 }
 
 // Options returns the options to insert before the arguments of the program at path. Only Intel's mpirun
@@ -50,8 +50,8 @@ func Options(path string) []string {
 	return nil
 }
 
-// versionIn extracts the implementation and version from the output of mpirun --version.
-func versionIn(output string) string {
+// VersionIn extracts the implementation and version from the output of mpirun --version.
+func VersionIn(output string) string {
 	for _, kind := range [][2]string{{"(Open MPI)", "Open MPI"}, {"(OpenRTE)", "Open MPI"}, {"Intel(R) MPI", "Intel MPI"}, {"HYDRA", "MPICH"}} {
 		_, rest, _ := strings.Cut(output, kind[0])
 		for word := range strings.FieldsSeq(rest) {

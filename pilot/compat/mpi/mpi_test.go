@@ -47,8 +47,8 @@ func TestInstallation(t *testing.T) {
 		"HYDRA build details:\n    Version:    4.0.2\n":                 "MPICH 4.0.2",
 		"Intel(R) MPI Library for Linux* OS, Version 2021.9 Build 2023": "Intel MPI 2021.9",
 	} {
-		if got := versionIn(output); got != want {
-			t.Errorf("versionIn(%q) = %q", output, got)
+		if got := VersionIn(output); got != want {
+			t.Errorf("VersionIn(%q) = %q", output, got)
 		}
 	}
 	const line = `PREFIX=%[1]s ; PATH=%[1]s/bin:$PATH; "%[1]s/bin/orted" /usr/local/bin /x/usr/bin`

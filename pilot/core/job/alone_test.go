@@ -27,7 +27,7 @@ func TestPilotWithoutPrimary(t *testing.T) {
 		p := job.NewPilot(0, wire.NodeID{2}, &wire.Grant{Job: id, Lease: c.lease, Size: 2})
 		p.Grant(0, &wire.Grant{Job: id, Lease: c.lease, Size: 2, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 1, Attempt: 1}}}, [][]int{{0}, {1}}, &fx)
 		for rank := range uint32(2) {
-			p.Started(0, wire.Key{Job: id, Rank: rank, Attempt: 1}, 7, &fx)
+			p.Started(0, wire.Key{Job: id, Rank: rank, Attempt: 1}, 7, wire.Sandbox{}, &fx)
 		}
 		if c.finished {
 			p.Exited(0, wire.Key{Job: id, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}}, &fx)

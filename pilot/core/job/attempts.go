@@ -71,6 +71,10 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	if rankState(s.State) <= r.state {
 		return
 	}
+	if s.Sandbox != (wire.Sandbox{}) && s.Sandbox != m.sandbox {
+		m.sandbox = s.Sandbox
+		fx.Sandboxed = append(fx.Sandboxed, Sandboxed{m.id, s.Sandbox})
+	}
 	switch s.State {
 	case wire.WorkerStaging:
 		r.state = rankStaging

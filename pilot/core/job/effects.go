@@ -84,6 +84,12 @@ type End struct {
 	Reason  wire.Reason // zero if the job succeeded
 }
 
+// Sandboxed reports that a pilot has begun to run the job's workers in a sandbox.
+type Sandboxed struct {
+	Node    wire.NodeID
+	Sandbox wire.Sandbox
+}
+
 // Shunned reports that a job assigns no more workers to a pilot.
 type Shunned struct {
 	Node   wire.NodeID
@@ -114,6 +120,7 @@ type Effects struct {
 	Adverts       []*wire.Advert // requests for slots to send
 	Updates       []Update
 	Shunned       []Shunned
+	Sandboxed     []Sandboxed
 	Ended         *End
 
 	Dispersed *Dispersed

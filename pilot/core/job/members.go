@@ -11,8 +11,9 @@ import (
 type member struct {
 	id        wire.NodeID
 	site      string
-	hub       wire.NodeID // the hub that relays to the pilot; zero if unknown
-	noNetwork string      // why the pilot cannot provide a private network; empty if it can
+	hub       wire.NodeID  // the hub that relays to the pilot; zero if unknown
+	noNetwork string       // why the pilot cannot provide a private network; empty if it can
+	sandbox   wire.Sandbox // the sandbox that the pilot has last reported for a worker
 
 	claim   uint64         // the highest number of the pilot's offers of slots (claims) seen so far
 	claims  []heldClaim    // offers of slots that have no workers assigned yet

@@ -58,6 +58,7 @@ type worker struct {
 	state   wire.WorkerState
 	started bool // the agent was asked to start the worker's process
 	pid     int
+	sandbox wire.Sandbox
 	result  *wire.Result
 	changed uint64
 
@@ -264,9 +265,9 @@ func (c *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Eff
 }
 
 // Started records that a worker's process is running.
-func (c *Pilot) Started(now time.Duration, key wire.Key, pid int, fx *Effects) {
+func (c *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox, fx *Effects) {
 	if w := c.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
-		w.state, w.pid = wire.WorkerRunning, pid
+		w.state, w.pid, w.sandbox = wire.WorkerRunning, pid, sandbox
 		if limit := c.program.Walltime; limit > 0 && c.program.Table == "" {
 			w.ends = now + max(limit-w.from.Used, 1)
 		}

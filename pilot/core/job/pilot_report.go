@@ -39,7 +39,7 @@ func (c *Pilot) send(now time.Duration, fx *Effects) {
 	unacked = unacked[:min(len(unacked), wire.MaxWorkers)]
 	m := &wire.Report{Job: c.job, Epoch: c.epoch, Seq: unacked[len(unacked)-1].changed, Workers: make([]wire.Status, len(unacked))}
 	for i, w := range unacked {
-		m.Workers[i] = wire.Status{Attempt: w.Attempt, State: w.state, Result: w.result, Of: w.of}
+		m.Workers[i] = wire.Status{Attempt: w.Attempt, State: w.state, Result: w.result, Of: w.of, Sandbox: w.sandbox}
 		if w.state == wire.WorkerRunning {
 			m.Workers[i].PID = int32(w.pid)
 		}

@@ -3,13 +3,13 @@ package install
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
 )
 
 // libraries lists glob patterns for the C library of a Linux host.
-var libraries = []string{"/lib/*-linux-gnu/libc.so.6", "/lib64/libc.so.6", "/usr/lib64/libc.so.6", "/usr/lib/libc.so.6", "/lib/libc.so.6"}
+var libraries = []string{"/usr/lib/*-linux-gnu/libc.so.6", "/lib/*-linux-gnu/libc.so.6", "/lib64/libc.so.6", "/usr/lib64/libc.so.6", "/usr/lib/libc.so.6", "/lib/libc.so.6"}
 
 // glibcVersion finds the version in the file of glibc, which has a line such as
 // "GNU C Library (Debian GLIBC 2.36-9) stable release version 2.36."
@@ -29,7 +29,10 @@ var machines = map[string]string{"amd64": "x86_64", "arm64": "aarch64", "386": "
 
 // Platform returns this host's platform tag, as used in the names of Python wheels. An example is
 // "manylinux_2_36_x86_64" for a host with glibc 2.36.
-func Platform() string {
+func Platform() string { return PlatformOf("/") }
+
+// PlatformOf is like [Platform] for the system whose root directory is root, such as that of a container.
+func PlatformOf(root string) string {
 	machine := machines[runtime.GOARCH]
 	if machine == "" {
 		machine = runtime.GOARCH
@@ -43,17 +46,26 @@ func Platform() string {
 	case "windows":
 		return "win_" + runtime.GOARCH
 	}
+	system := os.DirFS(root)
 	for _, pattern := range libraries {
-		found, _ := filepath.Glob(pattern)
+		found, _ := fs.Glob(system, pattern[1:])
 		for _, path := range found {
-			data, err := os.ReadFile(path)
+			data, err := readLibrary(system, path)
 			if major, minor, ok := glibcVersion(data); err == nil && ok {
 				return fmt.Sprintf("manylinux_%d_%d_%s", major, minor, machine)
 			}
 		}
 	}
-	if found, _ := filepath.Glob("/lib/ld-musl-*.so.1"); len(found) > 0 {
+	if found, _ := fs.Glob(system, "lib/ld-musl-*.so.1"); len(found) > 0 {
 		return "musllinux_1_2_" + machine
 	}
 	return "manylinux_2_17_" + machine // the platform that most wheels are built for
+}
+
+// readLibrary reads a regular file of a plausible size. In an image, the path may be a link to a device.
+func readLibrary(system fs.FS, path string) ([]byte, error) {
+	if info, err := fs.Stat(system, path); err != nil || !info.Mode().IsRegular() || info.Size() > 64<<20 {
+		return nil, fs.ErrInvalid
+	}
+	return fs.ReadFile(system, path)
 }

@@ -148,6 +148,9 @@ func (p *Place) read() *ready {
 // Ready reports whether the packages are installed.
 func (p *Place) Ready() bool { return p.ready != nil }
 
+// Dir returns the directory that holds the tree and its cache.
+func (p *Place) Dir() string { return p.path }
+
 // Tree returns the path at which the packages are installed.
 func (p *Place) Tree() string { return filepath.Join(p.path, treeName) }
 

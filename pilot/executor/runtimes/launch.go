@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -31,6 +32,8 @@ type Options struct {
 	JVMOpts []string
 	// JavaPath lists the directories, as in PATH, whose java is preferred to the machine's own.
 	JavaPath string
+	// InImage is set if the application runs in an image, and so uses the java on the image's PATH.
+	InImage bool
 }
 
 // Launch is a command. Env is to be added to the worker's environment.
@@ -56,14 +59,15 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	default:
 		return Launch{}, fmt.Errorf("prepare %s: cannot run an application of kind %v", o.App, app.Kind)
 	}
+	args := slices.Concat(jvmFlags(o), o.JVMOpts, []string{"-jar", o.path()}, o.Args)
+	if o.InImage {
+		return Launch{Argv: append([]string{"java"}, args...)}, nil
+	}
 	java, err := f.Java(ctx, app.Java, o.JavaPath)
 	if err != nil {
 		return Launch{}, fmt.Errorf("prepare %s: %w", o.App, err)
 	}
-	argv := append([]string{java.Path}, jvmFlags(o)...)
-	argv = append(argv, o.JVMOpts...)
-	argv = append(argv, "-jar", o.path())
-	return Launch{Argv: append(argv, o.Args...), Env: []string{"JAVA_HOME=" + java.Home()}}, nil
+	return Launch{Argv: append([]string{java.Path}, args...), Env: []string{"JAVA_HOME=" + java.Home()}}, nil
 }
 
 // path returns the path of the application relative to the start directory.

@@ -3,6 +3,7 @@
 //
 //	deny = true                                  # no part of Zorilla may run here
 //	message = "use the nodes of cluster2"        # shown to a user who is denied
+//	sandbox = true                               # every worker runs in a sandbox
 //
 //	max_cpu = "200%"                             # of one core: 2 cores
 //	max_bandwidth = "20MB/s"

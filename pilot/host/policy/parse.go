@@ -8,7 +8,7 @@ import (
 )
 
 // keys lists the valid keys, for error messages.
-const keys = "deny, message, max_cpu, max_bandwidth, max_pilots, max_lifetime"
+const keys = "deny, message, sandbox, max_cpu, max_bandwidth, max_pilots, max_lifetime"
 
 // Parse parses a policy, which consists of KEY = VALUE lines and comments. An error is a single line with
 // the line number and the problem.
@@ -47,11 +47,11 @@ func Parse(data []byte) (Policy, error) {
 func (p *Policy) set(key, value string) (err error) {
 	switch key {
 	case "deny":
-		if value != "true" && value != "false" {
-			return fmt.Errorf("deny must be true or false, not %s", shorten(value))
-		}
-		p.Deny = value == "true"
-		return nil
+		p.Deny, err = parseBool(key, value)
+		return err
+	case "sandbox":
+		p.Sandbox, err = parseBool(key, value)
+		return err
 	case "max_pilots":
 		n, err := strconv.ParseUint(value, 10, 32)
 		if err != nil || n > maxPilots || len(value) > 1 && value[0] == '0' {
@@ -81,6 +81,13 @@ func (p *Policy) set(key, value string) (err error) {
 		return fmt.Errorf("%s: %w", key, err)
 	}
 	return nil
+}
+
+func parseBool(key, value string) (bool, error) {
+	if value != "true" && value != "false" {
+		return false, fmt.Errorf("%s must be true or false, not %s", key, shorten(value))
+	}
+	return value == "true", nil
 }
 
 // split splits a line into its key and its still quoted value. ok is false for a blank line or a comment.

@@ -24,6 +24,7 @@ const (
 type Policy struct {
 	Deny    bool   // no hub or pilot may run
 	Message string // optional one-line message for users who are denied
+	Sandbox bool   // the workers of all jobs run in a sandbox
 
 	CPU       int           // thousandths of a core, for a hub and for all of a user's pilots together; 0 means no limit
 	Bandwidth int64         // bytes per second for each hub and pilot; 0 means no limit
@@ -84,8 +85,11 @@ func (p Policy) Bounds() string {
 	if p.Lifetime > 0 {
 		add("each for " + formatTime(p.Lifetime))
 	}
-	if len(parts) == 0 {
-		return ""
+	if len(parts) > 0 {
+		parts[0] = "at most " + parts[0]
 	}
-	return "at most " + strings.Join(parts, ", ")
+	if p.Sandbox {
+		add("sandboxed workers")
+	}
+	return strings.Join(parts, ", ")
 }

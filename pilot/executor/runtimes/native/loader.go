@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -88,6 +89,14 @@ func (l *Loader) absolute(path string) string {
 		return path
 	}
 	return filepath.Join(l.Dir, path)
+}
+
+// Find returns the path of the library that a program of this machine would load by name, or "".
+func (l *Loader) Find(name string) string {
+	if f := l.find(l.scopeOf(&wire.Binary{Machine: runtime.GOARCH}, ""), name); f != nil {
+		return f.Path
+	}
+	return ""
 }
 
 // find returns the library that an import in scope s refers to, or nil if there is none.

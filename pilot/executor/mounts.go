@@ -1,0 +1,218 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// The access that [launch.expose] grants.
+const (
+	readWrite = false
+	readOnly  = true
+)
+
+// imageKind returns the kind of the job's image, or "" if it has none.
+func (l *launch) imageKind() wire.ImageKind {
+	if layers := l.program.Packages; len(layers) > 0 {
+		return layers[0].Image
+	}
+	return ""
+}
+
+// isolated reports whether the worker sees only those files of its host that are exposed to it.
+func (l *launch) isolated() bool { return l.entry.Sandbox != "" || l.imageKind() != "" }
+
+// expose makes a file or directory of the host visible to an isolated worker, at the same path. Every stage that
+// gives a worker a path must call it. It does nothing for other workers, or for a path that does not exist.
+func (l *launch) expose(path string, access bool) {
+	if !l.isolated() {
+		return
+	}
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return
+	}
+	for _, b := range bindsFor(path, real, access) {
+		if !l.isVisible(b) {
+			l.mount(b)
+		}
+	}
+}
+
+// bindsFor returns the binds that make a file visible at its real path, and at a path that leads through links.
+func bindsFor(path, real string, access bool) []mountns.Bind {
+	return []mountns.Bind{{Path: real, Real: real, ReadOnly: access}, {Path: path, Real: real, ReadOnly: access}}
+}
+
+// mount adds a bind to the worker's mounts. Other launches may share the list, so it is copied.
+func (l *launch) mount(b mountns.Bind) { l.entry.Mounts = append(slices.Clip(l.entry.Mounts), b) }
+
+// isVisible reports whether an existing mount makes b unnecessary.
+func (l *launch) isVisible(b mountns.Bind) bool {
+	if b.CoveredBy(l.entry.Mounts) && !l.isHidden(b.Real) || slices.Contains(l.entry.Mounts, b) || slices.Contains(l.entry.System, b) {
+		return true
+	}
+	// A path in a system directory leads through the same links as on the host.
+	unresolved := mountns.Bind{Path: b.Path, Real: b.Path, ReadOnly: true}
+	isSystem := b.CoveredBy(l.entry.System) || b.Path != b.Real && unresolved.CoveredBy(l.entry.System)
+	return isSystem && !l.isHidden(b.Path)
+}
+
+func (l *launch) isHidden(path string) bool {
+	return slices.ContainsFunc(l.entry.Hidden, func(hidden string) bool { return isBelow(path, hidden) })
+}
+
+// exposeBinds makes the paths of --bind visible to an isolated worker.
+func exposeBinds(_ context.Context, l *launch) (func(), error) {
+	if !l.isolated() {
+		return nil, nil
+	}
+	expand := func(path string) string {
+		if rest, ok := strings.CutPrefix(path, "~"); ok {
+			return l.x.Environment.getenv("HOME") + rest
+		}
+		return path
+	}
+	for _, text := range l.program.Binds {
+		b, err := wire.ParseBind(text)
+		if err != nil {
+			return nil, err
+		}
+		source, target := expand(b.Source), expand(b.Target)
+		real, err := filepath.EvalSymlinks(source)
+		switch {
+		case err != nil:
+			return nil, unfit(hint.Errorf(fmt.Errorf("--bind %s: %w", text, err), "to send a file from your machine, use --input"))
+		case l.isHidden(real):
+			return nil, unfit(fmt.Errorf("--bind %s: the path holds keys or other jobs' files", text))
+		case source == target:
+			for _, bind := range slices.Compact(bindsFor(source, real, b.ReadOnly)) {
+				l.mount(bind)
+			}
+		case l.imageKind() == "" && !l.entry.HasRoot():
+			return nil, unfit(hint.Errorf(fmt.Errorf("--bind %s: %w", text, errNeedsNamespaces), "use the path as it is, with --bind %s", b.Source))
+		default:
+			l.mount(mountns.Bind{Path: target, Real: real, ReadOnly: b.ReadOnly})
+		}
+	}
+	return nil, nil
+}
+
+var errNeedsNamespaces = errors.New("this host forbids user namespaces, so it cannot show a directory at another path")
+
+// exposeLayer makes a layer of packages visible to an isolated worker.
+func (l *launch) exposeLayer(layer layer) {
+	if layer.dir != "" {
+		l.expose(layer.dir, readOnly)
+		return
+	}
+	if l.entry.Sandbox == "" || l.image != nil {
+		return
+	}
+	// The layer is an environment that the host has itself.
+	l.exposeSoftware(install.Environ(nil, layer.env))
+	for _, link := range layer.links {
+		l.exposeSystem(link.Target)
+	}
+}
+
+// bind makes a directory appear at another path, in the worker's root directory if it has one, and otherwise in a
+// mount namespace that the caller must have tested. Only a directory inside the workers' directories is writable
+// for an isolated worker.
+func (l *launch) bind(b mountns.Bind) {
+	if l.isolated() {
+		b.Real = realPath(b.Real)
+		b.ReadOnly = !isBelow(b.Real, realPath(l.x.workersDir()))
+	}
+	others := func(binds []mountns.Bind) []mountns.Bind {
+		return slices.DeleteFunc(slices.Clone(binds), func(other mountns.Bind) bool { return other.Path == b.Path })
+	}
+	if l.hasRoot() {
+		l.entry.Mounts = append(others(l.entry.Mounts), b)
+	} else {
+		l.entry.Binds = append(others(l.entry.Binds), b)
+	}
+}
+
+// hasRoot reports whether the worker has a root directory of its own, in which files can have any path.
+func (l *launch) hasRoot() bool { return l.entry.HasRoot() || l.imageKind() != "" }
+
+// describeAccount gives a worker with its own root directory the files that name the user and the host, where the
+// system's or the image's files lack those names. Programs such as ssh and Java fail without them.
+func describeAccount(_ context.Context, l *launch) (func(), error) {
+	if !l.hasRoot() || l.imageKind() == wire.ImageMachine {
+		return nil, nil
+	}
+	dir := l.x.Dir.Own("etc-" + l.spec.ID)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, err
+	}
+	user := valueOf(l.spec.Env, "USER")
+	if user == "" || strings.ContainsAny(user, ":\n") {
+		user = "user"
+	}
+	uid, gid := os.Getuid(), os.Getgid()
+	// Each line comes first in its file, so that it wins over a line of the image with the same number.
+	err := errors.Join(
+		l.prependLine(dir, "passwd", fmt.Sprintf(":x:%d:", uid), fmt.Sprintf("%s:x:%d:%d::%s:/bin/sh\n", user, uid, gid, valueOf(l.spec.Env, "HOME"))),
+		l.prependLine(dir, "group", fmt.Sprintf(":x:%d:", gid), fmt.Sprintf("%s:x:%d:\n", user, gid)))
+	if host, _ := os.Hostname(); l.hasEmptyNetwork() && err == nil {
+		err = l.prependLine(dir, "hosts", host, "127.0.0.1 localhost "+host+"\n")
+	}
+	return func() { _ = disk.Remove(dir) }, err // after an error, the directory is removed with the session's
+}
+
+// prependLine mounts a copy of a file of the worker's /etc that begins with a further line. It does nothing if the
+// file is the host's and contains the text known. The copy is stored in dir.
+func (l *launch) prependLine(dir, name, known, line string) error {
+	root := "/"
+	if l.image != nil {
+		root = l.image.dir
+	}
+	text := readSmallFile(root, "etc/"+name)
+	if l.image == nil && (text == "" || strings.Contains(text, known) && name != "hosts") {
+		return nil
+	}
+	file := filepath.Join(dir, name)
+	if err := os.WriteFile(file, []byte(line+text), 0o644); err != nil {
+		return err
+	}
+	l.mount(mountns.Bind{Path: "/etc/" + name, Real: realPath(file), ReadOnly: true})
+	return nil
+}
+
+// readSmallFile returns the contents of a regular file of at most 1 MiB inside the directory root, or "".
+func readSmallFile(root, name string) string {
+	dir, err := os.OpenRoot(root)
+	if err != nil {
+		return ""
+	}
+	defer dir.Close()
+	if info, err := dir.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > 1<<20 {
+		return ""
+	}
+	data, _ := dir.ReadFile(name) // an unreadable file counts as empty
+	return string(data)
+}
+
+// realPath returns path without symbolic links, or unchanged if it does not exist.
+func realPath(path string) string {
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	return path
+}
+
+// isBelow reports whether a clean path is dir, or inside it.
+func isBelow(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }

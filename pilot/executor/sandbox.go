@@ -1,0 +1,266 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+// probeTimeout is the timeout for testing the kinds of sandboxes or containers. A test normally takes milliseconds.
+const probeTimeout = time.Minute
+
+// errNoSandbox reports that a host cannot protect the user's files from a worker.
+var errNoSandbox = errors.New("this host cannot run a sandbox")
+
+// probeSandbox returns the strongest sandbox that works on this host.
+func (x *Executor) probeSandbox() (wire.Sandbox, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	program, err := x.programFile()
+	if err != nil {
+		return wire.Sandbox{}, err
+	}
+	dir, err := os.MkdirTemp(x.scriptsDir(), "probe-")
+	if err != nil {
+		return wire.Sandbox{}, err
+	}
+	defer os.Remove(dir)
+	return enter.ProbeSandbox(ctx, realPath(program), dir)
+}
+
+// chooseSandbox confines the worker if its job, its site or the host's policy asks for that. The sandbox starts with
+// the host's software. Later stages add the worker's own files with [launch.expose].
+func chooseSandbox(ctx context.Context, l *launch) (_ func(), err error) {
+	if !l.program.Sandbox && !l.x.RequireSandbox {
+		return nil, nil
+	}
+	if l.sandbox, err = l.x.sandbox(); err != nil {
+		return nil, unfit(hint.Errorf(fmt.Errorf("%w: %w", errNoSandbox, err),
+			"use a host with user namespaces or with Landlock (Linux 5.13); zorilla sites check shows which have them"))
+	}
+	l.entry.Sandbox = l.sandbox.Level
+	login, err := l.x.Environment.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l.entry.Hidden = l.x.secrets(login)
+	if l.imageKind() == wire.ImageContainer {
+		l.entry.System = []mountns.Bind{{Path: "/sys", Real: "/sys", ReadOnly: true}}
+		return nil, nil
+	}
+	l.entry.System = enter.SystemMounts()
+	if home := l.x.home(); (mountns.Bind{Path: home, Real: home, ReadOnly: true}).CoveredBy(l.entry.System) {
+		l.entry.Hidden = append(l.entry.Hidden, home)
+	}
+	l.exposeSoftware(l.x.Environment.forSandbox(login))
+	// Python's multiprocessing needs /dev/shm, and only a mount namespace can give a worker its own.
+	const sharedMemory = "/dev/shm"
+	if !l.entry.HasRoot() && !isBelow(realPath(l.x.Dir.Path), sharedMemory) {
+		l.entry.Unlisted = []string{sharedMemory}
+		l.sandbox.Gaps |= wire.GapSharedMemory
+	}
+	return nil, nil
+}
+
+// secrets returns the paths that a sandbox hides even if they are inside a system directory or a --bind.
+func (x *Executor) secrets(login []string) []string {
+	state := valueOf(login, "XDG_STATE_HOME")
+	if !filepath.IsAbs(state) {
+		state = filepath.Join(x.home(), ".local", "state")
+	}
+	paths := []string{filepath.Dir(x.Dir.Path), filepath.Join(state, "zorilla")}
+	if os.Geteuid() == 0 { // root owns the system's secrets, so it needs no capability to read them
+		paths = append(paths, "/etc/shadow", "/etc/shadow-", "/etc/gshadow", "/etc/gshadow-", "/etc/krb5.keytab", "/etc/ssh", "/etc/ssl/private", "/etc/munge")
+	}
+	for i := range paths {
+		paths[i] = realPath(paths[i])
+	}
+	return paths
+}
+
+// home returns the user's home directory without symbolic links.
+func (x *Executor) home() string { return realPath(x.Environment.getenv("HOME")) }
+
+// restrictNetwork decides how a sandboxed worker reaches other workers and shared ports, after it has joined the
+// job's network. With namespaces it gives a worker outside such a network one of its own.
+func restrictNetwork(_ context.Context, l *launch) (func(), error) {
+	p, sockets := l.program, &l.entry.Sockets
+	switch {
+	case l.entry.Sandbox == "":
+		return nil, nil
+	case !l.entry.HasRoot():
+		l.restrictSockets()
+		return nil, nil
+	case l.network != nil:
+		sockets.Internet = true // the job's network is a namespace of its own
+		return nil, nil
+	case p.AllowNetwork:
+		sockets.Internet = true
+		if restrict.ABI() < restrict.ScopeABI { // abstract Unix sockets belong to the network namespace
+			l.sandbox.Gaps |= wire.GapSockets
+		}
+		return nil, nil
+	case l.peers != nil:
+		return nil, unfit(hint.Errorf(errors.New("this host requires a sandbox, in which workers cannot use the host's network"), "add --sandbox"))
+	case l.kind == kindSweep && p.ReversePorts == nil && l.imageKind() != wire.ImageMachine:
+		return nil, nil // each task gets an empty network
+	}
+	w, err := l.x.Networks.Isolate(l.attempt.ctx)
+	switch {
+	case err == nil:
+		l.entry.Namespaces = w.Entry().Namespaces
+		l.network = w
+		sockets.Internet = true
+		return w.Close, nil
+	case p.ReversePorts != nil:
+		return nil, unfit(hint.Errorf(fmt.Errorf("cannot share ports with a sandbox on this host: %w", err), "add --allow-network"))
+	}
+	l.attempt.log.Info("ports of the sandbox cannot be forwarded", "error", err)
+	return nil, nil
+}
+
+// restrictSockets sets the sockets of a sandbox without namespaces, and records the gaps that they open. Such a
+// sandbox cannot tell one address from another.
+func (l *launch) restrictSockets() {
+	p, sockets := l.program, &l.entry.Sockets
+	switch {
+	case p.AllowNetwork:
+		sockets.Internet = true
+	case l.peers != nil || p.ReversePorts != nil && restrict.ABI() < restrict.PortsABI:
+		sockets.Internet = true
+		l.sandbox.Gaps |= wire.GapNetwork
+	case p.ReversePorts != nil:
+		sockets.Ports = p.ReversePorts.Ports
+		l.sandbox.Gaps |= wire.GapSharedPorts
+	}
+	if p.Once != nil { // mpirun reaches the pilot through a socket file
+		sockets.Unix = true
+		l.sandbox.Gaps |= wire.GapSockets
+	}
+}
+
+// hasEmptyNetwork reports whether each process of the launch has a network of its own that nothing else can reach.
+func (l *launch) hasEmptyNetwork() bool {
+	return l.entry.Sandbox != "" && !l.entry.Sockets.Internet
+}
+
+// softwareVariables name directories with the host's programs and libraries.
+var softwareVariables = strings.Fields("PATH LD_LIBRARY_PATH JAVA_HOME CONDA_PREFIX VIRTUAL_ENV PYTHONPATH PYTHONHOME R_LIBS R_LIBS_SITE R_LIBS_USER JULIA_DEPOT_PATH NODE_PATH PERL5LIB")
+
+// forSandbox returns the variables of the login environment that a sandboxed worker gets: those that locate software or
+// set the language, and those that the site's setup lines have set. The others may hold credentials.
+func (s *Environment) forSandbox(login []string) []string {
+	return slices.DeleteFunc(slices.Clone(login), func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		switch name {
+		case "USER", "LOGNAME", "SHELL", "LANG", "LANGUAGE", "TZ", "TERM", "CUDA_HOME":
+			return false
+		}
+		isHarmless := strings.HasPrefix(name, "LC_") || strings.HasPrefix(name, "OMP_") || strings.HasSuffix(name, "_NUM_THREADS")
+		return !isHarmless && !slices.Contains(softwareVariables, name) && !slices.Contains(s.fromSetup, kv)
+	})
+}
+
+// exposeSoftware lets a sandboxed worker read the software that env refers to. Without that, the worker would
+// silently get another program of the same name, or another library. Env must not come from the job.
+func (l *launch) exposeSoftware(env []string) {
+	if l.entry.Sandbox == "" || l.imageKind() != "" {
+		return
+	}
+	for _, name := range softwareVariables {
+		for _, dir := range filepath.SplitList(valueOf(env, name)) {
+			if name != "PATH" {
+				l.exposeSystem(dir)
+				continue
+			}
+			l.exposeInstallation(dir)
+			l.exposeProgram(filepath.Join(dir, "python3")) // in a virtual environment, it is a link to another installation
+		}
+	}
+}
+
+// exposeProgram lets a sandboxed worker read the installation of a program, and those that its links lead through.
+func (l *launch) exposeProgram(path string) {
+	if _, err := exec.LookPath(path); err != nil || l.entry.Sandbox == "" || l.image != nil || !filepath.IsAbs(path) {
+		return
+	}
+	const maxLinks = 40 // as in Linux
+	for range maxLinks {
+		if l.isJobFile(path) {
+			return
+		}
+		dir := filepath.Dir(path)
+		l.exposeInstallation(dir)
+		target, err := os.Readlink(path)
+		if err != nil {
+			return
+		}
+		if path = target; !filepath.IsAbs(target) {
+			path = filepath.Join(realPath(dir), target)
+		}
+	}
+}
+
+// isJobFile reports whether a path is among the files or packages of some job. Those are untrusted, so their links
+// must not decide what a sandbox contains.
+func (l *launch) isJobFile(path string) bool {
+	dir := realPath(filepath.Dir(path))
+	return isBelow(dir, realPath(l.x.Dir.Path)) || l.x.Packages.Dir != "" && isBelow(dir, realPath(l.x.Packages.Dir))
+}
+
+// installationEntries are the entries beside a directory of programs that belong to the same installation.
+var installationEntries = strings.Fields("lib lib64 libexec bin include share etc ssl conf release pyvenv.cfg conda-meta versions version")
+
+// exposeInstallation lets a sandboxed worker read a directory of programs, and the libraries beside it. It does not
+// expose their whole parent, which may be a directory of the user's own.
+func (l *launch) exposeInstallation(programs string) {
+	if !l.exposeSystem(programs) {
+		return
+	}
+	prefix, home := filepath.Dir(programs), l.x.home()
+	entries := installationEntries
+	switch name := filepath.Base(programs); {
+	case name != "bin" && name != "shims":
+		return
+	case realPath(prefix) == home || realPath(prefix) == filepath.Join(home, ".local"):
+		entries = entries[:1]
+	}
+	for _, name := range entries {
+		l.exposeSystem(filepath.Join(prefix, name))
+	}
+}
+
+// exposeSystem adds a path to the host's software in a sandbox, and reports whether the path is new there. It never
+// adds the home directory or a directory above it.
+func (l *launch) exposeSystem(path string) bool {
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil || !filepath.IsAbs(path) || real == "/" || isBelow(l.x.home(), real) || l.isJobFile(path) {
+		return false
+	}
+	before := len(l.entry.System)
+	for _, b := range bindsFor(filepath.Clean(path), real, true) {
+		if !l.isVisible(b) {
+			l.entry.System = append(slices.Clip(l.entry.System), b)
+		}
+	}
+	return len(l.entry.System) > before
+}
+
+// isOnHostPath reports whether a sandboxed worker's program is in a directory of the host's software. The worker's
+// PATH alone does not show that, because the job's packages can change it.
+func (l *launch) isOnHostPath(program string) bool {
+	dir := filepath.Dir(program)
+	return mountns.Bind{Path: dir, Real: realPath(dir), ReadOnly: true}.CoveredBy(l.entry.System)
+}
