@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"unsafe"
 
@@ -145,7 +147,13 @@ func (p *initProcess) start() error {
 	if err := unix.PthreadSigmask(unix.SIG_SETMASK, &all, &old); err != nil {
 		return err
 	}
-	pid, errno := forkInit(&initState{theirs: uintptr(pair[1]), ours: uintptr(pair[0]), proc: [6]byte{'/', 'p', 'r', 'o', 'c'}, ignore: [4]uint64{1}})
+	pid, errno := forkInit(&initState{
+		theirs:    uintptr(pair[1]),
+		ours:      uintptr(pair[0]),
+		proc:      [6]byte{'/', 'p', 'r', 'o', 'c'},
+		ignore:    [4]uint64{1},
+		arguments: argumentMemory(),
+	})
 	err = unix.PthreadSigmask(unix.SIG_SETMASK, &old, nil)
 	unix.Close(pair[1])
 	if errno != 0 || err != nil {
@@ -177,7 +185,14 @@ type initState struct {
 	theirs, ours uintptr   // the child's and the parent's end of a socket pair
 	proc         [6]byte   // "/proc" as a C string
 	ignore       [4]uint64 // a struct sigaction with SIG_IGN
+	arguments    []byte    // the memory that /proc/1/cmdline shows
 	result       byte      // the errno of mounting /proc
+}
+
+// argumentMemory returns the memory with this process's command line. The strings of [os.Args] refer to that memory,
+// in which they follow each other with a NUL byte between them.
+func argumentMemory() []byte {
+	return unsafe.Slice(unsafe.StringData(os.Args[0]), len(strings.Join(os.Args, " ")))
 }
 
 // forkInit forks this thread, and returns only in the parent. The child has no Go runtime, so it must make only raw
@@ -192,6 +207,9 @@ func forkInit(s *initState) (pid uintptr, errno syscall.Errno) {
 		return pid, errno
 	}
 	const flags = unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+	for i := range s.arguments { // the options name paths of the host
+		s.arguments[i] = 0
+	}
 	// The child keeps its capabilities, so the program cannot inspect it, or use the descriptors that it inherits.
 	_, _, _ = syscall.RawSyscall6(unix.SYS_CLOSE, s.ours, 0, 0, 0, 0, 0)
 	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGCHLD), uintptr(unsafe.Pointer(&s.ignore)), 0, sigsetBytes, 0, 0)

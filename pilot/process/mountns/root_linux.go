@@ -121,7 +121,8 @@ func (r *Root) newBuilder() (b *builder, err error) {
 		}
 		binds = nil
 		for _, device := range Devices() {
-			binds = append(binds, Bind{Path: device, Real: device})
+			// A read-only mount does not prevent writes to a device. It stops root, the owner, from changing the mode.
+			binds = append(binds, Bind{Path: device, Real: device, ReadOnly: os.Getuid() == 0})
 		}
 		b.entries = append(b.entries,
 			entry{path: "/dev", dir: true},
@@ -190,7 +191,7 @@ func (b *builder) addMasks(bind Bind, hidden []string) error {
 		case info.IsDir():
 			b.entries = append(b.entries, entry{path: at, dir: true, readOnly: true})
 		default:
-			if err := b.addBind(Bind{Path: at, Real: os.DevNull}); err != nil {
+			if err := b.addBind(Bind{Path: at, Real: os.DevNull, ReadOnly: true}); err != nil {
 				return err
 			}
 		}
