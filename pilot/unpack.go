@@ -3,6 +3,7 @@ package pilot
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
@@ -15,7 +16,7 @@ func unpackMain(kind wire.ImageKind, source, tree, temp string) int {
 	var err error
 	switch kind {
 	case wire.ImageContainer:
-		err = image.Install(source, tree, temp, install.MinFreeBytes)
+		err = unpackContainer(source, tree, temp)
 	default:
 		err = fmt.Errorf("unknown kind of image %q", kind)
 	}
@@ -24,4 +25,27 @@ func unpackMain(kind wire.ImageKind, source, tree, temp string) int {
 		return 1
 	}
 	return 0
+}
+
+// unpackContainer unpacks a container image into tree. If possible, it works in the current directory and moves the
+// result at the end. The guard process removes that directory when the pilot is killed, but tree may be in a cache
+// that outlives the session.
+func unpackContainer(source, tree, temp string) error {
+	work, err := filepath.Abs(".zorilla-unpack")
+	if err != nil {
+		return err
+	}
+	if os.Rename(tree, work) != nil { // the directories are on different file systems
+		return image.Install(source, tree, temp, install.MinFreeBytes)
+	}
+	if err := os.Mkdir(tree, 0o700); err != nil { // the pilot watches the free space of this directory
+		return err
+	}
+	if err := image.Install(source, work, filepath.Dir(work), install.MinFreeBytes); err != nil {
+		return err
+	}
+	if err := os.Remove(tree); err != nil {
+		return err
+	}
+	return os.Rename(work, tree)
 }

@@ -44,6 +44,15 @@ func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, path
 	})
 }
 
+// MaterializeReadOnly is like [Materialize], but no file is writable. Large files are then hard links to the store's
+// copies where that is possible.
+func MaterializeReadOnly(ctx context.Context, set Name, store *Store, root *os.Root) error {
+	policy := inputPolicy()
+	policy.HardLinks = false
+	policy.ReadOnly = true
+	return store.materialize(ctx, set, root, policy, func(*wire.File) bool { return true })
+}
+
 // MaterializeWithReadOnly is like [Materialize], but for each of the paths it creates a symbolic
 // link into dir, which is the result of [Store.ReadOnlyTree].
 func MaterializeWithReadOnly(ctx context.Context, set Name, store *Store, root *os.Root, paths []string, dir string) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/image"
 )
@@ -48,4 +49,16 @@ func (j *jobRun) reportImage(layer *packages.Layer, site string, report *invento
 func mayFitAnyway(site *sites.Site, err error) bool {
 	_, mismatch := errors.AsType[*image.PlatformError](err)
 	return mismatch && provision.IsRemote(site) && provision.KnownPackages(site).Platform == ""
+}
+
+// removeUnfinishedImage cleans this machine's cache, in case a local pilot was killed while it unpacked the job's
+// image.
+func (j *jobRun) removeUnfinishedImage() {
+	if j.job.Packages.Image() == nil {
+		return
+	}
+	store := install.Store{Dir: j.job.Packages.StoreDir()}
+	if err := store.Prune(""); err != nil {
+		j.log.Warn("cannot remove an unfinished image", "error", err)
+	}
 }

@@ -112,6 +112,7 @@ func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core
 // report lists the resources that remain at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error) Result {
 	r.down()
+	j.removeUnfinishedImage()
 	j.resumable = r.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
 	if !j.resumable {
 		r.forgetSweep(j.name)

@@ -28,7 +28,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 	if named != nil && isEnvironment(named[1]) {
 		return filepath.Clean(named[1])
 	}
-	if named != nil && named[2] == "python" && q.session.Remote && q.Spec.Packages != packages.None {
+	if named != nil && named[2] == "python" && q.session.Remote && q.Spec.Packages != packages.None && q.Spec.Image == "" {
 		text := fmt.Sprintf("jobs use the Python in %s, so that Python and its packages must be installed on every host", named[1])
 		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}

@@ -63,9 +63,9 @@ func (r *resolver) imagePaths() *project.Image {
 func (r *resolver) warnOfUnsentPaths(p *project.Project) {
 	if files := p.LeftToImage(); len(files) > 0 {
 		r.job.Warnings = append(r.job.Warnings, hint.Add(
-			fmt.Sprintf("workers look for %s in the image, because absolute paths outside the project are not sent", strings.Join(files, ", ")),
-			fmt.Sprintf("to send the file, add --input %s and write %s in the command; to use each host's file, add --bind %[1]s",
-				shellquote.Readable(files[0]), shellquote.Readable(filepath.Base(files[0])))))
+			fmt.Sprintf("%s: an absolute path outside the project refers to the image, so no file is sent or downloaded for it", strings.Join(files, ", ")),
+			fmt.Sprintf("write %[2]s in the command, and add --input %[1]s if it is an input; to use each host's own files, add --bind %[3]s",
+				shellquote.Readable(files[0]), shellquote.Readable(filepath.Base(files[0])), shellquote.Readable(filepath.Dir(files[0])))))
 	}
 }
 

@@ -88,6 +88,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Packages:     "none",
 		With:         []string{"lua"},
 		Build:        true,
+		Image:        "lab:/tools.sif",
 		Out:          "out",
 		Umask:        0o77,
 		OnEnd:        "true",

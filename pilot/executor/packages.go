@@ -313,7 +313,11 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 		return err
 	}
 	defer workDir.Remove() //nolint:errcheck // the supervisor retries and reports the error
-	if err := staging.Materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
+	materialize := staging.Materialize
+	if first := t.start.Program.Packages[0]; first.Image == wire.ImageContainer && first.Name == want.Layer {
+		materialize = staging.MaterializeReadOnly // saves the disk space for a copy
+	}
+	if err := materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
 	if in := t.imageInput(want.Layer); in != nil {

@@ -95,7 +95,7 @@ func parseImage(dir, text string) (img Image, err error) {
 	default:
 		img.Reference = text
 	}
-	if at := strings.LastIndex(img.Reference, "@"); at >= 0 && !strings.HasPrefix(img.Reference[at:], "@sha") {
+	if at := strings.LastIndex(img.Reference, "@"); at >= 0 && !strings.HasPrefix(img.Reference[at:], "@sha256:") {
 		img.Name = "docker://" + img.Reference[at+1:]
 		return img, hint.Errorf(errors.New("the part after @ must be a digest, and a login cannot be part of the name"), "log in with docker login, and use --image docker://NAME:TAG")
 	}

@@ -211,6 +211,8 @@ func (c *Cache) addBlob(ctx context.Context, b blob, counter io.Writer) (string,
 	_, err = io.Copy(io.MultiWriter(f, h, counter), content)
 	if err := errors.Join(err, f.Close()); errors.Is(err, syscall.ENOSPC) {
 		return "", hint.Errorf(fmt.Errorf("the disk of %s is full", c.Dir), "free some space, or choose another disk with XDG_CACHE_HOME=DIR")
+	} else if errors.Is(err, image.ErrCorrupt) {
+		return "", hint.Errorf(err, "try again; if the error remains, the image must be pushed or saved again")
 	} else if err != nil {
 		return "", err
 	}

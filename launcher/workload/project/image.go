@@ -30,18 +30,35 @@ func (p *Project) inImage(word string) bool {
 	if !p.hasImage || word == p.image.Script {
 		return false
 	}
-	isBound := func(target string) bool { return word == target || strings.HasPrefix(word, target+"/") }
-	if slices.ContainsFunc(p.image.Binds, isBound) {
+	if p.isBound(word) {
 		return true
 	}
 	if !strings.HasPrefix(word, "/") || inProject(p.Root, word) {
 		return false
 	}
-	ofUser := exists(word) && !isSystem(Real(word)) && !isShared(Real(word))
-	if ofUser && len(p.leftToImage) < maxLeftToImage && !slices.Contains(p.leftToImage, word) {
+	if ofUser(word) && len(p.leftToImage) < maxLeftToImage && !slices.Contains(p.leftToImage, word) {
 		p.leftToImage = append(p.leftToImage, word)
 	}
 	return true
+}
+
+// isBound reports whether an argument is a path at or below the target of a bind.
+func (p *Project) isBound(word string) bool {
+	return slices.ContainsFunc(p.image.Binds, func(target string) bool { return word == target || strings.HasPrefix(word, target+"/") })
+}
+
+// ofUser reports whether an absolute path probably means a file of the user on this machine. That includes a new
+// file in a directory of the user.
+func ofUser(file string) bool {
+	file = Real(filepath.Clean(file))
+	dir := filepath.Dir(file)
+	switch {
+	case isShared(file) || in("/var/lib", file):
+		return false
+	case exists(file):
+		return true
+	}
+	return exists(dir) && (!isShared(dir) || dir == Real(home()))
 }
 
 // inProject reports whether an absolute path is inside the project with the given root. The root of the file

@@ -23,7 +23,7 @@ func (p *Project) AddPerTask(value string) (word, at string) {
 		return value, ""
 	}
 	typed, portable := p.absolute(value)
-	if _, err := os.Stat(typed); err != nil {
+	if _, err := os.Stat(typed); err != nil || p.isBound(value) && !inProject(p.Root, typed) {
 		return value, ""
 	}
 	file, direct := p.route(typed)

@@ -227,11 +227,11 @@ func (r *Repository) describe(ctx context.Context, m *v1.Manifest, arch string, 
 	return img, nil
 }
 
-// Blob opens a layer or a configuration. Reading fails if no data arrives for a minute. The caller must verify the
-// content.
+// Blob opens a layer or a configuration. Reading fails if no data arrives for a minute, or if the content does
+// not match the digest.
 func (r *Repository) Blob(ctx context.Context, digest string) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	b := &blobReader{repo: r, cancel: cancel}
+	b := &blobReader{repo: r, cancel: cancel, cause: func() error { return context.Cause(ctx) }}
 	b.timer = time.AfterFunc(stallTimeout, func() { cancel(errors.New("the download has stalled")) })
 	layer, err := r.puller.Layer(ctx, r.ref.Context().Digest(digest))
 	if err == nil {
@@ -249,15 +249,22 @@ type blobReader struct {
 	body   io.ReadCloser
 	timer  *time.Timer
 	cancel context.CancelCauseFunc
+	cause  func() error // returns the reason why the request was cancelled, or nil
 }
 
 func (b *blobReader) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
 	b.timer.Reset(stallTimeout)
-	if err != nil && err != io.EOF {
-		err = b.repo.explain(err)
+	if err == nil || err == io.EOF {
+		return n, err
 	}
-	return n, err
+	if cause := b.cause(); cause != nil {
+		return n, cause
+	}
+	if explained := b.repo.explain(err); errors.Is(explained, ErrUnavailable) {
+		return n, explained
+	}
+	return n, fmt.Errorf("%w: %w", image.ErrCorrupt, err) // the library has compared the digest
 }
 
 func (b *blobReader) Close() error {

@@ -1,0 +1,98 @@
+package workload_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/image/imagetest"
+)
+
+// imageProject returns a project with a file image.tar, and with packages that a job without an image would get.
+func imageProject(t *testing.T) string {
+	t.Helper()
+	if filepath.Separator != '/' {
+		t.Skip("the tests compare Unix paths")
+	}
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	return imagetest.WriteDir(t, []imagetest.Member{
+		imagetest.File("image.tar", ""),
+		imagetest.File("requirements.txt", "six\n"),
+		imagetest.File("sim.py", "#!/opt/env/bin/python3\n"),
+		imagetest.File("app.jar", "PK\x03\x04"),
+	})
+}
+
+func TestCommandInImage(t *testing.T) {
+	dir := imageProject(t)
+	data := imagetest.WriteFile(t, "data", nil)
+	for _, c := range []struct {
+		command, binds []string
+		want           []string // nil means the command itself
+		warnings       int
+	}{
+		{want: []string{wire.EntryPoint}},
+		{command: []string{"-v", "x"}, want: []string{wire.EntryPoint, "-v", "x"}},
+		{command: []string{"only-in-the-image"}},
+		{command: []string{"/opt/tool/run", "/etc/passwd"}},
+		{command: []string{"/usr/bin/python3", "sim.py"}},
+		{command: []string{"java", "-jar", "app.jar"}},
+		{command: []string{"./app.jar"}, want: []string{"java", "-jar", "./app.jar"}},
+		{command: []string{"./sim.py"}, want: []string{"/opt/env/bin/python3", "./sim.py"}},
+		{command: []string{"/opt/tool/run | wc"}, want: []string{"sh", "-c", "/opt/tool/run | wc"}},
+		{command: []string{"cat", filepath.Join(dir, "sim.py")}, want: []string{"cat", wire.DirMark + "/sim.py"}},
+		{command: []string{"cat", data}, warnings: 1},
+		{command: []string{"tool", "--out=" + data + ".new"}, warnings: 1},
+		{command: []string{"cat", data}, binds: []string{"/data:" + filepath.Dir(data)}},
+	} {
+		spec := workload.Spec{Dir: dir, Image: "image.tar", Command: c.command}
+		spec.Binds = c.binds
+		job := resolve(t, spec, workload.Target{SamePath: true, PackageSites: []packages.Site{{Name: "here", Local: true, With: []string{"lua"}}}})
+		if c.want == nil {
+			c.want = c.command
+		}
+		if got := append([]string{job.App}, job.Args...); !slices.Equal(got, c.want) || job.Runtime != "command" {
+			t.Errorf("%q became %q with the runtime %q, want %q", c.command, got, job.Runtime, c.want)
+		}
+		if len(job.Packages) != 1 || job.Packages.Image() == nil {
+			t.Errorf("%q has the layers %v, want only the image", c.command, job.Packages.Wire())
+		}
+		if len(job.Warnings) != c.warnings {
+			t.Errorf("%q has the warnings %q, want %d", c.command, job.Warnings, c.warnings)
+		}
+		for _, in := range job.Project.Inputs() {
+			if in.Dst != "." {
+				t.Errorf("%q sends %s", c.command, in.Src)
+			}
+		}
+	}
+}
+
+func TestRerunWithChangedImage(t *testing.T) {
+	dir, state := imageProject(t), t.TempDir()
+	job := resolve(t, workload.Spec{Dir: dir, Image: "image.tar", Array: []string{"1-2"}, Command: []string{"true"}}, workload.Target{})
+	if err := job.SaveRequest(state, "run", t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	saved, err := workload.ReadSweep(state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if warnings := resolve(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 0 {
+		t.Errorf("got the warnings %q for the same image", warnings)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "image.tar"), []byte("new"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if warnings := resolve(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 1 {
+		t.Errorf("got the warnings %q for a changed image, want one", warnings)
+	}
+	saved.Spec.Earlier.Same = true
+	if _, err := workload.Resolve(saved.Spec, workload.Target{}); err == nil {
+		t.Error("--same accepts a changed image")
+	}
+}
