@@ -159,8 +159,8 @@ func (s *squashFS) metadataAt(block int64, offset uint16) *metadataReader {
 func (r *metadataReader) nextBlock() {
 	const uncompressedBit = 1 << 15
 	s, at := r.fs, r.block.next
-	var cached bool
-	if r.block, cached = s.metadata[at]; cached {
+	if block, ok := s.metadata[at]; ok {
+		r.block = block
 		return
 	}
 	var header []byte
