@@ -144,7 +144,7 @@ func TestImageTrees(t *testing.T) {
 		umoci unpack --image layout:base umoci
 		skopeo copy -q oci:layout:base docker-archive:docker.tar
 		skopeo copy -q --dest-compress-format zstd oci:layout:base oci-archive:zstd.tar
-		apptainer -q build image.sif oci:layout:base
+		apptainer -q build image.sif docker-archive:docker.tar
 		apptainer -q sif dump "$(apptainer sif list image.sif | awk '/Squashfs/ {print $1}')" image.sif >squashfs
 		unsquashfs -q -n -d apptainer squashfs
 		find umoci/rootfs apptainer -type d -exec chmod u+rwx,ug-s {} + -o -type f -exec chmod u+r,ug-s {} +`)
