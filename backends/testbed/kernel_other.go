@@ -34,6 +34,12 @@ func Linux310(name string) Oddity { return Oddity{Name: name} }
 // Linux418 is like [Linux310].
 func Linux418(name string) Oddity { return Oddity{Name: name} }
 
+// Ubuntu2404 is like [Linux310].
+func Ubuntu2404(name string) Oddity { return Oddity{Name: name} }
+
+// RHEL7 is like [Linux310].
+func RHEL7(name string) Oddity { return Oddity{Name: name} }
+
 // AArch64 skips or fails the test, because the testbed requires Linux.
 func AArch64(t testing.TB, _ string) Oddity {
 	t.Helper()

@@ -17,20 +17,40 @@ import (
 // of RHEL 7, and the oldest one still in use. Her login shell installs a seccomp filter that makes newer
 // system calls and socket options fail as they do on that kernel. The version that uname reports is
 // unchanged.
-func Linux310(name string) Oddity { return oldKernel(name, unix.SYS_FINIT_MODULE) }
+func Linux310(name string) Oddity { return filtered(name, seccompFilter(unix.SYS_FINIT_MODULE)) }
 
 // Linux418 is like [Linux310], but with the system calls of Linux 4.18, the kernel of RHEL 8.
-func Linux418(name string) Oddity { return oldKernel(name, unix.SYS_RSEQ) }
+func Linux418(name string) Oddity { return filtered(name, seccompFilter(unix.SYS_RSEQ)) }
 
-func oldKernel(name string, lastCall uint32) Oddity {
+// Ubuntu2404 returns a host on which alice can create a user namespace, but cannot mount in it. AppArmor has that
+// effect on Ubuntu 24.04.
+func Ubuntu2404(name string) Oddity { return filtered(name, denyMounts()) }
+
+// RHEL7 is like [Linux310], but alice cannot mount in a user namespace either.
+func RHEL7(name string) Oddity {
+	deny := denyMounts()
+	return filtered(name, append(deny[:len(deny)-1], seccompFilter(unix.SYS_FINIT_MODULE)...))
+}
+
+// denyMounts returns a seccomp filter that makes mount fail. Its last instruction allows all other calls.
+func denyMounts() []unix.SockFilter {
+	return []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offCall},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: unix.SYS_MOUNT},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EACCES)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+}
+
+// filtered returns a host on which alice's login shell installs a seccomp filter.
+func filtered(name string, filter []unix.SockFilter) Oddity {
 	const shell = "/usr/local/bin/old-kernel"
-	return Oddity{Name: name, Shell: shell, Setup: fmt.Sprintf("cat >%s <<'E'\n%sE\nchmod 755 %[1]s", shell, filteredShell(lastCall))}
+	return Oddity{Name: name, Shell: shell, Setup: fmt.Sprintf("cat >%s <<'E'\n%sE\nchmod 755 %[1]s", shell, filteredShell(filter))}
 }
 
 // filteredShell returns a program that installs the filter and then executes bash. It is written in Perl,
 // which every Debian system has.
-func filteredShell(lastCall uint32) string {
-	program := seccompFilter(lastCall)
+func filteredShell(program []unix.SockFilter) string {
 	var b strings.Builder
 	for _, i := range program {
 		fmt.Fprintf(&b, "%x", binary.LittleEndian.AppendUint32([]byte{byte(i.Code), byte(i.Code >> 8), i.Jt, i.Jf}, i.K))

@@ -301,8 +301,11 @@ func (e entry) mount() error {
 	if err := mountPoint(e.path, e.dir); err != nil {
 		return err
 	}
-	if e.source == 0 {
+	switch {
+	case e.source == 0 && e.path == "/tmp":
 		return tmpfs(e.path, "1777")
+	case e.source == 0: // in a sticky directory, a shell could not open /dev/null, which has another owner
+		return tmpfs(e.path, "755")
 	}
 	if err := bind(strconv.Itoa(e.source), e.path); err != nil || !e.readOnly {
 		return err
