@@ -38,6 +38,9 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	if p.Script != nil {
 		login = batchjob.Base(login, p.Script, host.fromTerminal)
 	}
+	if p.Script == nil { // the directives of a script can set variables too
+		l.exposeSoftware(p.Env)
+	}
 	env := mergeEnv(
 		l.torchVariables(slices.Concat(login, p.Env)),
 		login,

@@ -174,7 +174,7 @@ func (s *Environment) forSandbox(login []string) []string {
 }
 
 // exposeSoftware lets a sandboxed worker read the software that env refers to. Without that, the worker would
-// silently get another program of the same name, or another library. Env must not come from the job.
+// silently get another program of the same name, or another library. Env must come from the user, not from the job's files.
 func (l *launch) exposeSoftware(env []string) {
 	if l.entry.Sandbox == "" || l.imageKind() != "" {
 		return

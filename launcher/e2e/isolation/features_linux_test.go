@@ -1,0 +1,112 @@
+package isolation_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// TestFeatures runs each script of testdata/features at each level of sandbox, in a container, and in both. The scripts
+// get the flags for that in $FLAGS, the level and the image in $LEVEL and $IMAGE, and the host's address in $HOST.
+func TestFeatures(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("slow; set ZORILLA_LONG=1")
+	}
+	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle")
+	b := sandboxHosts(t)
+	bin, debian := buildZorilla(t), debianArchive(t)
+	scripts, err := filepath.Glob("testdata/features/*.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, host, level, image string
+	}{
+		{name: "full", host: "full", level: string(wire.SandboxFull)},
+		{name: "namespaces", host: "namespaces", level: string(wire.SandboxNamespaces)},
+		{name: "landlock", host: "landlock", level: string(wire.SandboxLandlock)},
+		{name: "container", host: "full", image: debian},
+		{name: "both", host: "full", level: string(wire.SandboxFull), image: debian},
+	} {
+		flags := ""
+		if c.image != "" {
+			flags = "--image " + c.image
+		}
+		if c.level != "" {
+			flags += " --sandbox"
+		}
+		for _, script := range scripts {
+			t.Run(c.name+"/"+strings.TrimSuffix(filepath.Base(script), ".sh"), func(t *testing.T) {
+				env := []string{"FLAGS=" + flags, "LEVEL=" + c.level, "IMAGE=" + c.image, "HOST=" + b.Net.Host(c.host).Addr}
+				runScript(t, b, bin, siteAt(b, c.host, 3)+"use = \"all\"\n", script, env)
+			})
+		}
+	}
+	b.Net.NoLeftovers(t)
+}
+
+// runScript runs a shell script in a new directory with a sites file, on the client of b.
+func runScript(t *testing.T, b *e2e.Bench, bin, sites, script string, env []string) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "sites.toml"), []byte(sites), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	cmd := b.Net.Command(ctx, "sh", "-ex", filepath.Join(here, script))
+	cmd.Dir = dir
+	cmd.WaitDelay = 5 * time.Second
+	cmd.Env = slices.Concat(os.Environ(), env, []string{
+		"HOME=" + b.Home,
+		"XDG_STATE_HOME=" + b.Dir + "/state",
+		"XDG_CACHE_HOME=" + b.Dir + "/cache",
+		"PATH=" + bin + ":" + os.Getenv("PATH"),
+		"PYTHONPATH=" + filepath.Join(here, "../../python"),
+		"PYTHONDONTWRITEBYTECODE=1",
+		"ZORILLA_PILOT=" + bin + "/zorilla-pilot",
+	})
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, output)
+	}
+}
+
+// buildZorilla builds zorilla and a static pilot, and returns their directory.
+func buildZorilla(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	const module = "github.com/zorilla-grid/zorilla"
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir, module+"/cmd/zorilla", module+"/cmd/zorilla-pilot")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return dir
+}
+
+// debianArchive returns the path of an image with this machine's release of Debian, Python and Open MPI. It is cached
+// for later tests.
+func debianArchive(t testing.TB) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive := filepath.Join(cache, "zorilla-testbed", "debian-image.tar")
+	if output, err := exec.CommandContext(t.Context(), "sh", "testdata/debian.sh", archive).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return archive
+}
