@@ -34,7 +34,8 @@ var errorPatterns = [...]errorPattern{
 	{"unable to negotiate", gat.Permanent, "", "enable one of the server's algorithms in ~/.ssh/config; see `man ssh_config`"},
 	{"invalid characters|bad remote protocol|invalid format|bad packet length|protocol major versions differ|packet corrupt|no ssh identification|invalid ssh", gat.Permanent, "the response is not from an SSH server", "check the port"},
 	{"stdio forwarding failed|stdio forwarding request failed", gat.Transient, "", "check that the jump host can reach the host"},
-	{"connection closed by unknown|connection reset by unknown|proxy", gat.Transient, "the ProxyCommand or ProxyJump failed", "run `COMMAND` to see the details"},
+	// ssh calls a proxy "UNKNOWN port 65535". Its message depends on whether the proxy exits before ssh writes to it.
+	{"unknown port 65535|proxy", gat.Transient, "the ProxyCommand or ProxyJump failed", "run `COMMAND` to see the details"},
 	{"connection closed by|connection reset by|broken pipe|closed by remote host", gat.Transient, "", "try again later, or ask the host's administrator whether the server limits connections (MaxStartups) or blocks your address"},
 }
 

@@ -245,6 +245,7 @@ func TestExplain(t *testing.T) {
 		"Received disconnect from 192.0.2.1 port 22:2: Too many authentication failures\r\nDisconnected\r\n":                                         gat.Denied,
 		"ssh: Could not resolve hostname h: Temporary failure in name resolution\r\n":                                                                gat.Transient,
 		"ssh: Could not resolve hostname h: nodename nor servname provided, or not known\r\n":                                                        gat.NotFound,
+		"no ticket\nbanner exchange: Connection to UNKNOWN port 65535: Broken pipe\r\n":                                                              gat.Transient,
 		"channel 0: open failed: administratively prohibited: open failed\r\nstdio forwarding failed\r\nConnection closed by UNKNOWN port 65535\r\n": gat.Denied,
 		"channel 0: open failed: connect failed: No route to host\r\nstdio forwarding failed\r\n":                                                    gat.Transient,
 		"Unable to negotiate with 192.0.2.1 port 22: no matching host key type found. Their offer: ssh-rsa\r\n":                                      gat.Permanent,
