@@ -184,6 +184,17 @@ func TestFetchSkipsUnresponsiveHolder(t *testing.T) {
 	}
 }
 
+// An awaitedContext reports that a function begins to wait for it.
+type awaitedContext struct {
+	context.Context
+	awaited func()
+}
+
+func (c awaitedContext) Done() <-chan struct{} {
+	c.awaited()
+	return c.Context.Done()
+}
+
 func TestFetchIsShared(t *testing.T) {
 	set, _ := sample(t)
 	store := openStore(t, 0)
@@ -208,8 +219,8 @@ func TestFetchIsShared(t *testing.T) {
 		r := r
 		r.Progress = func(done, _ int64) { progress[i].Store(done) }
 		wg.Go(func() {
-			joined <- struct{}{}
-			if err := store.Fetch(t.Context(), r); err != nil {
+			ctx := awaitedContext{t.Context(), sync.OnceFunc(func() { joined <- struct{}{} })}
+			if err := store.Fetch(ctx, r); err != nil {
 				t.Error(err)
 			}
 		})
