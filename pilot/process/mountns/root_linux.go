@@ -242,20 +242,20 @@ func (b *builder) mountBase(r *Root) (dir string, err error) {
 			return "", err
 		}
 	}
-	// The tmpfs is unbindable, so that no recursive bind copies the new root into itself.
-	if err := cmp.Or(tmpfs(staging, "755"), unix.Mount("", staging, "", unix.MS_UNBINDABLE, "")); err != nil {
+	if err := tmpfs(staging, "755"); err != nil {
 		return "", fmt.Errorf("mount a tmpfs: %w", err)
 	}
-	if !r.Overlay {
-		return staging, nil
+	dir = staging
+	if r.Overlay {
+		dir += "/root"
+		options := fmt.Sprintf("lowerdir=/proc/self/fd/%d,upperdir=%s/upper,workdir=%[2]s/work,userxattr", image, staging)
+		err = cmp.Or(unix.Mkdir(dir, 0o755), unix.Mkdir(staging+"/upper", 0o755), unix.Mkdir(staging+"/work", 0o755))
+		if err = cmp.Or(err, unix.Mount("overlay", dir, "overlay", unix.MS_NOSUID|unix.MS_NODEV, options)); err != nil {
+			return "", fmt.Errorf("mount an overlay: %w", err)
+		}
 	}
-	dir = staging + "/root"
-	options := fmt.Sprintf("lowerdir=/proc/self/fd/%d,upperdir=%s/upper,workdir=%[2]s/work,userxattr", image, staging)
-	err = cmp.Or(unix.Mkdir(dir, 0o755), unix.Mkdir(staging+"/upper", 0o755), unix.Mkdir(staging+"/work", 0o755))
-	if err = cmp.Or(err, unix.Mount("overlay", dir, "overlay", unix.MS_NOSUID|unix.MS_NODEV, options)); err != nil {
-		return "", fmt.Errorf("mount an overlay: %w", err)
-	}
-	return dir, nil
+	// No recursive bind may copy the new root into itself. This comes last, because overlayfs refuses an unbindable layer.
+	return dir, unix.Mount("", staging, "", unix.MS_UNBINDABLE, "")
 }
 
 func tmpfs(path, mode string) error {
