@@ -23,8 +23,8 @@ func (h *Host) HideLanguages(ctx context.Context) error {
 	return err
 }
 
-// enlargeScratch is a script that makes room for R or Julia, each of which needs more than 1 GB.
-const enlargeScratch = "mount -o remount,size=6g /tmp\n"
+// EnlargeScratch is a script for [Oddity.Setup] that makes room in /tmp for an image, or for R or Julia.
+const EnlargeScratch = "mount -o remount,size=6g /tmp\n"
 
 // BareHosts starts hosts with the given names that have no Java, R, Python, Julia, Node.js or conda tool. Like
 // all hosts, they cannot reach the internet. BareHosts stops the hosts when the test ends, and skips or fails
@@ -33,7 +33,7 @@ func BareHosts(t testing.TB, names ...string) *Odd {
 	t.Helper()
 	var hosts []Oddity
 	for _, name := range names {
-		hosts = append(hosts, Oddity{Name: name, Setup: enlargeScratch + hideLanguages})
+		hosts = append(hosts, Oddity{Name: name, Setup: EnlargeScratch + hideLanguages})
 	}
 	return startForTest(t, func(ctx context.Context) (*Odd, error) { return startOdd(ctx, hosts) })
 }

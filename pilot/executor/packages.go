@@ -333,7 +333,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	installer := t.newInstaller(place, workDir.Path())
+	installer := t.newInstaller(workDir.Path())
 	env, err := installer.baseEnvironment(ctx)
 	if err != nil {
 		return err
@@ -342,6 +342,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()})
 	env = install.Environ(env, installer.homeVariable(workDir.Path()))
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
+		installer.expose(place.Dir(), readWrite) // Install has just created it
 		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
 		if argv[0] == install.Pilot {
 			spec.Program = t.x.Program
@@ -352,8 +353,8 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 }
 
 // newInstaller returns the launch in which the commands of an installation run. For an isolated worker they run in
-// its sandbox or container, where they can write only to place and to the directory files.
-func (t *attempt) newInstaller(place *install.Place, files string) *launch {
+// its sandbox or container, where they can write to the directory files.
+func (t *attempt) newInstaller(files string) *launch {
 	worker := t.installer
 	if worker == nil {
 		return &launch{x: t.x, program: new(wire.Program)}
@@ -363,7 +364,6 @@ func (t *attempt) newInstaller(place *install.Place, files string) *launch {
 	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
 		l.expose(earlier.Dir(), readOnly)
 	}
-	l.expose(place.Dir(), readWrite)
 	l.expose(files, readWrite)
 	return l
 }

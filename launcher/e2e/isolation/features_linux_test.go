@@ -2,6 +2,7 @@ package isolation_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,6 +36,7 @@ func TestFeatures(t *testing.T) {
 		{name: "namespaces", host: "namespaces", level: string(wire.SandboxNamespaces)},
 		{name: "landlock", host: "landlock", level: string(wire.SandboxLandlock)},
 		{name: "container", host: "full", image: debian},
+		{name: "container-4.18", host: "namespaces", image: debian},
 		{name: "both", host: "full", level: string(wire.SandboxFull), image: debian},
 	} {
 		flags := ""
@@ -44,18 +46,24 @@ func TestFeatures(t *testing.T) {
 		if c.level != "" {
 			flags += " --sandbox"
 		}
+		// The client uses this machine's network, because it downloads packages.
+		host := b.Net.Host(c.host)
+		config := fmt.Sprintf("Host lab\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser %s\n", b.Net.ForwardSSH(t, host), host.Name, host.User)
+		if err := os.WriteFile(filepath.Join(b.Home, ".ssh", "config"), []byte(config), 0o600); err != nil {
+			t.Fatal(err)
+		}
 		for _, script := range scripts {
 			t.Run(c.name+"/"+strings.TrimSuffix(filepath.Base(script), ".sh"), func(t *testing.T) {
-				env := []string{"FLAGS=" + flags, "LEVEL=" + c.level, "IMAGE=" + c.image, "HOST=" + b.Net.Host(c.host).Addr}
-				runScript(t, b, bin, siteAt(b, c.host, 3)+"use = \"all\"\n", script, env)
+				runScript(t, b, bin, script, []string{"FLAGS=" + flags, "LEVEL=" + c.level, "IMAGE=" + c.image, "HOST=" + host.Addr})
 			})
 		}
 	}
 	b.Net.NoLeftovers(t)
 }
 
-// runScript runs a shell script in a new directory with a sites file, on the client of b.
-func runScript(t *testing.T, b *e2e.Bench, bin, sites, script string, env []string) {
+// runScript runs a shell script in a new directory whose sites file has the site "lab".
+func runScript(t *testing.T, b *e2e.Bench, bin, script string, env []string) {
+	const sites = "[site.lab]\nurl = 'ssh://lab'\nslots = 3\nuse = 'all'\n"
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "sites.toml"), []byte(sites), 0o600); err != nil {
 		t.Fatal(err)
@@ -66,7 +74,7 @@ func runScript(t *testing.T, b *e2e.Bench, bin, sites, script string, env []stri
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	cmd := b.Net.Command(ctx, "sh", "-ex", filepath.Join(here, script))
+	cmd := exec.CommandContext(ctx, "unshare", "--pid", "--kill-child", "--mount-proc", "sh", "-ex", filepath.Join(here, script)) // ends background processes too
 	cmd.Dir = dir
 	cmd.WaitDelay = 5 * time.Second
 	cmd.Env = slices.Concat(os.Environ(), env, []string{

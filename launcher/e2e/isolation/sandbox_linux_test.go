@@ -27,12 +27,16 @@ func sandboxHosts(t *testing.T) *e2e.Bench {
 	if restrict.ABI() < restrict.ScopeABI {
 		t.Skip("the expected results are those of Landlock in Linux 6.12")
 	}
-	return e2e.NewBenchIn(t, testbed.OddHosts(t,
-		testbed.Oddity{Name: string(wire.SandboxFull)},
+	hosts := []testbed.Oddity{
+		{Name: string(wire.SandboxFull)},
 		testbed.Linux418(string(wire.SandboxNamespaces)),
 		testbed.Ubuntu2404(string(wire.SandboxLandlock)),
 		testbed.RHEL7("none"),
-	).Net)
+	}
+	for i := range hosts {
+		hosts[i].Setup = testbed.EnlargeScratch + hosts[i].Setup
+	}
+	return e2e.NewBenchIn(t, testbed.OddHosts(t, hosts...).Net)
 }
 
 func siteAt(b *e2e.Bench, host string, slots int) string {

@@ -21,7 +21,7 @@ import (
 func BenchmarkStart(b *testing.B) {
 	testbed.Require(b, "mmdebstrap", "bubblewrap")
 	apptainer := testbed.Conda(b, "apptainer", "apptainer")
-	bench := e2e.NewBenchIn(b, testbed.OddHosts(b, testbed.Oddity{Name: "host"}).Net)
+	bench := e2e.NewBenchIn(b, testbed.OddHosts(b, testbed.Oddity{Name: "host", Setup: testbed.EnlargeScratch}).Net)
 	host, bin, archive := bench.Net.Host("host"), buildZorilla(b), debianArchive(b)
 	unpacked := unpackWithApptainer(b, host, apptainer, archive)
 	sites := filepath.Join(bench.Dir, "sites.toml")
@@ -78,7 +78,7 @@ func BenchmarkStart(b *testing.B) {
 	b.ReportMetric(median("sandbox")/median("bwrap"), "sandbox/bwrap")
 	b.ReportMetric(median("apptainer")/median("image"), "apptainer/image")
 	if median("sandbox") > 1.2*median("bwrap") || median("apptainer") < 5*median("image") {
-		b.Errorf("want sandbox/bwrap at most 1.2, and apptainer/image at least 5; times in ms: %.1f", ms)
+		b.Errorf("want sandbox/bwrap at most 1.2, and apptainer/image at least 5; times in ms: %v", ms)
 	}
 }
 

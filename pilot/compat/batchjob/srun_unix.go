@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -91,6 +92,10 @@ func (j *Allocation) srun(args []string) (int, error) {
 	s.MPI = err == nil && s.Processes > 1 && options["mpi"] != "none" && os.Getenv(stepVariable) == ""
 	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
 		fmt.Fprintln(os.Stderr, "srun: the nodes have different MPI versions, so this step runs as with --mpi=none")
+		s.MPI = false
+	}
+	if s.MPI && !canUseTCP() {
+		fmt.Fprintln(os.Stderr, hint.Add("srun: MPI needs sockets, which this sandbox forbids, so this step runs as with --mpi=none", "to use MPI, add --allow-network"))
 		s.MPI = false
 	}
 	if s.Nodes != nil { // register srun itself for signals, which it forwards to all nodes
@@ -192,6 +197,15 @@ func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 		}
 	}
 	return nil
+}
+
+// canUseTCP reports whether this process may listen on a TCP port. A sandbox without namespaces forbids that.
+func canUseTCP() bool {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err == nil {
+		listener.Close()
+	}
+	return !errors.Is(err, os.ErrPermission)
 }
 
 // execMPI replaces this process by mpirun.

@@ -226,6 +226,9 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 		return err
 	}
 	temp := filepath.Join(p.path, readyName+".new")
+	if err := disk.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) { // a sandboxed installer could have put a link here
+		return err
+	}
 	if err := os.WriteFile(temp, data, 0o600); err != nil {
 		return err
 	}

@@ -1,26 +1,28 @@
 # A running worker offers live files, a shell and its ports, and reaches a shared port.
+free_port() { python3 -c 'import socket; print(socket.create_server(("", 0)).getsockname()[1])'; }
+poll() (set +x; until "$@" 2>/dev/null; do kill -0 $!; sleep 0.1; done)
+shared=$(free_port) forwarded=$(free_port)
 echo shared >page
-python3 -m http.server --bind 127.0.0.1 8111 &
-trap "kill $!" EXIT
+python3 -m http.server --bind 127.0.0.1 $shared &
 cat >serve.py <<'END'
-import os, time, urllib.request
+import os, sys, time, urllib.request
 while True:
     try:
-        open("live", "wb").write(urllib.request.urlopen("http://localhost:8111/page").read())
+        open("live", "wb").write(urllib.request.urlopen(f"http://localhost:{sys.argv[1]}/page").read())
         break
     except OSError:
         time.sleep(0.1)
 while not os.path.exists("stop"):
     time.sleep(0.1)
 END
-zorilla run $FLAGS --out out --share 8111 --live live python3 serve.py &
+zorilla run $FLAGS --share $shared --live live python3 serve.py $shared &
 run=$!
-until grep -qs shared out/worker-0/live; do kill -0 $run; sleep 0.1; done
-zorilla shell out 0 sh -c 'cat live; ! ls /home/alice/.ssh' | grep shared
+poll grep -q shared zorilla-last/worker-0/live
+zorilla shell zorilla-last 0 sh -c 'cat live; ls /home/alice/.ssh' | xargs | grep -x shared
 if [ "$LEVEL" != landlock ]; then # a sandbox without namespaces cannot listen
-	zorilla shell out 0 python3 -m http.server 8222 &
-	zorilla forward out 8222 &
-	until python3 -c 'import urllib.request as r; r.urlopen("http://localhost:8222/live")' 2>/dev/null; do kill -0 $!; sleep 0.1; done
+	zorilla shell zorilla-last 0 python3 -m http.server $forwarded &
+	zorilla forward zorilla-last $forwarded &
+	poll python3 -c "import urllib.request as r; r.urlopen('http://localhost:$forwarded/live')"
 fi
-zorilla shell out 0 touch stop || true # the worker may end the shell
+zorilla shell zorilla-last 0 touch stop || true # the worker may end the shell
 wait $run

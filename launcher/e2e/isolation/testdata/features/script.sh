@@ -1,4 +1,4 @@
 # A job script has srun.
 printf '#!/bin/bash\n#SBATCH --ntasks=2\n#SBATCH --output=log\nsrun echo step\n' >job.sbatch
 zorilla run $FLAGS --out out job.sbatch
-[ "$(xargs <out/worker-0/log)" = "step step" ]
+[ "$(grep -cx step out/worker-0/log)" = 2 ]

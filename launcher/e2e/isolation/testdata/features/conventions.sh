@@ -1,0 +1,7 @@
+# In an image, the worker is the user and starts in its project. Its changes to the image are discarded.
+[ -n "$IMAGE" ] || exit 0
+mkdir sub; echo input >sub/file
+[ "$(zorilla run $FLAGS sh -c 'id -un; cat sub/file; echo x >$HOME/x; echo x >/tmp/x; test ! -e /usr/bin/gcc' | xargs)" = "alice input" ]
+zorilla run $FLAGS --array 1-4 sh -c 'test ! -e /etc/new && touch /etc/new && rm /usr/bin/python3'
+[ "$(zorilla run $FLAGS --bind /usr/include:/data:ro sh -c '! touch /data/new && ls /data/stdio.h')" = /data/stdio.h ]
+zorilla run $FLAGS gcc 2>&1 | grep 'the image has no program gcc'
