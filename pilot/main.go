@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/vm"
 )
 
 const usage = `zorilla-pilot is started by zorilla on the machines it uses.
@@ -69,6 +70,8 @@ func mainWithPolicy(path string, args []string) int {
 		return process.GuardMain(rest)
 	case command == enter.Subcommand:
 		return enter.Main(rest)
+	case command == vm.Subcommand:
+		return vm.Main(rest)
 	case command == network.Command:
 		return network.Main(rest)
 	case command == install.UnpackCommand && len(rest) == 4:

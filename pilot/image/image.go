@@ -85,12 +85,17 @@ func unknownFormat() error {
 type PlatformError struct {
 	Want string   // the host's platform, such as "linux/amd64"
 	Have []string // the image's platforms
+
+	Machine bool // the image is that of a virtual machine
 }
 
 func (e *PlatformError) Error() string {
 	have := strings.Join(slices.Compact(slices.Sorted(slices.Values(e.Have))), ", ")
-	return hint.Add(fmt.Sprintf("wrong architecture: the image is for %s, but the host is %s", have, e.Want),
-		"choose other hosts with --site, or build the image with docker build --platform "+e.Want)
+	advice := "choose other hosts with --site"
+	if !e.Machine {
+		advice += ", or build the image with docker build --platform " + e.Want
+	}
+	return hint.Add(fmt.Sprintf("wrong architecture: the image is for %s, but the host is %s", have, e.Want), advice)
 }
 
 // Open opens the image in a file or directory. The error is a [*PlatformError] if there is no image for Linux on

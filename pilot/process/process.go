@@ -59,6 +59,9 @@ type Config struct {
 	Shielded bool
 	// Slots is the number of slots, from 1 to [MaxSlots].
 	Slots int
+	// QuietSlots is the number of further slots, which are numbered after the others. They are for processes
+	// that are rarely started, so they do not reduce the size of each slot's pipes.
+	QuietSlots int
 	// StartTimeout is the timeout for starting a worker, including its guard. Zero means 30 seconds.
 	StartTimeout time.Duration
 	// Logger receives warnings about guards that died and about failed cleanups. nil discards them.
@@ -100,6 +103,8 @@ type Spec struct {
 	// Dir is the directory in which the process starts. It is relative to the worker's [WorkDir] and must
 	// be inside it. Empty means ".".
 	Dir string
+	// OutsideDir is the absolute path of another directory in which the process starts. It overrides Dir.
+	OutsideDir string
 	// Umask is the worker's umask. Zero means that of this process.
 	Umask disk.Umask
 	// Stdin is the standard input, or /dev/null if nil. The caller still owns the file, and may close it

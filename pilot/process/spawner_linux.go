@@ -44,7 +44,7 @@ func newSpawner(sup *Supervisor) (*spawner, error) {
 	if err := inheritOrphans(); err != nil {
 		return nil, err
 	}
-	k := &spawner{sup: sup, slots: make([]guardSlot, sup.cfg.Slots), guards: make(map[int]*guard), pipeSize: pipeSize, groups: newGroups()}
+	k := &spawner{sup: sup, slots: make([]guardSlot, len(sup.slots)), guards: make(map[int]*guard), pipeSize: pipeSize, groups: newGroups()}
 	k.groups.removeStale()
 	for k.pipeSize > pipeMin && 2*k.pipeSize*sup.cfg.Slots > pipeBudget {
 		k.pipeSize /= 2

@@ -56,7 +56,7 @@ func Open(cfg Config) (*Supervisor, error) {
 		cfg:      cfg,
 		path:     path,
 		workDirs: make(map[string]*WorkDir),
-		slots:    make([]slot, cfg.Slots),
+		slots:    make([]slot, cfg.Slots+cfg.QuietSlots),
 	}
 	if err := sup.claimWithRetry(); err != nil {
 		return nil, err
@@ -262,7 +262,9 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		return nil, fmt.Errorf("the worker's directory belongs to slot %d, not %d", sb.slot, spec.Slot)
 	}
 	dir := sb.path
-	if spec.Dir != "" && spec.Dir != "." {
+	if spec.OutsideDir != "" {
+		dir = spec.OutsideDir
+	} else if spec.Dir != "" && spec.Dir != "." {
 		fi, err := sb.dir.Stat(filepath.FromSlash(spec.Dir))
 		if err != nil {
 			return nil, fmt.Errorf("working directory: %w", err)

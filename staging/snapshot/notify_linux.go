@@ -114,9 +114,9 @@ func (n *notifier) close() {
 	}
 }
 
-// beingWritten returns a function that reports whether one of the processes has a given file below dir
+// BeingWritten returns a function that reports whether one of the processes has a given file below dir
 // open for writing.
-func beingWritten(dir string, pids []int) func(fs.FileInfo) bool {
+func BeingWritten(dir string, pids []int) func(fs.FileInfo) bool {
 	inodes := make(map[uint64]bool)
 	for _, pid := range pids {
 		fds := "/proc/" + strconv.Itoa(pid) + "/fd/"

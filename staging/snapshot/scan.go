@@ -228,7 +228,7 @@ const clockTick = 10 * time.Millisecond
 func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 	backoff.Sleep(ctx, clockTick) // wait one clock tick, so that any later write changes the file's timestamps
 	pids := t.Processes()
-	written := beingWritten(t.Dir, pids)
+	written := BeingWritten(t.Dir, pids)
 	for _, e := range list {
 		e.complete = e.file == nil || len(pids) > 0 && !written(e.info)
 	}

@@ -1,0 +1,52 @@
+package vm
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+)
+
+// consoleMemory is how many bytes of a console's output are retained.
+const consoleMemory = 16 << 10
+
+// escapeSequence matches the sequences with which firmware and systemd control a terminal.
+var escapeSequence = lazyregexp.New(`\x1b(\[[0-9;?=!]*[a-zA-Z]|.)`)
+
+// A console retains the end of a guest's or QEMU's output. It is safe for concurrent use.
+type console struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (c *console) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.text = append(c.text, p...)
+	if len(c.text) > 2*consoleMemory {
+		c.text = append(c.text[:0], c.text[len(c.text)-consoleMemory:]...)
+	}
+	return len(p), nil
+}
+
+// tail returns the last lines that are not empty, in at most limit bytes. Each line begins with a newline and an
+// indentation.
+func (c *console) tail(limit int) (text string) {
+	const maxLine = 120 // characters
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	plain := escapeSequence.ReplaceAllString(string(c.text), "")
+	lines := strings.FieldsFunc(plain, func(r rune) bool { return r == '\n' || r == '\r' })
+	for i := len(lines) - 1; i >= 0; i-- {
+		line := []rune(strings.TrimSpace(printable(lines[i])))
+		if len(line) == 0 {
+			continue
+		}
+		longer := "\n  | " + string(line[:min(len(line), maxLine)]) + text
+		if len(longer) > limit {
+			break
+		}
+		text = longer
+	}
+	return text
+}

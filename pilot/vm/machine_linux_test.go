@@ -1,0 +1,221 @@
+package vm
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// TestMain lets the test binary act as a guard and as a stub.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "guard" {
+		os.Exit(process.GuardMain(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == Subcommand {
+		os.Exit(Main(os.Args[2:]))
+	}
+	os.Setenv("GORACE", "atexit_sleep_ms=0")
+	os.Exit(m.Run())
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openSupervisor(t *testing.T) *process.Supervisor {
+	s := must(process.Open(process.Config{Root: filepath.Join(t.TempDir(), "root"), Slots: 2, Guard: []string{must(os.Executable()), "guard"}}))
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
+// A testGuest is a machine whose agent runs in this process, with a temporary directory as its root.
+type testGuest struct {
+	*Machine
+	t      *testing.T
+	dir    string // the worker's directory on the host
+	mirror string // the same directory in the guest
+	root   string
+}
+
+func newTestGuest(t *testing.T) *testGuest {
+	g := &testGuest{Machine: newMachine(), t: t, dir: t.TempDir(), root: t.TempDir()}
+	g.mirror = filepath.Join(g.root, g.dir)
+	supervisor := openSupervisor(t)
+	host, guest := net.Pipe()
+	var agent sync.WaitGroup
+	agent.Go(func() { serveHost(t.Context(), guest, g.root, supervisor) })
+	check(t, g.connect(host, filepath.Join(t.TempDir(), "stubs"), must(os.Executable())))
+	t.Cleanup(func() {
+		g.Close()
+		agent.Wait()
+	})
+	return g
+}
+
+// stub returns the stub of a shell script in the guest.
+func (g *testGuest) stub(script string) *exec.Cmd {
+	argv := g.Command([]string{"/bin/sh", "-c", script}, 0)
+	cmd := exec.CommandContext(g.t.Context(), argv[0], argv[1:]...)
+	cmd.Dir = g.dir
+	return cmd
+}
+
+// start starts a script, and waits for its first line of output.
+func (g *testGuest) start(cmd *exec.Cmd) (line string) {
+	stdout := must(cmd.StdoutPipe())
+	check(g.t, cmd.Start())
+	return strings.TrimSpace(must(bufio.NewReader(stdout).ReadString('\n')))
+}
+
+func TestCommand(t *testing.T) {
+	g := newTestGuest(t)
+	check(t, os.WriteFile(filepath.Join(g.dir, "in"), []byte("input\n"), 0o600))
+	check(t, g.Push(t.Context(), g.dir))
+	cmd := g.stub(`cat; echo "$VALUE"; pwd -P; echo problem >&2; echo result >out; exit 7`)
+	cmd.Env = append(os.Environ(), "VALUE=\xff")
+	cmd.Stdin = must(os.Open(filepath.Join(g.dir, "in")))
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	stdout, _ := cmd.Output()
+	if want := "input\n\xff\n" + g.mirror + "\n"; string(stdout) != want || stderr.String() != "problem\n" || cmd.ProcessState.ExitCode() != 7 {
+		t.Errorf("got %q, %q and %v, want %q, a problem and status 7", stdout, &stderr, cmd.ProcessState, want)
+	}
+	check(t, g.Pull(t.Context(), g.dir))
+	if got := string(must(os.ReadFile(filepath.Join(g.dir, "out")))); got != "result\n" {
+		t.Errorf("the result is %q", got)
+	}
+}
+
+func TestSignals(t *testing.T) {
+	g := newTestGuest(t)
+	cmd := g.stub(`trap 'ulimit -c 0; kill -SEGV $$' TERM; echo ready; sleep 100 & wait`)
+	g.start(cmd)
+	check(t, cmd.Process.Signal(syscall.SIGTERM))
+	cmd.Wait()
+	if got := cmd.ProcessState.Sys().(syscall.WaitStatus); got.Signal() != syscall.SIGSEGV {
+		t.Errorf("the stub ended with %v, want SIGSEGV", cmd.ProcessState)
+	}
+}
+
+func TestKilledStubLeavesNoProcess(t *testing.T) {
+	g := newTestGuest(t)
+	cmd := g.stub(`setsid sleep 100 & echo $!; wait`)
+	daemon := g.start(cmd)
+	check(t, cmd.Process.Kill())
+	cmd.Wait()
+	must(g.Wait(t.Context(), cmd.Process.Pid))
+	if _, err := os.Stat("/proc/" + daemon); err == nil {
+		t.Errorf("process %s still exists", daemon)
+	}
+}
+
+// The Python pool uses a worker's standard input in both directions.
+func TestSocketAsStdin(t *testing.T) {
+	g := newTestGuest(t)
+	ours, theirs, err := socketPair()
+	check(t, err)
+	cmd := g.stub(`read -r word; echo "got $word" >&0`)
+	cmd.Stdin = theirs
+	check(t, cmd.Start())
+	theirs.Close()
+	must(io.WriteString(ours, "hello\n"))
+	if got := string(must(io.ReadAll(ours))); got != "got hello\n" {
+		t.Errorf("got %q", got)
+	}
+	check(t, cmd.Wait())
+}
+
+func TestServe(t *testing.T) {
+	g := newTestGuest(t)
+	check(t, g.Serve(t.Context(), "/service", func(context.Context) (net.Conn, error) {
+		ours, theirs := net.Pipe()
+		go func() {
+			io.WriteString(ours, "greeting")
+			ours.Close()
+		}()
+		return theirs, nil
+	}))
+	conn := must(agent.DialUnix(t.Context(), filepath.Join(g.root, "service")))
+	defer conn.Close()
+	if got := string(must(io.ReadAll(conn))); got != "greeting" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestDial(t *testing.T) {
+	g := newTestGuest(t)
+	l := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	defer l.Close()
+	conn := must(g.Dial(t.Context(), l.Addr().(*net.TCPAddr).AddrPort().Port()))
+	must(io.WriteString(conn, "request"))
+	conn.Close()
+	accepted := must(l.Accept())
+	defer accepted.Close()
+	if got := string(must(io.ReadAll(accepted))); got != "request" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestBootFailures(t *testing.T) {
+	supervisor := openSupervisor(t)
+	for name, c := range map[string]struct {
+		script  string // replaces QEMU
+		timeout time.Duration
+		want    error
+		output  string
+	}{
+		"silent":   {`printf '\033[2Jfirst\r\nlast\a\r\n'; exec sleep 100`, 300 * time.Millisecond, ErrNoAgent, ""},
+		"poweroff": {`printf '\033[2Jfirst\r\nlast\a\r\n'`, time.Minute, ErrStopped, "| first\n  | last"},
+		"failure":  {`echo no such device >&2; exit 1`, time.Minute, ErrStopped, "no such device"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var qemu *process.Process
+			_, err := Boot(t.Context(), &Config{
+				Dir:      t.TempDir(),
+				Program:  os.DevNull,
+				Hardware: &Hardware{Disks: []Disk{{Size: 512}}},
+				Timeout:  c.timeout,
+				Start: func(ctx context.Context, spec process.Spec) (_ *process.Process, err error) {
+					spec.ID = name
+					spec.Argv = []string{"/bin/sh", "-c", c.script}
+					qemu, err = supervisor.Start(ctx, spec)
+					return qemu, err
+				},
+			})
+			if errors.Is(err, ErrNoFirmware) {
+				t.Skip(err)
+			}
+			if !errors.Is(err, c.want) || !strings.HasSuffix(err.Error(), c.output) {
+				t.Errorf("got %q, want %q ending with %q", err, c.want, c.output)
+			}
+			select {
+			case <-qemu.Done():
+			default:
+				t.Error("QEMU still runs")
+			}
+		})
+	}
+}

@@ -1,0 +1,271 @@
+package vm
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A tree is one end of a directory or file that the host and the guest both have. Each end records the state of its
+// own files after a transfer, and later sends only the files that differ from that record. A tree is not safe for
+// concurrent use.
+type tree struct {
+	dir   string
+	only  string // if the tree is a single file, its name in dir
+	known map[string]stamp
+}
+
+func newTree(dir, only string) *tree {
+	return &tree{dir: dir, only: only, known: make(map[string]stamp)}
+}
+
+// A stamp holds the metadata that is compared to detect a change to a file.
+type stamp struct {
+	mode  fs.FileMode
+	size  int64
+	mtime int64
+	ctime int64
+	inode uint64
+}
+
+func stampOf(info fs.FileInfo) stamp {
+	s := stamp{mode: info.Mode(), mtime: info.ModTime().UnixNano()}
+	if !info.IsDir() {
+		s.size = info.Size()
+		s.inode, s.ctime = disk.ChangeStamp(info)
+	}
+	return s
+}
+
+func sameStamp(a, b fs.FileInfo) bool { return stampOf(a) == stampOf(b) }
+
+// A record is one message of a transfer. The receiver sends a [reply] after the last record.
+type record struct {
+	Kind   recordKind
+	Path   []byte `cbor:",omitempty"` // slash-separated, and relative to the tree
+	Mode   uint32 `cbor:",omitempty"` // permission bits
+	Time   int64  `cbor:",omitempty"` // modification time, in nanoseconds since 1970
+	Offset int64  `cbor:",omitempty"`
+	Data   []byte `cbor:",omitempty"`
+}
+
+type recordKind uint8
+
+const (
+	recordRemove  recordKind = iota + 1
+	recordDir                // a directory
+	recordSymlink            // a symbolic link to Data
+	recordLink               // a hard link to the path Data
+	recordFile               // a regular file; recordData follows for each part that is not zero, and then recordEnd
+	recordData               // Data at Offset
+	recordEnd                // the end of a file of Offset bytes
+	recordCommit             // the end of the transfer
+	recordCancel             // the end of a transfer that must not take effect; Data is the error, if there was one
+)
+
+// blockSize is the size of the data in one record, in bytes.
+const blockSize = 64 << 10
+
+// A selection chooses files of a tree. [glob.List] is one.
+type selection interface {
+	Match(name string) bool
+	Enters(dir string) bool // reports whether a path inside dir could match
+}
+
+// everything is the selection of all files.
+type everything struct{}
+
+func (everything) Match(string) bool  { return true }
+func (everything) Enters(string) bool { return true }
+
+// A listing holds the state of files, by their path in a tree.
+type listing map[string]fs.FileInfo
+
+// scan lists the selected directories, regular files and symbolic links.
+func (t *tree) scan(selected selection) (listing, error) {
+	found := make(listing)
+	var visit func(name string) error
+	visit = func(name string) error {
+		info, err := os.Lstat(filepath.Join(t.dir, name))
+		if err != nil {
+			return err
+		}
+		if name != "." && selected.Match(name) && info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) == 0 {
+			found[name] = info
+		}
+		if !info.IsDir() || name != "." && !selected.Enters(name) {
+			return nil
+		}
+		entries, err := os.ReadDir(filepath.Join(t.dir, name))
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if err := visit(path.Join(name, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		return nil
+	}
+	err := visit(cmp.Or(t.only, "."))
+	if errors.Is(err, fs.ErrNotExist) { // a program may remove its own directory
+		err = nil
+	}
+	return found, err
+}
+
+// changes returns the selected paths that differ from the last transfer, in the order in which they are sent:
+// removed files, directories, and then the other files in the order of their last change. The host relies on that
+// order to decide whether a checkpoint is complete.
+func (t *tree) changes(now listing, selected selection) []string {
+	var removed, changed []string
+	for name := range t.known {
+		if now[name] == nil && selected.Match(name) {
+			removed = append(removed, name)
+		}
+	}
+	for name, info := range now {
+		if stampOf(info) != t.known[name] {
+			changed = append(changed, name)
+		}
+	}
+	slices.Sort(removed)
+	slices.Reverse(removed)
+	slices.SortFunc(changed, func(a, b string) int {
+		return cmp.Or(
+			cmp.Compare(stampOf(now[a]).ctime, stampOf(now[b]).ctime), // zero for directories
+			cmp.Compare(markerLast(a), markerLast(b)),
+			cmp.Compare(a, b))
+	})
+	return append(removed, changed...)
+}
+
+// sendAll sends all changes. No program may be changing the tree.
+func (t *tree) sendAll(conn io.ReadWriter) error {
+	now, err := t.scan(everything{})
+	if err != nil {
+		return cancelTransfer(conn, err)
+	}
+	return t.send(conn, now, t.changes(now, everything{}), func() bool { return true })
+}
+
+// send transfers the named files in the state now. After it has read them, it cancels the transfer unless valid
+// returns true.
+func (t *tree) send(conn io.ReadWriter, now listing, names []string, valid func() bool) error {
+	w := bufio.NewWriterSize(conn, 2*blockSize)
+	linked := make(map[disk.FileID]string)
+	block := make([]byte, blockSize)
+	var err error
+	for _, name := range names {
+		if err = t.sendEntry(w, name, now[name], linked, block); err != nil {
+			break
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if err != nil || !valid() {
+		return cancelTransfer(conn, err)
+	}
+	if err := wire.WriteValue(conn, record{Kind: recordCommit}); err != nil {
+		return err
+	}
+	if _, err := readReply(conn); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if info := now[name]; info != nil {
+			t.known[name] = stampOf(info)
+		} else {
+			delete(t.known, name)
+		}
+	}
+	return nil
+}
+
+// cancelTransfer ends a transfer without effect, and returns cause. Cause is nil if there is nothing to send yet.
+func cancelTransfer(w io.Writer, cause error) error {
+	r := record{Kind: recordCancel}
+	if cause != nil {
+		r.Data = []byte(wire.Text(cause.Error()))
+	}
+	return errors.Join(cause, wire.WriteValue(w, r))
+}
+
+// sendEntry sends the records for one path. Info is nil if the path was removed. Linked holds the files with several
+// names that the transfer has sent so far.
+func (t *tree) sendEntry(w io.Writer, name string, info fs.FileInfo, linked map[disk.FileID]string, block []byte) error {
+	r := record{Kind: recordRemove, Path: []byte(name)}
+	if info == nil {
+		return wire.WriteValue(w, r)
+	}
+	r.Mode = uint32(info.Mode().Perm())
+	r.Time = info.ModTime().UnixNano()
+	file := filepath.Join(t.dir, name)
+	id, names := disk.HardLinks(info)
+	switch {
+	case info.IsDir():
+		r.Kind = recordDir
+	case info.Mode()&fs.ModeSymlink != 0:
+		target, err := os.Readlink(file)
+		if err != nil {
+			return err
+		}
+		r.Kind = recordSymlink
+		r.Data = []byte(target)
+	case linked[id] != "":
+		r.Kind = recordLink
+		r.Data = []byte(linked[id])
+	default:
+		if names > 1 {
+			linked[id] = name
+		}
+		r.Kind = recordFile
+		if err := wire.WriteValue(w, r); err != nil {
+			return err
+		}
+		return sendContent(w, file, info.Size(), block)
+	}
+	return wire.WriteValue(w, r)
+}
+
+// sendContent sends at most size bytes of a file, except the blocks that contain only zeros.
+func sendContent(w io.Writer, file string, size int64, block []byte) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	sparse := size > blockSize && disk.ReportsHoles(f)
+	for offset := int64(0); offset < size; offset += blockSize {
+		if sparse {
+			offset = min(disk.NextData(f, offset, size), size)
+		}
+		n, err := f.ReadAt(block[:min(blockSize, size-offset)], offset)
+		if errors.Is(err, io.EOF) { // a running program has truncated the file
+			size = offset + int64(n)
+		} else if err != nil {
+			return err
+		}
+		if disk.IsZero(block[:n]) {
+			continue
+		}
+		if err := wire.WriteValue(w, record{Kind: recordData, Offset: offset, Data: block[:n]}); err != nil {
+			return err
+		}
+	}
+	return wire.WriteValue(w, record{Kind: recordEnd, Offset: size})
+}
+
+// sortedPaths returns the keys of m, with each directory before its contents.
+func sortedPaths[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
