@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/image"
+	"github.com/zorilla-grid/zorilla/pilot/vm/appliance"
 )
 
 // unpackMain implements [install.UnpackCommand], and returns its exit status. It unpacks the image at the path
@@ -16,7 +17,9 @@ func unpackMain(kind wire.ImageKind, source, tree, temp string) int {
 	var err error
 	switch kind {
 	case wire.ImageContainer:
-		err = unpackContainer(source, tree, temp)
+		err = unpackBeside(tree, temp, func(tree, temp string) error { return image.Install(source, tree, temp, install.MinFreeBytes) })
+	case wire.ImageMachine:
+		err = unpackBeside(tree, temp, func(tree, _ string) error { return appliance.Install(source, tree) })
 	default:
 		err = fmt.Errorf("unknown kind of image %q", kind)
 	}
@@ -27,21 +30,21 @@ func unpackMain(kind wire.ImageKind, source, tree, temp string) int {
 	return 0
 }
 
-// unpackContainer unpacks a container image into tree. If possible, it works in the current directory and moves the
+// unpackBeside fills tree with the function unpack. If possible, it works in the current directory and moves the
 // result at the end. The guard process removes that directory when the pilot is killed, but tree may be in a cache
 // that outlives the session.
-func unpackContainer(source, tree, temp string) error {
+func unpackBeside(tree, temp string, unpack func(tree, temp string) error) error {
 	work, err := filepath.Abs(".zorilla-unpack")
 	if err != nil {
 		return err
 	}
 	if os.Rename(tree, work) != nil { // the directories are on different file systems
-		return image.Install(source, tree, temp, install.MinFreeBytes)
+		return unpack(tree, temp)
 	}
 	if err := os.Mkdir(tree, 0o700); err != nil { // the pilot watches the free space of this directory
 		return err
 	}
-	if err := image.Install(source, work, filepath.Dir(work), install.MinFreeBytes); err != nil {
+	if err := unpack(work, filepath.Dir(work)); err != nil {
 		return err
 	}
 	if err := os.Remove(tree); err != nil {

@@ -31,7 +31,7 @@ func network(job *workload.Job, list []*sites.Site) wire.Network {
 	switch {
 	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
 		return ""
-	case maySandbox(job, list) && !job.AllowNetwork:
+	case maySandbox(job, list) && !job.AllowNetwork, isMachine(job):
 		return wire.NetworkJob
 	case len(list) == 1:
 		return cmp.Or(job.Network, wire.NetworkHost)

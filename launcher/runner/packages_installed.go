@@ -58,6 +58,7 @@ type siteLists struct {
 	lists []wire.Digest
 
 	waiting sync.Once // reports that a pilot waits for another installation
+	warning sync.Once // reports the first warning of a pilot
 
 	// The mutex of [layerLists] protects the following fields.
 	installing bool     // the start of the installation has been reported
@@ -152,6 +153,10 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 		s.waiting.Do(func() {
 			j.events.Emit(stepEvent(layer, site, "waiting for another run or pilot to install"))
 		})
+		return false, nil
+	}
+	if report.Warning != "" {
+		s.warning.Do(func() { j.events.Emit(record.Warned{Site: site, Text: report.Warning}) })
 		return false, nil
 	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {

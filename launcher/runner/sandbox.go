@@ -20,7 +20,13 @@ func maySandbox(job *workload.Job, list []*sites.Site) bool {
 	return job.Sandbox || slices.ContainsFunc(list, func(s *sites.Site) bool { return s.Sandbox && job.AllowsSite(s.Name) })
 }
 
-// checkIsolation refuses settings of a sandbox that are invalid or contradict each other.
+// isMachine reports whether the job's workers run in virtual machines.
+func isMachine(job *workload.Job) bool {
+	image := job.Packages.Image()
+	return image != nil && image.Image == wire.ImageMachine
+}
+
+// checkIsolation refuses settings of a sandbox or an image that are invalid or contradict each other.
 func checkIsolation(job *workload.Job, list []*sites.Site) error {
 	if len(job.Binds) > wire.MaxBinds {
 		return fmt.Errorf("--bind has %d paths, but the limit is %d", len(job.Binds), wire.MaxBinds)
@@ -33,6 +39,12 @@ func checkIsolation(job *workload.Job, list []*sites.Site) error {
 	sandboxed := maySandbox(job, list)
 	hasImage := len(job.Packages) > 0 && job.Packages[0].Image != ""
 	switch {
+	case isMachine(job) && job.Network == wire.NetworkHost:
+		return hint.Errorf(errors.New("virtual machines cannot use --network host"), "remove it; the workers reach each other as worker-0, worker-1 and so on")
+	case isMachine(job) && job.GPUs > 0:
+		return hint.Errorf(errors.New("a virtual machine cannot use the host's GPUs"), "remove --gpus, or use a container image")
+	case isMachine(job) && len(job.Binds) > 0:
+		return hint.Errorf(errors.New("a virtual machine cannot mount the host's files with --bind"), "copy them into the guest with --input SITE:/PATH")
 	case sandboxed && job.Network == wire.NetworkHost && !job.AllowNetwork:
 		return hint.Errorf(errors.New("sandboxed workers cannot use --network host"), "remove it, or add --allow-network")
 	case !sandboxed && job.AllowNetwork:

@@ -12,12 +12,16 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // addFallbacks adds the layers that supply Java and shared libraries to hosts that lack them.
 func (r *resolver) addFallbacks() error {
 	j := r.job
+	if r.image.Kind == wire.ImageMachine {
+		return r.addQEMU()
+	}
 	if r.spec.Packages == packages.None || r.hasImage() || len(r.calls) == 0 {
 		return nil
 	}
@@ -45,6 +49,16 @@ func (r *resolver) addFallbacks() error {
 	if len(fallbacks) > 0 {
 		j.Packages = slices.Concat(j.Packages, fallbacks)
 	}
+	return nil
+}
+
+// addQEMU adds the layer that supplies QEMU to hosts that lack it.
+func (r *resolver) addQEMU() error {
+	layer, err := packages.QEMUFallback("")
+	if err != nil {
+		return fmt.Errorf("packages: %w", err)
+	}
+	r.job.Packages = append(slices.Clip(r.job.Packages), layer)
 	return nil
 }
 

@@ -17,6 +17,9 @@ type Needs struct {
 	// accepts any release. A higher [Program].Java takes precedence.
 	Java uint32 `cbor:"1,keyasint,omitempty"`
 
+	// QEMU is set if the job's image is a virtual machine.
+	QEMU bool `cbor:"7,keyasint,omitempty"`
+
 	Programs  []Binary `cbor:"2,keyasint,omitempty"` // the compiled programs that the command starts
 	Libraries []Binary `cbor:"3,keyasint,omitempty"` // the shared libraries that the launcher can send
 	// Features lists the instruction set extensions of the launcher's processor, as in /proc/cpuinfo.
@@ -26,6 +29,9 @@ type Needs struct {
 	// host then runs the command even if it lacks an item that the launcher cannot send.
 	Lenient bool `cbor:"5,keyasint,omitempty"`
 }
+
+// LacksQEMU is the item that a host requests if it has no QEMU.
+const LacksQEMU = "QEMU"
 
 // A Binary describes an ELF program or shared library.
 type Binary struct {

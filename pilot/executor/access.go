@@ -113,6 +113,9 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 // dial connects to a port of the running worker.
 func (t *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
 	l, rank := t.gate.launch, t.start.Key.Rank
+	if l.machine != nil {
+		return l.machine.Dial(ctx, port)
+	}
 	if l.hasEmptyNetwork() {
 		return nil, hint.Errorf(fmt.Errorf("the sandbox of worker %d has no network that can be reached", rank), "run the job with --allow-network")
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -129,6 +128,9 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 // checkEntry enters a sandbox or container once, and looks for the program there. A mount that fails or a missing
 // program would otherwise look like a failure of each task.
 func (l *launch) checkEntry(ctx context.Context) error {
+	if l.machine != nil {
+		return l.machine.findProgram(ctx, l)
+	}
 	if !l.entry.Isolated() || l.guest != nil {
 		return nil
 	}
@@ -142,7 +144,7 @@ func (l *launch) checkEntry(ctx context.Context) error {
 	case !errors.Is(err, exec.ErrNotFound):
 		return unfit(fmt.Errorf("cannot isolate the worker: %w", err))
 	case l.image != nil:
-		return unfit(hint.Errorf(fmt.Errorf("the image has no program %s: %w", name, err), "give the program's path in the image, or add it with --with PACKAGE"))
+		return notInImage(name, err)
 	}
 	return nil // the start reports a file that is not executable
 }

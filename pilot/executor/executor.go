@@ -78,6 +78,7 @@ type Executor struct {
 	reversePorts access.ReversePorts
 	submitPaths  submitPaths
 	channels     channels
+	kvm          kvmTrials
 	shellSlots   chan int                     // the numbers of the free slots for "zorilla shell" sessions
 	programFile  func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
 	sandbox      func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
@@ -99,12 +100,13 @@ type Executor struct {
 // New returns an executor, and creates its directories in the session's directory.
 func New(cfg Config) (*Executor, error) {
 	supervisor, err := process.Open(process.Config{
-		Root:     cfg.workersDir(),
-		Slots:    min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
-		Guard:    []string{cfg.Name, "guard"},
-		Program:  cfg.Program,
-		Shielded: cfg.Shielded,
-		Logger:   cfg.Log,
+		Root:       cfg.workersDir(),
+		Slots:      min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
+		QuietSlots: int(cfg.Offer.Slots), // for the QEMU of each worker
+		Guard:      []string{cfg.Name, "guard"},
+		Program:    cfg.Program,
+		Shielded:   cfg.Shielded,
+		Logger:     cfg.Log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("prepare the directory for workers: %w", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
+	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -100,15 +101,26 @@ func (l *launch) pilotProgram() (string, error) {
 
 // pilotFile returns the path of a copy of the pilot's binary, and exposes that file to the worker.
 func (l *launch) pilotFile() (string, error) {
+	if l.machine != nil {
+		return vm.Program, nil
+	}
+	program, err := l.staticPilot()
+	if err == nil {
+		l.expose(program, readOnly)
+	}
+	return program, err
+}
+
+// staticPilot returns the path of a copy of the pilot's binary. It is an error if the job's image cannot run it.
+func (l *launch) staticPilot() (string, error) {
 	program, err := l.x.programFile()
 	if err != nil {
 		return "", err
 	}
-	if file, err := native.Read(program); l.imageKind() == wire.ImageContainer && err == nil && file.Loader != "" {
+	if file, err := native.Read(program); l.imageKind() != "" && err == nil && file.Loader != "" {
 		return "", unfit(hint.Errorf(errors.New("the pilot is linked dynamically, so it cannot run inside the image"),
 			"build zorilla with CGO_ENABLED=0, or name a static pilot with --pilot"))
 	}
-	l.expose(program, readOnly)
 	return program, nil
 }
 

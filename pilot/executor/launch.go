@@ -28,7 +28,8 @@ type launch struct {
 	// The following fields describe the process to start.
 	spec      process.Spec
 	entry     enter.Spec
-	guest     guest                                      // runs the program in a container engine or a virtual machine; may be nil
+	guest     guest                                      // runs the program in a container engine; may be nil
+	machine   *machine                                   // runs the program in a virtual machine; may be nil
 	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
 	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
 
@@ -53,8 +54,7 @@ type launch struct {
 	slot     *taskSlot
 }
 
-// A guest runs programs in a system that package enter cannot enter: a container of the host's engine, or a
-// virtual machine.
+// A guest runs programs in a container of the host's engine, which package enter cannot enter.
 type guest interface {
 	// Command returns the command line of a process on the host that represents argv in the guest. That process
 	// passes on its environment, working directory, standard streams and signals, and ends as argv does. Mounts
@@ -105,14 +105,25 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 }
 
 // startInside starts a process inside the launch's namespaces, mounts, filters and guest. Every process that runs
-// code of the job or of its packages must start this way.
+// code of the job or of its packages must start this way, and its exit must be awaited with [launch.wait].
 func (l *launch) startInside(ctx context.Context, spec process.Spec) (*process.Process, error) {
+	if l.machine != nil {
+		return l.machine.start(ctx, l, spec)
+	}
 	if l.guest != nil {
 		spec.Argv = l.guest.Command(spec.Argv, l.entry.Mounts)
 		spec.Program = ""
 	}
 	l.entry.Apply(&spec)
 	return l.x.supervisor.Start(ctx, spec)
+}
+
+// wait waits until a process of [launch.startInside] has exited, and its files are on this host.
+func (l *launch) wait(p *process.Process) process.Exit {
+	if l.machine != nil {
+		return l.machine.wait(l, p)
+	}
+	return p.Exit()
 }
 
 // warn adds a warning for the user to the launch's results.

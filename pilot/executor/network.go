@@ -119,7 +119,7 @@ func joinNetwork(_ context.Context, l *launch) (func(), error) {
 
 // openReversePorts makes the ports of --share reachable at the worker's localhost. In a private
 // network they close with that network. On the host's network they close when the job is dropped.
-func openReversePorts(_ context.Context, l *launch) (func(), error) {
+func openReversePorts(ctx context.Context, l *launch) (func(), error) {
 	if l.program.ReversePorts == nil {
 		return nil, nil
 	}
@@ -127,6 +127,9 @@ func openReversePorts(_ context.Context, l *launch) (func(), error) {
 	job, ports := t.start.Key.Job, *l.program.ReversePorts
 	if t.tasks != nil { // another launcher may have taken the sweep over
 		ports.Launcher = t.primary().Launcher
+	}
+	if l.machine != nil {
+		return nil, l.shareWithMachine(ctx, &ports)
 	}
 	if l.network == nil {
 		if err := x.reversePorts.Add(x.Agent.Context(), job, &ports); err != nil {

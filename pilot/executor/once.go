@@ -84,6 +84,9 @@ func (o *once) meet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if l.machine != nil {
+		table = separateHosts(table)
+	}
 	peers.table = table
 	o.undo = append(o.undo, func() { _ = disk.Remove(o.dir) }) // ignore the error: the executor's Close tries again
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
@@ -150,13 +153,31 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil && l.image == nil {
 		spec.Argv = slices.Insert(spec.Argv, 1, mpi.Options(path)...)
 	}
+	if err := o.listen(ctx); err != nil {
+		return err
+	}
+	return mpi.Begin(o.dir, spec.Env)
+}
+
+// listen serves mpirun's helper at [once.socket].
+func (o *once) listen(ctx context.Context) error {
+	if m := o.l.machine; m != nil {
+		return m.Serve(ctx, filepath.Join(realPath(o.dir), mpi.SocketName), func(context.Context) (net.Conn, error) {
+			ours, theirs := net.Pipe()
+			go func() {
+				defer ours.Close()
+				o.relayAgent(ours)
+			}()
+			return theirs, nil
+		})
+	}
 	listener, err := agent.ListenUnix(o.socket())
 	if err != nil {
 		return err
 	}
 	o.undo = append(o.undo, func() { _ = listener.Close() })
 	go access.Serve(listener, wire.MaxSlots, o.relayAgent)
-	return mpi.Begin(o.dir, spec.Env)
+	return nil
 }
 
 // socket returns the path at which worker 0's pilot serves mpirun.

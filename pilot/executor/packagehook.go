@@ -63,7 +63,7 @@ func (l *launch) runHook(ctx context.Context, argv, env []string) (string, error
 		<-p.Done()
 		return "", context.Cause(ctx)
 	}
-	if exit := p.Exit(); !exit.Success() {
+	if exit := l.wait(p); !exit.Success() {
 		return "", fmt.Errorf("%v: %s", exit, &stderr)
 	}
 	return string(stdout.text), nil

@@ -53,6 +53,7 @@ type installation struct {
 
 	image       *jobImage        // nil until the job's image is ready
 	imageReport inventory.Report // zero until the job's image is ready
+	qemu        string           // path of the QEMU that the launcher has sent; empty until it is installed
 
 	reported <-chan struct{} // closed when the launcher has the lists of the layers; nil until they are being sent
 }
@@ -125,7 +126,7 @@ func (s *installs) close() {
 // installPackages installs the job's packages, and makes the links by which programs find them in
 // the worker's directory. The packages remain until the job is dropped.
 func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
-	if l.isolated() && l.imageKind() != wire.ImageMachine {
+	if l.isolated() {
 		l.attempt.installer = l
 	}
 	if l.layers, err = l.attempt.packages(ctx); err != nil {
@@ -221,7 +222,7 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 	layers := []layer{}
 	for _, wanted := range t.start.Program.Packages {
 		switch {
-		case !wanted.UsedAt(t.x.Site), wanted.Image != "":
+		case !wanted.UsedAt(t.x.Site), wanted.Image != "", suppliesQEMU(wanted):
 		case wanted.Needs != nil:
 			supplied, err := t.installFallback(ctx, i, &wanted, layers)
 			if err != nil {
@@ -314,7 +315,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	}
 	defer workDir.Remove() //nolint:errcheck // the supervisor retries and reports the error
 	materialize := staging.Materialize
-	if first := t.start.Program.Packages[0]; first.Image == wire.ImageContainer && first.Name == want.Layer {
+	if first := t.start.Program.Packages[0]; first.Image != "" && first.Name == want.Layer {
 		materialize = staging.MaterializeReadOnly // saves the disk space for a copy
 	}
 	if err := materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
@@ -359,7 +360,7 @@ func (t *attempt) newInstaller(files string) *launch {
 	if worker == nil {
 		return &launch{x: t.x, program: new(wire.Program)}
 	}
-	l := &launch{x: t.x, program: worker.program, entry: worker.entry, guest: worker.guest, image: worker.image, imageEnv: worker.imageEnv}
+	l := &launch{x: t.x, program: worker.program, entry: worker.entry, guest: worker.guest, machine: worker.machine, image: worker.image, imageEnv: worker.imageEnv}
 	l.entry.Mounts = slices.DeleteFunc(slices.Clone(l.entry.Mounts), func(b mountns.Bind) bool { return !b.ReadOnly })
 	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
 		l.expose(earlier.Dir(), readOnly)
@@ -370,13 +371,16 @@ func (t *attempt) newInstaller(files string) *launch {
 
 // platform returns the platform tag for which the attempt's packages are installed.
 func (t *attempt) platform() string {
+	if l := t.installer; l != nil && l.machine != nil {
+		return l.machine.Platform
+	}
 	if l := t.installer; l != nil && l.image != nil {
 		return install.PlatformOf(l.image.dir)
 	}
 	return install.Platform()
 }
 
-// imageVariant returns the items that distinguish packages in a container from the same packages on the host, on
+// imageVariant returns the items that distinguish packages in an image from the same packages on the host, on
 // whose interpreter those may depend.
 func (t *attempt) imageVariant() []string {
 	if l := t.installer; l != nil && l.image != nil {
@@ -471,7 +475,7 @@ func (t *attempt) runStep(ctx context.Context, installer *launch, spec process.S
 		}
 	}
 	reading.Wait()
-	exit := p.Exit()
+	exit := installer.wait(p)
 	if cause == nil && !exit.Success() { // an installer may fail on a full disk before the next check
 		cause = t.x.installs.checkDisk(tree)
 	}

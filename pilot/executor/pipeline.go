@@ -28,6 +28,7 @@ func newPipeline() pipeline {
 		{worker | sweep, installImage},
 		{worker | sweep, enterContainer},
 		{worker | sweep, readImageEnvironment},
+		{worker | sweep, bootMachine},
 		{worker | sweep, installPackages},
 		{worker | sweep, exposeBinds},
 		{worker, exposeSubmitPaths},
@@ -35,9 +36,9 @@ func newPipeline() pipeline {
 		{worker, restoreAndFollowFiles},
 
 		// Network.
-		{worker, awaitRoster},
-		{worker, joinNetwork},
-		{worker | sweep, restrictNetwork},
+		{worker, unlessMachine(awaitRoster)},
+		{worker, unlessMachine(joinNetwork)},
+		{worker | sweep, unlessMachine(restrictNetwork)},
 		{worker, startClock},
 		{worker | sweep, openReversePorts},
 
@@ -84,13 +85,14 @@ const (
 
 // A stage prepares one aspect of a process that is about to start, such as its files or environment.
 type stage struct {
-	kinds launchKind // the kinds of processes to which the stage applies
-
-	// prepare changes the launch, and returns a function that releases what it has acquired, or
-	// nil. That function is called even if prepare also returns an error. Ctx ends when the launch
-	// is cancelled; it does not bound what continues after prepare has returned.
-	prepare func(ctx context.Context, l *launch) (undo func(), err error)
+	kinds   launchKind // the kinds of processes to which the stage applies
+	prepare stageFunc
 }
+
+// A stageFunc changes the launch, and returns a function that releases what it has acquired, or
+// nil. That function is called even if the stageFunc also returns an error. Ctx ends when the launch
+// is cancelled; it does not bound what continues after the stageFunc has returned.
+type stageFunc = func(ctx context.Context, l *launch) (undo func(), err error)
 
 // A pipeline is an ordered list of stages.
 type pipeline []stage

@@ -114,8 +114,10 @@ func restrictNetwork(_ context.Context, l *launch) (func(), error) {
 		return nil, nil
 	case l.peers != nil:
 		return nil, unfit(hint.Errorf(errors.New("this host requires a sandbox, in which workers cannot use the host's network"), "add --sandbox"))
-	case l.kind == kindSweep && p.ReversePorts == nil && l.imageKind() != wire.ImageMachine:
+	case l.kind == kindSweep && p.ReversePorts == nil:
 		return nil, nil // each task gets an empty network
+	case l.imageKind() == wire.ImageMachine:
+		return nil, nil // QEMU gets an empty network, because a guest's ports are forwarded through its agent
 	}
 	w, err := l.x.Networks.Isolate(l.attempt.ctx)
 	switch {
@@ -135,9 +137,11 @@ func restrictNetwork(_ context.Context, l *launch) (func(), error) {
 // sandbox cannot tell one address from another.
 func (l *launch) restrictSockets() {
 	p, sockets := l.program, &l.entry.Sockets
+	hasAgent := l.imageKind() == wire.ImageMachine // a guest reaches shared ports and the pilot through its agent
 	switch {
 	case p.AllowNetwork:
 		sockets.Internet = true
+	case hasAgent && l.peers == nil:
 	case l.peers != nil || p.ReversePorts != nil && restrict.ABI() < restrict.PortsABI:
 		sockets.Internet = true
 		l.sandbox.Gaps |= wire.GapNetwork
@@ -145,7 +149,7 @@ func (l *launch) restrictSockets() {
 		sockets.Ports = p.ReversePorts.Ports
 		l.sandbox.Gaps |= wire.GapSharedPorts
 	}
-	if p.Once != nil { // mpirun reaches the pilot through a socket file
+	if p.Once != nil && !hasAgent { // mpirun reaches the pilot through a socket file
 		sockets.Unix = true
 		l.sandbox.Gaps |= wire.GapSockets
 	}

@@ -64,10 +64,11 @@ func newShellLaunch(worker *launch) *launch {
 			Env:   slices.Concat(worker.spec.Common, worker.spec.Env),
 			Umask: worker.spec.Umask,
 		},
-		entry: worker.entry,
-		guest: worker.guest,
-		image: worker.image,
-		root:  worker.root,
+		entry:   worker.entry,
+		guest:   worker.guest,
+		machine: worker.machine,
+		image:   worker.image,
+		root:    worker.root,
 	}
 }
 

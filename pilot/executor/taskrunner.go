@@ -156,7 +156,7 @@ func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, err
 func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, error) {
 	proc, err := l.start(ctx)
 	if err != nil {
-		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, nil
+		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.machine.failure()
 	}
 	t.killer.track(proc)
 	var timedOut atomic.Bool
@@ -167,7 +167,10 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		})
 		defer timer.Stop()
 	}
-	end := proc.Exit()
+	end := l.wait(proc)
+	if err := l.machine.failure(); err != nil {
+		return wire.Exit{}, err
+	}
 	if end.Left > 0 {
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}

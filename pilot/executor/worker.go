@@ -22,7 +22,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	stderr := t.streamOutput(2, proc.Stderr)
 	t.outputs = []*output{stdout, stderr}
 
-	exit := proc.Exit()
+	exit := l.wait(proc)
 	t.gate.close()
 	o := outcome{
 		Result: wire.Result{Exit: exitWithin(l.program, exit), Memory: exit.Memory},

@@ -81,7 +81,7 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 			r.FromPort, r.ToPort = port, to.Port()
 			return w.connectRemote(w.ctx, r, accept)
 		}
-		targetConn, err = neighbour.driver.Dial(w.ctx, attemptAddr(w.self, port), to.Port())
+		targetConn, err = neighbour.dialFrom(w.ctx, attemptAddr(w.self, port), to.Port())
 	}
 	if err != nil {
 		return err
@@ -227,7 +227,7 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 // dialFor connects to the target of r: a port of the worker, or its pilot.
 func (w *Worker) dialFor(from transport.Peer, r request) (net.Conn, error) {
 	if !r.ToPilot {
-		return w.driver.Dial(w.ctx, attemptAddr(r.From, r.FromPort), r.ToPort)
+		return w.dialFrom(w.ctx, attemptAddr(r.From, r.FromPort), r.ToPort)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -24,7 +24,7 @@ import (
 const flushTimeout = 10 * time.Second
 
 // A Worker is one attempt's endpoint in its job's network. A nil Worker represents the host's network, and
-// supports all methods except Serve, DialPilot and ServePilots.
+// supports all methods except Serve, DialPilot, ServePilots, BeforeAccept and Hosts.
 type Worker struct {
 	job      *job
 	self     wire.Attempt
@@ -39,7 +39,8 @@ type Worker struct {
 	outboxes map[int]chan []byte     // queued datagrams, by destination rank
 	outside  map[uint16]*net.UDPConn // the host's sockets, by the worker's port
 
-	servePilot func(net.Conn, transport.Peer)
+	servePilot   func(net.Conn, transport.Peer)
+	beforeAccept func(context.Context, uint16)
 }
 
 // A Service returns the connection to which a worker's connection is forwarded. An error refuses the
@@ -218,6 +219,38 @@ func (w *Worker) ServePilots(serve func(c net.Conn, from transport.Peer)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.servePilot = serve
+}
+
+// BeforeAccept sets a function that is called before another worker's connection to a TCP port of this worker. A
+// proxy, such as QEMU, can then start to listen on that port.
+func (w *Worker) BeforeAccept(prepare func(ctx context.Context, port uint16)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.beforeAccept = prepare
+}
+
+// dialFrom connects to a port of the worker, on behalf of the worker with the address from.
+func (w *Worker) dialFrom(ctx context.Context, from netip.AddrPort, port uint16) (net.Conn, error) {
+	w.mu.Lock()
+	prepare := w.beforeAccept
+	w.mu.Unlock()
+	if prepare != nil {
+		prepare(ctx, port)
+	}
+	return w.driver.Dial(ctx, from, port)
+}
+
+// Hosts returns the names of the pilot and of at most limit workers, in the format of /etc/hosts. The worker's own
+// name is always included.
+func (w *Worker) Hosts(limit int) string {
+	var b strings.Builder
+	fmt.Fprintln(&b, pilotAddr(), pilotName)
+	for rank := range w.job.size {
+		if rank < limit || rank == int(w.self.Rank) {
+			fmt.Fprintln(&b, roster.Addr(rank), roster.Name(rank))
+		}
+	}
+	return b.String()
 }
 
 // attemptAddr returns the network address of an attempt's port.

@@ -52,7 +52,9 @@ func (l *Layer) GobDecode(data []byte) error {
 	var d description
 	err := gob.NewDecoder(bytes.NewReader(data)).Decode(&d)
 	*l = Layer{Layer: d.Layer, From: d.From, Programs: d.Programs, Dirs: d.Dirs, Extended: d.Extended, source: d, cache: &Cache{d.Cache}}
-	if d.Java != nil {
+	if l.IsFallback() && l.Needs.QEMU {
+		l.opts, l.source = processOptions(), qemuSource{}
+	} else if d.Java != nil {
 		l.opts, l.source = processOptions(), d.Java
 	} else if d.Libraries != nil {
 		l.opts, l.source = processOptions(), d.Libraries

@@ -42,18 +42,27 @@ func FindFallbacks(o FallbackOptions) (List, error) {
 		if s == nil {
 			continue
 		}
-		l := &Layer{From: s.label(), opts: processOptions(), source: s, cache: &Cache{dir}}
-		l.Except = true
-		l.Needs = needs
-		h := sha256.New()
-		fmt.Fprintf(h, "fallback 1 %s\n", s.label())
-		if err := s.identify(h); err != nil {
+		l, err := newFallback(s, needs, dir)
+		if err != nil {
 			return nil, err
 		}
-		h.Sum(l.Name[:0])
 		list = append(list, l)
 	}
 	return list, nil
+}
+
+// newFallback returns the layer for a source whose sets are cached in the directory cache.
+func newFallback(s source, needs *wire.Needs, cache string) (*Layer, error) {
+	l := &Layer{From: s.label(), opts: processOptions(), source: s, cache: &Cache{cache}}
+	l.Except = true
+	l.Needs = needs
+	h := sha256.New()
+	fmt.Fprintf(h, "fallback 1 %s\n", s.label())
+	if err := s.identify(h); err != nil {
+		return nil, err
+	}
+	h.Sum(l.Name[:0])
+	return l, nil
 }
 
 // processOptions returns the options with which a fallback is prepared: only the environment of this process.
@@ -81,6 +90,8 @@ func (l *Layer) Condition() string {
 		return s.condition()
 	case *librarySource:
 		return s.condition()
+	case qemuSource:
+		return "if a host lacks QEMU, send it as a conda package"
 	}
 	return ""
 }

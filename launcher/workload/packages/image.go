@@ -125,10 +125,13 @@ func (img Image) InputPath() string { return path.Join(wire.ImageInputDir, path.
 // imageSource returns the source that sends an image to hosts.
 func (o *Options) imageSource() (source, error) {
 	switch img := o.Image; {
+	case img.Site != "" && strings.EqualFold(path.Ext(img.Path), ".ovf"):
+		return nil, hint.Errorf(fmt.Errorf("--image %s: an image at a site must be a single file", img.Name),
+			"pack the descriptor, its manifest and its disks with tar -cf NAME.ova NAME.ovf NAME.mf DISKS")
 	case img.Site != "":
 		return siteImage{imageBase{img}}, nil
 	case img.Kind == wire.ImageMachine:
-		return nil, errors.New("virtual machines are not supported")
+		return machineImage{imageBase{img}}, nil
 	case img.Reference != "":
 		return registryImage{imageBase{img}}, nil
 	default:

@@ -244,7 +244,7 @@ func (p platform) goarch() string {
 	return cmp.Or(map[string]string{"x86_64": "amd64", "aarch64": "arm64", "i686": "386"}[p.machine], p.machine)
 }
 
-// notLinux returns the error for a platform that cannot run containers.
+// notLinux returns the error for a platform that cannot run images.
 func (p platform) notLinux() error {
-	return hint.Errorf(fmt.Errorf("containers need a Linux host, but the host runs %v", p), "choose a Linux host with --site HOST")
+	return hint.Errorf(fmt.Errorf("images need a Linux host, but the host runs %v", p), "choose a Linux host with --site HOST")
 }

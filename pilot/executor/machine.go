@@ -1,0 +1,317 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/vm"
+)
+
+// The time that a guest has to start the agent. A job can set another with bootTimeoutVariable.
+const (
+	bootTimeout         = 2 * time.Minute
+	emulatedBootTimeout = 5 * time.Minute
+	bootTimeoutVariable = "ZORILLA_BOOT_TIMEOUT"
+)
+
+// The memory of a guest, in bytes.
+const (
+	guestSystemMemory = 512 << 20 // for the guest's operating system, in addition to --memory
+	maxMemoryPerCore  = 2 << 30   // if neither the job nor the image specifies an amount
+)
+
+// bootMachine starts the worker's virtual machine, if the job's image is one. QEMU runs in the worker's sandbox and
+// network, and packages are installed in the guest. The worker therefore joins its network earlier than others do.
+func bootMachine(ctx context.Context, l *launch) (func(), error) {
+	if l.imageKind() != wire.ImageMachine {
+		return nil, nil
+	}
+	undo, err := pipeline{
+		{kindWorker, awaitRoster},
+		{kindWorker, joinNetwork},
+		{kindWorker | kindSweep, restrictNetwork},
+		{kindWorker | kindSweep, startQEMU},
+		{kindWorker | kindSweep, connectMachine},
+	}.prepare(ctx, l)
+	return undo.run, err
+}
+
+// unlessMachine returns a stage that is skipped if [bootMachine] has run it.
+func unlessMachine(prepare stageFunc) stageFunc {
+	return func(ctx context.Context, l *launch) (func(), error) {
+		if l.machine != nil {
+			return nil, nil
+		}
+		return prepare(ctx, l)
+	}
+}
+
+// startQEMU boots the guest, and sets l.machine.
+func startQEMU(ctx context.Context, l *launch) (_ func(), err error) {
+	c, err := l.describeMachine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	timeout, err := time.ParseDuration(cmp.Or(valueOf(l.program.Env, bootTimeoutVariable), "0"))
+	if err != nil {
+		return nil, unfit(hint.Errorf(fmt.Errorf("%s: %w", bootTimeoutVariable, err), "write --env %s=15m", bootTimeoutVariable))
+	}
+	// A worker's own slot of the supervisor runs the stubs of its commands.
+	place := process.Spec{Slot: int(l.x.Offer.Slots) + maxShells + l.spec.Slot, ID: "vm-" + l.spec.ID}
+	dir, err := l.x.supervisor.NewWorkDir(place.Slot, place.ID)
+	if err != nil {
+		return nil, err
+	}
+	remove := func() { _ = dir.Remove() } // the supervisor retries and reports the error
+	if err := l.confineQEMU(ctx, c, place, dir.Path()); err != nil {
+		return remove, err
+	}
+	noKVM := l.x.kvm.try(ctx, c, l.entry.Sandbox)
+	c.KVM = noKVM == nil
+	c.Timeout = cmp.Or(timeout, bootTimeout)
+	if !c.KVM {
+		c.Timeout = cmp.Or(timeout, emulatedBootTimeout)
+		l.reportEmulation(ctx, noKVM)
+	}
+	m, err := vm.Boot(ctx, c)
+	if err != nil {
+		return remove, explainBoot(ctx, err)
+	}
+	l.machine = newMachine(l.attempt.ctx, m)
+	return func() {
+		m.Close()
+		remove()
+	}, nil
+}
+
+// describeMachine returns the programs, the hardware and the addresses of the worker's virtual machine.
+func (l *launch) describeMachine(ctx context.Context) (_ *vm.Config, err error) {
+	start := l.attempt.start
+	c := &vm.Config{ImageDir: l.image.dir, Cores: len(start.Slots), Rank: int(start.Key.Rank), Shielded: l.x.Shielded}
+	if l.peers != nil {
+		if l.network == nil {
+			return nil, errors.New("virtual machines can reach each other only in the job's private network")
+		}
+		c.Address = roster.Addr(c.Rank)
+		c.Hosts = l.network.Hosts(maxProxyNames)
+	}
+	if c.Program, err = l.staticPilot(); err != nil {
+		return nil, err
+	}
+	if c.Hardware, err = vm.ReadHardware(c.ImageDir); err != nil {
+		return nil, err
+	}
+	switch available := l.x.Offer.Memory; {
+	case l.program.Memory > 0:
+		c.Memory = l.program.Memory + guestSystemMemory
+	case c.Hardware.Memory == 0:
+		c.Memory = max(min(l.x.slotMemory, maxMemoryPerCore)*int64(c.Cores), guestSystemMemory)
+	case available > 0 && c.Hardware.Memory > available:
+		err := fmt.Errorf("the appliance asks for %s of memory, but the pilot has %s", bytesize.Format(c.Hardware.Memory), bytesize.Format(available))
+		return nil, unfit(hint.Errorf(err, "set the amount with --memory SIZE"))
+	default:
+		c.Memory = c.Hardware.Memory
+	}
+	c.QEMU, err = l.attempt.findQEMU(ctx)
+	return c, err
+}
+
+// findQEMU returns the path of the host's QEMU. If the host has none, it installs the job's fallback.
+func (t *attempt) findQEMU(ctx context.Context) (string, error) {
+	login, err := t.x.Environment.get(ctx)
+	if err != nil {
+		return "", err
+	}
+	path, notFound := vm.FindQEMU(login)
+	layers := t.start.Program.Packages
+	wanted := slices.IndexFunc(layers, suppliesQEMU)
+	if notFound == nil || wanted < 0 {
+		return path, notFound
+	}
+	i := t.x.installs.of(t.start.Key.Job)
+	unlock, err := i.acquire(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	if i.qemu != "" {
+		return i.qemu, nil
+	}
+	err = t.installOnce(ctx, i, "install QEMU", func() error {
+		f := &fallback{attempt: t, installed: i, wanted: &layers[wanted]}
+		place, err := f.request(ctx, []string{wire.LacksQEMU})
+		if err == nil {
+			i.qemu, err = vm.FindQEMU(install.Environ(nil, place.Env()))
+		}
+		if err != nil {
+			problem, _ := hint.Split(err.Error())
+			return unfit(hint.Errorf(fmt.Errorf("%w, and none could be sent: %s", notFound, problem),
+				"install QEMU on the host, or load it with --set '%s.setup=module load NAME'", t.x.Site))
+		}
+		return nil
+	})
+	return i.qemu, err
+}
+
+func suppliesQEMU(l wire.Layer) bool { return l.Needs != nil && l.Needs.QEMU }
+
+// confineQEMU makes c start QEMU in the worker's network and sandbox, with the slot and the ID of place. In a
+// sandbox, QEMU sees the host's software, the image and a subdirectory of dir, but none of the worker's files.
+func (l *launch) confineQEMU(ctx context.Context, c *vm.Config, place process.Spec, dir string) error {
+	const subdirectory = "qemu"
+	c.Dir = filepath.Join(dir, subdirectory)
+	c.Socket = filepath.Join(dir, "stubs")
+	if err := os.Mkdir(c.Dir, 0o700); err != nil {
+		return err
+	}
+	host := &launch{x: l.x, program: new(wire.Program), entry: l.entry}
+	host.entry.Mounts = nil
+	host.entry.LowPriority = l.attempt.start.LowPriority
+	env, err := host.baseEnvironment(ctx)
+	if err != nil {
+		return err
+	}
+	host.exposeSoftware(env)
+	host.exposeProgram(c.QEMU)
+	if host.isJobFile(c.QEMU) { // the conda package
+		host.expose(filepath.Dir(filepath.Dir(c.QEMU)), readOnly)
+	}
+	host.expose(c.ImageDir, readOnly)
+	host.expose(c.Dir, readWrite)
+	host.expose(vm.KVMDevice, readWrite)
+	c.Start = func(ctx context.Context, spec process.Spec) (*process.Process, error) {
+		spec.Slot = place.Slot
+		spec.ID = place.ID
+		spec.Dir = subdirectory
+		spec.Env = mergeEnv(env, tempVariables(c.Dir, true))
+		spec.LowPriority = host.entry.LowPriority
+		return host.startInside(ctx, spec)
+	}
+	return nil
+}
+
+// kvmTrials caches the results of trial boots with KVM.
+type kvmTrials struct {
+	mu      sync.Mutex
+	results map[kvmTrial]error
+}
+
+type kvmTrial struct {
+	qemu    string
+	sandbox wire.SandboxLevel
+}
+
+// try returns the result of [vm.Config.TryKVM], which it calls once for each QEMU and kind of sandbox.
+func (k *kvmTrials) try(ctx context.Context, c *vm.Config, sandbox wire.SandboxLevel) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := kvmTrial{c.QEMU, sandbox}
+	if err, ok := k.results[key]; ok {
+		return err
+	}
+	if k.results == nil {
+		k.results = make(map[kvmTrial]error)
+	}
+	err := c.TryKVM(ctx)
+	if ctx.Err() == nil {
+		k.results[key] = err
+	}
+	return err
+}
+
+// reportEmulation warns the user before a slow boot. If the launcher cannot be reached, the warning is part of the
+// worker's result.
+func (l *launch) reportEmulation(ctx context.Context, noKVM error) {
+	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
+	defer cancel()
+	t := l.attempt
+	text := hint.Add("the virtual machine runs under software emulation, which is many times slower, because KVM does not work: "+noKVM.Error(),
+		"use a host on which you may open /dev/kvm, or use a container image")
+	r := inventory.Report{Job: t.start.Key.Job, Layer: l.program.Packages[0].Name, Platform: install.Platform(), Warning: wire.Text(text)}
+	if current := t.primary(); current.Primary != current.Launcher || t.x.installs.report(t, ctx, r, nil) != nil {
+		l.warn(text)
+	}
+}
+
+// explainBoot adds a hint to the error of a boot, which would fail again on this host.
+func explainBoot(ctx context.Context, err error) error {
+	advice := "use a Linux image for " + vm.Processor() + " that has cloud-init; zorilla docs virtual-machines lists the requirements"
+	switch {
+	case ctx.Err() != nil:
+		return err
+	case errors.Is(err, vm.ErrNoAgent):
+		advice += "; if the guest is only slow, add --env " + bootTimeoutVariable + "=15m"
+	case errors.Is(err, vm.ErrNoFirmware):
+		advice = "install the host's package ovmf or edk2, or use an image that boots with a BIOS"
+	case !errors.Is(err, vm.ErrStopped):
+		return unfit(err)
+	}
+	return unfit(hint.Errorf(err, "%s", advice))
+}
+
+// connectMachine prepares a guest that has booted for the worker's commands.
+func connectMachine(ctx context.Context, l *launch) (func(), error) {
+	m := l.machine
+	l.entry.System = nil // the guest sees none of the host's software
+	l.entry.Hidden = nil
+	// The worker is root in the guest, which Open MPI refuses by default.
+	l.imageEnv = slices.DeleteFunc(mergeEnv([]string{"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1"}, m.Env), func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		return slices.Contains(shellVariables, name)
+	})
+	if l.peers != nil {
+		l.network.BeforeAccept(func(ctx context.Context, port uint16) {
+			_ = m.ForwardPorts(ctx, port) // after an error, the connection is refused
+		})
+	}
+	// Store the worker's files on the guest's disk. The host's path may be on a tmpfs in the guest.
+	const storage = "/var/lib/zorilla"
+	if err := m.Clear(ctx, storage); err != nil {
+		return nil, err
+	}
+	return nil, m.Bind(ctx, storage, realPath(l.x.Dir.Path))
+}
+
+// shareWithMachine makes the ports of --share reachable at the guest's localhost.
+func (l *launch) shareWithMachine(ctx context.Context, ports *wire.ReversePorts) error {
+	job := l.attempt.start.Key.Job
+	for _, port := range ports.Ports {
+		err := l.machine.Serve(ctx, "localhost:"+strconv.Itoa(int(port)), func(ctx context.Context) (net.Conn, error) {
+			return l.x.reversePorts.Ask(ctx, ports.Launcher, access.DialLauncher, job, port)
+		})
+		if err != nil {
+			return unfit(err)
+		}
+	}
+	return nil
+}
+
+// separateHosts returns a copy of a table in which each worker has a host of its own. Virtual machines on one host
+// cannot share a directory or an MPI daemon.
+func separateHosts(t *roster.Table) *roster.Table {
+	members := slices.Clone(t.Members)
+	for rank := range members {
+		pilot := *members[rank].Pilot
+		pilot.Host = roster.Name(rank)
+		members[rank].Pilot = &pilot
+	}
+	return &roster.Table{Network: t.Network, Members: members}
+}
