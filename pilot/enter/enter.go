@@ -109,7 +109,7 @@ func (s Spec) Apply(p *process.Spec) {
 		return
 	}
 	p.Program = ""
-	if s.escapes() {
+	if s.Isolated() {
 		p.Env = s.Environ(slices.Concat(p.Common, p.Env))
 		p.Common = nil
 	}
@@ -143,7 +143,7 @@ func (s Spec) command(argv []string, more ...string) []string {
 
 // Environ returns the environment for the command line of [Spec.Command], given that of the program.
 func (s Spec) Environ(env []string) []string {
-	if !s.escapes() {
+	if !s.Isolated() {
 		return env
 	}
 	escaped := make([]string, len(env))

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/pilot/network/seccomp"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -34,6 +35,9 @@ func run(args []string) (status int, err error) {
 	runtime.LockOSThread() // namespaces, capabilities, filters and the parent death signal belong to a thread
 	if s.needsUserNamespace() && !r.cloned {
 		return runInNewNamespaces(args)
+	}
+	if s.Sandbox != "" { // the guard passes on a lock file, to which the program could write
+		process.CloseOnExec()
 	}
 	var pid1 *initProcess
 	switch {

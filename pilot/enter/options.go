@@ -20,16 +20,14 @@ const (
 	optionImage       = "--image"
 	optionOverlay     = "--overlay"
 	optionSandbox     = "--sandbox"
-	optionUnix        = "--unix-sockets"
 	optionInternet    = "--internet"
 	optionPort        = "--port"
 	optionFilter      = "--network-filter"
 	optionShielded    = "--shielded"
 	optionLowPriority = "--low-priority"
 
-	optionCloned  = "--cloned"  // the helper runs in the new user and mount namespaces
-	optionEscaped = "--escaped" // the variables have the prefix escape
-	optionLocate  = "--locate"  // print the program's path instead of running it
+	optionCloned = "--cloned" // the helper runs in the new user and mount namespaces
+	optionLocate = "--locate" // print the program's path instead of running it
 
 	readOnlySuffix = "-ro" // follows optionBind or optionMount
 )
@@ -64,9 +62,7 @@ func (s Spec) options() (options []string) {
 		add(s.Image != "", optionImage, s.Image)
 		add(s.Overlay, optionOverlay)
 		add(s.Sandbox != "", optionSandbox, string(s.Sandbox))
-		add(s.Sockets.Unix, optionUnix)
 		add(s.Sockets.Internet, optionInternet)
-		add(s.escapes(), optionEscaped)
 	}
 	add(s.NetworkFilter != "", optionFilter, s.NetworkFilter)
 	add(s.LowPriority, optionLowPriority)
@@ -76,9 +72,9 @@ func (s Spec) options() (options []string) {
 
 // A request is the parsed command line of the helper.
 type request struct {
-	spec                    Spec
-	cloned, escaped, locate bool
-	argv                    []string
+	spec           Spec
+	cloned, locate bool
+	argv           []string
 }
 
 func parse(args []string) (r request, err error) {
@@ -114,8 +110,6 @@ func parse(args []string) (r request, err error) {
 			s.Overlay = true
 		case optionSandbox:
 			s.Sandbox = wire.SandboxLevel(next())
-		case optionUnix:
-			s.Sockets.Unix = true
 		case optionInternet:
 			s.Sockets.Internet = true
 		case optionFilter:
@@ -126,8 +120,6 @@ func parse(args []string) (r request, err error) {
 			s.LowPriority = true
 		case optionCloned:
 			r.cloned = true
-		case optionEscaped:
-			r.escaped = true
 		case optionLocate:
 			r.locate = true
 		default:
@@ -137,16 +129,14 @@ func parse(args []string) (r request, err error) {
 	return r, errors.New("no program given")
 }
 
-// escape precedes the name of each variable while the environment passes through nsenter(1). That program runs
-// outside the sandbox and the image, so variables such as an image's LD_PRELOAD must not affect it.
+// escape precedes the name of each variable of an isolated program, until that program starts. The helper and
+// nsenter(1) run outside the sandbox and the image, so variables such as LD_PRELOAD must not affect them.
 const escape = "ZORILLA_ESCAPED_"
-
-func (s Spec) escapes() bool { return s.Namespaces != nil && s.Isolated() }
 
 // environ returns the environment of the program.
 func (r request) environ() []string {
 	env := os.Environ()
-	if r.escaped {
+	if r.spec.Isolated() {
 		for i := range env {
 			env[i] = strings.TrimPrefix(env[i], escape)
 		}

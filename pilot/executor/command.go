@@ -57,7 +57,7 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 func (l *launch) baseEnvironment(ctx context.Context) ([]string, error) {
 	env, err := l.x.Environment.get(ctx)
 	if l.entry.Sandbox != "" {
-		env = l.x.Environment.forSandbox(env)
+		env = l.forSandbox(env)
 	}
 	if l.imageKind() != "" {
 		env = slices.Concat(forImage(env), l.imageEnv)
@@ -188,7 +188,7 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 		Cores:   slots,
 		JVMOpts: p.JVM,
 
-		JavaPath: packagesVariable(l.layers, "PATH"),
+		JavaPath: l.attempt.trustedJavaPath(packagesVariable(l.layers, "PATH")),
 		InImage:  l.image != nil,
 	})
 	return kind, command, err

@@ -83,7 +83,7 @@ func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
 	if isJar {
 		preferred = packagesVariable(f.earlier, "PATH")
 	}
-	java, err := f.x.finder.Java(ctx, release, preferred)
+	java, err := f.x.finder.Java(ctx, release, f.trustedJavaPath(preferred))
 	if errors.Is(err, runtimes.ErrNoJava) {
 		return f.requestJava(ctx, release, err)
 	}

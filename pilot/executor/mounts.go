@@ -84,6 +84,7 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		}
 		return path
 	}
+	others := len(l.entry.Mounts)
 	for _, text := range l.program.Binds {
 		b, err := wire.ParseBind(text)
 		if err != nil {
@@ -104,6 +105,16 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 			return nil, unfit(hint.Errorf(fmt.Errorf("--bind %s: %w", text, errNeedsNamespaces), "use the path as it is, with --bind %s", b.Source))
 		default:
 			l.mount(mountns.Bind{Path: target, Real: real, ReadOnly: b.ReadOnly})
+		}
+	}
+	if l.hasRoot() {
+		return nil, nil
+	}
+	for _, b := range l.entry.Mounts[others:] { // Landlock cannot withdraw a right that a parent directory grants
+		grantsWrite := func(other mountns.Bind) bool { return !other.ReadOnly && isBelow(b.Real, other.Real) }
+		if b.ReadOnly && slices.ContainsFunc(l.entry.Mounts, grantsWrite) {
+			err := fmt.Errorf("this host forbids user namespaces, so %s cannot be read-only inside a writable --bind", b.Path)
+			return nil, unfit(hint.Errorf(err, "name only the writable subdirectories with --bind"))
 		}
 	}
 	return nil, nil
@@ -180,7 +191,8 @@ func (l *launch) prependLine(dir, name, known, line string) error {
 	if l.image != nil {
 		root = l.image.dir
 	}
-	text := readSmallFile(root, "etc/"+name)
+	data, _ := disk.ReadSmallFile(root, "etc/"+name) // an unreadable file counts as empty
+	text := string(data)
 	if l.image == nil && (text == "" || strings.Contains(text, known) && name != "hosts") {
 		return nil
 	}
@@ -190,20 +202,6 @@ func (l *launch) prependLine(dir, name, known, line string) error {
 	}
 	l.mount(mountns.Bind{Path: "/etc/" + name, Real: realPath(file), ReadOnly: true})
 	return nil
-}
-
-// readSmallFile returns the contents of a regular file of at most 1 MiB inside the directory root, or "".
-func readSmallFile(root, name string) string {
-	dir, err := os.OpenRoot(root)
-	if err != nil {
-		return ""
-	}
-	defer dir.Close()
-	if info, err := dir.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > 1<<20 {
-		return ""
-	}
-	data, _ := dir.ReadFile(name) // an unreadable file counts as empty
-	return string(data)
 }
 
 // realPath returns path without symbolic links, or unchanged if it does not exist.

@@ -92,7 +92,6 @@ func (o *once) meet(ctx context.Context) error {
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return err
 	}
-	l.expose(o.dir, readWrite)
 	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
 	offer.Dir, err = filepath.EvalSymlinks(l.dir.Path())
 	if err != nil {
@@ -105,6 +104,7 @@ func (o *once) meet(ctx context.Context) error {
 	if slices.ContainsFunc(mpi.Hosts(table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
 		offer.MPI = o.findMPI(ctx)
 	}
+	l.expose(o.dir, readWrite) // only now, so that findMPI's untrusted program cannot put links there
 	if key.Rank == 0 {
 		return o.lead(ctx, offer)
 	}
@@ -116,7 +116,7 @@ func (o *once) findMPI(ctx context.Context) mpi.Installation {
 	l := o.l
 	mpirun := cmp.Or(l.program.Once.MPI, "mpirun")
 	if l.image == nil {
-		return mpi.Find(ctx, mpirun, l.spec.Env)
+		return mpi.Find(ctx, mpirun, l.spec.Env, l.runHook)
 	}
 	// All workers have the same image, so their installations need no translation.
 	output, err := l.runHook(ctx, []string{mpirun, "--version"}, l.spec.Env)
@@ -159,7 +159,7 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	return mpi.Begin(o.dir, spec.Env)
 }
 
-// listen serves mpirun's helper at [once.socket].
+// listen serves mpirun's helper.
 func (o *once) listen(ctx context.Context) error {
 	if m := o.l.machine; m != nil {
 		return m.Serve(ctx, filepath.Join(realPath(o.dir), mpi.SocketName), func(context.Context) (net.Conn, error) {
@@ -171,17 +171,14 @@ func (o *once) listen(ctx context.Context) error {
 			return theirs, nil
 		})
 	}
-	listener, err := agent.ListenUnix(o.socket())
+	listener, err := mpi.Listen(o.dir, o.l.entry.Sandbox == wire.SandboxLandlock)
 	if err != nil {
 		return err
 	}
 	o.undo = append(o.undo, func() { _ = listener.Close() })
-	go access.Serve(listener, wire.MaxSlots, o.relayAgent)
+	go listener.Serve(o.relayAgent)
 	return nil
 }
-
-// socket returns the path at which worker 0's pilot serves mpirun.
-func (o *once) socket() string { return filepath.Join(o.dir, mpi.SocketName) }
 
 // serverSocket returns the path of the command server of another worker. It is outside o.dir, because a sandboxed
 // worker could replace a socket there, and make the pilot connect to any other.

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -43,7 +45,7 @@ func (x *Executor) probeSandbox() (wire.Sandbox, error) {
 // chooseSandbox confines the worker if its job, its site or the host's policy asks for that. The sandbox starts with
 // the host's software. Later stages add the worker's own files with [launch.expose].
 func chooseSandbox(ctx context.Context, l *launch) (_ func(), err error) {
-	if !l.program.Sandbox && !l.x.RequireSandbox {
+	if !l.attempt.isSandboxed() {
 		return nil, nil
 	}
 	if l.sandbox, err = l.x.sandbox(); err != nil {
@@ -64,7 +66,7 @@ func chooseSandbox(ctx context.Context, l *launch) (_ func(), err error) {
 	if home := l.x.home(); (mountns.Bind{Path: home, Real: home, ReadOnly: true}).CoveredBy(l.entry.System) {
 		l.entry.Hidden = append(l.entry.Hidden, home)
 	}
-	l.exposeSoftware(l.x.Environment.forSandbox(login))
+	l.exposeSoftware(l.forSandbox(login))
 	// Python's multiprocessing needs /dev/shm, and only a mount namespace can give a worker its own.
 	const sharedMemory = "/dev/shm"
 	if !l.entry.HasRoot() && !isBelow(realPath(l.x.Dir.Path), sharedMemory) {
@@ -149,10 +151,6 @@ func (l *launch) restrictSockets() {
 		sockets.Ports = p.ReversePorts.Ports
 		l.sandbox.Gaps |= wire.GapSharedPorts
 	}
-	if p.Once != nil && !hasAgent { // mpirun reaches the pilot through a socket file
-		sockets.Unix = true
-		l.sandbox.Gaps |= wire.GapSockets
-	}
 }
 
 // hasEmptyNetwork reports whether each process of the launch has a network of its own that nothing else can reach.
@@ -163,18 +161,24 @@ func (l *launch) hasEmptyNetwork() bool {
 // softwareVariables name directories with the host's programs and libraries.
 var softwareVariables = strings.Fields("PATH LD_LIBRARY_PATH JAVA_HOME CONDA_PREFIX VIRTUAL_ENV PYTHONPATH PYTHONHOME R_LIBS R_LIBS_SITE R_LIBS_USER JULIA_DEPOT_PATH NODE_PATH PERL5LIB")
 
+// networkVariables are needed to use the network at some sites. Their names may also be in lower case.
+var networkVariables = strings.Fields("HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_FILE SSL_CERT_DIR REQUESTS_CA_BUNDLE CURL_CA_BUNDLE")
+
 // forSandbox returns the variables of the login environment that a sandboxed worker gets: those that locate software or
 // set the language, and those that the site's setup lines have set. The others may hold credentials.
-func (s *Environment) forSandbox(login []string) []string {
-	return slices.DeleteFunc(slices.Clone(login), func(kv string) bool {
+func (l *launch) forSandbox(login []string) []string {
+	env := slices.DeleteFunc(slices.Clone(login), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		switch name {
 		case "USER", "LOGNAME", "SHELL", "LANG", "LANGUAGE", "TZ", "TERM", "CUDA_HOME":
 			return false
 		}
 		isHarmless := strings.HasPrefix(name, "LC_") || strings.HasPrefix(name, "OMP_") || strings.HasSuffix(name, "_NUM_THREADS")
-		return !isHarmless && !slices.Contains(softwareVariables, name) && !slices.Contains(s.fromSetup, kv)
+		isNeeded := slices.Contains(softwareVariables, name) || l.program.AllowNetwork && slices.Contains(networkVariables, strings.ToUpper(name))
+		return !isHarmless && !isNeeded && !slices.Contains(l.x.Environment.fromSetup, kv)
 	})
+	// The worker has another home directory, so Python would silently miss the packages of "pip install --user".
+	return append(env, "PYTHONUSERBASE="+cmp.Or(valueOf(login, "PYTHONUSERBASE"), filepath.Join(l.x.home(), ".local")))
 }
 
 // exposeSoftware lets a sandboxed worker read the software that env refers to. Without that, the worker would
@@ -183,6 +187,7 @@ func (l *launch) exposeSoftware(env []string) {
 	if l.entry.Sandbox == "" || l.imageKind() != "" {
 		return
 	}
+	l.exposeSystem(filepath.Join(valueOf(env, "PYTHONUSERBASE"), "lib"))
 	for _, name := range softwareVariables {
 		for _, dir := range filepath.SplitList(valueOf(env, name)) {
 			if name != "PATH" {
@@ -268,3 +273,16 @@ func (l *launch) isOnHostPath(program string) bool {
 	dir := filepath.Dir(program)
 	return mountns.Bind{Path: dir, Real: realPath(dir), ReadOnly: true}.CoveredBy(l.entry.System)
 }
+
+// trustedJavaPath returns the job's list of directories for [runtimes.Finder.Java], or "" if that method would run a
+// sandboxed job's program to learn its version.
+func (t *attempt) trustedJavaPath(path string) string {
+	java, err := runtimes.FindProgram("java", path)
+	if err == nil && t.isSandboxed() && runtimes.ReleaseVersion(filepath.Dir(filepath.Dir(realPath(java)))) == 0 {
+		return ""
+	}
+	return path
+}
+
+// isSandboxed reports whether the job, the site or the host's policy asks for a sandbox.
+func (t *attempt) isSandboxed() bool { return t.start.Program.Sandbox || t.x.RequireSandbox }

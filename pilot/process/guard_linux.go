@@ -70,7 +70,7 @@ func guardMain(args []string, pidfd bool) error {
 		return err
 	}
 	SetName(filepath.Base(os.Args[0]))
-	closeOnExec()
+	CloseOnExec()
 	// Duplicate the lock's descriptor without close-on-exec, so that it stays open in the guard and in
 	// every worker.
 	if _, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, useLockFD); err != nil {
@@ -128,9 +128,9 @@ func SetName(name string) {
 	os.WriteFile("/proc/self/comm", []byte(name), 0) //nolint:errcheck // the name is only informative
 }
 
-// closeOnExec marks all descriptors above 2 as close-on-exec, so that workers do not inherit any that the
-// guard's ancestors left open.
-func closeOnExec() {
+// CloseOnExec marks all descriptors above 2 as close-on-exec, so that programs do not inherit any that this
+// process's ancestors left open.
+func CloseOnExec() {
 	d, err := os.Open("/proc/self/fd")
 	if err != nil {
 		for fd := range 256 {

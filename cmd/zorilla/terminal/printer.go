@@ -246,7 +246,7 @@ func (p *Printer) line(e record.Event) string {
 		}
 	case record.Sandboxed:
 		if d.Gaps != 0 {
-			return fmt.Sprintf("warning: site %s: the sandbox on %s is %s", d.Site, d.Host, d)
+			return hint.Add(fmt.Sprintf("warning: site %s: the sandbox on %s is %s", d.Site, d.Host, d), "for the limits of this level, run zorilla help sandbox")
 		}
 		if !p.o.Quiet {
 			return fmt.Sprintf("site %s: the sandbox is %s", d.Site, d)

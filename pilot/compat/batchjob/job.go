@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // An Allocation is a job script together with the resources of the worker that runs it. The
@@ -134,7 +135,7 @@ func (j *Allocation) Refusals() (warnings []string) {
 	if j == nil {
 		return nil
 	}
-	text, err := os.ReadFile(j.file(refusedName))
+	text, err := disk.ReadSmallFile(j.dir, refusedName)
 	if err != nil {
 		return nil
 	}

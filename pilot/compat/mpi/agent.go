@@ -15,7 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 )
 
@@ -101,7 +100,7 @@ func runIn(rank int, argv []string) (int, error) {
 	}
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, forwardedSignals...)
-	conn, err := agent.DialUnix(ctx, filepath.Join(dir, SocketName))
+	conn, err := dial(ctx, dir)
 	if err != nil {
 		return 0, err
 	}

@@ -3,7 +3,6 @@ package mpi
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -20,9 +19,9 @@ type Installation struct {
 
 const versionTimeout = time.Minute
 
-// Find locates mpirun in the environment env and runs it to get its version. It returns the zero
-// Installation if mpirun is not found.
-func Find(ctx context.Context, mpirun string, env []string) (none Installation) {
+// Find locates mpirun in the environment env, and gets its version from run, which returns the output of a command.
+// It returns the zero Installation if mpirun is not found.
+func Find(ctx context.Context, mpirun string, env []string, run func(ctx context.Context, argv, env []string) (string, error)) (none Installation) {
 	path, err := process.Find(mpirun, "/", env)
 	if err != nil {
 		return none
@@ -33,10 +32,8 @@ func Find(ctx context.Context, mpirun string, env []string) (none Installation) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, path, "--version")
-	cmd.Env, cmd.WaitDelay = env, time.Second
-	output, _ := cmd.Output()
-	return Installation{VersionIn(string(output)), filepath.Dir(filepath.Dir(file))}
+	output, _ := run(ctx, []string{path, "--version"}, env) // without output, the version is unknown
+	return Installation{VersionIn(output), filepath.Dir(filepath.Dir(file))}
 }
 
 // Options returns the options to insert before the arguments of the program at path. Only Intel's mpirun

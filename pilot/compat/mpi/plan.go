@@ -32,10 +32,11 @@ type Worker struct {
 
 // Names of the files in the directory that [Plan.Install] fills for mpirun and zorilla-rsh.
 const (
-	AgentName  = "zorilla-rsh" // this binary, which must call [AgentMain] under that name
-	SocketName = "socket"
-	planName   = "plan.json"
-	envName    = "environment"
+	AgentName   = "zorilla-rsh" // this binary, which must call [AgentMain] under that name
+	SocketName  = "socket"
+	addressName = "address"
+	planName    = "plan.json"
+	envName     = "environment"
 )
 
 // dirVariable is the environment variable that holds the directory with zorilla-rsh and its files; see

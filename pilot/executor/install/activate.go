@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Activation scripts run during the installation, but they must extend the variables of each worker, whose
@@ -50,7 +52,7 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 		return nil, nil
 	}
 	dir := p.expand([]string{r.Activate}, files)[0]
-	declared, err := declaredVariables(filepath.Join(dir, "..", "..", ".."))
+	declared, err := p.declaredVariables(filepath.Join(dir, "..", "..", ".."))
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +66,7 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 		return nil, err
 	}
 	markers := filepath.Join(p.path, tempName, "markers")
-	for _, name := range slices.Concat(plain.changed(), unsetNames(scripts)) {
+	for _, name := range slices.Concat(plain.changed(), p.unsetNames(scripts)) {
 		if name != "PATH" {
 			env = append(env, name+"="+marker(markers, name))
 		}
@@ -91,14 +93,14 @@ func filesIn(dir, extension string) (paths []string) {
 
 // declaredVariables returns the variables that the conda environment in prefix declares: those of its packages,
 // and then those of "conda env config vars".
-func declaredVariables(prefix string) (env []string, err error) {
+func (p *Place) declaredVariables(prefix string) (env []string, err error) {
 	var state struct {
 		Values map[string]string `json:"env_vars"`
 	}
 	for _, file := range filesIn(filepath.Join(prefix, "etc", "conda", "env_vars.d"), ".json") {
-		err = errors.Join(err, readJSON(file, &state.Values))
+		err = errors.Join(err, p.readJSON(file, &state.Values))
 	}
-	err = errors.Join(err, readJSON(filepath.Join(prefix, "conda-meta", "state"), &state))
+	err = errors.Join(err, p.readJSON(filepath.Join(prefix, "conda-meta", "state"), &state))
 	for _, name := range slices.Sorted(maps.Keys(state.Values)) {
 		if value := state.Values[name]; value != "***unset***" { // conda's mark for a removed declaration
 			env = append(env, name+"="+value)
@@ -107,9 +109,18 @@ func declaredVariables(prefix string) (env []string, err error) {
 	return env, err
 }
 
+// readFile returns the content of a file. A path below the place's directory must not lead out of it, because an
+// installer in a sandbox may have made a link to a file that the sandbox hides.
+func (p *Place) readFile(path string) ([]byte, error) {
+	if name, inside := strings.CutPrefix(path, p.path+string(filepath.Separator)); inside {
+		return disk.ReadSmallFile(p.path, name)
+	}
+	return os.ReadFile(path)
+}
+
 // readJSON decodes a file into v, if the file exists.
-func readJSON(file string, v any) error {
-	data, err := os.ReadFile(file)
+func (p *Place) readJSON(file string, v any) error {
+	data, err := p.readFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -124,10 +135,10 @@ func readJSON(file string, v any) error {
 
 // unsetNames returns the variables that the scripts may unset. A run does not show that for a variable that the
 // host lacks.
-func unsetNames(scripts []string) (names []string) {
+func (p *Place) unsetNames(scripts []string) (names []string) {
 	const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789"
 	for _, script := range scripts {
-		text, _ := os.ReadFile(script) // the shell has reported an unreadable script
+		text, _ := p.readFile(script) // the shell has reported an unreadable script
 		for line := range strings.Lines(string(text)) {
 			_, rest, _ := strings.Cut(line, "unset ")
 			for word := range strings.FieldsSeq(strings.ReplaceAll(rest, ";", " ")) {
@@ -150,7 +161,7 @@ func (p *Place) source(ctx context.Context, scripts, env []string, run Run) (eff
 		return effect{}, err
 	}
 	read := func(name string) string {
-		data, _ := os.ReadFile(filepath.Join(dir, name)) // a file is missing if the shell has ended early
+		data, _ := p.readFile(filepath.Join(dir, name)) // a file is missing if the shell has ended early
 		return string(data)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, activationTimeout, fmt.Errorf("timed out after %v", activationTimeout))

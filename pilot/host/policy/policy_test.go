@@ -22,6 +22,7 @@ func TestParse(t *testing.T) {
 		"# nothing\n\n  \t\r\n":    {},
 		"deny = true":              {Deny: true},
 		"\ufeffdeny = true":        {Deny: true},
+		"sandbox = true":           {Sandbox: true},
 		"deny=false# open":         {},
 		"\tdeny = true \t # shut ": {Deny: true},
 		"deny = true\r\nmessage = \"ask # root\" # why\r\n": {Deny: true, Message: "ask # root"},

@@ -88,12 +88,14 @@ type entry struct {
 	link     string // target of a symbolic link
 	dir      bool
 	readOnly bool
+	masks    []entry // cover the hidden files in a bind; their paths are relative to it
 }
 
 type builder struct {
-	entries []entry
-	oldRoot int
-	opened  []int
+	entries   []entry
+	oldRoot   int
+	opened    []int
+	protected []string // tmpfs mounts that become read-only once their mount points exist
 }
 
 func (b *builder) open(path string) (int, error) {
@@ -136,7 +138,10 @@ func (r *Root) newBuilder() (b *builder, err error) {
 		return nil, err
 	}
 	for _, bind := range append(binds, r.Binds...) {
-		if err := cmp.Or(b.addBind(bind), b.addMasks(bind, r.Hidden)); err != nil {
+		if err := b.addBind(bind); err != nil {
+			return nil, err
+		}
+		if err := b.addMasks(bind, r.Hidden); err != nil {
 			return nil, err
 		}
 	}
@@ -177,24 +182,26 @@ func (b *builder) addBind(bind Bind) error {
 	return fmt.Errorf("%s has been replaced by a link to %s", bind.Real, real)
 }
 
-// addMasks covers the hidden paths inside a bind with an empty directory or with /dev/null.
+// addMasks covers the hidden paths inside the newest entry, which is the given bind, with an empty directory or with
+// /dev/null.
 func (b *builder) addMasks(bind Bind, hidden []string) error {
+	parent := &b.entries[len(b.entries)-1]
 	for _, path := range hidden {
 		rest, inside := strings.CutPrefix(path, bind.Real+"/")
 		if !inside {
 			continue
 		}
-		at := filepath.Join(bind.Path, rest)
 		info, err := os.Lstat(path)
-		switch {
-		case err != nil:
-		case info.IsDir():
-			b.entries = append(b.entries, entry{path: at, dir: true, readOnly: true})
-		default:
-			if err := b.addBind(Bind{Path: at, Real: os.DevNull, ReadOnly: true}); err != nil {
+		if err != nil {
+			continue
+		}
+		mask := entry{path: rest, dir: info.IsDir(), readOnly: true}
+		if !mask.dir {
+			if mask.source, err = b.open(os.DevNull); err != nil {
 				return err
 			}
 		}
+		parent.masks = append(parent.masks, mask)
 	}
 	return nil
 }
@@ -265,16 +272,12 @@ func tmpfs(path, mode string) error {
 // mountAll makes the mounts inside the new root. The working directory must be /proc/self/fd.
 func (b *builder) mountAll(r *Root) error {
 	defer unix.Umask(unix.Umask(0o022))
-	var protected []string // tmpfs mounts that become read-only once their mount points exist
 	if !r.Overlay {
-		protected = append(protected, "/")
+		b.protected = append(b.protected, "/")
 	}
 	for _, e := range b.entries {
-		if err := e.mount(); err != nil {
+		if err := b.mount(e); err != nil {
 			return fmt.Errorf("mount %s: %w", e.path, err)
-		}
-		if e.source == 0 && e.readOnly {
-			protected = append(protected, e.path)
 		}
 	}
 	if r.MountProc != nil {
@@ -286,7 +289,7 @@ func (b *builder) mountAll(r *Root) error {
 			return fmt.Errorf("mount /proc: %w", err)
 		}
 	}
-	for _, path := range protected {
+	for _, path := range b.protected {
 		if err := remountReadOnly(path); err != nil {
 			return fmt.Errorf("make %s read-only: %w", path, err)
 		}
@@ -294,25 +297,43 @@ func (b *builder) mountAll(r *Root) error {
 	return nil
 }
 
-func (e entry) mount() error {
+// mount creates an entry and its masks.
+func (b *builder) mount(e entry) error {
 	if e.link != "" {
 		return cmp.Or(os.MkdirAll(filepath.Dir(e.path), 0o755), unix.Symlink(e.link, e.path))
 	}
 	if err := mountPoint(e.path, e.dir); err != nil {
 		return err
 	}
+	// Resolve the path only once. The links of a hostile image can lead to another place after the mount, and the
+	// mount would then remain writable and unmasked.
+	path, err := filepath.EvalSymlinks(e.path)
 	switch {
+	case err != nil:
+		return err
+	case path == "/":
+		return errors.New("the path is a link to the root directory")
 	case e.source == 0 && e.path == "/tmp":
-		return tmpfs(e.path, "1777")
-	case e.source == 0: // in a sticky directory, a shell could not open /dev/null, which has another owner
-		return tmpfs(e.path, "755")
+		return tmpfs(path, "1777")
+	case e.source == 0:
+		if e.readOnly {
+			b.protected = append(b.protected, path)
+		}
+		return tmpfs(path, "755") // in a sticky directory, a shell could not open /dev/null, which has another owner
 	}
-	if err := bind(strconv.Itoa(e.source), e.path); err != nil || !e.readOnly {
+	if err := bind(strconv.Itoa(e.source), path); err != nil {
 		return err
 	}
-	err := unix.MountSetattr(unix.AT_FDCWD, e.path, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
-	if err != nil { // mount_setattr needs Linux 5.12
-		return remountTreeReadOnly(e.path)
+	if e.readOnly {
+		if err := makeTreeReadOnly(path); err != nil {
+			return err
+		}
+	}
+	for _, mask := range e.masks {
+		mask.path = filepath.Join(path, mask.path)
+		if err := b.mount(mask); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -345,12 +366,13 @@ func remountReadOnly(path string) error {
 	return unix.Mount("", path, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|kept, "")
 }
 
-// remountTreeReadOnly makes the mounts at and below path read-only. The working directory must be /proc/self/fd.
-func remountTreeReadOnly(path string) error {
-	path, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
+// makeTreeReadOnly makes the mounts at and below path read-only. The path must have no symbolic links, and the working
+// directory must be /proc/self/fd.
+func makeTreeReadOnly(path string) error {
+	if unix.MountSetattr(unix.AT_FDCWD, path, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}) == nil {
+		return nil
 	}
+	// Before Linux 5.12, each mount must be changed by itself.
 	table, err := os.ReadFile("../mountinfo")
 	if err != nil {
 		return err

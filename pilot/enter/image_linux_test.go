@@ -1,0 +1,85 @@
+package enter_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+// directoryFrom returns a new directory in which a shell script has run.
+func directoryFrom(t *testing.T, script string) string {
+	t.Helper()
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir = dir
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	return dir
+}
+
+// wantOutput runs a shell script inside s, and checks its standard output.
+func wantOutput(t *testing.T, s enter.Spec, script, want string) {
+	t.Helper()
+	got, err := s.Output(t.Context(), "/", []string{"PATH=/usr/bin:/bin"}, "sh", "-c", script+"; true")
+	if err != nil || string(got) != want {
+		t.Errorf("got %q and error %v, want %q", got, err, want)
+	}
+}
+
+func TestImageIsNotModified(t *testing.T) {
+	needNamespaces(t)
+	image := directoryFrom(t, "mkdir app; echo old >app/file")
+	const script = "cat /app/file; echo new >/app/file; cat /app/file; echo temporary >/tmp/file; cat /tmp/file"
+	spec := enter.Spec{Image: image, System: enter.SystemMounts()}
+	wantOutput(t, spec, script, "old\nold\ntemporary\n")
+
+	const mountOverlay = `cd "$0"; mount -t tmpfs none app; cd app; mkdir l u w; mount -t overlay -o lowerdir=l,upperdir=u,workdir=w,userxattr none l`
+	if exec.CommandContext(t.Context(), "unshare", "-rm", "sh", "-ec", mountOverlay, image).Run() != nil {
+		t.Skip("needs overlayfs in a user namespace")
+	}
+	spec.Overlay = true
+	for range 2 {
+		wantOutput(t, spec, script, "old\nnew\ntemporary\n")
+	}
+}
+
+// The links of this image make /data/host lead to /mnt before the bind mount, and to the root directory afterwards.
+func TestImageCannotRedirectMounts(t *testing.T) {
+	needNamespaces(t)
+	image := directoryFrom(t, "mkdir -p mnt other/a/b; ln -s /mnt/sub/../.. data; ln -s /other/a/b mnt/sub; ln -s /mnt other/host")
+	host := directoryFrom(t, "mkdir sub keys; echo public >file; echo secret >keys/file")
+	spec := enter.Spec{
+		Image:   image,
+		Overlay: true,
+		System:  enter.SystemMounts(),
+		Mounts:  []mountns.Bind{{Path: "/data/host", Real: host, ReadOnly: true}},
+		Hidden:  []string{host + "/keys"},
+	}
+	if _, err := (enter.Spec{Image: image, Overlay: true, System: spec.System}).Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
+		t.Skip(err)
+	}
+	wantOutput(t, spec, "echo changed >/mnt/file; cat /mnt/file /mnt/keys/file", "public\n")
+}
+
+func TestSandboxInheritsNoDescriptors(t *testing.T) {
+	needNamespaces(t)
+	spec := enter.Spec{Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	if _, err := spec.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
+		t.Skip(err)
+	}
+	cmd := command(t, spec, "/bin/sh", "-c", "test ! -e /proc/self/fd/3")
+	cmd.Dir = "/"
+	cmd.ExtraFiles = []*os.File{os.Stderr}
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, output)
+	}
+}

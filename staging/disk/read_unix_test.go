@@ -1,0 +1,34 @@
+//go:build unix
+
+package disk_test
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+func TestReadSmallFile(t *testing.T) {
+	dir, outside := t.TempDir(), t.TempDir()
+	err := errors.Join(
+		os.WriteFile(dir+"/small", []byte("text"), 0o600),
+		os.WriteFile(outside+"/secret", []byte("text"), 0o600),
+		os.WriteFile(dir+"/large", nil, 0o600),
+		os.Truncate(dir+"/large", 4<<20+1),
+		os.Symlink(outside+"/secret", dir+"/link"),
+		syscall.Mkfifo(dir+"/pipe", 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := disk.ReadSmallFile(dir, "small"); string(got) != "text" {
+		t.Errorf("got %q and error %v, want the file's content", got, err)
+	}
+	for _, name := range []string{"large", "link", "pipe", "."} {
+		if _, err := disk.ReadSmallFile(dir, name); err == nil {
+			t.Errorf("%s: got no error", name)
+		}
+	}
+}
