@@ -8,7 +8,6 @@ zorilla run $FLAGS --bind '~:ro' test ! -e /home/alice/escaped
 printf '#!/bin/sh\n#SBATCH --ntasks=1\nmkfifo "$ZORILLA_BATCH/refused"\n' >pipe.sbatch
 timeout 60 zorilla run $FLAGS pipe.sbatch
 
-# Several nodes do not give a job the host's Unix sockets.
+# MPI does not give a job the host's Unix sockets.
 [ "$LEVEL" = landlock ] || exit 0
-printf '#!/bin/sh\n#SBATCH --nodes=2\n! python3 -c "import socket; socket.socket(socket.AF_UNIX)"\n' >nodes.sbatch
-zorilla run $FLAGS nodes.sbatch
+zorilla run $FLAGS -n 2 mpirun.openmpi python3 -c 'import socket; socket.socket(socket.AF_UNIX)' 2>&1 | grep PermissionError
