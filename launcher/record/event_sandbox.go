@@ -10,8 +10,8 @@ type Sandboxed struct {
 	Site  string            `json:"site"`  // name of the site
 	Host  string            `json:"host"`  // name of the first host with this sandbox
 	Level wire.SandboxLevel `json:"level"` // "full", "namespaces" or "landlock"
-	// Gaps is the sum of the actions that the sandbox does not prevent: 1 file metadata, 2 listing processes,
-	// 4 signals, 8 shared memory, 16 network, 32 shared port numbers on other hosts, 64 Unix sockets.
+	// the sum of the actions that the sandbox does not prevent: 1 file metadata, 2 listing processes,
+	// 4 signals, 8 shared memory, 16 network, 32 shared port numbers on other hosts, 64 Unix sockets
 	Gaps wire.SandboxGaps `json:"gaps,omitempty"`
 }
 

@@ -216,7 +216,8 @@ func (l *launch) exposeProgram(path string) {
 		if err != nil {
 			return
 		}
-		if path = target; !filepath.IsAbs(target) {
+		path = target
+		if !filepath.IsAbs(target) {
 			path = filepath.Join(realPath(dir), target)
 		}
 	}

@@ -361,11 +361,14 @@ func TestImageTraffic(t *testing.T) {
 		layout := imagetest.WriteDir(t, imagetest.Docker(busyboxImage(t, motto, base, randomLayer(motto, topSize))))
 		r, sent := run(mottoJob(t, layout, hosts))
 		wantMotto(t, b, r, motto)
-		needed := []float64{float64(r.Report.Image.Bytes), topSize}[i]
-		copies := (sent - overhead) / needed
-		t.Logf("%s image: %.0f bytes on the link for %.0f new bytes, which is %.3f copies", motto, sent-overhead, needed, copies)
-		if copies > maxCopies {
-			t.Errorf("%s image: %.3f copies, want at most %.2f", motto, copies, maxCopies)
+		limit := maxCopies * float64(r.Report.Image.Bytes)
+		if i > 0 { // the pilots also exchange lists of chunks and heartbeats while they unpack the whole image
+			limit = maxCopies*topSize + size/100
+		}
+		sent -= overhead
+		t.Logf("%s image: %.1f MB on the link, which is %.3f copies of the image", motto, sent/1e6, sent/float64(r.Report.Image.Bytes))
+		if sent > limit {
+			t.Errorf("%s image: want at most %.1f MB", motto, limit/1e6)
 		}
 		for _, h := range lab.Inner { // frees memory; the cached layers remain
 			e2e.OnHost(t, h, "find /scratch/zorilla-*/packages -delete")

@@ -34,6 +34,7 @@ func TestPolicies(t *testing.T) {
 		{Name: "secret", Setup: writePolicy(closed) + "chmod 600 /etc/zorilla/policy.toml"},
 		{Name: "few", Setup: writePolicy("max_pilots = 1")},
 		{Name: "small", Setup: writePolicy("max_cpu = \"100%\"\nmax_bandwidth = \"2MB/s\"\nmax_lifetime = \"1h\"")},
+		{Name: "confined", Setup: writePolicy("sandbox = true")},
 		{Name: "free"},
 	}
 	net := testbed.OddHosts(t, hosts...)
@@ -88,6 +89,17 @@ func TestPolicies(t *testing.T) {
 			t.Errorf("%d pilots were up, want 1", up)
 		}
 		net.Host("few").NoLeftovers(t)
+	})
+	t.Run("confined", func(t *testing.T) {
+		t.Parallel()
+		b := e2e.NewBenchIn(t, net.Net)
+		job := workload.Job{App: b.Script("cat /home/alice/.ssh/authorized_keys || echo hidden\n"), Workers: 1}
+		r, _ := b.Run(job, fmt.Sprintf("[site.confined]\nurl = %q\nslots = 1\n", b.URL(net.Host("confined"))), nil)
+		e2e.WantOK(t, r)
+		if got := b.Stdout(r, 0); got != "hidden\n" {
+			t.Errorf("the worker printed %q", got)
+		}
+		net.Host("confined").NoLeftovers(t)
 	})
 	t.Run("small", func(t *testing.T) {
 		t.Parallel()

@@ -4,7 +4,7 @@ set -e
 [ ! -e "$1" ] || exit 0
 mkdir -p "${1%/*}"
 dir=$(mktemp -d "$1.XXXXXX")
-trap 'rm -rf "$dir"' EXIT
+trap 'rm -f "$dir"/*; rmdir "$dir"' EXIT
 cd "$dir"
 
 # Download from this machine's mirror, with its proxy settings.
