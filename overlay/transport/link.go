@@ -227,12 +227,17 @@ func (e *Endpoint) endLink(l *link, err error) {
 	down := e.endEpochLocked(n, err)
 	e.mu.Unlock()
 	l.wakeWriter()
-	if err == nil {
-		_ = l.Stream.Close()
-	} else {
+	if err != nil {
 		l.Stream.Reset()
+		down()
+		return
 	}
 	down()
+	// The writer may have taken messages from the queue, and the peer still reads them.
+	timer := time.AfterFunc(drainTimeout, l.raw.Reset)
+	defer timer.Stop()
+	e.await(l.writeDone)
+	_ = l.Stream.Close()
 }
 
 // endEpochLocked ends the period in which messages can be sent to the peer n, if no control stream to it

@@ -23,12 +23,12 @@ func TestHostileReplies(t *testing.T) {
 func TestHostileRequests(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t, transport.Config{}, transport.Config{Handlers: handle(wire.StreamFetch, echo)}, nil)
-	session, err := mux.New(listen(t, w.hub, transport.Local)(), true, mux.SmallWindow)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer session.Close()
+	dial := listen(t, w.hub, transport.Local)
 	for _, m := range hostile.Messages(t, wire.KindOpen, wire.KindReach) {
+		session, err := mux.New(dial(), true, mux.SmallWindow) // the hub closes an unauthenticated connection after a while
+		if err != nil {
+			t.Fatal(err)
+		}
 		st, err := session.OpenStream()
 		if err != nil {
 			t.Fatal(err)
@@ -37,6 +37,7 @@ func TestHostileRequests(t *testing.T) {
 		if n, _ := io.Copy(io.Discard, st); n > 0 {
 			t.Errorf("the hub answered a stream that began with a %T", m)
 		}
+		session.Close()
 		s, err := w.launcher.OpenReach(t.Context(), w.hub.ID())
 		if err != nil {
 			t.Fatal(err)
