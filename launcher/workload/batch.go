@@ -58,7 +58,7 @@ func (r *resolver) resolveBatch() error {
 	if j.Workers > 1 {
 		j.Once = new(wire.Once)
 	}
-	j.Project = project.Whole(submitted.Root, j.Dir, r.target.OwnDirs)
+	j.Project = project.Whole(submitted.Root, j.Dir, r.unsentPaths())
 	if batch.ThinDir != "" {
 		j.Project.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
 	}

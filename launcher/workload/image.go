@@ -59,6 +59,10 @@ func (r *resolver) imagePaths() *project.Image {
 	return paths
 }
 
+// unsentPaths returns the paths that are not sent as a part of the project: zorilla's own directories, and the files of
+// the job's image, which hosts get only once.
+func (r *resolver) unsentPaths() []string { return slices.Concat(r.target.OwnDirs, r.image.Files()) }
+
 // warnOfUnsentPaths warns of the arguments that name a file of the user, but that workers look up in the image.
 func (r *resolver) warnOfUnsentPaths(p *project.Project) {
 	if files := p.LeftToImage(); len(files) > 0 {

@@ -27,7 +27,7 @@ func (r *resolver) findProject() error {
 		Dir:        r.spec.Project,
 		Script:     c.Reads,
 		Command:    slices.Clone(c.Args),
-		Own:        r.target.OwnDirs,
+		Own:        r.unsentPaths(),
 		NoPackages: r.spec.Packages == packages.None,
 		Image:      r.imagePaths(),
 	})

@@ -1,6 +1,9 @@
 package wire
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Limits on the layers of a program.
 const (
@@ -34,7 +37,12 @@ type Layer struct {
 
 	// Image is set if the layer is the image in which the workers run. Only the first layer can be an image.
 	Image ImageKind `cbor:"30,keyasint,omitempty"`
+	// BootTimeout is how long a virtual machine may take to boot. Zero or less means the host's default.
+	BootTimeout time.Duration `cbor:"31,keyasint,omitempty"`
 }
+
+// BootTimeoutVariable is the environment variable of the launcher that sets [Layer.BootTimeout].
+const BootTimeoutVariable = "ZORILLA_BOOT_TIMEOUT"
 
 // An ImageKind says how workers run in an image.
 type ImageKind string

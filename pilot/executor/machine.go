@@ -25,11 +25,10 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 )
 
-// The time that a guest has to start the agent. A job can set another with bootTimeoutVariable.
+// The time that a guest has to start the agent. [wire.Layer.BootTimeout] overrides it.
 const (
 	bootTimeout         = 2 * time.Minute
 	emulatedBootTimeout = 5 * time.Minute
-	bootTimeoutVariable = "ZORILLA_BOOT_TIMEOUT"
 )
 
 // The memory of a guest, in bytes.
@@ -70,10 +69,6 @@ func startQEMU(ctx context.Context, l *launch) (_ func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	timeout, err := time.ParseDuration(cmp.Or(valueOf(l.program.Env, bootTimeoutVariable), "0"))
-	if err != nil {
-		return nil, unfit(hint.Errorf(fmt.Errorf("%s: %w", bootTimeoutVariable, err), "write --env %s=15m", bootTimeoutVariable))
-	}
 	// A worker's own slot of the supervisor runs the stubs of its commands.
 	place := process.Spec{Slot: int(l.x.Offer.Slots) + maxShells + l.spec.Slot, ID: "vm-" + l.spec.ID}
 	dir, err := l.x.supervisor.NewWorkDir(place.Slot, place.ID)
@@ -86,6 +81,7 @@ func startQEMU(ctx context.Context, l *launch) (_ func(), err error) {
 	}
 	noKVM := l.x.kvm.try(ctx, c, l.entry.Sandbox)
 	c.KVM = noKVM == nil
+	timeout := max(l.program.Packages[0].BootTimeout, 0)
 	c.Timeout = cmp.Or(timeout, bootTimeout)
 	if !c.KVM {
 		c.Timeout = cmp.Or(timeout, emulatedBootTimeout)
@@ -258,7 +254,7 @@ func explainBoot(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return err
 	case errors.Is(err, vm.ErrNoAgent):
-		advice += "; if the guest is only slow, add --env " + bootTimeoutVariable + "=15m"
+		advice += "; if the guest is only slow, run export " + wire.BootTimeoutVariable + "=15m"
 	case errors.Is(err, vm.ErrNoFirmware):
 		advice = "install the host's package ovmf or edk2, or use an image that boots with a BIOS"
 	case !errors.Is(err, vm.ErrStopped):

@@ -7,9 +7,11 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -69,6 +71,8 @@ const (
 )
 
 func agentMain(shielded bool) error {
+	// The boot script starts the agent with these signals ignored. Commands would inherit that, but not a handler.
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGPIPE)
 	ctx, cancel := context.WithTimeout(context.Background(), portTimeout)
 	defer cancel()
 	port, err := openPort(ctx)

@@ -39,7 +39,8 @@ type Config struct {
 	Hosts string
 	// Shielded makes commands start with SIGUSR1 and SIGUSR2 ignored; see [process.Config].
 	Shielded bool
-	// Timeout is how long the guest has to start the agent.
+	// Timeout is how long the guest has to start the agent. A guest that is still writing to its console gets up to
+	// three times as long.
 	Timeout time.Duration
 }
 
@@ -97,10 +98,13 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 		}
 	})
 	defer context.AfterFunc(ctx, func() { m.stop(context.Cause(ctx)) })()
-	timer := time.AfterFunc(c.Timeout, func() {
-		m.stop(fmt.Errorf("%w within %v%s", ErrNoAgent, c.Timeout, guestOutput.describe()))
+	booting, booted := context.WithCancel(m.ctx)
+	defer booted()
+	m.running.Go(func() {
+		if waited, expired := guestOutput.awaitTimeout(booting, c.Timeout); expired {
+			m.stop(fmt.Errorf("%w within %v%s", ErrNoAgent, waited, guestOutput.describe()))
+		}
 	})
-	defer timer.Stop()
 	if err := m.connect(conn, c.Socket, c.Program); err != nil {
 		return nil, err
 	}
@@ -138,8 +142,12 @@ func (c *Config) writeDisks() error {
 	return writeSeed(filepath.Join(c.Dir, seedName),
 		seedFile{"meta-data", strings.NewReader(metadata)},
 		seedFile{"user-data", strings.NewReader(c.script())},
+		seedFile{"vendor-data", strings.NewReader(vendorData)},
 		seedFile{filepath.Base(Program), program})
 }
+
+// vendorData saves the generation of an RSA key for the guest's sshd, which is slow under emulation.
+const vendorData = "#cloud-config\nssh_genkeytypes: [ed25519]\n"
 
 // bootScript runs at the end of the guest's boot. It starts the agent in the background, so that the boot
 // completes. If a step fails, the guest powers off, and the host reports the console's output at once.

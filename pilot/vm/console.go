@@ -1,9 +1,13 @@
 package vm
 
 import (
+	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
@@ -17,16 +21,32 @@ var escapeSequence = lazyregexp.New(`\x1b(\[[0-9;?=!]*[a-zA-Z]|.)`)
 type console struct {
 	mu   sync.Mutex
 	text []byte
+
+	active atomic.Bool // set by every write
 }
 
 func (c *console) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.active.Store(true)
 	c.text = append(c.text, p...)
 	if len(c.text) > 2*consoleMemory {
 		c.text = append(c.text[:0], c.text[len(c.text)-consoleMemory:]...)
 	}
 	return len(p), nil
+}
+
+// awaitTimeout waits for timeout, and then for further fifths of it in which the console is written to. It waits at
+// most three times the timeout. It reports false if ctx has ended first.
+func (c *console) awaitTimeout(ctx context.Context, timeout time.Duration) (waited time.Duration, expired bool) {
+	const parts = 5
+	for i := 1; backoff.Sleep(ctx, timeout/parts); i++ {
+		wasActive := c.active.Swap(false)
+		if i >= parts && !wasActive || i == 3*parts {
+			return timeout * time.Duration(i) / parts, true
+		}
+	}
+	return 0, false
 }
 
 // tail returns the last lines that are not empty, in at most limit bytes. Each line begins with a newline and an

@@ -188,6 +188,7 @@ func TestBootFailures(t *testing.T) {
 		output  string
 	}{
 		"silent":   {`printf '\033[2Jfirst\r\nlast\a\r\n'; exec sleep 100`, 300 * time.Millisecond, ErrNoAgent, ""},
+		"chatty":   {`while echo; do sleep 0.01; done`, 100 * time.Millisecond, ErrNoAgent, ""},
 		"poweroff": {`printf '\033[2Jfirst\r\nlast\a\r\n'`, time.Minute, ErrStopped, "| first\n  | last"},
 		"failure":  {`echo no such device >&2; exit 1`, time.Minute, ErrStopped, "no such device"},
 	} {

@@ -155,6 +155,9 @@ func (o *Options) imageLayers() (List, error) {
 	l := &Layer{From: s.label(), Programs: AnyProgram, opts: o, source: s, cache: cache}
 	l.Except = true
 	l.Image = o.Image.Kind
+	if l.BootTimeout, err = o.bootTimeout(); err != nil {
+		return nil, err
+	}
 	h := sha256.New()
 	fmt.Fprintf(h, "image 1 %s\n", l.Image)
 	if err := s.identify(h); err != nil {

@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
@@ -31,6 +32,20 @@ func (s machineImage) identify(w io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// Files returns the paths on this machine that make up the image.
+func (img Image) Files() []string {
+	if img.Path == "" || img.Site != "" {
+		return nil
+	}
+	if img.Kind == wire.ImageMachine {
+		if a, err := appliance.Open(img.Path); err == nil { // the image's source reports an error
+			a.Close()
+			return a.Files
+		}
+	}
+	return []string{img.Path}
 }
 
 // machineDir is the directory of a set with the files of a virtual machine.
@@ -72,6 +87,19 @@ func (s machineImage) prepare(w *preparation) error {
 	}
 	w.unpackImage(path.Join(machineDir, filepath.Base(s.Path)))
 	return nil
+}
+
+// bootTimeout returns the user's timeout for the boot of a virtual machine, or 0.
+func (o *Options) bootTimeout() (time.Duration, error) {
+	text := o.Getenv(wire.BootTimeoutVariable)
+	if text == "" || o.Image.Kind != wire.ImageMachine {
+		return 0, nil
+	}
+	timeout, err := time.ParseDuration(text)
+	if err != nil || timeout <= 0 {
+		return 0, hint.Errorf(fmt.Errorf("%s=%s is not a duration", wire.BootTimeoutVariable, text), "write %s=15m", wire.BootTimeoutVariable)
+	}
+	return timeout, nil
 }
 
 // A contextWriter stops writing when its context ends.
