@@ -72,6 +72,9 @@ func Debian(t testing.TB, release string) Image {
 	return Image{root}
 }
 
+// Root returns the directory with the image's files. The caller must not change them.
+func (i Image) Root() string { return i.root }
+
 // Boot starts an instance of the image, whose cloud-init gets userData from a metadata service on the grid's
 // Plain host. The shell script setup can change the instance before it boots. See
 // [testbed.Grid.BootSystemd] for the rest.

@@ -46,12 +46,7 @@ func TestFeatures(t *testing.T) {
 		if c.level != "" {
 			flags += " --sandbox"
 		}
-		// The client uses this machine's network, because it downloads packages.
-		host := b.Net.Host(c.host)
-		config := fmt.Sprintf("Host lab\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser %s\n", b.Net.ForwardSSH(t, host), host.Name, host.User)
-		if err := os.WriteFile(filepath.Join(b.Home, ".ssh", "config"), []byte(config), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		host := useAsLab(t, b, c.host)
 		for _, script := range scripts {
 			t.Run(c.name+"/"+strings.TrimSuffix(filepath.Base(script), ".sh"), func(t *testing.T) {
 				runScript(t, b, bin, script, []string{"FLAGS=" + flags, "LEVEL=" + c.level, "IMAGE=" + c.image, "HOST=" + host.Addr})
@@ -59,6 +54,18 @@ func TestFeatures(t *testing.T) {
 		}
 	}
 	b.Net.NoLeftovers(t)
+}
+
+// useAsLab makes the named host the site "lab" of [runScript]. The client uses this machine's network, because it
+// downloads packages.
+func useAsLab(t *testing.T, b *e2e.Bench, name string) *testbed.Host {
+	t.Helper()
+	host := b.Net.Host(name)
+	config := fmt.Sprintf("Host lab\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser %s\n", b.Net.ForwardSSH(t, host), host.Name, host.User)
+	if err := os.WriteFile(filepath.Join(b.Home, ".ssh", "config"), []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return host
 }
 
 // runScript runs a shell script in a new directory whose sites file has the site "lab".
@@ -72,7 +79,7 @@ func runScript(t *testing.T, b *e2e.Bench, bin, script string, env []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute) // a virtual machine may be emulated
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", "--pid", "--kill-child", "--mount-proc", "sh", "-ex", filepath.Join(here, script)) // ends background processes too
 	cmd.Dir = dir
