@@ -88,7 +88,7 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		case record.Noted:
 			show = d.Site == "" && reported.First(d.Text)
 		case record.Warned:
-			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotExcluded) && reported.First(d.Text)
+			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotExcluded || d.Code == record.WarnEmulated) && reported.First(d.Text)
 		case record.PackagesFound, record.ImageFound, record.Sandboxed:
 			show = reported.First(fmt.Sprint(d))
 		}

@@ -153,6 +153,7 @@ const (
 	WarnHubUnreachable  WarningCode = "hub-unreachable"  // compute nodes cannot reach the hub, so pilots connect through the scheduler
 	WarnPackagesDiffer  WarningCode = "packages-differ"  // workers have other packages than this machine, or than another site
 	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
+	WarnEmulated        WarningCode = "emulated"         // virtual machines run without KVM
 )
 
 // WorkerWarning returns a warning about one worker.

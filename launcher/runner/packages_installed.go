@@ -57,8 +57,8 @@ type siteLists struct {
 	turn  sync.Mutex
 	lists []wire.Digest
 
-	waiting sync.Once // reports that a pilot waits for another installation
-	warning sync.Once // reports the first warning of a pilot
+	waiting  sync.Once // reports that a pilot waits for another installation
+	emulated sync.Once // warns that a pilot emulates virtual machines
 
 	// The mutex of [layerLists] protects the following fields.
 	installing bool     // the start of the installation has been reported
@@ -155,8 +155,8 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 		})
 		return false, nil
 	}
-	if report.Warning != "" {
-		s.warning.Do(func() { j.events.Emit(record.Warned{Site: site, Text: report.Warning}) })
+	if report.Emulated != "" {
+		s.emulated.Do(func() { j.events.Emit(record.Warned{Site: site, Code: record.WarnEmulated, Text: report.Emulated}) })
 		return false, nil
 	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
@@ -176,6 +177,17 @@ func TestDial(t *testing.T) {
 	defer accepted.Close()
 	if got := string(must(io.ReadAll(accepted))); got != "request" {
 		t.Errorf("got %q", got)
+	}
+}
+
+// The guest's platform becomes part of a path on the host.
+func TestHostilePlatform(t *testing.T) {
+	host, guest := net.Pipe()
+	go wire.WriteValue(guest, hello{Env: wire.Arguments{}.Encode(), Platform: "../../escape"})
+	m := newMachine()
+	defer m.Close()
+	if err := m.connect(host, filepath.Join(t.TempDir(), "stubs"), ""); !errors.Is(err, wire.ErrInvalid) {
+		t.Errorf("got %v, want %v", err, wire.ErrInvalid)
 	}
 }
 

@@ -33,13 +33,14 @@ type Report struct {
 	// Waiting means that the layer is not installed yet, because the pilot waits for another process that
 	// installs it. Such a report has no list.
 	Waiting bool
-	// Warning is a message for the user about the layer on this host. A report with a warning has no list.
-	Warning string
+	// Emulated is a warning for the user if the layer is a virtual machine that runs without KVM. Such a report has
+	// no list.
+	Emulated string
 }
 
 // Validate checks a report that came from the network.
 func (r *Report) Validate() error {
-	if r.Platform != printable(r.Platform) || len(r.Warning) > wire.MaxReason || r.Count < 0 || r.Took < 0 || r.CachedFor < 0 {
+	if r.Platform != printable(r.Platform) || len(r.Emulated) > wire.MaxReason || r.Count < 0 || r.Took < 0 || r.CachedFor < 0 {
 		return fmt.Errorf("%w: report of installed packages", wire.ErrInvalid)
 	}
 	return nil
