@@ -205,6 +205,7 @@ func (l *launch) exposeProgram(path string) {
 	if _, err := exec.LookPath(path); err != nil || l.entry.Sandbox == "" || l.image != nil || !filepath.IsAbs(path) {
 		return
 	}
+	program := realPath(path)
 	const maxLinks = 40 // as in Linux
 	for range maxLinks {
 		if l.isJobFile(path) {
@@ -220,6 +221,10 @@ func (l *launch) exposeProgram(path string) {
 		if !filepath.IsAbs(target) {
 			path = filepath.Join(realPath(dir), target)
 		}
+		path = filepath.Clean(path)
+		if realPath(path) != program { // the target has ".." after a link
+			path = program
+		}
 	}
 }
 
@@ -234,7 +239,8 @@ func (l *launch) isJobFile(path string) bool {
 var installationEntries = strings.Fields("lib lib64 libexec bin include share etc ssl conf release pyvenv.cfg conda-meta versions version")
 
 // exposeInstallation lets a sandboxed worker read a directory of programs, and the libraries beside it. It does not
-// expose their whole parent, which may be a directory of the user's own.
+// expose their whole parent, which may be a directory of the user's own. It does not follow a link out of that
+// parent, because the installation may belong to an untrusted project.
 func (l *launch) exposeInstallation(programs string) {
 	if !l.exposeSystem(programs) {
 		return
@@ -248,7 +254,9 @@ func (l *launch) exposeInstallation(programs string) {
 		entries = entries[:1]
 	}
 	for _, name := range entries {
-		l.exposeSystem(filepath.Join(prefix, name))
+		if entry := filepath.Join(prefix, name); isBelow(realPath(entry), realPath(prefix)) {
+			l.exposeSystem(entry)
+		}
 	}
 }
 
