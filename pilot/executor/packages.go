@@ -160,7 +160,11 @@ func createLink(root *os.Root, link wire.Link) error {
 // activatePackages adds the job's packages to the environment.
 func activatePackages(_ context.Context, l *launch) (func(), error) {
 	for _, layer := range l.layers {
-		l.spec.Env = install.Environ(l.spec.Env, layer.env)
+		env := layer.env
+		if l.isolated() && layer.dir != "" { // the layer is read-only, because other jobs use it too
+			env = install.MoveCache(env, layer.dir, filepath.Join(l.tempDir, "packages-cache"))
+		}
+		l.spec.Env = install.Environ(l.spec.Env, env)
 	}
 	hasPackages := slices.ContainsFunc(l.layers, func(l layer) bool { return !l.fallback })
 	if s := l.submitted(); s != nil && s.Environment != "" && !hasPackages { // the host has the Python environment itself

@@ -91,6 +91,15 @@ func (p *Place) expand(texts []string, files string) []string {
 	return list
 }
 
+// MoveCache returns a copy of the variables of the packages in dir, in which the directory cache replaces [Cache].
+func MoveCache(env []string, dir, cache string) []string {
+	moved := make([]string, len(env))
+	for i, kv := range env {
+		moved[i] = strings.ReplaceAll(kv, filepath.Join(dir, cacheName), cache)
+	}
+	return moved
+}
+
 // Environ returns env with the variables in more applied. In the value of a variable K, {K} expands to the
 // previous value of K. An empty value removes the variable. The form K?=V applies only if K has no value, and
 // K+=V applies only if it has one.
