@@ -22,6 +22,10 @@ import (
 type Config struct {
 	Machines
 
+	// Sandbox indicates that jobs will have Spec.Sandbox. A sites.toml in Dir is then an error, unless SitesFile
+	// names it. [Prepare] and [Plan] set it themselves.
+	Sandbox bool
+
 	// Ask prompts the user for passwords, one-time codes and consent to spend money. If it is nil, a site
 	// that needs an answer fails.
 	Ask gat.Asker
@@ -55,7 +59,8 @@ type Config struct {
 	// program.
 	CommandLine []string
 
-	planOnly bool // the project must not be changed
+	planOnly       bool // the project must not be changed
+	sessionSandbox bool // the job would run in a background session that requires a sandbox
 }
 
 // updating calls cfg.Updating if that is set.
@@ -85,6 +90,14 @@ func (cfg *Config) newCatalog() *all.Catalog {
 	return all.NewCatalog(all.RegistryWith(""))
 }
 
+// chooseSites is [sites.Choose] for the session. It refuses the sites file of a project that is not trusted.
+func (cfg *Config) chooseSites(rules sites.Rules, args, settings []string) ([]*sites.Site, error) {
+	if err := sites.CheckProjectFile(rules, cfg.Dir, cfg.SitesFile, args, settings, cfg.Sandbox); err != nil {
+		return nil, err
+	}
+	return sites.Choose(rules, cfg.Dir, cfg.SitesFile, args, settings...)
+}
+
 // forRunner reads the sites, and returns the configuration of a new session. Its errors are usage errors.
 func (cfg *Config) forRunner() (runner.Config, error) {
 	m := cfg.Machines
@@ -92,7 +105,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 		return runner.Config{}, err
 	}
 	catalog := cfg.newCatalog()
-	list, err := sites.Choose(provision.RulesOf(catalog), m.Dir, m.SitesFile, m.Sites, m.Set...)
+	list, err := cfg.chooseSites(provision.RulesOf(catalog), m.Sites, m.Set)
 	if err != nil {
 		return runner.Config{}, err
 	}
@@ -131,6 +144,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		Schedulers:   func() []string { return schedulersOf(list) },
 		Remote:       slices.ContainsFunc(list, provision.IsRemote),
 		PackageSites: runner.PackageSites(list),
+		Sandbox:      cfg.sessionSandbox || slices.ContainsFunc(list, func(s *sites.Site) bool { return s.Sandbox }),
 		OwnDirs:      cfg.ownDirs(),
 		Packages:     new(workload.PackageCache),
 	}

@@ -133,6 +133,7 @@ func (s *Session) target() workload.Target {
 		t.Sites = s.sites
 		t.Remote = s.first.Remote
 		t.PackageSites = s.first.PackageSites
+		t.Sandbox = s.first.RequiresSandbox()
 		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
 			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)
 			return schedulersOf(list)
@@ -158,7 +159,7 @@ func (s *Session) AddSite(site string, settings ...string) error {
 	if closed {
 		return ErrClosed
 	}
-	list, err := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, s.cfg.SitesFile, []string{site}, settings...)
+	list, err := s.cfg.chooseSites(provision.RulesOf(s.cfg.newCatalog()), []string{site}, settings)
 	if err != nil {
 		return &UsageError{err}
 	}

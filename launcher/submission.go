@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
 // A Submission is a job that is checked and ready to run, once.
@@ -104,22 +105,24 @@ func (s *Submission) Resolved() *workload.Job { return s.job }
 // read a pipe. The type of its result is not part of the stable API.
 func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
 	cfg.planOnly = true
+	s, sessionErr := Connect(ctx, cfg)
+	cfg.sessionSandbox = sessionErr == nil && s.first.RequiresSandbox()
 	job, err := resolveAlone(cfg, spec)
 	if err != nil {
 		return nil, &UsageError{err}
 	}
-	switch s, err := Connect(ctx, cfg); {
-	case err == nil:
+	switch {
+	case sessionErr == nil:
 		slots := s.first.Slots()
 		job.Remarks = append(job.Remarks, fmt.Sprintf("the job would run in session %s, which has %d %s, but this plan shows the sites for a run with --new",
 			s.Name(), slots, format.Plural(slots, "slot")))
 		if inSession, err := workload.Resolve(spec, s.target()); err == nil { // the session's sites may need other packages
 			job.Remarks = append(job.Remarks, runner.DescribeInstalled(s.first, inSession)...)
 		}
-	case !errors.Is(err, ErrNoSession):
-		return nil, err
+	case !errors.Is(sessionErr, ErrNoSession):
+		return nil, sessionErr
 	default:
-		job.Remarks = append(job.Remarks, skippedRemarks(err)...)
+		job.Remarks = append(job.Remarks, skippedRemarks(sessionErr)...)
 	}
 	plan, err := runner.PlanRun(ctx, job.session, *job.Job, runner.Options{})
 	if err != nil {
@@ -153,7 +156,11 @@ func resolveAlone(cfg Config, spec Spec) (job soleJob, err error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
 		return resolveTakeOver(cfg, spec)
 	}
+	cfg.Sandbox = spec.Sandbox
 	session, sitesErr := cfg.forRunner()
+	if sitesErr != nil { // a site may require a sandbox, and the search for packages may run code of the project
+		spec.Packages = packages.None
+	}
 	job.session = session
 	job.Job, err = workload.Resolve(spec, cfg.target(session.Sites))
 	return job, cmp.Or(err, sitesErr) // a mistake in the command is reported first
@@ -206,6 +213,7 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 	}
 	saved.Machines.Verbose = cfg.Verbose
 	cfg.Machines = saved.Machines
+	cfg.Sandbox = false // the user has started the session with these sites
 	session, err := cfg.forRunner()
 	session.Killed = name
 	return session, err

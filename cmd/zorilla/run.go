@@ -66,6 +66,7 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 func configOf(r workload.Request) launcher.Config {
 	cfg := launcher.Config{
 		Machines:    r.Machines,
+		Sandbox:     r.Spec.Sandbox,
 		Self:        true,
 		Version:     version(),
 		CommandLine: commandLine(),

@@ -218,11 +218,11 @@ func (j *jobRun) scanProject() error {
 // reads and that some workers do not get. Workers on this machine inherit the environment of this process,
 // which in a background session comes from another terminal.
 func (j *jobRun) missingVariables() []string {
-	remote := hasRemoteSite(j.cfg.Sites)
+	inheritsNothing := hasRemoteSite(j.cfg.Sites) || j.job.Untrusted
 	var names []string
 	for _, kv := range j.job.Unsent {
 		name, value, _ := strings.Cut(kv, "=")
-		if remote || os.Getenv(name) != value {
+		if inheritsNothing || os.Getenv(name) != value {
 			names = append(names, name)
 		}
 	}
@@ -243,7 +243,12 @@ func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 	if len(set.Skipped) > 0 {
 		list = append(list, fmt.Sprintf("inputs that cannot be sent are left out: %s", formatFirstFew(set.Skipped)))
 	}
-	if hasRemoteSite(j.cfg.Sites) && len(set.Outside) > 0 {
+	switch {
+	case len(set.Outside) == 0:
+	case j.job.Untrusted:
+		list = append(list, hint.Add(fmt.Sprintf("a sandbox does not get the targets of these symbolic links: %s", formatFirstFew(set.Outside)),
+			"if you trust the project with a target, add --input TARGET or --bind TARGET:ro"))
+	case hasRemoteSite(j.cfg.Sites):
 		list = append(list, hint.Add(fmt.Sprintf("these inputs are symbolic links whose targets are not sent and must exist at each site: %s", formatFirstFew(set.Outside)),
 			"to send a target, add --input TARGET"))
 	}

@@ -27,7 +27,7 @@ import (
 // PackageSites describes sites for [packages.Find].
 func PackageSites(list []*sites.Site) (described []packages.Site) {
 	for _, site := range list {
-		described = append(described, packages.Site{Name: site.Name, Local: !provision.IsRemote(site), With: site.With})
+		described = append(described, packages.Site{Name: site.Name, Local: !provision.IsRemote(site), Sandbox: site.Sandbox, With: site.With})
 	}
 	return described
 }

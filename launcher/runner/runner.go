@@ -240,6 +240,11 @@ type Info struct {
 	Ended        int                      // the number of jobs that have ended
 }
 
+// RequiresSandbox reports whether some site runs all jobs in a sandbox.
+func (info *Info) RequiresSandbox() bool {
+	return slices.ContainsFunc(info.PackageSites, func(s packages.Site) bool { return s.Sandbox })
+}
+
 // Slots returns the number of slots of all pilots that are up.
 func (info *Info) Slots() (n int) {
 	for _, pilot := range info.Pilots {

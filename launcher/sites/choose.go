@@ -2,10 +2,12 @@ package sites
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // Choose returns the sites that the user has selected, for a command run in directory dir.
@@ -22,15 +24,9 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 	if err != nil {
 		return nil, err
 	}
-	// An argument needs the sites file if it may be the name of a site there, or is a URL whose scheduler
-	// only the file can define.
-	needsFile := func(arg string) bool {
-		scheme, _, _ := strings.Cut(arg, ":")
-		return !IsURL(arg) || !rules.Serves(scheme)
-	}
 	f := &File{List: []*Site{LocalSite()}}
 	var path string
-	if file != "" || len(args) == 0 || slices.ContainsFunc(args, needsFile) {
+	if file != "" || needsFile(rules, args) {
 		if path, err = Find(dir, file); err != nil {
 			return nil, err
 		}
@@ -46,6 +42,42 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 		return nil, err
 	}
 	return applySettings(chosen, parsed, f.defined, rules)
+}
+
+// needsFile reports whether the sites that args select depend on the sites file. An argument does if it may be the
+// name of a site there, or is a URL whose scheduler only the file can define.
+func needsFile(rules Rules, args []string) bool {
+	return len(args) == 0 || slices.ContainsFunc(args, func(arg string) bool {
+		scheme, _, _ := strings.Cut(arg, ":")
+		return !IsURL(arg) || !rules.Serves(scheme)
+	})
+}
+
+// CheckProjectFile returns an error if [Choose], with the same arguments, would read the sites.toml in dir although
+// the project is not trusted. The commands in that file would run outside the sandbox. The project is not trusted
+// if sandbox is set, or if a setting or the user's own sites file requests a sandbox.
+func CheckProjectFile(rules Rules, dir, file string, args, settings []string, sandbox bool) error {
+	here := format.PathIn(dir, fileName)
+	found, err := os.Lstat(here)
+	if err != nil || file != "" || !needsFile(rules, args) {
+		return nil //nolint:nilerr // the directory has no sites file
+	}
+	user, _ := UserFile() // without a configuration directory, the user has no file
+	if own, err := os.Lstat(user); err == nil && os.SameFile(own, found) {
+		return nil
+	}
+	if f, err := Read(user, rules); err == nil {
+		sandbox = sandbox || slices.ContainsFunc(f.List, func(s *Site) bool { return s.Sandbox })
+	}
+	setsSandbox := func(setting string) bool {
+		key, value, _ := strings.Cut(setting, "=")
+		return strings.HasSuffix("."+strings.TrimSpace(key), ".sandbox") && value != "false"
+	}
+	if !sandbox && !slices.ContainsFunc(settings, setsSandbox) {
+		return nil
+	}
+	return hint.Errorf(fmt.Errorf("%s was not read, because it belongs to the project, and its commands would run outside the sandbox", here),
+		"if you trust the file, add --sites %s; to run on this machine, add --site local:", here)
 }
 
 // resolve returns the sites that args select. The listed sites are those of the file at path.

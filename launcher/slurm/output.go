@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -61,16 +63,16 @@ func User() string { return cmp.Or(os.Getenv("USER"), os.Getenv("LOGNAME"), fmt.
 type output struct {
 	path     string
 	atWorker string // path relative to the project; empty if the file is outside the project
-	umask    disk.Umask
+	template *template
 	file     *os.File
 }
 
-func newOutput(root, path string, umask disk.Umask) *output {
-	o := &output{path: path, umask: umask}
+func (t *template) newOutput(path string) *output {
+	o := &output{path: path, template: t}
 	if path == "" {
 		return o
 	}
-	if at, ok := below(root, project.Real(path)); ok {
+	if at, ok := below(t.submitted.Root, project.Real(path)); ok {
 		o.atWorker = at
 	}
 	return o
@@ -93,10 +95,60 @@ func (o *output) open(site string, truncate bool) (err error) {
 	// Expand %N to the site's name, not the host's. A remote host chooses its own name, and must not
 	// control a path on this machine.
 	path := strings.ReplaceAll(o.path, "%N", filepath.Base(cmp.Or(site, "none")))
-	if err = o.umask.MkdirAll(disk.Paths{}, filepath.Dir(path), 0o777); err == nil {
-		o.file, err = o.umask.OpenFile(disk.Paths{}, path, flags, 0o666)
+	t, dir := o.template, disk.Dir(disk.Paths{})
+	if t.untrusted && path != os.DevNull {
+		if path, err = t.allowedOutput(path); err != nil {
+			return err
+		}
+		root, err := os.OpenRoot(t.submitted.Root)
+		if err != nil {
+			return err
+		}
+		defer root.Close()
+		dir = root
+	}
+	if err = t.umask.MkdirAll(dir, filepath.Dir(path), 0o777); err == nil {
+		o.file, err = t.umask.OpenFile(dir, path, flags, 0o666)
 	}
 	return err
+}
+
+// checkOutputs returns an error if the jobs are untrusted, and would write outside their project.
+func (t *template) checkOutputs() error {
+	if !t.untrusted {
+		return nil
+	}
+	incoming := filepath.Join(t.submitted.Root, incomingName)
+	if _, err := os.Readlink(incoming); err == nil {
+		return hint.Errorf(fmt.Errorf("%s is a symbolic link, so it cannot hold the results of a sandbox", incoming), "remove the link")
+	}
+	stdout, stderr := t.outputPaths(&LoggedJob{Name: t.script.Name})
+	for _, path := range []string{stdout, stderr} {
+		if path == os.DevNull {
+			continue
+		}
+		if _, err := t.allowedOutput(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// allowedOutput returns the path of an untrusted job's output file relative to the project. It returns an error if
+// the job's other files could not be written there either.
+func (t *template) allowedOutput(path string) (string, error) {
+	root, file := t.submitted.Root, project.Real(path)
+	at, inside := below(root, file)
+	why := "it is outside the project"
+	if _, err := os.Readlink(file); err == nil {
+		why = "it is a symbolic link without a target"
+	} else if inside {
+		why = inplace.Refusal(root, file)
+	}
+	if why != "" {
+		return "", hint.Errorf(fmt.Errorf("a job with a sandbox cannot write its output to %s: %s", path, why), "choose a file in %s with sbatch --output FILE", root)
+	}
+	return at, nil
 }
 
 // incomingName is the directory in a project where the files of jobs are first received. Files that could
@@ -107,7 +159,7 @@ const incomingName = ".zorilla-jobs"
 // the job's output directory.
 func makeIncomingDir(root string, j *LoggedJob) (string, error) {
 	dir := filepath.Join(root, incomingName)
-	if !exists(dir, ".gitignore") {
+	if _, err := os.Lstat(filepath.Join(dir, ".gitignore")); err != nil { // do not write through a link
 		if err := errors.Join(os.MkdirAll(dir, 0o777), os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o666)); err != nil {
 			return "", err
 		}

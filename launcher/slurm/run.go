@@ -40,7 +40,7 @@ func (q *Queue) start(j *queuedJob) {
 	q.setState(j, Pending, forResources)
 	r := &run{template: j.batch.template, q: q, job: j}
 	q.wg.Go(func() {
-		r.stdout, r.stderr = newOutput(r.submitted.Root, j.Stdout, r.umask), newOutput(r.submitted.Root, j.Stderr, r.umask)
+		r.stdout, r.stderr = r.newOutput(j.Stdout), r.newOutput(j.Stderr)
 		state, reason, exit := r.conclude(r.execute())
 		q.update(func() {
 			delete(q.active, j)
@@ -67,7 +67,7 @@ func (r *run) spec(out string) launcher.Spec {
 	submitted := r.submitted
 	submitted.Number = r.job.Number
 	submitted.ArrayNumber = r.job.Array
-	batch := &workload.Batch{Script: r.script, ReadOnly: r.q.Inputs, EnvironmentCalls: r.environmentCalls}
+	batch := &workload.Batch{Script: r.script, ReadOnly: r.q.Inputs, UserEnv: r.q.Spec.Env, EnvironmentCalls: r.environmentCalls}
 	script := &batch.Script
 	script.Submitted = &submitted
 	script.Stdout = r.stdout.pattern()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
@@ -40,6 +41,7 @@ type template struct {
 	environmentCalls [][]string // see [workload.Batch]
 	env              []string
 	umask            disk.Umask
+	untrusted        bool                       // the jobs have a sandbox, so the script must not choose files or variables of the user
 	task             []string                   // a Nextflow task's directory and the paths that its script names; nil for other jobs
 	caller           func(record.OutputWritten) // sends output to srun; nil for a job of sbatch
 }
@@ -119,7 +121,11 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 		return nil, fmt.Errorf("--chdir %s: no such directory", t.dir)
 	}
 	root := q.Root
-	if _, ok := below(root, t.dir); !ok {
+	t.untrusted = q.Spec.Sandbox || q.session.RequiresSandbox()
+	if _, ok := below(root, t.dir); !ok && t.untrusted { // a directive may have chosen the directory
+		return nil, hint.Errorf(fmt.Errorf("a job with a sandbox cannot start in %s, which is outside the project", t.dir),
+			"if you trust the job with that directory, run zorilla slurm --dir %s", shellquote.Readable(t.dir))
+	} else if !ok {
 		if root, err = project.RootFor(t.dir); err != nil {
 			return nil, err
 		}
@@ -138,6 +144,9 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	script.Path, script.Dir = filepath.Join(root, scriptName), ""
 	script.Name = strings.ToValidUTF8(format.Shortened(script.Name, wire.MaxName/2), "_")
 	script.SubmitHost, _ = os.Hostname()
+	if err := t.checkOutputs(); err != nil {
+		return nil, err
+	}
 	t.command = command.JobScript("", append([]string{script.Path}, s.Args...), s.Text, "")
 	t.environmentCalls = command.EnvironmentCalls(s.Text)
 	t.task = nextflowTask(s, t.dir)
@@ -148,7 +157,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 }
 
 // chooseVariables selects the environment variables to send with the job: those that the script reads, and
-// those that the submitting program has set.
+// those that the submitting program has set. An untrusted script gets only the second kind.
 func (q *Queue) chooseVariables(t *template, text string, env map[string]string) {
 	for _, kv := range q.Spec.Env {
 		name, _, _ := strings.Cut(kv, "=")
@@ -160,7 +169,14 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 			names = append(names, name)
 		}
 	}
-	v := t.script.Choose(names, func(name string) (string, bool) { value, ok := env[name]; return value, ok })
+	v := t.script.Choose(names, func(name string) (string, bool) {
+		value, ok := env[name]
+		if ok && t.untrusted && os.Getenv(name) == value && !jobscript.OfHost(name) {
+			q.warn("", hint.Add(fmt.Sprintf("not sending %s, which the script reads, to a sandbox", name), "to send it, run zorilla slurm --env "+name))
+			return "", false
+		}
+		return value, ok
+	})
 	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Spec.Env, v.Set), v.Defaults, v.Withheld
 	for _, name := range v.NeedFlag {
 		text := fmt.Sprintf("the variable %s is not sent to jobs, because it may be secret or is too long", name)

@@ -30,12 +30,14 @@ type Batch struct {
 	// that no directory is restricted in this way.
 	ThinDir   string   `json:"thin_dir,omitempty"`
 	ThinPaths []string `json:"thin_paths,omitempty"`
+	// UserEnv lists the entries of Spec.Env that come from the user's --env, and not from the script.
+	UserEnv []string `json:"user_env,omitempty"`
 	// EnvironmentCalls lists the commands by which the script selects environments.
 	EnvironmentCalls [][]string `json:"environment_calls,omitempty"`
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
-func (r *resolver) resolveBatch() error {
+func (r *resolver) resolveBatch() (err error) {
 	j, batch := r.job, r.spec.Batch
 	if len(r.spec.Command) == 0 || batch.Script.Submitted == nil {
 		return errors.New("a batch job needs a command and Script.Submitted")
@@ -53,6 +55,9 @@ func (r *resolver) resolveBatch() error {
 	j.App, j.Args, j.Name = r.spec.Command[0], r.spec.Command[1:], script.Name
 	j.Runtime = "command"
 	j.InPlace = true
+	if script.Stdin, err = r.allowedStdin(script.Stdin); err != nil {
+		return err
+	}
 	j.useScript(&script)
 	j.Workers = max(script.Hosts, 1)
 	if j.Workers > 1 {
@@ -97,6 +102,9 @@ func (r *resolver) resolveBatch() error {
 		query.Sites[i].Local = false
 	}
 	if err := r.useImage(&query); err != nil {
+		return err
+	}
+	if err := r.distrust(&query); err != nil {
 		return err
 	}
 	list, warnings, err := r.target.Packages.find(query, r.target.Updating)

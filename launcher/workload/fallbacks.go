@@ -37,7 +37,14 @@ func (r *resolver) addFallbacks() error {
 	if j.Project != nil {
 		query.Root = j.Project.Root
 	}
-	for _, kv := range j.Env {
+	if !r.spec.Build {
+		query.Untrusted = r.boundary
+	}
+	env := j.Env
+	if j.Untrusted {
+		env = r.userEnv()
+	}
+	for _, kv := range env {
 		if value, ok := strings.CutPrefix(kv, "LD_LIBRARY_PATH="); ok {
 			query.LibraryPath = value
 		}

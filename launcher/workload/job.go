@@ -79,6 +79,9 @@ type Job struct {
 	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
 	Project *project.Project
 	Inputs  []Input
+	// Untrusted is set if the job or one of its sites has a sandbox. The content of the project has then not
+	// chosen any variable or any file outside the project.
+	Untrusted bool
 	// Packages are installed for the workers.
 	Packages packages.List
 	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.

@@ -35,7 +35,7 @@ func (r *resolver) resolvePool() {
 		name, value, _ := strings.Cut(kv, "=")
 		// Libraries set variables to the paths of their own files, which other sites do not have.
 		localOnly := jobscript.IsSecret(name, value) || filepath.IsAbs(value)
-		if !jobscript.OfHost(name) && !((remote || j.Sandbox) && localOnly) {
+		if !jobscript.OfHost(name) && !((remote || j.Untrusted) && localOnly) {
 			env = append(env, kv)
 		}
 	}

@@ -30,6 +30,7 @@ func (r *resolver) findProject() error {
 		Own:        r.unsentPaths(),
 		NoPackages: r.spec.Packages == packages.None,
 		Image:      r.imagePaths(),
+		Untrusted:  r.boundary,
 	})
 	if err != nil {
 		return err
@@ -41,7 +42,14 @@ func (r *resolver) findProject() error {
 	if j.Sweep != nil && j.Sweep.Each() < 0 {
 		r.nameFilesOfFirstTask(p)
 	}
+	untrustedArgs, err := r.interpreterArgs()
+	if err != nil {
+		return err
+	}
 	c.Paths(func(word string) string {
+		if slices.Contains(untrustedArgs, word) {
+			return word
+		}
 		if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
 			return word // the argument differs from task to task
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -34,6 +35,8 @@ type Target struct {
 	PackageSites []packages.Site
 	// MoreSites is set if sites may be added while the job runs.
 	MoreSites bool
+	// Sandbox is set if some site requires a sandbox. As with Spec.Sandbox, the project is then not trusted.
+	Sandbox bool
 
 	// Session is the name of the session in the background, if the job runs in one.
 	Session string
@@ -73,6 +76,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.checkExpansion,
 		r.readSweep,
 		r.readCommand,
+		r.checkTypedLinks,
 		r.preparePlaceholders,
 		r.adoptRanks,
 		r.checkNumbers,
@@ -111,6 +115,8 @@ type resolver struct {
 	spec   Spec
 	target Target
 
+	boundary project.Boundary // zero if the project is trusted
+
 	job     *Job
 	script  *scriptFile    // nil unless the command is a job script
 	image   packages.Image // zero unless the workers run in an image
@@ -125,6 +131,7 @@ type resolver struct {
 // begin creates the job from the fields of the Spec that need no interpretation.
 func (r *resolver) begin() error {
 	spec := &r.spec
+	spec.Binds = splitBinds(spec.Binds)
 	r.job = &Job{
 		WorkerOptions: spec.WorkerOptions,
 		Dir:           spec.Dir,
@@ -157,7 +164,16 @@ func (r *resolver) begin() error {
 		r.job.Out = ""
 		r.job.InPlace = true
 	}
+	r.findBoundary()
 	return r.job.adopt(r.spec, r.target.Machines)
+}
+
+// splitBinds splits the values of --bind at commas, as Apptainer does.
+func splitBinds(values []string) (binds []string) {
+	for _, value := range values {
+		binds = append(binds, strings.Split(value, ",")...)
+	}
+	return binds
 }
 
 // adopt copies to the job the parts of a request that describe the run rather than its program.
@@ -255,6 +271,9 @@ func (r *resolver) findPackages() (err error) {
 	query.RootNotSent = j.Project == nil || !j.Project.SendsAll()
 	query.JuliaProject = valueOf(j.Env, "JULIA_PROJECT")
 	if err := r.useImage(&query); err != nil {
+		return err
+	}
+	if err := r.distrust(&query); err != nil {
 		return err
 	}
 	j.PackagesFrom = query

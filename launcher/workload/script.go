@@ -102,14 +102,16 @@ func (s *scriptFile) command(workDir string, words []string) *command.Command {
 }
 
 // applyScript applies the requests of the job script, if any, to the job.
-func (r *resolver) applyScript() error {
+func (r *resolver) applyScript() (err error) {
 	j, spec, s := r.job, &r.spec, r.script
 	if s == nil {
 		return nil
 	}
 	s.Memory = cmp.Or(j.Memory, s.Memory)
 	s.Walltime = cmp.Or(j.Walltime, s.Walltime)
-	s.Stdin = s.locateStdin(j)
+	if s.Stdin, err = r.allowedStdin(s.locateStdin(j)); err != nil {
+		return err
+	}
 	j.useScript(s.Script)
 	if s.Requeue {
 		j.Retries = 1
@@ -129,6 +131,9 @@ func (r *resolver) applyScript() error {
 	j.Remarks = append(j.Remarks, fmt.Sprintf("%s asks for %v (%s)", s.file, s.Script, source))
 	if s.Mail && !j.HasOnEnd {
 		j.Remarks = append(j.Remarks, hint.Add(s.file+" requests mail, but zorilla sends none", "add --on-end COMMAND to run a local command when the run ends"))
+	}
+	if j.Untrusted {
+		s.dropUnknownOptions()
 	}
 	s.locateFiles(j)
 	s.sendVariables(j)
@@ -225,19 +230,21 @@ func (s *scriptFile) warn(format string, args ...any) {
 // sendVariables gives the job the variables that the script reads.
 func (s *scriptFile) sendVariables(j *Job) {
 	given := variableNames(j.Env)
+	var withheld []string
 	v := s.Choose(s.used.Variables, func(name string) (string, bool) {
 		if slices.Contains(given, name) {
 			return "", false
 		}
 		value, isSet := os.LookupEnv(name)
-		if isSet && j.Sandbox && !jobscript.OfHost(name) { // an untrusted script must not choose the variables that it gets
+		if isSet && j.Untrusted && !jobscript.OfHost(name) { // an untrusted script must not choose the variables that it gets
 			s.warn(hint.Add("not sending %s, which the script reads, to a sandbox", "add --env %[1]s"), name)
+			withheld = append(withheld, name)
 			return "", false
 		}
 		return value, isSet
 	})
 	j.Env = append(v.Set, j.Env...)
-	s.Defaults, s.Withheld = v.Defaults, v.Withheld
+	s.Defaults, s.Withheld = v.Defaults, append(v.Withheld, withheld...)
 	if names := variableNames(v.Defaults); len(names) > 0 {
 		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
 	}

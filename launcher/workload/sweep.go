@@ -125,6 +125,9 @@ func (r *resolver) readList(name string) ([]byte, error) {
 	if err == nil && len(data) > maxListSize {
 		err = fmt.Errorf("the list %s is larger than %d MiB", name, maxListSize>>20)
 	}
+	if err == nil && name != "-" {
+		err = r.checkList(name, data)
+	}
 	return data, err
 }
 

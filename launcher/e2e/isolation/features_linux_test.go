@@ -2,6 +2,7 @@ package isolation_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -68,11 +69,12 @@ func useAsLab(t *testing.T, b *e2e.Bench, name string) *testbed.Host {
 	return host
 }
 
-// runScript runs a shell script in a new directory whose sites file has the site "lab".
+// runScript runs a shell script in a new directory. The user's sites file has the site "lab".
 func runScript(t *testing.T, b *e2e.Bench, bin, script string, env []string) {
 	const sites = "[site.lab]\nurl = 'ssh://lab'\nslots = 3\nuse = 'all'\n"
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "sites.toml"), []byte(sites), 0o600); err != nil {
+	dir, config := t.TempDir(), t.TempDir()
+	file := filepath.Join(config, "zorilla", "sites.toml")
+	if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(sites), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	here, err := os.Getwd()
@@ -86,6 +88,7 @@ func runScript(t *testing.T, b *e2e.Bench, bin, script string, env []string) {
 	cmd.WaitDelay = 5 * time.Second
 	cmd.Env = slices.Concat(os.Environ(), env, []string{
 		"HOME=" + b.Home,
+		"XDG_CONFIG_HOME=" + config,
 		"XDG_STATE_HOME=" + b.Dir + "/state",
 		"XDG_CACHE_HOME=" + b.Dir + "/cache",
 		"PATH=" + bin + ":" + os.Getenv("PATH"),

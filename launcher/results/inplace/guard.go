@@ -50,6 +50,12 @@ func newGuard(r *Run) *guard {
 	return g
 }
 
+// Refusal returns the reason why a site must not write to a path in the project root, or "" if it may. Neither path
+// may contain symbolic links.
+func Refusal(root, path string) string {
+	return newGuard(&Run{Dir: root}).path(root, path)
+}
+
 // refuses returns the reason why a result must not be put in place, or "" if it may be. The path named is
 // its destination before local links were followed, and from is its current location.
 func (g *guard) refuses(f *result, named, from string) string {

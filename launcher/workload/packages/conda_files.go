@@ -118,7 +118,7 @@ func (s *environmentFileSource) extended(specs []string) source {
 
 // identify implements [source].
 func (s *environmentFileSource) identify(w io.Writer) error {
-	fmt.Fprintf(w, "%q %q\n", s.text, s.o.expandAll(s.all.Channels))
+	fmt.Fprintf(w, "%q %q\n", s.text, expandAll(s.all.Channels, s.o.Getenv))
 	for _, name := range slices.Sorted(maps.Keys(s.all.Variables)) {
 		fmt.Fprintln(w, slices.Contains(s.o.Variables, name))
 	}
@@ -134,6 +134,9 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 		return err
 	}
 	for _, spec := range e.Specs {
+		if w.untrusted && (strings.HasPrefix(spec, "-") || strings.Contains(spec, "$")) { // the tool would read an option or a variable
+			return fmt.Errorf("%q is not a conda package", spec)
+		}
 		if conda.Redact(spec) != spec { // other users can read the arguments of the conda tool
 			return hint.Errorf(fmt.Errorf("%s: the package %s has a password or token in its URL", filepath.Base(s.path), conda.Redact(spec)),
 				"move the channel's URL to the list channels, and write only the package's name and version")
@@ -150,7 +153,7 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 	}
 	var list []condaPackage
 	if len(specs) > 0 {
-		if list, err = w.solveConda(condaRequest{Specs: specs, Channels: s.o.expandAll(e.Channels)}); err != nil {
+		if list, err = w.solveConda(condaRequest{Specs: specs, Channels: expandAll(e.Channels, w.getenv)}); err != nil {
 			return err
 		}
 	}
@@ -171,9 +174,9 @@ func (s *environmentFileSource) prepare(w *preparation) error {
 
 // expandAll returns a copy of texts with the environment variables expanded. Conda's files use variables to
 // keep tokens out of URLs.
-func (o *Options) expandAll(texts []string) (list []string) {
+func expandAll(texts []string, getenv func(string) string) (list []string) {
 	for _, text := range texts {
-		list = append(list, os.Expand(text, o.Getenv))
+		list = append(list, os.Expand(text, getenv))
 	}
 	return list
 }

@@ -174,7 +174,7 @@ func (s *condaLockSource) addPackages(w *preparation) error {
 	var list []condaPackage
 	var pypi []lockedPackage
 	for _, p := range locked {
-		p.Location = os.Expand(p.Location, s.o.Getenv)
+		p.Location = os.Expand(p.Location, w.getenv)
 		switch p.Kind {
 		case condafile.Conda:
 			list = append(list, s.condaPackage(p))

@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -56,7 +57,11 @@ func (s *condaEnvSource) installed() (*installation, error) {
 	if s.venv != "" {
 		in.Dirs = nil // hosts get one merged environment, so their lists would differ from the two lists here
 	}
-	if !s.o.hasLocalSite() {
+	if err := cmp.Or(s.o.checkEnvironment(s.prefix), s.o.checkEnvironment(s.venv)); err != nil {
+		return nil, err
+	}
+	in.Untrusted = s.o.distrusts(s.prefix)
+	if !s.o.hasLocalSite() || in.Untrusted {
 		return in, nil // no worker needs the variables, so do not run the activation scripts
 	}
 	in.Env, in.Links = s.localCalls()
@@ -253,7 +258,7 @@ func (w *preparation) useCachedArchives(env *condaenv.Env, list []condaPackage) 
 		i := slices.IndexFunc(list, func(q condaPackage) bool { return q.Name == p.Name && q.SHA256 == p.SHA256 })
 		path := p.CachedArchive()
 		switch {
-		case i < 0 || path == "":
+		case i < 0 || path == "", w.untrusted && p.SHA256 == "":
 		case w.planOnly || p.SHA256+p.MD5 == "":
 			list[i].Path = path
 		default:

@@ -22,6 +22,8 @@
 // micromamba. It downloads files into the user's [Cache], and checks them against their hashes. Credentials are
 // used only for these downloads, and are never sent to a site.
 //
+// The project of a job with a sandbox is not trusted. The rules for such a project are in untrusted.go.
+//
 // # Files and subpackages
 //
 // The files of this package implement the sources. The subpackages parse files and run tools, and do not depend

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -20,6 +21,8 @@ type FallbackOptions struct {
 	Root        string         // absolute path of the project; empty if there is none
 	LibraryPath string         // the value of LD_LIBRARY_PATH
 	Cache       string         // cache directory; empty means the user's default
+	// Untrusted limits the shared libraries that the project's programs can choose; see [Options.Untrusted].
+	Untrusted project.Boundary
 	// Local is set if all workers run on this machine, with the environment of this process.
 	Local bool
 

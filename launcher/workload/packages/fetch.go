@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -40,6 +41,11 @@ func (w *preparation) fetch(list []artefact) error {
 
 // fetchWith is like fetch, but uses the given downloader.
 func (w *preparation) fetchWith(d *downloader, list []artefact) error {
+	for _, a := range list {
+		if err := cmp.Or(w.checkFile(a.Path), w.checkFile(a.URL)); err != nil {
+			return err
+		}
+	}
 	g, ctx := errgroup.WithContext(w.ctx)
 	g.SetLimit(maxDownloads)
 	d.step = progress.Start(ctx, "downloading packages", 0)

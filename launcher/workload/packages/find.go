@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 // Values of [Options.Choice] that are not file names.
@@ -41,6 +42,10 @@ type Options struct {
 	Image  Image    // the image in which the workers run; a reference must be pinned
 	Build  bool     // run install scripts, and build packages that have no wheel
 	Prefix string   // the virtual or conda environment in which a batch job was submitted, if any
+	// Untrusted is set if the workers run in a sandbox. No code of the project then runs on this machine. Its
+	// package files get no file outside the boundary, and no variable other than GrantedVariables.
+	Untrusted        project.Boundary
+	GrantedVariables []string
 
 	// The workers.
 
@@ -71,6 +76,7 @@ type findings struct {
 	interpreters []interpreterSource // R and Julia, if the command uses them
 	required     []string            // see [List.Required]
 
+	checked []string     // the environments that have passed [Options.checkEnvironment]
 	uvPath  string       // the uv that checked the project; may be empty
 	scripts *string      // cache of [Options.scriptsText]
 	system  *interpreter // cache of [Options.systemPython]
@@ -78,9 +84,10 @@ type findings struct {
 
 // A Site describes a site of the job.
 type Site struct {
-	Name  string
-	Local bool     // the site is this machine
-	With  []string // conda packages that workers at the site get in addition to [Options.With]
+	Name    string
+	Local   bool     // the site is this machine
+	Sandbox bool     // the site requires a sandbox
+	With    []string // conda packages that workers at the site get in addition to [Options.With]
 }
 
 // hasLocalSite reports whether the job may run on this machine.
@@ -97,6 +104,9 @@ func Find(o Options) (List, error) {
 		return nil, nil
 	}
 	if err := o.validate(); err != nil {
+		return nil, err
+	}
+	if err := o.checkEnvironment(o.Prefix); err != nil { // a host may use it even without a layer
 		return nil, err
 	}
 	if o.Choice != None {
@@ -223,7 +233,9 @@ func (o *Options) layersOf(sources ...source) (list List, err error) {
 				return nil, err
 			}
 		}
-		inPlace := func(site Site) bool { return site.Local && here != nil && len(o.addedTo(s, site)) == 0 }
+		inPlace := func(site Site) bool {
+			return site.Local && here != nil && !here.Untrusted && len(o.addedTo(s, site)) == 0
+		}
 		key := func(site Site) string { return fmt.Sprintf("%v %q", inPlace(site), o.addedTo(s, site)) }
 		layers, err := o.layersBySite(key, func(site Site) (*Layer, error) {
 			if inPlace(site) {

@@ -117,8 +117,18 @@ func (call invocation) code(extension string) string {
 }
 
 // lookPath returns the path of a program on this machine, or "". The project's conda environment comes before
-// the PATH. If the program is in that environment, prefix is the environment's directory.
+// the PATH. If the program is in that environment, prefix is the environment's directory. The path is empty if
+// this process must not run the program.
 func (o *Options) lookPath(program string) (path, prefix string) {
+	path, prefix = o.locate(program)
+	if !o.mayRun(path) {
+		return "", prefix
+	}
+	return path, prefix
+}
+
+// locate implements [Options.lookPath] for a trusted project.
+func (o *Options) locate(program string) (path, prefix string) {
 	path, _ = exec.LookPath(filepath.Base(program)) // the path is empty if the program is missing
 	named := filepath.Base(program) != program && isFile(absolute(o.Dir, program))
 	if named {

@@ -85,7 +85,7 @@ func (o *Options) localJulia(calls []invocation) (_ *julia.Installation, prefix 
 	if own := filepath.Join(prefix, "share", "julia"); prefix != "" && !strings.HasPrefix(depots, own) {
 		depots = own + string(os.PathListSeparator) + depots // as when the conda environment is activated
 	}
-	return julia.Inspect(command, first.dir, depots, cmp.Or(o.Getenv("HOME"), o.Getenv("USERPROFILE"))), prefix
+	return julia.Inspect(command, o.queryDir(first.dir), depots, cmp.Or(o.Getenv("HOME"), o.Getenv("USERPROFILE"))), prefix
 }
 
 // addUsedBy adds the environments from which the calls of Julia may load packages.
@@ -211,6 +211,9 @@ func (s *juliaSource) add(file, name string) (*julia.Environment, error) {
 	if e := s.environment(file); e != nil || file == "" {
 		return e, nil
 	}
+	if err := s.checkLinks(filepath.Dir(file)); err != nil {
+		return nil, err
+	}
 	e, err := julia.Open(file, s.julia.Version)
 	if err != nil {
 		return nil, err
@@ -222,6 +225,18 @@ func (s *juliaSource) add(file, name string) (*julia.Environment, error) {
 	}
 	s.environments = append(s.environments, e)
 	return e, nil
+}
+
+// checkLinks returns an error if the directory of an environment has a TOML file that is a link out of an
+// untrusted project.
+func (s *juliaSource) checkLinks(dir string) error {
+	names, _ := fs.Glob(os.DirFS(dir), "*.toml") // the pattern is valid
+	for _, name := range names {
+		if err := s.o.Untrusted.CheckLink(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // environment returns the source's environment with the given project file, or nil.

@@ -188,6 +188,11 @@ func (p platform) juliaTriplet() string {
 
 // addDepot instantiates the environments, and adds their packages and artifacts to the set.
 func (s *juliaSource) addDepot(w *preparation) error {
+	for _, e := range s.environments {
+		if s.o.distrusts(e.Dir()) && len(e.Deps())+len(s.copied(e)) > 0 { // packages choose their artifacts with code
+			return errNeedsTrust("instantiating " + filepath.Base(e.Project))
+		}
+	}
 	if !slices.ContainsFunc(s.environments, func(e *julia.Environment) bool { return len(e.Deps()) > 0 }) {
 		return nil
 	}
@@ -201,7 +206,7 @@ func (s *juliaSource) addDepot(w *preparation) error {
 		Environments: s.environments,
 		Triplet:      w.platform.juliaTriplet(),
 		Build:        s.o.Build,
-		Dir:          s.o.Dir,
+		Dir:          s.o.queryDir(s.o.Dir),
 		Depot:        w.cache.join(toolsName, "julia"),
 		Temp:         temp,
 	})

@@ -33,6 +33,8 @@ type Layer struct {
 	source source
 	cache  *Cache
 
+	untrusted bool // see [Options.isUntrusted]
+
 	delegate Delegate // asks another process to download the packages; nil if this process does it
 }
 
@@ -61,6 +63,9 @@ type installation struct {
 	Dirs  []string    // the directories that hold the packages, such as a virtual environment or node_modules
 	Env   []string    // variables that activate the environment; see [wire.Layer]
 	Links []wire.Link // links that make the environment visible in a worker's directory
+	// Untrusted is set if the environment cannot be used in place, because its activation would run code of an
+	// untrusted project or would choose files for the sandbox. Workers on this machine then install a copy.
+	Untrusted bool
 }
 
 // Programs classifies layers by the programs that they may provide.
@@ -93,6 +98,10 @@ func (o *Options) newLayer(s source) (*Layer, error) {
 	l := &Layer{From: s.label(), Programs: s.programs(), opts: o, source: s, cache: cache}
 	h := sha256.New()
 	fmt.Fprintf(h, "3 %s %v\n", s.label(), o.Build)
+	l.untrusted = o.isUntrusted(s)
+	if l.untrusted {
+		fmt.Fprintf(h, "untrusted %q\n", o.GrantedVariables)
+	}
 	if err := s.identify(h); err != nil {
 		return nil, err
 	}

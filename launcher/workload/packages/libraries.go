@@ -56,6 +56,10 @@ func (o *FallbackOptions) findLibraries() (source, *wire.Needs) {
 		if builds && native.Contains(o.Root, f.Path) {
 			continue // a copy from this machine would hide the library that the worker builds
 		}
+		if err := o.checkLibrary(f); err != nil {
+			o.Warn(err.Error())
+			continue
+		}
 		needs.Libraries = append(needs.Libraries, f.Binary)
 		s.Libraries = append(s.Libraries, library{Name: f.Name, Path: f.Path, Own: f.Own, Stamp: fileStamp(f.Path)})
 	}
@@ -74,6 +78,16 @@ func (o *FallbackOptions) findLibraries() (source, *wire.Needs) {
 		o.Warn(hint.Add(text, "start each program with its own zorilla run"))
 	}
 	return s, needs
+}
+
+// checkLibrary returns an error if a program of an untrusted project has chosen a library of the user. The system's
+// libraries and those in the user's LD_LIBRARY_PATH are allowed.
+func (o *FallbackOptions) checkLibrary(f *native.File) error {
+	isOnPath := func(dir string) bool { return filepath.IsAbs(dir) && native.Contains(dir, f.Path) }
+	if !f.Own || slices.ContainsFunc(filepath.SplitList(o.LibraryPath), isOnPath) {
+		return nil
+	}
+	return o.Untrusted.Check(f.Path)
 }
 
 // compiledPrograms returns the ELF programs that the command names and that are sent to the workers. It

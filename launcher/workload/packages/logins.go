@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
 	"os/exec"
@@ -90,29 +91,31 @@ var (
 	notLetters  = lazyregexp.New(`[^A-Z0-9]`)
 )
 
-// expanded returns the text of a file with each ${NAME} replaced by that environment variable. It returns
+// expanded returns the text of a file with each ${NAME} replaced by the result of getenv. It returns
 // "" if the file cannot be read.
-func expanded(file string) string {
+func expanded(file string, getenv func(string) string) string {
 	text, _ := readSmall(file)
-	return variable.ReplaceAllStringFunc(string(text), os.ExpandEnv)
+	return variable.ReplaceAllStringFunc(string(text), func(name string) string { return os.Expand(name, getenv) })
 }
 
 // settings parses KEY = VALUE lines, as in the configuration files of npm and pip. Later files take
 // precedence.
-func settings(files ...string) map[string]string {
+func settings(getenv func(string) string, files ...string) map[string]string {
 	all := make(map[string]string)
 	for _, file := range files {
-		for _, m := range setting.FindAllStringSubmatch(expanded(file), -1) {
+		for _, m := range setting.FindAllStringSubmatch(expanded(file, getenv), -1) {
 			all[m[1]] = strings.Trim(strings.Join(strings.Fields(m[2]), " "), `"'`)
 		}
 	}
 	return all
 }
 
-// readNPM adds the logins in the user's .npmrc and in the .npmrc in dir.
-func (l *logins) readNPM(dir string) {
+// readNPM adds the logins in the user's .npmrc and in the .npmrc in dir. The second file gets its variables from
+// getenv.
+func (l *logins) readNPM(dir string, getenv func(string) string) {
 	home, _ := os.UserHomeDir()
-	all := settings(cmp.Or(os.Getenv("NPM_CONFIG_USERCONFIG"), os.Getenv("npm_config_userconfig"), filepath.Join(home, ".npmrc")), filepath.Join(dir, ".npmrc"))
+	all := settings(os.Getenv, cmp.Or(os.Getenv("NPM_CONFIG_USERCONFIG"), os.Getenv("npm_config_userconfig"), filepath.Join(home, ".npmrc")))
+	maps.Copy(all, settings(getenv, filepath.Join(dir, ".npmrc")))
 	for key, value := range all {
 		switch address, name, _ := cutLast(key, ":"); name {
 		case "_authToken":
@@ -140,15 +143,28 @@ func (w *preparation) useRegistries(lists []string) {
 	type index struct{ Name, URL string }
 	var indexes []index
 	texts := slices.Clone(w.opts.uv.Index)
-	for _, file := range slices.Concat(lists, configFiles("uv/uv.toml"), []string{os.Getenv("UV_CONFIG_FILE"), w.opts.nearest("uv.toml"), w.opts.nearest("pyproject.toml"), filepath.Join(w.opts.Root, "pyproject.toml")}) {
+	userFiles := append(configFiles("uv/uv.toml"), os.Getenv("UV_CONFIG_FILE"))
+	for _, file := range slices.Concat(lists, userFiles, []string{w.opts.nearest("uv.toml"), w.opts.nearest("pyproject.toml"), filepath.Join(w.opts.Root, "pyproject.toml")}) {
 		var config struct {
 			Index []index
 			Tool  struct{ UV struct{ Index []index } }
 		}
-		text := expanded(file)
+		isTrusted := !w.opts.Untrusted.IsSet() || slices.Contains(userFiles, file)
+		getenv := os.Getenv
+		if !isTrusted {
+			getenv = w.getenv
+		}
+		text := expanded(file, getenv)
 		texts = append(texts, text)
-		if toml.Unmarshal([]byte(text), &config) == nil {
-			indexes = slices.Concat(indexes, config.Index, config.Tool.UV.Index)
+		if toml.Unmarshal([]byte(text), &config) != nil {
+			continue
+		}
+		for _, x := range slices.Concat(config.Index, config.Tool.UV.Index) {
+			// A project can give its own URL to the name of the user's index.
+			password := indexVariable(x.Name) + "_PASSWORD"
+			if isTrusted || w.getenv(password) != "" || os.Getenv(password) == "" {
+				indexes = append(indexes, x)
+			}
 		}
 	}
 	own := strings.Fields(os.ExpandEnv("$UV_INDEX $UV_DEFAULT_INDEX $UV_INDEX_URL $UV_EXTRA_INDEX_URL"))
@@ -165,7 +181,7 @@ func (w *preparation) useRegistries(lists []string) {
 	}
 	w.logins.uv = w.uv
 	for _, x := range indexes {
-		name := "UV_INDEX_" + notLetters.ReplaceAllString(strings.ToUpper(x.Name), "_")
+		name := indexVariable(x.Name)
 		if user, password := os.Getenv(name+"_USERNAME"), os.Getenv(name+"_PASSWORD"); user+password != "" {
 			w.logins.add(x.URL, basic(user, password))
 		}
@@ -178,11 +194,16 @@ func (w *preparation) useRegistries(lists []string) {
 	}
 }
 
+// indexVariable returns the prefix of the variables with the login for the named index.
+func indexVariable(index string) string {
+	return "UV_INDEX_" + notLetters.ReplaceAllString(strings.ToUpper(index), "_")
+}
+
 // pipIndexes returns the registries in pip's settings as environment variables for uv, which does not read
 // pip's settings.
 func pipIndexes() (env []string) {
 	home, _ := os.UserHomeDir()
-	all := settings(slices.Concat([]string{"/etc/pip.conf", filepath.Join(home, ".pip", "pip.conf")}, configFiles("pip/pip.conf"), configFiles("pip/pip.ini"), []string{os.Getenv("PIP_CONFIG_FILE")})...)
+	all := settings(os.Getenv, slices.Concat([]string{"/etc/pip.conf", filepath.Join(home, ".pip", "pip.conf")}, configFiles("pip/pip.conf"), configFiles("pip/pip.ini"), []string{os.Getenv("PIP_CONFIG_FILE")})...)
 	for key, name := range map[string]string{"index-url": "INDEX_URL", "extra-index-url": "EXTRA_INDEX_URL"} {
 		if value := cmp.Or(os.Getenv("PIP_"+name), all[key]); value != "" {
 			env = append(env, "UV_"+name+"="+value)

@@ -35,6 +35,9 @@ type nodeLock struct {
 }
 
 func (s *nodeSource) read() (*nodeLock, error) {
+	if err := s.o.Untrusted.CheckLink(s.path); err != nil {
+		return nil, err
+	}
 	data, err := readSmall(s.path)
 	if err != nil {
 		return nil, err
@@ -223,7 +226,7 @@ func (s *nodeSource) download(w *preparation, lock *nodeLock, places []string) (
 	for _, dst := range slices.Sorted(maps.Keys(files)) {
 		w.add(w.cache.fileOf(files[dst]), dst)
 	}
-	w.logins.readNPM(dir)
+	w.logins.readNPM(dir, w.getenv)
 	return archives, w.fetch(slices.Collect(maps.Values(files)))
 }
 
@@ -233,7 +236,11 @@ func (s *nodeSource) addManifests(w *preparation, lock *nodeLock) error {
 		if !filepath.IsLocal(dir) {
 			return hint.Errorf(fmt.Errorf("the package in %s is outside the project", dir), "run npm install first")
 		}
-		manifest, err := readSmall(filepath.Join(filepath.Dir(s.path), dir, "package.json"))
+		file := filepath.Join(filepath.Dir(s.path), dir, "package.json")
+		if err := s.o.Untrusted.CheckLink(file); err != nil {
+			return err
+		}
+		manifest, err := readSmall(file)
 		if err != nil {
 			return err
 		}
@@ -297,7 +304,7 @@ func integrityOf(s string) map[string]string {
 
 // registryOf returns the URL of the registry that npm uses in dir.
 func registryOf(w *preparation, dir string) (string, error) {
-	out, err := queryProgram(w.ctx, dir, "npm", "config", "get", "registry")
+	out, err := queryProgram(w.ctx, w.opts.queryDir(dir), "npm", "config", "get", "registry")
 	if errors.Is(err, exec.ErrNotFound) {
 		return "", hint.Errorf(errors.New("package-lock.json has no download URLs, and npm is not installed to provide the registry"),
 			"install npm, or regenerate the file without omit-lockfile-registry-resolved")

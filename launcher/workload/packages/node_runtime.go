@@ -51,7 +51,7 @@ func (o *Options) nodeVersion() string {
 	if o.project != nil && o.project.programs() == AnyProgram && envdir.IsPrefix(envdir.Entries(filepath.Dir(filepath.Dir(path)))) {
 		return ""
 	}
-	out, err := queryProgram(context.Background(), o.Dir, path, "--version") // version managers choose by directory
+	out, err := queryProgram(context.Background(), o.queryDir(o.Dir), path, "--version") // version managers choose by directory
 	if err != nil {
 		return ""
 	}

@@ -304,6 +304,13 @@ func (ws *pixiWorkspace) updateLock() error {
 	flags := ws.flags()
 	exists := isFile(ws.path(pixiLockName))
 	switch {
+	case ws.isUntrusted() && !exists:
+		return errNeedsTrust("creating " + pixiLockName)
+	case ws.isUntrusted():
+		if !flags.Frozen {
+			ws.o.Warn(hint.Add("in a sandbox, "+pixiLockName+" is used as it is, even if it is out of date", "set PIXI_FROZEN=true to hide this warning"))
+		}
+		return ws.readLock()
 	case ws.tool == nil && !exists:
 		return hint.Errorf(fmt.Errorf("%s has no lock file, and this machine has no pixi to create one", filepath.Base(ws.manifest)), "install pixi: %s", pixi.InstallCommand)
 	case ws.tool == nil || flags.Frozen && exists:
@@ -334,6 +341,10 @@ func (ws *pixiWorkspace) updateLock() error {
 	}
 	return ws.readLock()
 }
+
+// isUntrusted reports whether pixi must not run for the workspace, because it may run the workspace's build
+// backends and activation scripts.
+func (ws *pixiWorkspace) isUntrusted() bool { return ws.o.Untrusted.IsSet() && ws.active == "" }
 
 // lockIsCurrent reports whether the lock file exists and matches the manifest.
 func (ws *pixiWorkspace) lockIsCurrent() bool {
@@ -390,7 +401,7 @@ func (ws *pixiWorkspace) usedInPlace(name string) bool {
 	switch {
 	case name == ws.active:
 		return true
-	case err != nil || !ws.o.hasLocalSite():
+	case err != nil || !ws.o.hasLocalSite() || ws.o.Untrusted.IsSet():
 		return false
 	case ws.tool == nil || ws.locks != nil && !supported:
 		return false

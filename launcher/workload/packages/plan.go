@@ -2,7 +2,6 @@ package packages
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,8 +40,8 @@ func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 	defer remove()
 	work := &preparation{Layer: l, ctx: ctx, platform: target, report: func(string) {}, dir: dir, planOnly: true}
 	work.estimate.Files = make(map[string]int64)
-	if err := l.source.prepare(work); err != nil {
-		return Estimate{}, fmt.Errorf("%s: %w", l.source.label(), err)
+	if err := work.run(); err != nil {
+		return Estimate{}, err
 	}
 	work.estimate.Bytes = work.set.Bytes
 	work.estimate.Digest = work.set.Digest

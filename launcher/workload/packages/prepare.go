@@ -46,8 +46,9 @@ type preparation struct {
 	platform platform
 	lacks    []string
 	report   func(string)
-	dir      string // temporary directory for the files that are generated
-	planOnly bool   // only estimate the set, for a plan; see [preparation.planFetch]
+	dir      string   // temporary directory for the files that are generated
+	planOnly bool     // only estimate the set, for a plan; see [preparation.planFetch]
+	withheld []string // see [preparation.getenv]
 	estimate Estimate
 	set      Set
 	recipe   install.Recipe
@@ -96,8 +97,8 @@ func (l *Layer) Prepare(ctx context.Context, on string, lacks []string, report f
 	}
 	defer remove()
 	work := &preparation{Layer: l, ctx: ctx, platform: target, lacks: lacks, report: report, dir: temp}
-	if err := l.source.prepare(work); err != nil {
-		return nil, fmt.Errorf("%s: %w", l.source.label(), err)
+	if err := work.run(); err != nil {
+		return nil, err
 	}
 	if err := work.finish(dir); err != nil {
 		return nil, err

@@ -238,7 +238,10 @@ func (s *pythonSource) collect(set *wheelSet) error {
 	if err != nil {
 		return err
 	}
-	if own := s.ownPackage(); own != nil {
+	if own := s.ownPackage(); own != nil && set.untrusted {
+		set.warn(hint.Add(fmt.Sprintf("the project's own package %s is not installed, because its build would run outside the sandbox", own.Name),
+			"if you trust the project, add --build"))
+	} else if own != nil {
 		wanted = append(slices.DeleteFunc(wanted, func(p lockedPackage) bool { return p.Name == own.Name }), *own)
 	}
 	if wanted, err = set.addWith(wanted, env, set.version); err != nil {

@@ -29,7 +29,7 @@ func (s *wheelSet) addSource(p lockedPackage) error {
 
 // addDirectory adds a package that is not installed, and whose source is in a local directory.
 func (s *wheelSet) addDirectory(name string, source *lockedDirectory) error {
-	if _, inside := s.opts.inCopy(source.Path); !inside || !source.Editable || s.planOnly {
+	if _, inside := s.opts.inCopy(source.Path); !inside || !source.Editable || s.planOnly || s.opts.Untrusted.IsSet() {
 		return s.build(name, source.Path)
 	}
 	// Install the package in a temporary environment, to learn from its build backend where its modules are.
@@ -101,6 +101,9 @@ func (s *wheelSet) builder() []string {
 // build runs the build backend of the package in a local directory or source archive, and adds the wheel. It fails
 // unless the wheel runs on the platform. A plan builds nothing.
 func (s *wheelSet) build(name, source string) error {
+	if s.opts.Untrusted.IsSet() {
+		return errNeedsTrust("building " + name)
+	}
 	if s.planOnly {
 		s.estimate.Count++
 		s.estimate.Unsized++

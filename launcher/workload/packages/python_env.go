@@ -23,6 +23,9 @@ func (s *pythonSource) openEnv() (*pydist.Env, error) {
 	if s.env == "" {
 		return new(pydist.Env), nil
 	}
+	if err := s.o.checkEnvironment(s.env); err != nil {
+		return nil, err
+	}
 	return pydist.Open(s.env)
 }
 
@@ -121,6 +124,9 @@ func (s *pythonSource) installed() (*installation, error) {
 	}
 	for _, other := range s.o.namedEnvironments() {
 		if path, ok := pydist.Below(s.o.Root, other.dir); ok && other.dir != s.env {
+			if err := s.o.checkEnvironment(other.dir); err != nil {
+				return nil, err
+			}
 			here.Links = append(here.Links, wire.Link{Path: path, Target: other.dir})
 		}
 	}

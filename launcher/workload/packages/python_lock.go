@@ -33,6 +33,10 @@ func (s *pythonSource) lock(w *preparation, version string) (wanted, all []locke
 		data, err = readSmall(s.path)
 	case scriptList:
 		w.report("resolving versions")
+		if w.untrusted {
+			wanted, err = s.lockUntrustedScript(w, version)
+			return wanted, nil, err
+		}
 		data, err = w.uv.run(w.ctx, dir, slices.Concat([]string{"export", "--script", s.path, "--format", "pylock.toml"}, s.o.uv.Index, w.noBuild())...)
 	case requirements:
 		if _, local := withReferences(s.path); w.planOnly && slices.ContainsFunc(local, needsBuildToLock) {
@@ -203,7 +207,9 @@ func (w *preparation) runCompile(version, dir string, args []string) (*pylock, e
 	data, err := w.uv.run(w.ctx, dir, slices.Concat([]string{"pip", "compile", "--generate-hashes", "--python-version", version, "--python-platform", w.platform.uv(), "--format", "pylock.toml"},
 		w.opts.uv.Index, w.noBuild(), args)...)
 	if err != nil {
-		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
+		if text := err.Error(); strings.Contains(text, "PYTHONHASHSEED") && w.opts.Untrusted.IsSet() { // see noBuilds
+			err = errNeedsTrust("locking an editable package")
+		} else if strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
 			if w.opts.Build && w.planOnly {
 				return new(pylock), nil // planning builds nothing, so the packages remain unknown
 			}

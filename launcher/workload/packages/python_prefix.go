@@ -155,5 +155,5 @@ func (w *preparation) useUV(lists []string) (err error) {
 		return err
 	}
 	w.useRegistries(lists)
-	return nil
+	return w.restrictUV(lists)
 }

@@ -75,7 +75,13 @@ func (o *Options) uvProject(dir string) (source, error) {
 		return o.virtualEnvironment(env), nil
 	}
 	synced := false
-	if !o.uv.has("--no-sync") {
+	switch {
+	case o.uv.has("--no-sync"):
+	case o.Untrusted.IsSet(): // uv would run the project's interpreter and build backend
+		if lockFileOf(dir) != "" && !o.uv.has("--frozen") {
+			o.Warn(hint.Add("in a sandbox, uv.lock is used as it is, even if it is out of date", "add --frozen after uv run to hide this warning"))
+		}
+	default:
 		var err error
 		if synced, err = o.updateUVProject(dir, env); err != nil {
 			return nil, err

@@ -28,7 +28,13 @@ var describeScript string
 // describePython runs the Python at the path program to describe it. The result is empty if that fails.
 func (o *Options) describePython(program string, modules []string) (found interpreter) {
 	args := append([]string{"-B", "-c", describeScript}, modules...)
-	out, err := queryProgram(context.Background(), o.Dir, program, args...) // pyenv chooses the version by the directory
+	if o.Untrusted.IsSet() {
+		args = append([]string{"-E"}, args...) // PYTHONPATH may name the project
+	}
+	if !o.mayRun(program) {
+		return interpreter{}
+	}
+	out, err := queryProgram(context.Background(), o.queryDir(o.Dir), program, args...) // pyenv chooses the version by the directory
 	if err != nil || json.Unmarshal([]byte(out), &found) != nil {
 		return interpreter{}
 	}

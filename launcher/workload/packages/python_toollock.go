@@ -90,7 +90,7 @@ func supportedPython(preferred, versions string) string {
 // packages returns the locked packages for the platform and a Python version, with the URLs of their files.
 func (l *toolLock) packages(w *preparation, version string) (list []lockedPackage, err error) {
 	run := l.run
-	if l.Stale || run.IsStale(w.ctx, run.dir) {
+	if l.Stale || !w.untrusted && run.IsStale(w.ctx, run.dir) {
 		w.warn(hint.Add(fmt.Sprintf("%s has changed since %s was written; workers get the locked versions", run.Manifest, run.LockFile), "run "+run.Name+" lock"))
 	}
 	if l.AllGroups {
@@ -210,11 +210,14 @@ func (l *toolLock) lookUp(w *preparation, version string, index pytool.Index, pi
 // useOnlyIndex makes uv use one index, with the user's login for it. The login is passed in uv's environment,
 // because other users can read its arguments.
 func (w *preparation) useOnlyIndex(index pytool.Index) error {
-	u, err := url.Parse(os.ExpandEnv(index.URL))
+	u, err := url.Parse(os.Expand(index.URL, w.getenv))
 	if err != nil {
 		return fmt.Errorf("the index %s has an invalid URL", index.Name) // the error of Parse may contain a password
 	}
 	user, password := index.Login()
+	if w.untrusted && user+password != "" { // the project chooses both the name and the URL of the index
+		return hint.Errorf(fmt.Errorf("the index %s does not get your login in a sandbox", index.Name), trustHint)
+	}
 	if u.User != nil {
 		user = u.User.Username()
 		password, _ = u.User.Password()

@@ -99,7 +99,10 @@ func (o *Options) toolProject() (source, error) {
 
 // environmentOf returns the directory of the environment that a tool would use, or "" if there is none.
 func (o *Options) environmentOf(run *toolRun) (string, error) {
-	prefix, err := run.Environment(context.Background(), run.dir)
+	prefix, err := "", exec.ErrNotFound
+	if !o.Untrusted.IsSet() { // the tool would run the project's plugins and interpreter
+		prefix, err = run.Environment(context.Background(), run.dir)
+	}
 	candidates := []string{prefix}
 	if errors.Is(err, exec.ErrNotFound) { // all tools use these by default
 		candidates = []string{o.Getenv("VIRTUAL_ENV"), filepath.Join(run.dir, ".venv")}

@@ -151,7 +151,7 @@ func (c *Cache) uvByPip(ctx context.Context, to string) error {
 			errs = append(errs, err)
 			continue
 		}
-		cmd := newCommand(ctx, "", found, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:", "--dest", dir, "uv")
+		cmd := newCommand(ctx, dir, found, "-m", "pip", "download", "--quiet", "--no-deps", "--only-binary=:all:", "--dest", dir, "uv") // -m searches the current directory
 		if out, err := cmd.CombinedOutput(); err != nil {
 			errs = append(errs, fmt.Errorf("pip: %s", errorMessage(string(out), err)))
 			continue

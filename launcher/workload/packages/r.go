@@ -126,7 +126,7 @@ func (s *renvSource) installed() (*installation, error) {
 		}
 		return &installation{}, nil // R uses the user's own library
 	}
-	in := &installation{Dirs: []string{p.Library}}
+	in := &installation{Dirs: []string{p.Library}, Untrusted: s.o.Untrusted.IsSet()} // the library has links to renv's cache
 	if rel, ok := s.o.inProject(p.LibraryRoot); ok {
 		in.Links = []wire.Link{{Path: rel, Target: p.LibraryRoot}}
 	} else {

@@ -66,7 +66,7 @@ func (p *Project) companions(file string) (list []string) {
 		if err != nil || !info.Mode().IsRegular() || limited && info.Size() > maxCompanion {
 			continue
 		}
-		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && !p.linksToRestricted(other) && canRead(other) {
+		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && !p.linksToRestricted(other) && !p.untrusted.Leaves(other) && canRead(other) {
 			list = append(list, other)
 		}
 	}

@@ -12,6 +12,9 @@
 // Secrets, system files and very large directories are not sent, and package staging reports links to
 // them. [Project.Omitted] lists the files that are not sent although the program may read them.
 //
+// A project that runs in a sandbox is not trusted. Its links and its job script then send no file from outside its
+// [Boundary].
+//
 // Call [New] to find the directory, [Project.AddArg] for each argument of the command, and then
 // [Project.Scan] to list the files. Package staging reads their content.
 package project

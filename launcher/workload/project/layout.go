@@ -11,6 +11,8 @@ type Layout struct {
 	Root    string            // local path that corresponds to the worker's directory
 	Outside string            // subdirectory for files from outside Root; empty if there is none
 	Places  map[string]string // local paths of named files outside Root, keyed by path on the worker
+	// Limit is the directory of an untrusted project. Files outside it have a local path only through Places.
+	Limit string `json:",omitempty"`
 }
 
 // A Place pairs a path in a worker's directory (At) with the corresponding local path (Path).
@@ -18,7 +20,7 @@ type Place struct{ At, Path string }
 
 // Layout returns the project's layout. Call it after all arguments have been registered.
 func (p *Project) Layout() Layout {
-	l := Layout{Root: p.Root, Places: make(map[string]string)}
+	l := Layout{Root: p.Root, Places: make(map[string]string), Limit: p.untrusted.Dir}
 	for _, file := range p.perTask {
 		if !in(p.Root, file) {
 			l.Outside = p.outside()
@@ -34,7 +36,7 @@ func (p *Project) Layout() Layout {
 	}
 	for at := range p.named {
 		to := Real(filepath.Join(p.Root, filepath.FromSlash(at)))
-		if !in(p.Root, to) && !isShared(to) && !p.onlyPassed(at) { // the command names a link that leads out of Root
+		if !in(p.Root, to) && !isShared(to) && !p.onlyPassed(at) && p.mayFollow(to) { // the command names a link that leads out of Root
 			l.Places[at], l.Places[p.at(to)] = to, to
 		}
 	}
@@ -58,7 +60,14 @@ func (l Layout) LocalPath(name string, own Place) (base, file string) {
 		}
 	}
 	if top, _, _ := strings.Cut(name, "/"); top != l.Outside && top != parent(own.At) {
-		return l.Root, filepath.Join(l.Root, filepath.FromSlash(name))
+		file = filepath.Join(l.Root, filepath.FromSlash(name))
+		switch {
+		case l.Limit == "" || in(l.Limit, l.Root):
+			return l.Root, file
+		case in(l.Limit, file): // a job script has moved Root up
+			return l.Limit, file
+		}
+		return "", ""
 	}
 	if parent(name) == "" {
 		return "", ""

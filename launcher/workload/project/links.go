@@ -41,6 +41,10 @@ func (p *Project) route(typed string) (file string, direct bool) {
 		if err != nil {
 			break
 		}
+		if !p.mayFollow(target) {
+			p.name(at) // workers get only the link
+			break
+		}
 		file = filepath.Join(target, slashed(from, file))
 		// Do not send the link zorilla-last, which will point to the results of the new run.
 		if filepath.Base(from) == lastResults {
@@ -57,6 +61,12 @@ func (p *Project) route(typed string) (file string, direct bool) {
 		}
 	}
 	return file, direct
+}
+
+// mayFollow reports whether a link may cause its target to be sent. In an untrusted project, a link leads to a
+// granted file only because that file is an input.
+func (p *Project) mayFollow(target string) bool {
+	return Boundary{Dir: p.untrusted.Dir}.Allows(target)
 }
 
 // firstLink returns the first link among the directories of a file below Root, or "".
@@ -122,7 +132,7 @@ func (p *Project) containsCreated(dir string) bool {
 func (p *Project) follow(l link, target string, tried map[string]bool) bool {
 	info, err := os.Stat(target)
 	inside := in(p.Root, target)
-	if err != nil || in(target, p.Root) || !inside && (isSystem(target) || isShared(target)) {
+	if err != nil || !p.mayFollow(target) || in(target, p.Root) || !inside && (isSystem(target) || isShared(target)) {
 		return false
 	}
 	// Naming a link counts as naming its target file, so the size limit does not apply.

@@ -91,7 +91,10 @@ func (p *Project) Omitted() (line string, likely bool) {
 		parts = append(parts, fmt.Sprintf("%d %s cannot be read, such as %s", n, format.Plural(n, "file"), p.shown(p.unreadable[0])))
 	}
 	warnings := slices.Clip(p.notes)
-	if text := p.mentionedOutside(); text != "" {
+	if text, advice := p.describeWithheld(); text != "" {
+		warnings = append(warnings, text)
+		hints = append(hints, advice)
+	} else if text := p.mentionedOutside(); text != "" {
 		warnings = append(warnings, text)
 		hints = append(hints, "pass the path of the outside file as an argument, so that it is sent")
 	}
@@ -100,6 +103,24 @@ func (p *Project) Omitted() (line string, likely bool) {
 		line = hint.Add(line, text)
 	}
 	return line, likely || len(warnings) > 0
+}
+
+// describeWithheld returns a warning and a hint about the files that an untrusted project does not get. Both are
+// empty if there are no such files.
+func (p *Project) describeWithheld() (text, advice string) {
+	var names, flags []string
+	for _, file := range p.withheld {
+		if !p.sent(file) && len(names) < maxListed {
+			name := Shown(p.workDir, file)
+			names = append(names, name)
+			flags = append(flags, "--input "+shellArgument(name))
+		}
+	}
+	if len(names) == 0 {
+		return "", ""
+	}
+	return "a sandbox does not get the files outside the project that only the project names: " + strings.Join(names, ", "),
+		"if you trust the project with them, add " + strings.Join(flags, " ")
 }
 
 // shellArgument quotes a result of [Shown] for a shell.

@@ -117,8 +117,11 @@ func (p *Project) findCompanions() {
 		}
 	}
 	if n := len(broken); n > 0 {
-		p.notes = append(p.notes, fmt.Sprintf("%d symbolic %s in the --each directories, such as %s, will work only at sites that have the target at the same path",
-			n, format.Plural(n, "link"), slices.Min(broken)))
+		problem := "will work only at sites that have the target at the same path"
+		if p.untrusted.IsSet() {
+			problem = "will not work in a sandbox, unless --bind or --input names the target"
+		}
+		p.notes = append(p.notes, fmt.Sprintf("%d symbolic %s in the --each directories, such as %s, %s", n, format.Plural(n, "link"), slices.Min(broken), problem))
 	}
 }
 
@@ -138,7 +141,7 @@ func (p *Project) linksOutOf(dir string) (files, others []string) {
 		info, err := os.Stat(target)
 		switch {
 		case err != nil || in(dir, target):
-		case info.Mode().IsRegular() && !isSystem(target) && !p.isRestricted(target):
+		case info.Mode().IsRegular() && !isSystem(target) && !p.isRestricted(target) && p.untrusted.Allows(target):
 			files = append(files, slashed(dir, file))
 		default:
 			others = append(others, slashed(dir, file))

@@ -52,6 +52,10 @@ func (p *Project) outside() string {
 
 // place adds a file or directory outside Root, unless it has been added before.
 func (p *Project) place(file string, kind placeKind) {
+	if p.untrusted.Leaves(file) { // possible only if Root is a part of the untrusted project
+		p.withheld = append(p.withheld, Real(file))
+		return
+	}
 	kinds := p.placeOf[file]
 	if kinds&(1<<kind) == 0 {
 		p.placeOf[file] = kinds | 1<<kind

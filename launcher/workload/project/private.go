@@ -104,8 +104,9 @@ func has(list []fs.DirEntry, name string) bool {
 	return slices.ContainsFunc(list, func(d fs.DirEntry) bool { return d.Name() == name })
 }
 
+// Names of the entries that zorilla creates in a project.
 const (
-	allResults  = "zorilla-runs" // holds the default output directories
+	RunsDir     = "zorilla-runs" // holds the default output directories
 	lastResults = "zorilla-last" // links to the results of the newest run
 )
 
@@ -113,11 +114,11 @@ const (
 // written to the directory that runs start from, and are sent only when they are named explicitly.
 func IsResults(dir string) bool {
 	name := filepath.Base(dir)
-	if name == lastResults || name == allResults {
+	if name == lastResults || name == RunsDir {
 		return true
 	}
 	run, ours := strings.CutPrefix(name, "zorilla-")
-	ours = ours || filepath.Base(filepath.Dir(dir)) == allResults
+	ours = ours || filepath.Base(filepath.Dir(dir)) == RunsDir
 	if ours && wire.SessionID(run).Validate() == nil { // the run may still be in progress
 		rules, err := os.ReadFile(filepath.Join(dir, gitRules))
 		return err == nil && strings.TrimSpace(string(rules)) == "*" || exists(filepath.Join(dir, "report.json"))

@@ -32,6 +32,8 @@ type Options struct {
 	NoPackages bool
 	// Image is nil unless the workers run in an image.
 	Image *Image
+	// Untrusted limits the files that the project's links and its job script can send.
+	Untrusted Boundary
 }
 
 // A Project is the set of files that are sent with a command.
@@ -54,6 +56,7 @@ type Project struct {
 	places       []place         // files and directories outside Root
 	placeOf      map[string]int  // for each local path outside Root, a bit set of its placeKind values
 	sitePaths    []string        // paths that may exist only at a site
+	withheld     []string        // local files that are not sent, because only an untrusted project names them
 
 	// The keys of perTask, common and via are paths in a worker's directory, so they also cover files from
 	// outside Root.
@@ -66,7 +69,8 @@ type Project struct {
 	all  bool   // send files that git ignores too, with no size limit; see [Whole]
 	thin string // directory of which only selected paths are sent; see [Project.Thin]
 
-	noPackages bool // see [Options]
+	noPackages bool     // see [Options]
+	untrusted  Boundary // see [Options]
 
 	hasImage    bool
 	image       Image
@@ -80,10 +84,14 @@ type Project struct {
 // New determines the project directory of a command.
 func New(o Options) (*Project, error) {
 	p, err := find(o)
-	if err == nil && o.Image != nil {
+	if err != nil {
+		return nil, err
+	}
+	if o.Image != nil {
 		p.hasImage, p.image = true, *o.Image
 	}
-	return p, err
+	p.untrusted = o.Untrusted
+	return p, nil
 }
 
 func find(o Options) (*Project, error) {

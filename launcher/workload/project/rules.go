@@ -176,7 +176,8 @@ func (p *Project) git(dir string, args ...string) string {
 	defer stop()
 	// The repository may belong to another user, so its configuration must not make git run programs.
 	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=false", "-C", dir}, args...)...)
-	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0")
+	// A partial clone would fetch missing objects with the configured transport, so no transport is allowed.
+	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL=")
 	out, err := cmd.Output()
 	if err != nil {
 		out = nil

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -38,6 +39,8 @@ func (p *Project) Script(reads, writes []string) {
 	for _, pattern := range writes {
 		dirs = append(dirs, p.matches(path.Dir(pattern))...)
 	}
+	files = slices.DeleteFunc(files, p.withholds)
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !p.untrusted.Allows(dir) })
 	root := p.Root
 	for _, file := range append(dirs, files...) {
 		for !in(root, file) {
@@ -64,6 +67,17 @@ func (p *Project) Script(reads, writes []string) {
 	for _, dir := range dirs {
 		p.requireDir(slashed(p.Root, dir))
 	}
+}
+
+// withholds reports whether an untrusted script must not get a file that it names, and records such a file.
+func (p *Project) withholds(file string) bool {
+	if p.untrusted.Allows(file) {
+		return false
+	}
+	if real := Real(file); !isShared(real) && !in(real, p.start) && !slices.Contains(p.withheld, real) {
+		p.withheld = append(p.withheld, real)
+	}
+	return true
 }
 
 // matches returns the files that match a relative pattern, except system files. A private file matches
@@ -109,6 +123,7 @@ func (p *Project) moveRootUp(root string) {
 	wider.ownDirs, wider.command = p.ownDirs, p.command
 	wider.noPackages = p.noPackages
 	wider.hasImage, wider.image = p.hasImage, p.image
+	wider.untrusted, wider.withheld = p.untrusted, p.withheld
 	wider.requireDir(wider.Dir)
 	if old := slashed(root, p.Root); !p.namedOnly {
 		wider.name(old)

@@ -224,6 +224,9 @@ const toolTimeout = 30 * time.Second
 
 // askTool returns the directory that the call's tool uses for the named environment, or "".
 func (c Call) askTool(getenv func(string) string) string {
+	if filepath.Base(c.Name) != c.Name {
+		return "" // the tool might treat the name as a path, and run the activation scripts there
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, c.Program(getenv), "run", "-n", c.Name, "printenv", "CONDA_PREFIX")

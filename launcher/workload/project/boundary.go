@@ -1,0 +1,93 @@
+package project
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// A Boundary limits the files that the content of an untrusted project may name. That content includes links, job
+// scripts and package files. The zero value stands for a trusted project, and allows every file.
+type Boundary struct {
+	Dir     string   // the project's directory, without symbolic links
+	Granted []string // files and directories outside Dir that the user has named, without symbolic links
+}
+
+// BoundaryOf returns the boundary of the project of a command. See [Options] for workDir and dir.
+func BoundaryOf(workDir, dir string) Boundary {
+	start := physical(cmp.Or(format.PathIn(workDir, dir), workDir))
+	if root := rootOf(start); !isShared(root) {
+		return Boundary{Dir: root}
+	}
+	return Boundary{Dir: start}
+}
+
+// physical returns the absolute path without links of the file that the system opens for a path.
+func physical(file string) string {
+	if !filepath.IsAbs(file) {
+		dir, _ := os.Getwd() // without a current directory, the file does not exist
+		file = dir + string(filepath.Separator) + file
+	}
+	return Real(file)
+}
+
+// IsSet reports whether the project is untrusted.
+func (b Boundary) IsSet() bool { return b.Dir != "" }
+
+// Grant lets the project name a file, or the files in a directory.
+func (b *Boundary) Grant(file string) { b.Granted = append(b.Granted, physical(file)) }
+
+// Contains reports whether a file is stored in the untrusted project. If the command runs in the home directory,
+// the result is false, because that directory holds the user's own software.
+func (b Boundary) Contains(file string) bool {
+	return b.IsSet() && in(b.Dir, physical(file)) && !in(b.Dir, Real(home()))
+}
+
+// Allows reports whether the project may name a file. In a directory with many projects, such as the home
+// directory, only granted files are allowed.
+func (b Boundary) Allows(file string) bool {
+	if !b.IsSet() {
+		return true
+	}
+	file = physical(file)
+	return in(b.Dir, file) && !isShared(b.Dir) || slices.ContainsFunc(b.Granted, func(dir string) bool { return in(dir, file) })
+}
+
+// Check returns an error if the project may not name a file.
+func (b Boundary) Check(file string) error {
+	if b.Allows(file) {
+		return nil
+	}
+	name := Shown(b.Dir, physical(file))
+	return hint.Errorf(fmt.Errorf("%s is outside the project, so a sandbox does not get it", name),
+		"if you trust the project with it, add --input %s", shellArgument(name))
+}
+
+// Leaves reports whether a path begins in the untrusted project, and a link leads it to a file that is not allowed.
+func (b Boundary) Leaves(file string) bool {
+	if b.Allows(file) {
+		return false
+	}
+	file, _ = filepath.Abs(file) // without a current directory, the file does not exist
+	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
+		if _, err := os.Readlink(file); err == nil && in(b.Dir, Real(filepath.Dir(file))) {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckLink returns an error if [Boundary.Leaves] is true for a path that the user has typed.
+func (b Boundary) CheckLink(file string) error {
+	if !b.Leaves(file) {
+		return nil
+	}
+	target := Shown(b.Dir, physical(file))
+	return hint.Errorf(fmt.Errorf("a symbolic link leads from %s out of the project, so a sandbox does not get that file", file),
+		"if you trust the project with the file, write its own path: %s", shellArgument(target))
+}

@@ -1,0 +1,174 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// If a job has a sandbox, its project is not trusted. The content of the project must then not make this process
+// run a program, send a file from outside the project, or send a variable. Only the Spec can request those.
+
+// findBoundary sets r.boundary if the job or one of its sites has a sandbox.
+func (r *resolver) findBoundary() {
+	spec, j := &r.spec, r.job
+	switch {
+	case !spec.Sandbox && !r.target.Sandbox:
+		return
+	case spec.Batch != nil && spec.Batch.Script.Submitted != nil:
+		r.boundary.Dir = spec.Batch.Script.Submitted.Root
+		for _, dir := range spec.Batch.ReadOnly {
+			r.boundary.Grant(dir)
+		}
+	case spec.Project == NoProject:
+		r.boundary = project.BoundaryOf(j.Dir, "")
+	default:
+		r.boundary = project.BoundaryOf(j.Dir, spec.Project)
+	}
+	for _, in := range spec.Inputs {
+		if !in.IsRemote() {
+			r.boundary.Grant(j.Path(in.Src))
+		}
+	}
+	j.Untrusted = true
+}
+
+// checkTypedLinks refuses the paths of the Spec that an untrusted project redirects with a link. Package project
+// handles the arguments of the command.
+func (r *resolver) checkTypedLinks() error {
+	j, c := r.job, r.command
+	if !j.Untrusted {
+		return nil
+	}
+	files := []string{c.Script, r.spec.Stdin, r.image.Path}
+	if !c.Site {
+		files = append(files, c.App)
+	}
+	if j.Sweep != nil && j.Sweep.Each() >= 0 {
+		files = append(files, j.Sweep.Params[j.Sweep.Each()].Values...)
+	}
+	for _, file := range files {
+		if file == "" {
+			continue
+		}
+		if err := r.boundary.CheckLink(j.Path(file)); err != nil {
+			return err
+		}
+	}
+	if runs := j.Path(project.RunsDir); j.Out == "" && r.boundary.Leaves(runs) {
+		return hint.Errorf(fmt.Errorf("%s is a symbolic link that leads out of the project, so it cannot hold the results of a sandbox", runs),
+			"remove the link, or choose a directory with --out DIR")
+	}
+	return nil
+}
+
+// outsidePath matches a path that is absolute or contains "..", in the places where an argument may have a path.
+var outsidePath = lazyregexp.New(`(?:^|[\s=,@])(?:-[A-Za-z])?(~?/|(?:\S*/)?\.\.(?:/|\s|$))\S*`)
+
+// checkList refuses a list of values in an untrusted project, if the values may name files outside the project.
+func (r *resolver) checkList(name string, data []byte) error {
+	file := r.job.Path(name)
+	if err := r.boundary.CheckLink(file); err != nil || !r.boundary.Contains(file) {
+		return err
+	}
+	if found := outsidePath.FindString(string(format.UTF8(data))); found != "" {
+		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),
+			"if you trust the list, copy it to a directory outside the project")
+	}
+	return nil
+}
+
+// interpreterArgs returns the arguments that the first line of an untrusted script has added to the command. The
+// files that those arguments name must not be sent.
+func (r *resolver) interpreterArgs() (args []string, err error) {
+	j, c := r.job, r.command
+	if !j.Untrusted || c.Script == "" {
+		return nil, nil
+	}
+	for _, word := range c.Args[:max(0, slices.Index(c.Args, c.Script))] {
+		switch {
+		case slices.Contains(r.spec.Command, word):
+			continue
+		case outsidePath.MatchString(word), j.Sweep != nil && j.Sweep.HasPlaceholder(word):
+			return nil, hint.Errorf(fmt.Errorf("the first line of %s names %q, which may be outside the project, so a sandbox does not get it", c.Script, word),
+				"if you trust the line, write it in the command: %s", shellquote.JoinReadable(append([]string{c.App}, c.Args...)))
+		}
+		args = append(args, word)
+	}
+	return args, nil
+}
+
+// allowedStdin returns the path of the file that a job script names as its standard input. It returns an error if
+// the script is untrusted and must not read that file.
+func (r *resolver) allowedStdin(name string) (string, error) {
+	if !r.job.Untrusted || name == "" || name == os.DevNull {
+		return name, nil
+	}
+	file, err := filepath.Abs(r.job.Path(name))
+	if err != nil {
+		return "", err
+	}
+	file = project.Real(file) // a background session must open the same file
+	if err := r.boundary.Check(file); err != nil {
+		return "", fmt.Errorf("the standard input of the job script: %w", err)
+	}
+	return file, nil
+}
+
+// dropUnknownOptions removes the options that a site's submit command would get unchanged. Such an option may run a
+// program outside the sandbox.
+func (s *scriptFile) dropUnknownOptions() {
+	s.Names = slices.DeleteFunc(s.Names, func(n gat.Name) bool {
+		if n.Kind == gat.OptionName {
+			s.warn(hint.Add("the option %s is left out, because it would act outside the sandbox", "if you trust it, add --set %s"),
+				n.Value, shellquote.Readable("SITE.native="+n.Value))
+		}
+		return n.Kind == gat.OptionName
+	})
+}
+
+// userEnv returns the variables of --env, as K=V. Unlike Job.Env, the result has none that a directive sets.
+func (r *resolver) userEnv() []string {
+	if r.spec.Batch != nil {
+		return r.spec.Batch.UserEnv
+	}
+	env, _ := ExpandEnv(r.spec.Env) // an earlier step has reported the error
+	return env
+}
+
+// distrust applies the boundary of an untrusted project to a query for packages. With --build, it warns instead.
+func (r *resolver) distrust(query *packages.Options) error {
+	j := r.job
+	switch {
+	case !j.Untrusted:
+		return nil
+	case query.Build:
+		j.Warnings = append(j.Warnings, hint.Add("--build lets the project and its packages run code on this machine, outside the sandbox",
+			"remove --build unless you trust them"))
+		return nil
+	}
+	query.Untrusted = r.boundary
+	for _, kv := range r.userEnv() {
+		if name, value, _ := strings.Cut(kv, "="); value == os.Getenv(name) {
+			query.GrantedVariables = append(query.GrantedVariables, name)
+		}
+	}
+	if file := format.PathIn(cmp.Or(query.Dir, "."), query.Choice); query.Choice != "" && exists(file) {
+		if err := r.boundary.CheckLink(file); err != nil {
+			return fmt.Errorf("--packages: %w", err)
+		}
+		query.Untrusted.Grant(file)
+	}
+	return nil
+}
