@@ -40,6 +40,12 @@ func Ubuntu2404(name string) Oddity { return Oddity{Name: name} }
 // RHEL7 is like [Linux310].
 func RHEL7(name string) Oddity { return Oddity{Name: name} }
 
+// NoUserNamespaces is like [Linux310].
+func NoUserNamespaces(name string) Oddity { return Oddity{Name: name} }
+
+// EnginesOnly is like [Linux310].
+func EnginesOnly(name string) Oddity { return Oddity{Name: name} }
+
 // AArch64 skips or fails the test, because the testbed requires Linux.
 func AArch64(t testing.TB, _ string) Oddity {
 	t.Helper()

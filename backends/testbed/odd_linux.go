@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,21 +25,58 @@ func Linux418(name string) Oddity { return filtered(name, seccompFilter(unix.SYS
 
 // Ubuntu2404 returns a host on which alice can create a user namespace, but cannot mount in it. AppArmor has that
 // effect on Ubuntu 24.04.
-func Ubuntu2404(name string) Oddity { return filtered(name, denyMounts()) }
+func Ubuntu2404(name string) Oddity {
+	return filtered(name, append(denyCall(unix.SYS_MOUNT, unix.EACCES), allowCall))
+}
 
 // RHEL7 is like [Linux310], but alice cannot mount in a user namespace either.
 func RHEL7(name string) Oddity {
-	deny := denyMounts()
-	return filtered(name, append(deny[:len(deny)-1], seccompFilter(unix.SYS_FINIT_MODULE)...))
+	return filtered(name, append(denyCall(unix.SYS_MOUNT, unix.EACCES), seccompFilter(unix.SYS_FINIT_MODULE)...))
 }
 
-// denyMounts returns a seccomp filter that makes mount fail. Its last instruction allows all other calls.
-func denyMounts() []unix.SockFilter {
+// NoUserNamespaces returns a host on which no login can create a user namespace. Unlike on the other hosts with a
+// filter, setuid programs work.
+func NoUserNamespaces(name string) Oddity {
+	return filteredByRoot(name, slices.Concat(
+		denyCall(unix.SYS_CLONE3, unix.ENOSYS), // a filter cannot read the flags of this call
+		denyIf(unix.SYS_CLONE, unix.BPF_JSET, unix.CLONE_NEWUSER),
+		denyIf(unix.SYS_UNSHARE, unix.BPF_JSET, unix.CLONE_NEWUSER)))
+}
+
+// EnginesOnly returns a host on which Podman and Apptainer can create containers in user namespaces, but the pilot
+// cannot. The AppArmor profiles of Ubuntu 24.04 have that effect. This host only forbids ambient capabilities,
+// which those engines do not need.
+func EnginesOnly(name string) Oddity {
+	return filteredByRoot(name, denyIf(unix.SYS_PRCTL, unix.BPF_JEQ, unix.PR_CAP_AMBIENT))
+}
+
+// filteredByRoot returns a host whose sshd runs with a seccomp filter that consists of deny, and allows all other calls.
+func filteredByRoot(name string, deny []unix.SockFilter) Oddity {
+	program := append(deny, allowCall)
+	script := fmt.Sprintf(`%s; syscall(%d, %d, %d, $filter, 0, 0) == 0 or die "filter: $!"; exec @ARGV`,
+		perlFilter(program), unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER)
+	return Oddity{Name: name, start: []string{"/usr/bin/perl", "-e", script}}
+}
+
+var allowCall = unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW}
+
+// denyCall returns the part of a seccomp filter that makes a system call fail.
+func denyCall(call uint32, errno syscall.Errno) []unix.SockFilter {
 	return []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offCall},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: unix.SYS_MOUNT},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EACCES)},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: call},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(errno)},
+	}
+}
+
+// denyIf is like denyCall, but applies only if the comparison of the first argument with value is true.
+func denyIf(call uint32, comparison uint16, value uint32) []unix.SockFilter {
+	return []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offCall},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 3, K: call},
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offArg0},
+		{Code: unix.BPF_JMP | comparison | unix.BPF_K, Jf: 1, K: value},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)},
 	}
 }
 
@@ -51,22 +89,27 @@ func filtered(name string, filter []unix.SockFilter) Oddity {
 // filteredShell returns a program that installs the filter and then executes bash. It is written in Perl,
 // which every Debian system has.
 func filteredShell(program []unix.SockFilter) string {
+	return fmt.Sprintf(`#!/usr/bin/perl
+%s;
+syscall(%[2]d, %[3]d, 1, 0, 0, 0) == 0 && syscall(%[2]d, %[4]d, %[5]d, $filter, 0, 0) == 0 or die "filter: $!";
+exec {"/bin/bash"} "bash", @ARGV;
+`, perlFilter(program), unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER)
+}
+
+// perlFilter returns Perl statements that set $filter to a struct sock_fprog with the program.
+func perlFilter(program []unix.SockFilter) string {
 	var b strings.Builder
 	for _, i := range program {
 		fmt.Fprintf(&b, "%x", binary.LittleEndian.AppendUint32([]byte{byte(i.Code), byte(i.Code >> 8), i.Jt, i.Jf}, i.K))
 	}
-	return fmt.Sprintf(`#!/usr/bin/perl
-my $program = pack("H*", "%s");
-my $filter = pack("Sx6P", %d, $program);
-syscall(%[3]d, %[4]d, 1, 0, 0, 0) == 0 && syscall(%[3]d, %[5]d, %[6]d, $filter, 0, 0) == 0 or die "filter: $!";
-exec {"/bin/bash"} "bash", @ARGV;
-`, b.String(), len(program), unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER)
+	return fmt.Sprintf(`my $program = pack("H*", "%s"); my $filter = pack("Sx6P", %d, $program)`, b.String(), len(program))
 }
 
 // Offsets in struct seccomp_data (seccomp(2)), on a little-endian machine.
 const (
 	offCall = 0
 	offArch = 4
+	offArg0 = 16
 	offArg1 = 16 + 8
 	offArg2 = 16 + 16
 )
