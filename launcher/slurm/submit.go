@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -141,6 +142,13 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 		return nil, hint.Errorf(errors.New("the project directory is itself a Python environment"), "create the environment in a subdirectory: python3 -m venv .venv")
 	}
 	script := &t.script
+	if script.Image != "" && q.Spec.Image == "" { // a file is relative to the directory of sbatch
+		image, err := packages.ParseImage(s.Dir, script.Image)
+		if err != nil {
+			return nil, err
+		}
+		script.Image = image.String()
+	}
 	script.Path, script.Dir = filepath.Join(root, scriptName), ""
 	script.Name = strings.ToValidUTF8(format.Shortened(script.Name, wire.MaxName/2), "_")
 	script.SubmitHost, _ = os.Hostname()
@@ -189,6 +197,9 @@ func (q *Queue) warnAboutOptions(s *jobscript.Script) {
 		if n.Kind == gat.OptionName {
 			q.warn("", fmt.Sprintf("the unknown option %s is left out", n.Value[:strings.IndexAny(n.Value+"=", "= ")]))
 		}
+	}
+	if s.Image != "" && q.Spec.Image != "" {
+		q.warn("", "--container-image is left out, because zorilla slurm has --image")
 	}
 	for _, d := range s.Directives {
 		if d.Warning != "" {

@@ -42,10 +42,13 @@ func (r *resolver) resolveBatch() (err error) {
 	if len(r.spec.Command) == 0 || batch.Script.Submitted == nil {
 		return errors.New("a batch job needs a command and Script.Submitted")
 	}
+	script := batch.Script
+	if err := r.useContainerOptions(&script); err != nil {
+		return err
+	}
 	if err := r.readImage(); err != nil {
 		return err
 	}
-	script := batch.Script
 	submitted := *script.Submitted
 	script.Submitted = &submitted
 	if r.hasImage() {
@@ -114,7 +117,10 @@ func (r *resolver) resolveBatch() (err error) {
 	j.Packages = list
 	j.Warnings = append(j.Warnings, warnings...)
 	r.calls = r.batchCalls()
-	return r.addFallbacks()
+	if err := r.addFallbacks(); err != nil {
+		return err
+	}
+	return r.checkContainerCalls()
 }
 
 func isBelow(dir, path string) bool {

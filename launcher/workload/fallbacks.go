@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// addFallbacks adds the layers that supply Java and shared libraries to hosts that lack them.
+// addFallbacks adds the layers that supply Java, Apptainer and shared libraries to hosts that lack them.
 func (r *resolver) addFallbacks() error {
 	j := r.job
 	if r.image.Kind == wire.ImageMachine {

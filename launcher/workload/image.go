@@ -48,13 +48,15 @@ func (r *resolver) imagePaths() *project.Image {
 		return nil
 	}
 	paths := new(project.Image)
-	for _, text := range r.spec.Binds {
-		if bind, err := wire.ParseBind(text); err == nil { // an invalid value is reported later
-			paths.Binds = append(paths.Binds, bind.Target)
-		}
-	}
+	binds := r.spec.Binds
 	if r.script != nil {
 		paths.Script = r.command.Script
+		binds = slices.Concat(binds, r.script.Binds)
+	}
+	for _, text := range binds {
+		if target := bindTarget(text); target != "" {
+			paths.Binds = append(paths.Binds, target)
+		}
 	}
 	return paths
 }

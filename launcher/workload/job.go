@@ -157,7 +157,7 @@ func (j *Job) AllowsSite(name string) bool {
 
 // PackagesMayProvide reports whether the job's packages may contain the named program.
 func (j *Job) PackagesMayProvide(program string) bool {
-	if (program == "java" || program == "javac") && j.Packages.ProvidesJava() {
+	if j.Packages.HasFallbackFor(program) {
 		return true
 	}
 	programs := j.Packages.Programs()

@@ -89,6 +89,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.findPackages,
 		r.compareImage,
 		r.addFallbacks,
+		r.checkContainerCalls,
 	} {
 		if err := step(); err != nil {
 			return nil, err

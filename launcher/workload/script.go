@@ -67,6 +67,9 @@ func (r *resolver) readScript() error {
 		return &ScriptError{Err: err, Directives: script.Directives}
 	}
 	r.script = &scriptFile{Script: script, file: file, text: text, warnings: script.Warnings(file)}
+	if err := r.useContainerOptions(script); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
 	return nil
 }
 
@@ -82,6 +85,7 @@ func (s *Spec) overrides() jobscript.Flags {
 		jobscript.FlagArray:    s.sweepFlags().Any(),
 		jobscript.FlagRetries:  s.Retries != 0,
 		jobscript.FlagStdin:    s.Stdin != "",
+		jobscript.FlagImage:    s.Image != "",
 	} {
 		if isSet {
 			flags.Set = append(flags.Set, name)

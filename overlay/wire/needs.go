@@ -17,6 +17,9 @@ type Needs struct {
 	// accepts any release. A higher [Program].Java takes precedence.
 	Java uint32 `cbor:"1,keyasint,omitempty"`
 
+	// Apptainer lists the names by which the command calls Apptainer: "apptainer", "singularity" or both.
+	Apptainer []string `cbor:"6,keyasint,omitempty"`
+
 	// QEMU is set if the job's image is a virtual machine.
 	QEMU bool `cbor:"7,keyasint,omitempty"`
 
@@ -25,10 +28,13 @@ type Needs struct {
 	// Features lists the instruction set extensions of the launcher's processor, as in /proc/cpuinfo.
 	Features []string `cbor:"4,keyasint,omitempty"`
 
-	// Lenient is set if the command may provide Java or libraries itself, for example with "module load". A
+	// Lenient is set if the command may provide the software itself, for example with "module load". A
 	// host then runs the command even if it lacks an item that the launcher cannot send.
 	Lenient bool `cbor:"5,keyasint,omitempty"`
 }
+
+// LacksApptainer is the item that a host requests if it lacks a program of [Needs.Apptainer].
+const LacksApptainer = "Apptainer"
 
 // LacksQEMU is the item that a host requests if it has no QEMU.
 const LacksQEMU = "QEMU"
@@ -80,7 +86,9 @@ func (n *Needs) Validate() error {
 			}
 		}
 	}
-	return checkList("processor features", n.Features, maxFeatures, maxLibraryBytes)
+	return firstError(
+		checkList("names of Apptainer", n.Apptainer, 2, MaxName),
+		checkList("processor features", n.Features, maxFeatures, maxLibraryBytes))
 }
 
 func (b *Binary) validate() error {

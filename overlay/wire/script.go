@@ -56,6 +56,10 @@ type Script struct {
 	Defaults []string `cbor:"19,keyasint,omitempty"` // K=V, for variables that the site does not set
 	Withheld []string `cbor:"20,keyasint,omitempty"` // variables that are not copied from the user's environment
 
+	// Binds lists the mounts that the script requests for its image, in the form that [ParseBind] accepts. They
+	// are not among the job's own binds, because a script must not open a sandbox.
+	Binds []string `cbor:"23,keyasint,omitempty"`
+
 	Submitted *Submitted `cbor:"30,keyasint,omitempty"`
 }
 
@@ -130,5 +134,6 @@ func (s *Script) Validate() error {
 		checkList("names of a job script", []string{s.Name, s.SubmitHost, s.Warning.Signal}, 3, MaxName),
 		checkList("paths of a job script", ExpandDirMarks("", []string{s.Path, s.Stdout, s.Stderr, s.Dir}), 4, MaxPath),
 		checkList("variables of a job script", slices.Concat(s.Defaults, s.Withheld), MaxArgs, MaxText),
+		checkList("mounts of a job script", s.Binds, MaxBinds, 2*MaxPath),
 		checkTime("time of the warning signal", s.Warning.Before))
 }

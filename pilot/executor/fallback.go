@@ -42,8 +42,11 @@ func (t *attempt) installFallback(ctx context.Context, i *installation, wanted *
 		f.env = install.Environ(f.env, l.env)
 	}
 	supply := f.supplyLibraries
-	if wanted.Needs.Java > 0 {
+	switch {
+	case wanted.Needs.Java > 0:
 		supply = f.supplyJava
+	case len(wanted.Needs.Apptainer) > 0:
+		supply = f.supplyApptainer
 	}
 	supplied, err := supply(ctx)
 	if err != nil && ctx.Err() == nil {
@@ -104,7 +107,12 @@ func (f *fallback) requestJava(ctx context.Context, release int, notFound error)
 		return layer{env: place.Env(), dir: place.Dir()}, nil
 	}
 	problem, _ := hint.Split(notFound.Error())
-	err = hint.Errorf(fmt.Errorf("%s, and none could be sent: %w", problem, err), runtimes.JavaHint)
+	return f.without(ctx, hint.Errorf(fmt.Errorf("%s, and none could be sent: %w", problem, err), runtimes.JavaHint))
+}
+
+// without returns the result for an item that cannot be supplied because of err. A command that may not need the
+// item runs without it.
+func (f *fallback) without(ctx context.Context, err error) (layer, error) {
 	if f.wanted.Needs.Lenient && ctx.Err() == nil {
 		return layer{problem: err}, nil
 	}

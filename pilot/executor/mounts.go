@@ -73,7 +73,7 @@ func (l *launch) isHidden(path string) bool {
 	return slices.ContainsFunc(l.entry.Hidden, func(hidden string) bool { return isBelow(path, hidden) })
 }
 
-// exposeBinds makes the paths of --bind visible to an isolated worker.
+// exposeBinds makes the paths of --bind, and the mounts of a job script, visible to an isolated worker.
 func exposeBinds(_ context.Context, l *launch) (func(), error) {
 	if !l.isolated() {
 		return nil, nil
@@ -84,8 +84,16 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		}
 		return path
 	}
+	binds := l.program.Binds
+	if s := l.program.Script; s != nil && len(s.Binds) > 0 {
+		if l.entry.Sandbox != "" {
+			err := fmt.Errorf("this host requires a sandbox, which a script cannot open with --container-mounts=%s", strings.Join(s.Binds, ","))
+			return nil, unfit(hint.Errorf(err, "if you trust the script with these paths, add --bind %s", strings.Join(s.Binds, " --bind ")))
+		}
+		binds = slices.Concat(s.Binds, binds)
+	}
 	others := len(l.entry.Mounts)
-	for _, text := range l.program.Binds {
+	for _, text := range binds {
 		b, err := wire.ParseBind(text)
 		if err != nil {
 			return nil, err

@@ -192,6 +192,11 @@ func guessFallbacks(ctx context.Context, p *wire.Program) []wire.PackagesWanted 
 				lacks = []string{runtimes.JavaLack(release)}
 			}
 		}
+		for _, name := range layer.Needs.Apptainer {
+			if _, err := runtimes.FindProgram(name, os.Getenv("PATH")); err != nil {
+				lacks = []string{wire.LacksApptainer}
+			}
+		}
 		if len(lacks) > 0 {
 			wanted = append(wanted, wire.PackagesWanted{Layer: layer.Name, Platform: install.Platform(), Lacks: lacks})
 		}

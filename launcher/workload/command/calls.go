@@ -144,6 +144,8 @@ func (f *callFinder) addText(outer Call, text string) {
 		switch n := node.(type) {
 		case *syntax.IfClause, *syntax.CaseClause, *syntax.FuncDecl:
 			call.Conditional = true
+		case *syntax.Assign:
+			f.addStored(state, n)
 		case *syntax.DeclClause:
 			for _, a := range n.Args {
 				state.assign(a)

@@ -41,6 +41,8 @@ type Script struct {
 	Export     []string // variables to set: K=V, or K for its value on this machine
 	OnlyExport bool     // no variables other than Export are sent
 
+	Image string // the container image, in the syntax of --image
+
 	Names []gat.Name // cluster-specific names, such as those of queues and accounts
 }
 
@@ -83,6 +85,7 @@ const (
 	FlagArray    = "array"
 	FlagRetries  = "retries"
 	FlagStdin    = "stdin"
+	FlagImage    = "image"
 )
 
 // Flags describes the settings on the command line, which override those of the script.

@@ -58,6 +58,8 @@ func (l *Layer) GobDecode(data []byte) error {
 		l.opts, l.source = processOptions(), d.Java
 	} else if d.Libraries != nil {
 		l.opts, l.source = processOptions(), d.Libraries
+	} else if l.IsFallback() && l.Needs.Apptainer != nil {
+		l.opts, l.source = processOptions(), apptainerSource{}
 	}
 	return err
 }

@@ -32,15 +32,15 @@ type FallbackOptions struct {
 }
 
 // FindFallbacks returns the layers that a host installs only if it lacks something that the command needs:
-// Java, or shared libraries. They must come last in a job's list, because the other layers may provide those
-// items. FindFallbacks reads only the headers of files, and starts no program.
+// Java, Apptainer or shared libraries. They must come last in a job's list, because the other layers may provide
+// those items. FindFallbacks reads only the headers of files, and starts no program.
 func FindFallbacks(o FallbackOptions) (List, error) {
 	dir, err := cacheDir(o.Cache)
 	if err != nil {
 		return nil, nil // without a cache nothing can be sent, but hosts may not lack anything
 	}
 	var list List
-	for _, find := range []func() (source, *wire.Needs){o.findJava, o.findLibraries} {
+	for _, find := range []func() (source, *wire.Needs){o.findJava, o.findApptainer, o.findLibraries} {
 		s, needs := find()
 		if s == nil {
 			continue
@@ -80,9 +80,12 @@ func (list List) Fallbacks() List {
 	return slices.DeleteFunc(slices.Clone(list), func(l *Layer) bool { return !l.IsFallback() })
 }
 
-// ProvidesJava reports whether every host gets a Java runtime if it has none.
-func (list List) ProvidesJava() bool {
-	return slices.ContainsFunc(list, func(l *Layer) bool { return l.IsFallback() && l.Needs.Java > 0 })
+// HasFallbackFor reports whether every host gets the named program if it lacks it.
+func (list List) HasFallbackFor(program string) bool {
+	isJava := program == "java" || program == "javac"
+	return slices.ContainsFunc(list.Fallbacks(), func(l *Layer) bool {
+		return isJava && l.Needs.Java > 0 || slices.Contains(l.Needs.Apptainer, program)
+	})
 }
 
 // Condition returns a sentence for a plan that says when a fallback is sent. It returns "" for a fallback that
@@ -91,6 +94,8 @@ func (l *Layer) Condition() string {
 	switch s := l.source.(type) {
 	case *javaSource:
 		return s.condition()
+	case apptainerSource:
+		return "if a host lacks Apptainer, send the conda package apptainer"
 	case *librarySource:
 		return s.condition()
 	case qemuSource:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -28,12 +29,37 @@ func TestFindJava(t *testing.T) {
 		cache := filepath.Join(dir, "cache")
 		list, err := FindFallbacks(FallbackOptions{Calls: c.AllCalls(), Runtime: "command", Dir: dir, Cache: cache})
 		switch {
-		case err != nil || list.ProvidesJava() != (want != nil):
+		case err != nil || list.HasFallbackFor("java") != (want != nil):
 			t.Errorf("%s: got %v, %v", line, list, err)
 		case want != nil && list[0].Needs.Lenient != want.Lenient:
 			t.Errorf("%s: got %+v, want %+v", line, list[0].Needs, want)
 		case len(list.ToInstall()) > 0 || isDir(cache):
 			t.Errorf("%s: the fallback is prepared in advance", line)
+		}
+	}
+}
+
+func TestFindApptainer(t *testing.T) {
+	dir := t.TempDir()
+	for line, want := range map[string]*wire.Needs{
+		"singularity exec a.sif ls":                           {Apptainer: []string{"singularity"}},
+		"srun -n 2 apptainer -s run a; singularity exec a ls": {Apptainer: []string{"apptainer", "singularity"}},
+		"module load apptainer; apptainer exec a.sif ls":      {Apptainer: []string{"apptainer"}, Lenient: true},
+		`RUN="apptainer exec $A"; $RUN ls`:                    {Apptainer: []string{"apptainer"}, Lenient: true},
+		"/opt/bin/singularity exec a.sif ls; ls":              nil,
+		"echo singularity exec; apptainer help exec":          nil,
+	} {
+		c, err := command.Read(dir, []string{line})
+		if err != nil {
+			t.Fatal(err)
+		}
+		list, err := FindFallbacks(FallbackOptions{Calls: c.AllCalls(), Runtime: "command", Dir: dir, Cache: filepath.Join(dir, "cache")})
+		var got *wire.Needs
+		if len(list) > 0 {
+			got = list[0].Needs
+		}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v; want %+v", line, got, err, want)
 		}
 	}
 }

@@ -226,7 +226,7 @@ func TestScontrol(t *testing.T) {
 // the error.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
-	for _, command := range []string{"sbatch next.sh", "qsub next.sh", "scancel 17", "qdel 17", "scontrol requeue 17", "scontrol update job 1", "srun --multi-prog x"} {
+	for _, command := range []string{"sbatch next.sh", "qsub next.sh", "scancel 17", "qdel 17", "scontrol requeue 17", "scontrol update job 1", "srun --container-image a true", "srun --container-mounts /a:/b true", "srun --multi-prog x"} {
 		w := newWorker(t, batchjob.Allocation{})
 		w.start(command+"; "+command+"; echo $?").wantEnd(0, "1")
 		if warnings := w.Refusals(); len(warnings) != 1 {

@@ -25,7 +25,8 @@ import (
 // ignored option needs to be listed only if it takes a value or has a short name.
 const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per-task|c= gpus-per-task= gpus|G= gpus-per-node= gres=
 	exclusive exact overlap overcommit|O label|l output|o= error|e= input|i= open-mode= chdir|D= export= mpi= kill-on-bad-exit|K
-	multi-prog container= container-image= version|V nodelist|w= exclude|x= relative|r=
+	multi-prog container= container-image= container-mounts= container-name= container-workdir=
+	version|V nodelist|w= exclude|x= relative|r=
 
 	account|A= accel-bind= extra-node-info|B= begin|b= constraint|C= comment= cores-per-socket= cpu-bind|cpu_bind= cpu-freq= cpus-per-gpu=
 	dependency|d= distribution|m= gpu-bind= gpu-freq= gres-flags= hint= job-name|J= jobid= licenses|L= mail-type= mail-user=
@@ -64,9 +65,15 @@ func (j *Allocation) srun(args []string) (int, error) {
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
 	}
-	for _, name := range []string{"multi-prog", "container", "container-image"} {
+	for _, name := range []string{"multi-prog", "container"} {
 		if options[name] != "" {
 			return 1, refusal{fmt.Errorf("zorilla does not support --%s", name)}
+		}
+	}
+	for _, name := range []string{"container-image", "container-mounts", "container-name", "container-workdir"} {
+		if options[name] != "" {
+			err := fmt.Errorf("zorilla does not support --%s for one step, because all steps of a job run in the same image", name)
+			return 1, refusal{hint.Errorf(err, "move the --container options from srun to #SBATCH lines")}
 		}
 	}
 	switch {

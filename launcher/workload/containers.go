@@ -1,0 +1,95 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// useContainerOptions applies the image that a script requests, unless the Spec has one. It removes those mounts from
+// the script that have no effect: all of them without an image, as in Slurm, and those that --bind overrides.
+func (r *resolver) useContainerOptions(s *jobscript.Script) error {
+	spec := &r.spec
+	if spec.Image == "" && s.Image != "" {
+		if err := r.checkScriptImage(s.Image); err != nil {
+			return err
+		}
+		spec.Image = s.Image
+	}
+	s.Binds = slices.DeleteFunc(slices.Clone(s.Binds), func(mount string) bool {
+		return spec.Image == "" || slices.ContainsFunc(spec.Binds, func(bind string) bool { return bindTarget(bind) == bindTarget(mount) })
+	})
+	if spec.Sandbox && len(s.Binds) > 0 { // a pilot refuses the mounts if its site or policy requires the sandbox
+		err := fmt.Errorf("a script cannot open its sandbox with --container-mounts=%s", strings.Join(s.Binds, ","))
+		return hint.Errorf(err, "if you trust the script with these paths, add --bind %s", strings.Join(s.Binds, " --bind "))
+	}
+	return nil
+}
+
+// checkScriptImage returns an error if a script's image is invalid, or is a file that the script must not read.
+func (r *resolver) checkScriptImage(text string) error {
+	image, err := packages.ParseImage(r.job.Dir, text)
+	switch {
+	case err != nil:
+		return err
+	case image.Site != "": // the site may require a sandbox
+		err = errors.New("--container-image cannot name a file at a site")
+	case r.spec.Sandbox && image.Path != "" && !project.Contains(r.job.Dir, r.spec.Project, project.Real(image.Path)):
+		err = errors.New("in a sandbox, --container-image cannot name a file outside the project")
+	default:
+		return nil
+	}
+	return hint.Errorf(err, "if you trust the script with that file, add --image %s", shellquote.Readable(text))
+}
+
+// bindTarget returns the path at which a value of --bind appears, or "" if the value is invalid.
+func bindTarget(text string) string {
+	bind, _ := wire.ParseBind(text) // an invalid value is reported later
+	return bind.Target
+}
+
+// checkContainerCalls examines the calls with which the command starts containers itself. It sends their image
+// files even if git ignores them, and warns of the calls that may fail on a worker.
+func (r *resolver) checkContainerCalls() error {
+	j := r.job
+	for _, call := range r.calls {
+		_, args := call.Apptainer()
+		for _, word := range args {
+			file := call.File(word)
+			if file != "" && j.Project != nil && slices.Contains([]string{".sif", ".simg", ".img", ".sqsh"}, filepath.Ext(word)) {
+				j.Project.Require([]string{file})
+			}
+		}
+		if text := r.containerWarning(call); text != "" && !slices.Contains(j.Warnings, text) {
+			j.Warnings = append(j.Warnings, text)
+		}
+	}
+	return nil
+}
+
+// containerWarning returns the warning for a call that starts a container, or "".
+func (r *resolver) containerWarning(call command.Call) string {
+	program, args := call.Apptainer()
+	i := slices.IndexFunc(args, func(word string) bool { return strings.HasPrefix(word, "docker://") })
+	if i >= 0 && r.target.Remote {
+		return hint.Add(
+			fmt.Sprintf("%s downloads %s on each worker, which fails at a site without internet access", program, args[i]),
+			fmt.Sprintf("to download the image once, on this machine, add --image %s and remove %s from the command", args[i], program))
+	}
+	isImageOption := func(word string) bool { return strings.HasPrefix(word, "--container-image") }
+	if call.Words[0] == "srun" && slices.ContainsFunc(call.Words, isImageOption) && (r.script != nil || r.spec.Batch != nil) {
+		return hint.Add("srun --container-image will fail, because all steps of a job run in the same image",
+			"move the --container options from srun to #SBATCH lines")
+	}
+	return ""
+}
