@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/engine"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
@@ -70,6 +71,8 @@ func mainWithPolicy(path string, args []string) int {
 		return process.GuardMain(rest)
 	case command == enter.Subcommand:
 		return enter.Main(rest)
+	case command == engine.Subcommand:
+		return engine.Main(rest)
 	case command == vm.Subcommand:
 		return vm.Main(rest)
 	case command == network.Command:

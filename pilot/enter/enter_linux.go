@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -21,9 +20,6 @@ const supported = true
 
 // lowestPriority is the highest nice value.
 const lowestPriority = 19
-
-// sigsetBytes is the size of the kernel's signal set.
-const sigsetBytes = 8
 
 // run applies the Spec that args encode, and then runs the program. These are steps 2 to 6 of the package comment.
 func run(args []string) (status int, err error) {
@@ -161,19 +157,8 @@ func waitFor(pid int) (status unix.WaitStatus, err error) {
 // exitLike returns the exit status of a child. If a signal has killed the child, this process dies of the same one.
 func exitLike(child unix.WaitStatus) int {
 	if child.Signaled() {
-		dieOf(child.Signal())
+		process.DieOf(child.Signal())
 		return 128 + int(child.Signal())
 	}
 	return child.ExitStatus()
-}
-
-// dieOf kills this process with a signal, without a core dump. It returns only if that fails.
-// The caller must be locked to its thread.
-func dieOf(sig syscall.Signal) {
-	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
-	// Restore the signal's default action with a raw system call, because package signal cannot. The call
-	// fails for SIGKILL, whose action cannot be changed anyway.
-	var action [4]uint64 // a struct sigaction with SIG_DFL
-	_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, sigsetBytes, 0, 0)
-	_ = unix.Tgkill(os.Getpid(), unix.Gettid(), sig)
 }

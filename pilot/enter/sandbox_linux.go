@@ -180,6 +180,9 @@ func (p *initProcess) stop() {
 	_, _ = waitFor(p.pid) // an error means that the process has already been reaped
 }
 
+// sigsetBytes is the size of the kernel's signal set.
+const sigsetBytes = 8
+
 // initState holds all memory that the child of forkInit uses, because it cannot allocate.
 type initState struct {
 	theirs, ours uintptr   // the child's and the parent's end of a socket pair

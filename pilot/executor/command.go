@@ -131,7 +131,10 @@ func (l *launch) checkEntry(ctx context.Context) error {
 	if l.machine != nil {
 		return l.machine.findProgram(ctx, l)
 	}
-	if !l.entry.Isolated() || l.guest != nil {
+	if l.engine != nil {
+		return l.engine.findProgram(ctx, l)
+	}
+	if !l.entry.Isolated() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -39,8 +39,10 @@ func enterContainer(ctx context.Context, l *launch) (func(), error) {
 	case l.entry.Sandbox == wire.SandboxLandlock:
 		return nil, unfit(hint.Errorf(errors.New("this host forbids user namespaces, so it cannot run an image in a sandbox"),
 			"remove --sandbox to use the host's container engine"))
+	case err != nil && l.entry.Sandbox != "": // a container of the host's engine is no sandbox
+		return nil, unfit(fmt.Errorf("cannot run the image in a sandbox: %w", err))
 	case err != nil:
-		return useHostEngine(ctx, l, err)
+		return nil, useHostEngine(ctx, l, err)
 	}
 	l.entry.Image = realPath(l.image.dir)
 	l.entry.Overlay = overlay
@@ -52,12 +54,6 @@ func enterContainer(ctx context.Context, l *launch) (func(), error) {
 			"write only to the working directory and to /tmp"))
 	}
 	return nil, nil
-}
-
-// useHostEngine runs the image with a container engine of the host. The error noNamespaces is the reason why this
-// pilot cannot do that itself.
-func useHostEngine(_ context.Context, _ *launch, noNamespaces error) (func(), error) {
-	return nil, unfit(fmt.Errorf("cannot run the image: %w", noNamespaces))
 }
 
 // probeContainer reports whether this host can give an image a writable layer. It returns an error if it cannot run
@@ -129,7 +125,7 @@ const driverDir = "/.zorilla/driver"
 // exposeDevices gives an isolated worker with GPUs their device files. A container also gets NVIDIA's driver libraries,
 // whose version must match the host's kernel. AMD's libraries belong to the image.
 func exposeDevices(ctx context.Context, l *launch) (func(), error) {
-	if len(l.gpus) == 0 || !l.entry.Isolated() {
+	if len(l.gpus) == 0 || !l.isolated() {
 		return nil, nil
 	}
 	if l.entry.Sandbox != "" {
@@ -138,7 +134,7 @@ func exposeDevices(ctx context.Context, l *launch) (func(), error) {
 			l.expose(device, readWrite)
 		}
 	}
-	if l.entry.Image == "" || l.x.GPUs[l.gpus[0]].CUDA == "" {
+	if l.imageKind() != wire.ImageContainer || l.x.GPUs[l.gpus[0]].CUDA == "" {
 		return nil, nil
 	}
 	login, err := l.x.Environment.get(ctx)

@@ -74,6 +74,7 @@ type Executor struct {
 	files        fileSets
 	finder       *runtimes.Finder
 	installs     installs
+	engines      engineCache
 	membership   *server.Server
 	reversePorts access.ReversePorts
 	submitPaths  submitPaths
@@ -303,7 +304,8 @@ func (x *Executor) clean() error {
 	}
 	x.installs.close()
 	x.Environment.End() // end the login shells before the supervisor kills them as leftover processes
-	err := errors.Join(x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
+	// The engines close before the supervisor, which would kill the process that removes an image from Docker.
+	err := errors.Join(x.engines.close(), x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
 	if err != nil {
 		x.Log.Warn("cannot remove all files and processes of workers", "error", err)
 	}

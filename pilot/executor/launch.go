@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
@@ -28,7 +27,7 @@ type launch struct {
 	// The following fields describe the process to start.
 	spec      process.Spec
 	entry     enter.Spec
-	guest     guest                                      // runs the program in a container engine; may be nil
+	engine    *hostEngine                                // runs the program with the host's container engine; may be nil
 	machine   *machine                                   // runs the program in a virtual machine; may be nil
 	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
 	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
@@ -52,14 +51,6 @@ type launch struct {
 	script   *batchjob.Allocation
 	once     *once
 	slot     *taskSlot
-}
-
-// A guest runs programs in a container of the host's engine, which package enter cannot enter.
-type guest interface {
-	// Command returns the command line of a process on the host that represents argv in the guest. That process
-	// passes on its environment, working directory, standard streams and signals, and ends as argv does. Mounts
-	// lists the host's files that argv must see.
-	Command(argv []string, mounts []mountns.Bind) []string
 }
 
 // An outcome is the result of a worker whose process has exited.
@@ -104,14 +95,14 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	return l.startInside(ctx, spec)
 }
 
-// startInside starts a process inside the launch's namespaces, mounts, filters and guest. Every process that runs
+// startInside starts a process inside the launch's namespaces, mounts, filters and image. Every process that runs
 // code of the job or of its packages must start this way, and its exit must be awaited with [launch.wait].
 func (l *launch) startInside(ctx context.Context, spec process.Spec) (*process.Process, error) {
 	if l.machine != nil {
 		return l.machine.start(ctx, l, spec)
 	}
-	if l.guest != nil {
-		spec.Argv = l.guest.Command(spec.Argv, l.entry.Mounts)
+	if l.engine != nil {
+		spec.Argv = l.engine.command(spec.Argv, l.entry.Mounts)
 		spec.Program = ""
 	}
 	l.entry.Apply(&spec)

@@ -364,7 +364,7 @@ func (t *attempt) newInstaller(files string) *launch {
 	if worker == nil {
 		return &launch{x: t.x, program: new(wire.Program)}
 	}
-	l := &launch{x: t.x, program: worker.program, entry: worker.entry, guest: worker.guest, machine: worker.machine, image: worker.image, imageEnv: worker.imageEnv}
+	l := &launch{x: t.x, program: worker.program, entry: worker.entry, engine: worker.engine, machine: worker.machine, image: worker.image, imageEnv: worker.imageEnv}
 	l.entry.Mounts = slices.DeleteFunc(slices.Clone(l.entry.Mounts), func(b mountns.Bind) bool { return !b.ReadOnly })
 	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
 		l.expose(earlier.Dir(), readOnly)

@@ -38,6 +38,7 @@ func newPipeline() pipeline {
 		// Network.
 		{worker, unlessMachine(awaitRoster)},
 		{worker, unlessMachine(joinNetwork)},
+		{worker, filterInsideEngine},
 		{worker | sweep, unlessMachine(restrictNetwork)},
 		{worker, startClock},
 		{worker | sweep, openReversePorts},

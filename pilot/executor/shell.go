@@ -65,7 +65,7 @@ func newShellLaunch(worker *launch) *launch {
 			Umask: worker.spec.Umask,
 		},
 		entry:   worker.entry,
-		guest:   worker.guest,
+		engine:  worker.engine,
 		machine: worker.machine,
 		image:   worker.image,
 		root:    worker.root,

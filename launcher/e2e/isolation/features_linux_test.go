@@ -57,12 +57,18 @@ func TestFeatures(t *testing.T) {
 	b.Net.NoLeftovers(t)
 }
 
-// useAsLab makes the named host the site "lab" of [runScript]. The client uses this machine's network, because it
-// downloads packages.
-func useAsLab(t *testing.T, b *e2e.Bench, name string) *testbed.Host {
+// useAsLab makes the named host the site "lab" of [runScript]. The other hosts are reachable under their own names.
+// The client uses this machine's network, because it downloads packages.
+func useAsLab(t *testing.T, b *e2e.Bench, name string, others ...string) *testbed.Host {
 	t.Helper()
+	entry := func(alias string, h *testbed.Host) string {
+		return fmt.Sprintf("Host %s\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser %s\n", alias, b.Net.ForwardSSH(t, h), h.Name, h.User)
+	}
 	host := b.Net.Host(name)
-	config := fmt.Sprintf("Host lab\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %s\nUser %s\n", b.Net.ForwardSSH(t, host), host.Name, host.User)
+	config := entry("lab", host)
+	for _, other := range others {
+		config += entry(other, b.Net.Host(other))
+	}
 	if err := os.WriteFile(filepath.Join(b.Home, ".ssh", "config"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
