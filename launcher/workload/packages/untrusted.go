@@ -78,7 +78,7 @@ func (o *Options) checkLinks(dir string) error {
 	defer root.Close()
 	visit := func(file string, d fs.DirEntry, err error) error {
 		if err != nil || d.Type()&fs.ModeSymlink == 0 {
-			return nil //nolint:nilerr // workers cannot read the file either
+			return err // a directory that cannot be listed may hide a link
 		}
 		info, err := root.Stat(slashRel(top, file)) // unlike EvalSymlinks, this refuses a detour through /proc/self
 		target := project.Real(file)
@@ -92,7 +92,7 @@ func (o *Options) checkLinks(dir string) error {
 		return nil
 	}
 	for i := 0; i < len(queue); i++ {
-		if err := filepath.WalkDir(queue[i], visit); err != nil {
+		if err := filepath.WalkDir(queue[i], visit); err != nil && isDir(queue[i]) {
 			return err
 		}
 	}
