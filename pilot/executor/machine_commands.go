@@ -72,7 +72,7 @@ func (l *launch) isCopiedBack(b mountns.Bind) bool {
 	return b.Path == b.Real && !b.ReadOnly && b.Real != realPath(l.tempDir)
 }
 
-// wait waits for the exit of a stub, and fetches the command's files. The command counts as lost if that fails.
+// wait waits for the exit of a stub, and fetches the command's files. If that fails, the exit has an error.
 func (m *machine) wait(l *launch, stub *process.Process) process.Exit {
 	var following sync.WaitGroup
 	running, stop := context.WithCancel(m.ctx)
@@ -92,7 +92,7 @@ func (m *machine) wait(l *launch, stub *process.Process) process.Exit {
 	}
 	if err != nil {
 		m.Stop(err) // the two copies now differ in unknown ways
-		exit = process.Exit{Code: -1, Err: err}
+		exit = process.Exit{Code: -1, Err: m.Err()}
 	}
 	return exit
 }

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -89,6 +91,8 @@ func exitWithin(p *wire.Program, e process.Exit) wire.Exit {
 // exitOf converts the exit of a process to its wire format.
 func exitOf(e process.Exit) wire.Exit {
 	switch {
+	case errors.Is(e.Err, vm.ErrPoweredOff): // the program has probably done that, and would do it again
+		return wire.Exit{Reason: wire.ExitProgram, Code: 255, Why: wire.ReasonOf(e.Err)}
 	case e.Err != nil:
 		return wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(e.Err)}
 	case e.Killed:

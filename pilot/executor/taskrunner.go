@@ -95,6 +95,9 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		if err := t.finishTask(ctx, l, exit, ran, err); err != nil {
 			return wire.Result{}, err
 		}
+		if err := worker.machine.failure(); err != nil { // the worker's replacement boots a new guest
+			return wire.Result{}, err
+		}
 	}
 }
 
@@ -168,9 +171,6 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		defer timer.Stop()
 	}
 	end := l.wait(proc)
-	if err := l.machine.failure(); err != nil {
-		return wire.Exit{}, err
-	}
 	if end.Left > 0 {
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}

@@ -92,7 +92,7 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 	context.AfterFunc(m.ctx, func() { qemu.Kill(0) })
 	m.running.Go(func() {
 		if exit := qemu.Exit(); exit.Success() {
-			m.stop(fmt.Errorf("%w: it powered off or rebooted%s", ErrStopped, guestOutput.describe()))
+			m.stop(fmt.Errorf("%w%s", ErrPoweredOff, guestOutput.describe()))
 		} else {
 			m.stop(fmt.Errorf("%w: QEMU failed: %v%s", ErrStopped, exit, qemuOutput.tail(maxTail)))
 		}

@@ -30,6 +30,8 @@ const (
 var (
 	// ErrStopped is wrapped by the errors of a machine that has powered off, crashed or been killed.
 	ErrStopped = errors.New("the virtual machine has stopped")
+	// ErrPoweredOff is wrapped by the errors of a machine that the guest itself has stopped. It wraps ErrStopped.
+	ErrPoweredOff = fmt.Errorf("%w: it powered off or rebooted", ErrStopped)
 	// ErrUnresponsive is wrapped by the errors of a machine whose agent no longer replies.
 	ErrUnresponsive = errors.New("the virtual machine does not respond")
 )

@@ -201,7 +201,7 @@ func TestBootFailures(t *testing.T) {
 	}{
 		"silent":   {`printf '\033[2Jfirst\r\nlast\a\r\n'; exec sleep 100`, 300 * time.Millisecond, ErrNoAgent, ""},
 		"chatty":   {`while echo; do sleep 0.01; done`, 100 * time.Millisecond, ErrNoAgent, ""},
-		"poweroff": {`printf '\033[2Jfirst\r\nlast\a\r\n'`, time.Minute, ErrStopped, "| first\n  | last"},
+		"poweroff": {`printf '\033[2Jfirst\r\nlast\a\r\n'`, time.Minute, ErrPoweredOff, "| first\n  | last"},
 		"failure":  {`echo no such device >&2; exit 1`, time.Minute, ErrStopped, "no such device"},
 	} {
 		t.Run(name, func(t *testing.T) {

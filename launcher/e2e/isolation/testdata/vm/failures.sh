@@ -24,4 +24,5 @@ sha1sum --tag $dir/box.ovf $dir/box-disk001.vmdk | sed "s,$dir/,," >$dir/box.mf
 fails arm64 --image $dir/box.ovf true
 fails --bind --image "$TINY" --bind /tmp true
 fails --network --image "$TINY" -n 2 --network host true
+fails 'exit 255' --image "$TINY" poweroff -f
 fails no-such-program --image "$TINY" no-such-program
