@@ -93,6 +93,7 @@ func (s *settings) runOptions(mounts []string) []string {
 		"core":    unix.RLIMIT_CORE,
 		"memlock": unix.RLIMIT_MEMLOCK,
 		"nofile":  unix.RLIMIT_NOFILE,
+		"nproc":   unix.RLIMIT_NPROC,
 		"stack":   unix.RLIMIT_STACK,
 	}
 	for name, resource := range limits {
@@ -107,6 +108,9 @@ func (s *settings) runOptions(mounts []string) []string {
 	return args
 }
 
+// podmanName is the name of each container of Podman. The name is unique, because each has its own storage.
+const podmanName = "zorilla-worker"
+
 // usePodman completes cmd for Podman. All of Podman's state is in the directory state, so it neither uses nor
 // changes the user's own containers.
 func (s *settings) usePodman(cmd *exec.Cmd, state string, mounts, argv []string) error {
@@ -116,7 +120,7 @@ func (s *settings) usePodman(cmd *exec.Cmd, state string, mounts, argv []string)
 		"--events-backend=none",
 	}
 	args = append(args, s.runOptions(mounts)...)
-	args = append(args, "--pids-limit=0", "--annotation=run.oci.keep_original_groups=1")
+	args = append(args, "--name="+podmanName, "--pids-limit=0", "--annotation=run.oci.keep_original_groups=1")
 	cmd.Args = slices.Concat(cmd.Args, args, []string{"--rootfs", s.Root + ":O"}, argv)
 
 	dir := filepath.Join(state, ".config", "containers")
@@ -153,7 +157,7 @@ func abandonPodman(run *exec.Cmd, exited <-chan struct{}) {
 	case <-ctx.Done():
 	}
 	options := run.Args[1:slices.Index(run.Args, "run")]
-	remove := exec.CommandContext(ctx, run.Path, slices.Concat(options, []string{"rm", "--force", "--time=0", "--all"})...)
+	remove := exec.CommandContext(ctx, run.Path, slices.Concat(options, []string{"rm", "--force", "--time=0", podmanName})...)
 	remove.Env = run.Env
 	_ = remove.Run() // the program's result matters more
 }
