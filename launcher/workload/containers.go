@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
-	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -29,7 +28,7 @@ func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 	s.Binds = slices.DeleteFunc(slices.Clone(s.Binds), func(mount string) bool {
 		return spec.Image == "" || slices.ContainsFunc(spec.Binds, func(bind string) bool { return bindTarget(bind) == bindTarget(mount) })
 	})
-	if spec.Sandbox && len(s.Binds) > 0 { // a pilot refuses the mounts if its site or policy requires the sandbox
+	if r.job.Untrusted && len(s.Binds) > 0 { // a pilot refuses the mounts if only its policy requires the sandbox
 		err := fmt.Errorf("a script cannot open its sandbox with --container-mounts=%s", strings.Join(s.Binds, ","))
 		return hint.Errorf(err, "if you trust the script with these paths, add --bind %s", strings.Join(s.Binds, " --bind "))
 	}
@@ -44,7 +43,7 @@ func (r *resolver) checkScriptImage(text string) error {
 		return err
 	case image.Site != "": // the site may require a sandbox
 		err = errors.New("--container-image cannot name a file at a site")
-	case r.spec.Sandbox && image.Path != "" && !project.Contains(r.job.Dir, r.spec.Project, project.Real(image.Path)):
+	case image.Path != "" && !r.boundary.Allows(image.Path):
 		err = errors.New("in a sandbox, --container-image cannot name a file outside the project")
 	default:
 		return nil

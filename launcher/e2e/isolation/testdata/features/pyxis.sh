@@ -2,7 +2,7 @@
 [ -n "$IMAGE" ] || exit 0
 printf '#!/bin/sh\n#SBATCH --container-image=%s\n#SBATCH --container-mounts=/home:/mnt:ro\nsrun ls /mnt\n' "$IMAGE" >job.sh
 if [ -n "$LEVEL" ]; then
-	echo 'sandbox = true' >>sites.toml
+	echo 'sandbox = true' >>"$XDG_CONFIG_HOME/zorilla/sites.toml"
 	zorilla run job.sh >said 2>log && exit 1
 	grep 'hint: .*--bind /home:/mnt:ro' log
 	[ ! -s said ]
