@@ -93,7 +93,6 @@ func (s *settings) runOptions(mounts []string) []string {
 		"core":    unix.RLIMIT_CORE,
 		"memlock": unix.RLIMIT_MEMLOCK,
 		"nofile":  unix.RLIMIT_NOFILE,
-		"nproc":   unix.RLIMIT_NPROC,
 		"stack":   unix.RLIMIT_STACK,
 	}
 	for name, resource := range limits {
