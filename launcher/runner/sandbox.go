@@ -45,6 +45,8 @@ func checkIsolation(job *workload.Job, list []*sites.Site) error {
 		return hint.Errorf(errors.New("a virtual machine cannot use the host's GPUs"), "remove --gpus, or use a container image")
 	case isMachine(job) && len(job.Binds) > 0:
 		return hint.Errorf(errors.New("a virtual machine cannot mount the host's files with --bind"), "copy them into the guest with --input SITE:/PATH")
+	case isMachine(job) && job.Script != nil && len(job.Script.Binds) > 0:
+		return hint.Errorf(errors.New("a virtual machine cannot mount the host's files with --container-mounts"), "remove that directive, and add --input SITE:/PATH")
 	case sandboxed && job.Network == wire.NetworkHost && !job.AllowNetwork:
 		return hint.Errorf(errors.New("sandboxed workers cannot use --network host"), "remove it, or add --allow-network")
 	case !sandboxed && job.AllowNetwork:

@@ -125,7 +125,7 @@ const driverDir = "/.zorilla/driver"
 // exposeDevices gives an isolated worker with GPUs their device files. A container also gets NVIDIA's driver libraries,
 // whose version must match the host's kernel. AMD's libraries belong to the image.
 func exposeDevices(ctx context.Context, l *launch) (func(), error) {
-	if len(l.gpus) == 0 || !l.isolated() {
+	if len(l.gpus) == 0 || !l.isolated() || l.machine != nil {
 		return nil, nil
 	}
 	if l.entry.Sandbox != "" {

@@ -22,7 +22,7 @@ func buildGuests(t *testing.T) (tiny, debian string) {
 	if !e2e.Long() || runtime.GOARCH != "amd64" {
 		t.Skip("set ZORILLA_LONG to boot virtual machines on an amd64 host")
 	}
-	testbed.Require(t, "qemu-system-x86", "qemu-utils", "busybox-static", "syslinux", "syslinux-common", "mtools", "dosfstools",
+	testbed.Require(t, "qemu-system-x86", "qemu-utils", "ovmf", "busybox-static", "syslinux", "syslinux-common", "mtools", "dosfstools",
 		"e2fsprogs", "fdisk", "cpio", "kmod", "xz-utils", "python3-cloudpickle")
 	const script = "testdata/vm-guests.sh"
 	text, err := os.ReadFile(script)
