@@ -3,10 +3,11 @@
 printf '#!/bin/sh\n#SBATCH --container-image=%s\n#SBATCH --container-mounts=/home:/mnt:ro\nsrun ls /mnt\n' "$IMAGE" >job.sh
 if [ -n "$LEVEL" ]; then
 	echo 'sandbox = true' >>"$XDG_CONFIG_HOME/zorilla/sites.toml"
-	zorilla run job.sh >said 2>log && exit 1
+	zorilla run job.sh 2>&1 | grep 'hint: .*--image' # the image is outside the project
+	zorilla run --image "$IMAGE" job.sh >said 2>log && exit 1
 	grep 'hint: .*--bind /home:/mnt:ro' log
 	[ ! -s said ]
-	zorilla run --bind /home:/mnt:ro job.sh | grep alice
+	zorilla run --image "$IMAGE" --bind /home:/mnt:ro job.sh | grep alice
 	exit
 fi
 zorilla run job.sh | grep alice
