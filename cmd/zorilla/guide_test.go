@@ -242,6 +242,9 @@ func checkInvocation(t *testing.T, path string, app *cli.App, args []string) {
 func checkFlags(t *testing.T, path string, c *cli.Command, args []string) {
 	t.Helper()
 	for i := 0; i < len(args); i++ {
+		if args[i] == "--" {
+			return
+		}
 		if !strings.HasPrefix(args[i], "-") {
 			if strings.Contains(c.UsageText, "COMMAND") {
 				return

@@ -33,7 +33,8 @@ failed or results are missing; 4 if one of your limits was reached; 130 if
 interrupted.
 
 For details, run "zorilla help TOPIC": tutorial, hosts, clusters, sweeps, files,
-packages, job-scripts, mpi, checkpoints, runs, laptop, troubleshooting.`
+packages, images, sandbox, job-scripts, mpi, checkpoints, runs, laptop,
+troubleshooting.`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
