@@ -2,7 +2,11 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -49,7 +53,19 @@ func (f *fallback) requestApptainer(ctx context.Context) (layer, error) {
 	if err != nil {
 		return layer{}, err
 	}
+	// To extract a SIF file, Apptainer runs itself without its variables, and then creates this directory.
+	config := filepath.Join(f.x.home(), ".apptainer")
+	if _, err := os.Lstat(config); errors.Is(err, fs.ErrNotExist) {
+		f.x.apptainerConfig.Store(&config)
+	}
 	return layer{env: place.Env()}, nil
+}
+
+// removeApptainerConfig removes the empty directory that the supplied Apptainer may have created.
+func (x *Executor) removeApptainerConfig() {
+	if config := x.apptainerConfig.Load(); config != nil {
+		_ = os.Remove(*config) // the directory may be absent, or the user may have stored files there
+	}
 }
 
 // apptainerHint returns the hint for a host that has no Apptainer on the PATH of env. If the host has no module with

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -84,6 +85,10 @@ type Executor struct {
 	programFile  func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
 	sandbox      func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
 	parked       *sessiondir.Results
+
+	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
+	// pilot supplied Apptainer.
+	apptainerConfig atomic.Pointer[string]
 
 	attempts   map[wire.Key]*attempt
 	tasks      map[wire.JobID]*tasks
@@ -303,6 +308,7 @@ func (x *Executor) clean() error {
 		x.Log.Warn("timed out waiting for workers to exit")
 	}
 	x.installs.close()
+	x.removeApptainerConfig()
 	x.Environment.End() // end the login shells before the supervisor kills them as leftover processes
 	// The engines close before the supervisor, which would kill the process that removes an image from Docker.
 	err := errors.Join(x.engines.close(), x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
