@@ -77,8 +77,11 @@ func BenchmarkStart(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(median("sandbox")/median("bwrap"), "sandbox/bwrap")
 	b.ReportMetric(median("apptainer")/median("image"), "apptainer/image")
-	if median("sandbox") > 1.2*median("bwrap") || median("apptainer") < 5*median("image") {
-		b.Errorf("want sandbox/bwrap at most 1.2, and apptainer/image at least 5; times in ms: %v", ms)
+	if sandbox, image := median("sandbox")/median("bwrap"), median("apptainer")/median("image"); sandbox > 1.2 || image < 5 {
+		b.Errorf("sandbox/bwrap is %.2f, want at most 1.2; apptainer/image is %.1f, want at least 5", sandbox, image)
+		for name := range ms {
+			b.Logf("%s: %.1f ms", name, median(name))
+		}
 	}
 }
 
