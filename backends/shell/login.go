@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	sessionRetryTimeout = 5 * time.Second // how long a refused session is retried
+	sessionRetryTimeout = 5 * time.Second // how long a refused session is retried while no other gets its turn
+	sessionQueueTimeout = time.Minute     // how long it is retried in total
 	killTimeout         = 2 * time.Second // timeout for the server to confirm a kill request
 	startGrace          = time.Second     // time for a command cancelled before its start to report why it was stuck
 	cancelGrace         = 3 * time.Second // time for other cancelled operations to end; longer than killTimeout and stopGrace
@@ -100,6 +101,7 @@ type Login struct {
 
 	semaphore chan struct{} // holds one token for each open session
 	execWorks atomic.Bool   // the server has executed at least one command
+	admitted  atomic.Int64  // counts the sessions that the server has not refused
 	files     transfers
 
 	wg     sync.WaitGroup
@@ -296,15 +298,21 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 	return s, nil
 }
 
-// retryRefused calls do, which opens a session. It retries for up to sessionRetryTimeout if the server allows fewer
-// sessions than the login does.
+// retryRefused calls do, which opens a session. It retries if the server allows fewer sessions than the login does.
+// It gives up after sessionRetryTimeout, unless other callers get sessions meanwhile.
 func (l *Login) retryRefused(ctx context.Context, do func() error) error {
-	end := time.Now().Add(sessionRetryTimeout)
+	began, admitted := time.Now(), l.admitted.Load()
+	end := began.Add(sessionRetryTimeout)
 	retry := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
 	for pause := retry.First; ; pause = retry.Next(pause) {
 		err := do()
 		if !errors.Is(err, ErrRefused) {
+			l.admitted.Add(1)
 			return err
+		}
+		if now := l.admitted.Load(); now != admitted && time.Since(began) < sessionQueueTimeout {
+			admitted = now
+			end = time.Now().Add(sessionRetryTimeout)
 		}
 		timer := time.NewTimer(pause)
 		select {
