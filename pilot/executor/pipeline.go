@@ -90,9 +90,11 @@ type stage struct {
 	prepare stageFunc
 }
 
-// A stageFunc changes the launch, and returns a function that releases what it has acquired, or
-// nil. That function is called even if the stageFunc also returns an error. Ctx ends when the launch
-// is cancelled; it does not bound what continues after the stageFunc has returned.
+// A stageFunc prepares one part of a launch. It returns an undo function that releases the
+// resources of that part, or nil if there are none. The pipeline calls undo even if err is not nil.
+//
+// The context ends when the launch is cancelled. It does not apply to background work that
+// continues after the stageFunc has returned.
 type stageFunc = func(ctx context.Context, l *launch) (undo func(), err error)
 
 // A pipeline is an ordered list of stages.

@@ -45,7 +45,8 @@ func pyxisImage(value string) (string, bool) {
 func containerMounts(r *reader, list string) {
 	r.each("--container-mounts=", strings.Split(list, ","), func(_, _, mount string) {
 		fields := strings.SplitN(mount, ":", 3)
-		if len(fields) == 3 { // only the flag ro changes what a program can do
+		// The third field lists mount options. Zorilla applies "ro" (read-only) and ignores the others.
+		if len(fields) == 3 {
 			readOnly := slices.Contains(strings.Split(fields[2], "+"), "ro")
 			mount = fields[0] + ":" + fields[1]
 			if readOnly {

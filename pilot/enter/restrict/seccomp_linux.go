@@ -47,7 +47,8 @@ func has(arg, flag uint32) condition { return condition{arg, flag, flag} }
 func allow(call uint32, when ...condition) rule { return rule{call, 0, when} }
 func deny(call uint32, when ...condition) rule  { return rule{call, unix.EPERM, when} }
 
-// absent makes a call look unimplemented, so that libraries use an older one whose arguments can be filtered.
+// absent returns a rule that makes a system call fail with ENOSYS, as on a kernel that lacks the call. Libraries then
+// fall back to an older system call, if there is one.
 func absent(call uint32) rule { return rule{call, unix.ENOSYS, nil} }
 
 func commonRules() []rule {
