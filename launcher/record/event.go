@@ -24,13 +24,15 @@ type EventData interface {
 // RunStarted reports that a run has started, and is its first event. It is repeated when another launcher
 // takes the run over.
 type RunStarted struct {
-	App     string   `json:"app"`             // name of the job or its program; "session NAME" for a session
-	Workers int      `json:"workers"`         // number of workers requested
-	Min     int      `json:"min"`             // smallest number of workers with which the job can start
-	Cores   int      `json:"cores,omitempty"` // cores of each worker; omitted if each worker gets one slot
-	Out     string   `json:"out"`             // path of the output directory
-	Sites   []string `json:"sites"`           // names of the sites that the run may use
-	Inputs  string   `json:"takes,omitempty"` // short description of the files that are sent to the workers
+	App     string   `json:"app"`               // name of the job or its program; "session NAME" for a session
+	Workers int      `json:"workers"`           // number of workers requested
+	Min     int      `json:"min"`               // smallest number of workers with which the job can start
+	Cores   int      `json:"cores,omitempty"`   // cores of each worker; omitted if each worker gets one slot
+	Memory  int64    `json:"memory,omitempty"`  // memory requested for each worker or task in bytes; omitted if none was requested
+	MaxCost float64  `json:"max_usd,omitempty"` // cap on the cost of all clouds together in US dollars
+	Out     string   `json:"out"`               // path of the output directory
+	Sites   []string `json:"sites"`             // names of the sites that the run may use
+	Inputs  string   `json:"takes,omitempty"`   // short description of the files that are sent to the workers
 
 	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }
@@ -62,6 +64,13 @@ type SiteChanged struct {
 	Since     time.Time `json:"since,omitzero"`          // when the pilot that has waited longest entered the queue
 	Start     time.Time `json:"expected_start,omitzero"` // earliest start of a queued pilot, as estimated by the scheduler
 	CoreHours float64   `json:"core_hours,omitempty"`    // core hours that the pilots have used so far
+
+	MaxCoreHours float64 `json:"max_core_hours,omitempty"` // cap on the core hours of the site's pilots
+
+	// The following fields are set for clouds.
+
+	Cost    float64 `json:"usd,omitempty"`     // cost of the site's instances so far in US dollars
+	MaxCost float64 `json:"max_usd,omitempty"` // cap on that cost in US dollars
 }
 
 // EventType implements [EventData].
@@ -100,6 +109,7 @@ type WorkerChanged struct {
 	Resumes     bool         `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
 	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
 	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; measured only with --memory
+	CPU         float64      `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds, once the program has ended
 
 	// Code identifies the reason, with values such as "over-time", "over-memory", "walltime", "pilot-silent",
 	// "gang-restart" or "job-ended"

@@ -26,11 +26,14 @@ func (TasksEnded) EventType() string { return "tasks" }
 
 // TaskEnded describes how one task ended.
 type TaskEnded struct {
-	Task    int     `json:"task"`             // number of the task
-	Exit    int     `json:"exit"`             // exit status; 0 means success
-	Seconds float64 `json:"seconds"`          // running time in seconds
-	Result  string  `json:"result,omitempty"` // the last line that the task printed
-	Reason  string  `json:"reason,omitempty"` // why the task failed: the last line of its stderr, or the cause of its termination
+	Task    int     `json:"task"`              // number of the task
+	Exit    int     `json:"exit"`              // exit status; 0 means success
+	Seconds float64 `json:"seconds"`           // running time in seconds
+	Started float64 `json:"started,omitempty"` // when the task started, in seconds since 1970 on this machine's clock
+	CPU     float64 `json:"cpu_s,omitempty"`   // CPU time of the task's processes in seconds
+	Memory  int64   `json:"memory,omitempty"`  // peak memory use in bytes
+	Result  string  `json:"result,omitempty"`  // the last line that the task printed
+	Reason  string  `json:"reason,omitempty"`  // why the task failed: the last line of its stderr, or the cause of its termination
 
 	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is the last line of the task's stderr
 }
@@ -38,12 +41,13 @@ type TaskEnded struct {
 // TasksAgain reports tasks that had ended and will run again, for example because they are retried or
 // because all tasks fail on their host.
 type TasksAgain struct {
-	Site   string `json:"site,omitempty"`   // the site at which the tasks had run
-	Host   string `json:"host,omitempty"`   // the host on which the tasks had run
-	Tasks  int    `json:"tasks"`            // number of tasks that will run again
-	Done   int    `json:"done,omitempty"`   // how many of them a "tasks" event had reported as successful
-	Failed int    `json:"failed,omitempty"` // how many of them a "tasks" event had reported as failed
-	Reason string `json:"reason"`           // why the tasks run again, as a message for people
+	Site    string `json:"site,omitempty"`    // the site at which the tasks had run
+	Host    string `json:"host,omitempty"`    // the host on which the tasks had run
+	Tasks   int    `json:"tasks"`             // number of tasks that will run again
+	Numbers []int  `json:"numbers,omitempty"` // the numbers of those tasks
+	Done    int    `json:"done,omitempty"`    // how many of them a "tasks" event had reported as successful
+	Failed  int    `json:"failed,omitempty"`  // how many of them a "tasks" event had reported as failed
+	Reason  string `json:"reason"`            // why the tasks run again, as a message for people
 }
 
 // EventType implements [EventData].

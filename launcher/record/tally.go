@@ -31,6 +31,11 @@ type Status struct {
 
 	Sites []SiteStatus `json:"sites,omitempty"`
 
+	Usage Usage `json:"usage,omitzero"` // resource usage at all sites together
+
+	// Steps are the slow steps that are in progress. Only a running launcher reports them.
+	Steps []Step `json:"steps,omitempty"`
+
 	Outcome Outcome `json:"outcome,omitempty"` // empty while the run is active
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
@@ -49,6 +54,7 @@ type SiteStatus struct {
 	Tasks    int   `json:"tasks,omitempty"` // number of a sweep's tasks that ended at the site
 	Sent     int64 `json:"sent"`            // bytes to the site
 	Received int64 `json:"got"`             // bytes from the site
+	Usage    Usage `json:"usage,omitzero"`  // resource usage at the site
 }
 
 // Detached returns the names of the sites whose connection is lost while work continues there.

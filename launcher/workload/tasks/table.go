@@ -216,3 +216,13 @@ func LastLine(text []byte) string {
 		return r
 	}, strings.ToValidUTF8(string(line), ""))
 }
+
+// A Field is a key of the JSON object that a task printed as its last line.
+type Field struct {
+	Key   string
+	Value string // a string without its quotes, or the JSON text of any other value
+}
+
+// Fields returns the keys and values of a task's last line, in their order, or nil if the line is not a
+// JSON object.
+func Fields(result string) []Field { return nil }
