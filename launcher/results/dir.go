@@ -73,6 +73,31 @@ func Remaining(path string, s *tasks.Sweep) (int, error) {
 	return s.Count() - table.Count(tasks.Done), nil
 }
 
+// ReadTable returns the rows of a sweep's results directory, including those that are not yet in tasks.csv.
+// It changes nothing, and may be called while the sweep runs. If the directory has no table, all tasks are
+// waiting.
+func ReadTable(path string, s *tasks.Sweep) (*tasks.Table, error) {
+	// If the launcher replaces tasks.csv and empties the log between the two reads, rows are missing.
+	const tries = 5
+	for range tries {
+		before := tableTime(path)
+		table, _, err := readTable(path, s)
+		if tableTime(path).Equal(before) {
+			return table, err
+		}
+	}
+	return nil, fmt.Errorf("results in %s: %s changed each time it was read", path, tasks.TableName)
+}
+
+// tableTime returns the modification time of tasks.csv, or the zero time if it is unknown.
+func tableTime(path string) time.Time {
+	info, err := os.Stat(filepath.Join(path, tasks.TableName))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
 // readTable reads tasks.csv and the log of newer rows. It reports whether the log has any rows.
 func readTable(path string, s *tasks.Sweep) (table *tasks.Table, unsaved bool, err error) {
 	table = tasks.NewTable(s)
@@ -267,6 +292,14 @@ func (d *Dir) Count(s tasks.State) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.table.Count(s)
+}
+
+// OmitsKeys reports whether any key of the tasks' JSON results has no column in tasks.csv.
+func (d *Dir) OmitsKeys() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, omitted := d.table.Keys()
+	return omitted
 }
 
 // Missing returns the index ranges of the tasks that are not done.

@@ -65,7 +65,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	d, err := results.Open(path, s, 0)
 	must(t, err)
 	must(t, d.Place(1, write(t, d, "six\n")))
-	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six"}}))
+	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", CPU: 0.5, Memory: 1000}}))
 	must(t, d.Place(2, write(t, d, "seven\n")))
 	must(t, d.Set(map[int]tasks.Row{2: {State: tasks.Failed, Exit: 1}}))
 	write(t, d, "half") // the Dir is not closed, which simulates that the launcher is killed here
@@ -74,6 +74,11 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	must(t, err)
 	_, err = log.WriteString("8,done,0,1.0")
 	must(t, errors.Join(err, log.Close()))
+	rows, err := results.ReadTable(path, s)
+	must(t, err)
+	if got, want := rows.Row(1), d.Row(1); got != want {
+		t.Errorf("ReadTable returned %+v for a row in the log, want %+v", got, want)
+	}
 
 	d, err = results.Open(path, s, 0)
 	must(t, err)
@@ -91,7 +96,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	}
 	table, err := os.ReadFile(filepath.Join(path, "tasks.csv"))
 	must(t, err)
-	want := "task,state,exit,seconds,site,host,result\n5,waiting,,,,,\n6,done,0,0.000,,,six\n7,done,0,0.000,,,new\n8,waiting,,,,,\n"
+	want := "task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory\n5,waiting,,,,,,,\n6,done,0,0.000,,,six,0.5,1000\n7,done,0,0.000,,,new,,\n8,waiting,,,,,,,\n"
 	if diff := cmp.Diff(want, string(table)); diff != "" {
 		t.Error(diff)
 	}

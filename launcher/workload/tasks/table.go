@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -15,13 +16,17 @@ import (
 const TableName = "tasks.csv"
 
 // columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
-// the first.
-var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result"}
+// the first. The columns for the keys of JSON results follow the last.
+var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory"}
+
+// usageColumns is the number of columns at the end of [columns] that earlier versions did not write.
+const usageColumns = 2
 
 // eachColumn is the name of the column for the value of --each.
 const eachColumn = "value"
 
-// maxResult is the maximum number of bytes of a task's last output line in the table.
+// maxResult is the maximum number of bytes of a task's last output line in the table, unless the line is a
+// JSON object.
 const maxResult = 1000
 
 // A State is the outcome of a task.
@@ -41,7 +46,9 @@ type Row struct {
 	Seconds float64 // run time of the task's program
 	Site    string
 	Host    string
-	Result  string // the last line that the task printed
+	Result  string  // the last line that the task printed
+	CPU     float64 // CPU time of the task's processes in seconds; 0 if unknown
+	Memory  int64   // peak memory use of the task's processes in bytes; 0 if unknown
 }
 
 // A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
@@ -81,7 +88,7 @@ func (t *Table) Count(s State) int {
 	return t.count[s]
 }
 
-// head returns the column names.
+// head returns the column names, without those for keys.
 func (t *Table) head() []string {
 	head := []string{columns[0]}
 	for _, p := range t.sweep.Params {
@@ -94,18 +101,59 @@ func (t *Table) head() []string {
 	return append(head, columns[1:]...)
 }
 
-// appendHead appends the header line.
-func (t *Table) appendHead(b []byte) []byte { return appendLine(b, t.head()) }
+// Keys returns the keys of the JSON objects that the tasks printed, which have their own columns. The keys
+// are ordered by the first task that has them, so the order does not depend on when the tasks ended. Keys
+// also reports whether it omitted any, because of [MaxKeys] or [MaxKeyLength].
+func (t *Table) Keys() (keys []string, omitted bool) {
+	seen := make(map[string]bool)
+	for i := range t.rows {
+		for _, f := range Fields(t.rows[i].Result) {
+			switch {
+			case seen[f.Key]:
+			case len(keys) == MaxKeys || len(f.Key) > MaxKeyLength:
+				omitted = true
+			default:
+				seen[f.Key] = true
+				keys = append(keys, f.Key)
+			}
+		}
+	}
+	return keys, omitted
+}
 
-// AppendRow appends the CSV line of the task with the given index to b.
-func (t *Table) AppendRow(b []byte, index int) []byte {
+// appendHead appends the header line. A key that is empty or names another column gets the prefix "result.".
+func (t *Table) appendHead(b []byte, keys []string) []byte {
+	head := t.head()
+	for _, key := range keys {
+		name := key
+		for name == "" || slices.Contains(head, name) || name != key && slices.Contains(keys, name) {
+			name = "result." + name
+		}
+		head = append(head, name)
+	}
+	return appendLine(b, head)
+}
+
+// AppendRow appends the CSV line of the task with the given index to b. The line lacks the columns for keys,
+// whose values are all in the column "result".
+func (t *Table) AppendRow(b []byte, index int) []byte { return appendLine(b, t.cells(nil, index)) }
+
+// cells appends a task's values for the columns that [Table.head] returns.
+func (t *Table) cells(list []string, index int) []string {
 	r := t.Row(index)
-	exit, seconds := "", ""
+	var exit, seconds, cpu, memory string
 	if r.State != Waiting {
 		exit, seconds = strconv.Itoa(r.Exit), strconv.FormatFloat(r.Seconds, 'f', 3, 64)
 	}
-	fields := append([]string{strconv.Itoa(t.sweep.Number(index))}, t.sweep.Values(index)...)
-	return appendLine(b, append(fields, string(r.State), exit, seconds, r.Site, r.Host, r.Result))
+	if r.CPU > 0 {
+		cpu = strconv.FormatFloat(r.CPU, 'f', -1, 64)
+	}
+	if r.Memory > 0 {
+		memory = strconv.FormatInt(r.Memory, 10)
+	}
+	list = append(list, strconv.Itoa(t.sweep.Number(index)))
+	list = append(list, t.sweep.Values(index)...)
+	return append(list, string(r.State), exit, seconds, r.Site, r.Host, r.Result, cpu, memory)
 }
 
 // appendLine appends one line of CSV, quoted according to RFC 4180.
@@ -127,9 +175,23 @@ func appendLine(b []byte, fields []string) []byte {
 
 // Write writes the whole table.
 func (t *Table) Write(w io.Writer) error {
-	b := t.appendHead(nil)
+	keys, _ := t.Keys()
+	b := t.appendHead(nil, keys)
+	position := make(map[string]int, len(keys))
+	for i, key := range keys {
+		position[key] = i
+	}
+	var cells []string
+	values := make([]string, len(keys))
 	for i := range t.rows {
-		b = t.AppendRow(b, i)
+		clear(values)
+		for _, f := range Fields(t.rows[i].Result) {
+			if at, ok := position[f.Key]; ok {
+				values[at] = f.Value
+			}
+		}
+		cells = append(t.cells(cells[:0], i), values...)
+		b = appendLine(b, cells)
 		if len(b) > 64<<10 {
 			if _, err := w.Write(b); err != nil {
 				return err
@@ -142,11 +204,13 @@ func (t *Table) Write(w io.Writer) error {
 }
 
 // Read parses the rows of a table, with or without the header line. A later row of a task replaces an
-// earlier one. A last line without a newline comes from an interrupted write and is ignored.
+// earlier one. A last line without a newline comes from an interrupted write and is ignored. The columns
+// for keys are ignored too, because they repeat the column "result".
 func (t *Table) Read(data []byte) error {
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	r := csv.NewReader(bytes.NewReader(data))
-	r.FieldsPerRecord = len(t.head())
+	head := t.head()
+	r.FieldsPerRecord = -1
 	r.ReuseRecord = true
 	state := 1 + len(t.sweep.Params)
 	indices := make(map[int]int)
@@ -163,11 +227,16 @@ func (t *Table) Read(data []byte) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", TableName, err)
 		}
+		complete := len(f) >= len(head) || len(f) == len(head)-usageColumns
 		if f[0] == columns[0] {
-			if !slices.Equal(f, t.head()) {
+			n := min(len(f), len(head))
+			if !complete || !slices.Equal(f[:n], head[:n]) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
 			continue
+		}
+		if !complete {
+			return fmt.Errorf("%s: task %q: %w", TableName, f[0], csv.ErrFieldCount)
 		}
 		number, err := strconv.Atoi(f[0])
 		index := number - 1
@@ -186,12 +255,9 @@ func (t *Table) Read(data []byte) error {
 		case Waiting:
 			row = Row{}
 		case Done, Failed:
-			exit, err1 := strconv.Atoi(f[state+1])
-			seconds, err2 := strconv.ParseFloat(f[state+2], 64)
-			if err := errors.Join(err1, err2); err != nil {
+			if err := row.parseNumbers(f[state:]); err != nil {
 				return fmt.Errorf("%s: task %d: %w", TableName, number, err)
 			}
-			row.Exit, row.Seconds = exit, seconds
 		default:
 			return fmt.Errorf("%s: task %d: unknown state %q", TableName, number, row.State)
 		}
@@ -199,14 +265,26 @@ func (t *Table) Read(data []byte) error {
 	}
 }
 
-// LastLine returns the last non-blank line of text in the form stored in the table: truncated to 1000
-// bytes, as valid UTF-8, and without control characters other than tab. Text may be the tail of a longer
-// output.
+// parseNumbers sets the numeric fields of r. The cells start at the column "state".
+func (r *Row) parseNumbers(cells []string) error {
+	var errs [4]error
+	r.Exit, errs[0] = strconv.Atoi(cells[1])
+	r.Seconds, errs[1] = strconv.ParseFloat(cells[2], 64)
+	if usage := cells[6:]; len(usage) >= usageColumns {
+		r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(usage[0], "0"), 64)
+		r.Memory, errs[3] = strconv.ParseInt(cmp.Or(usage[1], "0"), 10, 64)
+	}
+	return errors.Join(errs[:]...)
+}
+
+// LastLine returns the last non-blank line of text in the form stored in the table: as valid UTF-8, and
+// without control characters other than tab. It truncates the line to 1000 bytes, unless the line is a JSON
+// object of at most [MaxObject] bytes. Text may be the tail of a longer output.
 func LastLine(text []byte) string {
 	text = bytes.TrimRight(text, "\r\n \t")
 	line := text[bytes.LastIndexByte(text, '\n')+1:]
 	line = line[bytes.LastIndexByte(line, '\r')+1:] // a progress bar overwrites its own line
-	if len(line) > maxResult {
+	if len(line) > MaxObject || len(line) > maxResult && Fields(string(line)) == nil {
 		line = line[:maxResult]
 	}
 	return strings.Map(func(r rune) rune {
@@ -216,13 +294,3 @@ func LastLine(text []byte) string {
 		return r
 	}, strings.ToValidUTF8(string(line), ""))
 }
-
-// A Field is a key of the JSON object that a task printed as its last line.
-type Field struct {
-	Key   string
-	Value string // a string without its quotes, or the JSON text of any other value
-}
-
-// Fields returns the keys and values of a task's last line, in their order, or nil if the line is not a
-// JSON object.
-func Fields(result string) []Field { return nil }

@@ -133,17 +133,17 @@ func TestTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := tasks.NewTable(s)
-	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5"})
+	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5", CPU: 1.125, Memory: 3_000_000})
 	table.Set(2, tasks.Row{State: tasks.Failed, Exit: 137, Seconds: 0.5, Site: "lab", Host: "pc2"})
 	var b strings.Builder
 	if err := table.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `task,lr,note,state,exit,seconds,site,host,result
-1,0.1,plain,waiting,,,,,
-2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5"
-3,0.2,plain,failed,137,0.500,lab,pc2,
-4,0.2,"with, ""quotes""",waiting,,,,,
+	want := `task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory
+1,0.1,plain,waiting,,,,,,,
+2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5",1.125,3000000
+3,0.2,plain,failed,137,0.500,lab,pc2,,,
+4,0.2,"with, ""quotes""",waiting,,,,,,,
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)
@@ -154,7 +154,11 @@ func TestTable(t *testing.T) {
 	if err := again.Read([]byte(want)); err != nil {
 		t.Fatal(err)
 	}
-	if err := again.Read([]byte("3,0.2,plain,done,0,2.000,lab,pc2,0.7\n4,0.2,plain,fail")); err != nil {
+	if got, want := again.Row(1), table.Row(1); got != want {
+		t.Errorf("got row %+v, want %+v", got, want)
+	}
+	// Earlier versions wrote no columns after "result".
+	if err := again.Read([]byte("task,lr,note,state,exit,seconds,site,host,result\n3,0.2,plain,done,0,2.000,lab,pc2,0.7\n4,0.2,plain,fail")); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := again.Row(2), (tasks.Row{State: tasks.Done, Seconds: 2, Site: "lab", Host: "pc2", Result: "0.7"}); got != want {
@@ -163,7 +167,7 @@ func TestTable(t *testing.T) {
 	if d, f, w := again.Count(tasks.Done), again.Count(tasks.Failed), again.Count(tasks.Waiting); d != 2 || f != 0 || w != 2 {
 		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
 	}
-	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c\n", "1,0.1,plain,lost,0,1,a,b,c\n", "1,done\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c\n"} {
+	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c\n", "1,0.1,plain,lost,0,1,a,b,c\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c\n"} {
 		if err := again.Read([]byte(bad)); err == nil {
 			t.Errorf("Read(%q) succeeded, want an error", bad)
 		}
@@ -179,6 +183,9 @@ func TestLastLine(t *testing.T) {
 		"10 %\r50 %\rdone\r\n\n":  "done",
 		"a\x1b[1mb\xff\n":         "a[1mb",
 		"x\n" + longLine + "\n\n": longLine[:1000],
+		longObject + "\n":         longObject,
+		longObject + "}":          longObject[:1000],
+		`{"ab":"` + strings.Repeat("x", tasks.MaxObject) + `"}`: `{"ab":"` + strings.Repeat("x", 993),
 	} {
 		if got := tasks.LastLine([]byte(text)); got != want {
 			t.Errorf("%.40q: got %q, want %q", text, got, want)
@@ -186,7 +193,10 @@ func TestLastLine(t *testing.T) {
 	}
 }
 
-var longLine = strings.Repeat("ä", 700)
+var (
+	longLine   = strings.Repeat("ä", 700)
+	longObject = `{"a":"` + longLine + `"}`
+)
 
 func FuzzTable(f *testing.F) {
 	s, err := tasks.Parse(tasks.Flags{Array: []string{"5-8"}}, tasks.Files{})
@@ -194,6 +204,7 @@ func FuzzTable(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add("task,state,exit,seconds,site,host,result\n5,done,0,1.000,a,b,\"c\"\n")
+	f.Add(`5,done,0,1.000,a,b,"{""task"":""\n""}",0.5,1000,x` + "\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		one := tasks.NewTable(s)
 		if one.Read([]byte(text)) != nil {
