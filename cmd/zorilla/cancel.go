@@ -83,7 +83,7 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 	status := record.ExitSites
 	switch {
 	case info.Ended:
-		fmt.Fprintf(stderr, "zorilla: run %s has ended: %s, exit %d\n", name, stateOf(info), info.Status.Exit)
+		fmt.Fprintf(stderr, "zorilla: run %s has ended: %s, exit %d\n", name, info.StateText(), info.Status.Exit)
 		status = 0
 		if useRunStatus {
 			status = info.Status.Exit

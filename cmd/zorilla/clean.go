@@ -278,7 +278,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		sizes[o.Path] = treeSize(o.Path)
 		state, command := "unknown", "-"
 		if own := runsIn(o, runs); len(own) > 0 {
-			state, command = stateOf(own[len(own)-1]), commandText(own[0].Header.Command)
+			state, command = own[len(own)-1].StateText(), commandText(own[0].Header.Command)
 		} else if o.Report != nil {
 			state, command = record.OutcomeText(o.Report.Outcome, false), commandText(o.Report.Command)
 		}

@@ -260,7 +260,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 			return found
 		}
 		for _, r := range runs {
-			found.add(stateOf(r)+": "+terminal.CutTo(shellquote.JoinReadable(r.Header.Command), 60), r.Header.Run)
+			found.add(r.StateText()+": "+terminal.CutTo(shellquote.JoinReadable(r.Header.Command), 60), r.Header.Run)
 		}
 	case "help":
 		if number == 0 {

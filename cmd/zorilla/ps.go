@@ -123,7 +123,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 					notes = append(notes, jobLines(info)...)
 				}
 				anyLeft = anyLeft || left > 0
-				t.Row(r.Header.Run, stateOf(r), terminal.Since(r.Header.Time, time.Now()), done,
+				t.Row(r.Header.Run, r.StateText(), terminal.Since(r.Header.Time, time.Now()), done,
 					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), directoryOf(r), commandText(r.Header.Command))
 			}
 			if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
@@ -165,21 +165,6 @@ func statusNow(ctx context.Context, s *record.State, run string) (record.Status,
 		return record.Status{}, err
 	}
 	return launcher.Status(ctx)
-}
-
-// stateOf returns the state of a run as ps shows it.
-func stateOf(r record.RunInfo) string {
-	switch {
-	case r.Running && r.Elsewhere():
-		return "on " + r.Header.Machine
-	case r.Running && r.Name != "":
-		return "up"
-	case r.Running:
-		return string(record.RunRunning)
-	case r.Ended:
-		return record.OutcomeText(r.Status.Outcome, r.Status.NotStarted)
-	}
-	return string(record.RunDead)
 }
 
 // runningOf returns the number of workers of a run that are running.

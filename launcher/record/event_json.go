@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 	"unicode/utf8"
+
+	"github.com/mailru/easyjson/jlexer"
 )
 
 // maxEvent is the maximum size in bytes of an event's JSON form that is read.
@@ -96,17 +98,27 @@ func AppendEvent(buf []byte, e Event) ([]byte, error) {
 // of Zorilla wrote.
 var errUnknownEvent = errors.New("event of an unknown type")
 
-// DecodeEvent is the inverse of [EncodeEvent].
+// DecodeEvent is the inverse of [EncodeEvent]. The event shares no memory with line.
 func DecodeEvent(line []byte) (Event, error) {
 	line, output := cutBase64(line)
-	var h eventHead
-	if err := json.Unmarshal(line, &h); err != nil {
-		return Event{}, fmt.Errorf("decode event: %w", err)
+	lexer := jlexer.Lexer{Data: line}
+	h, lexed := lexHead(&lexer)
+	if !lexed {
+		var err error
+		if h, err = decodeHead(line); err != nil {
+			return Event{}, fmt.Errorf("decode event: %w", err)
+		}
 	}
 	if h.V != 1 {
 		return Event{}, fmt.Errorf("decode event: unsupported format version %d", h.V)
 	}
 	e := Event{Time: h.Time, Run: h.Run}
+	if lexed && h.Type == "tasks" {
+		if tasks, ok := lexTasksEnded(&lexer); ok {
+			e.Data = tasks
+			return e, nil
+		}
+	}
 	var err error
 	switch h.Type {
 	case "run":
@@ -187,6 +199,12 @@ func cutBase64(line []byte) (rest, output []byte) {
 		return line, nil
 	}
 	return slices.Concat(before, after), output
+}
+
+func decodeHead(line []byte) (eventHead, error) {
+	var h eventHead
+	err := json.Unmarshal(line, &h)
+	return h, err
 }
 
 func decodeAs[T EventData](line []byte) (EventData, error) {

@@ -3,6 +3,7 @@ package record
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 )
@@ -25,6 +26,7 @@ type Journal struct {
 	followers map[*follower]bool
 	transfers map[string]time.Time // when a Transferred event was last written, by site
 	optional  int                  // bytes written that count towards maxOptional
+	nextSave  int64                // size of the events file at which its tally is saved next
 	closed    bool
 }
 
@@ -32,9 +34,12 @@ type Journal struct {
 // not exist.
 func OpenJournal(path string) (*Journal, error) {
 	j := &Journal{followers: make(map[*follower]bool), transfers: make(map[string]time.Time)}
+	var offset int64
+	j.tally, offset = loadTally(path)
+	j.nextSave = offset + tallyInterval
 	var err error
 	// Damaged lines are skipped here; the run's receipt reports them.
-	if j.file, _, err = openLines(path, maxEvent, takeEvent(j.tally.Add)); err != nil {
+	if j.file, _, err = openLinesFrom(path, offset, maxEvent, takeEvent(j.tally.Add)); err != nil {
 		return nil, fmt.Errorf("open events: %w", err)
 	}
 	return j, nil
@@ -80,7 +85,24 @@ func (j *Journal) Write(e Event) error {
 	if err := j.file.write(line, false); err != nil {
 		return fmt.Errorf("write events: %w", err)
 	}
+	if j.file.size >= j.nextSave {
+		j.save()
+	}
 	return nil
+}
+
+// save brings the saved tally up to date. It reads the new events back from the file, because j.tally also
+// includes events that were not written. It ignores errors, which only make readers slower.
+func (j *Journal) save() {
+	size := 0
+	if t, offset, err := readTally(j.file.path); err == nil {
+		size, _ = saveTally(j.file.path, t, offset)
+	}
+	// A large tally is saved less often, so that the work stays proportional to the events.
+	j.nextSave = j.file.size + max(tallyInterval, int64(size))
+	if size > maxTally {
+		j.nextSave = math.MaxInt64
+	}
 }
 
 // Status returns the status of the run as of the last event.

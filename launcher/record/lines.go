@@ -34,11 +34,16 @@ type readStats struct {
 // openLines opens a file for appending and passes its existing lines to take; see [readLines]. It creates
 // the file with mode 0600 if it does not exist.
 func openLines(path string, maxLine int, take func(line []byte) error) (*lineFile, readStats, error) {
+	return openLinesFrom(path, 0, maxLine, take)
+}
+
+// openLinesFrom is like [openLines], but skips the lines before offset.
+func openLinesFrom(path string, offset int64, maxLine int, take func(line []byte) error) (*lineFile, readStats, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, readStats{}, err
 	}
-	r, err := readLines(f, maxLine, take)
+	r, err := readLinesFrom(f, offset, maxLine, take)
 	if err == nil {
 		err = f.Truncate(r.completeBytes) // cut off an incomplete last line, which is from a write that never returned
 	}
@@ -100,9 +105,20 @@ func readFile(path string, maxLine int, take func(line []byte) error) (readStats
 	return readLines(f, maxLine, take)
 }
 
+// readLinesFrom is like [readLines], but starts at offset, which must be the start of a line. The skipped
+// bytes count as complete.
+func readLinesFrom(f *os.File, offset int64, maxLine int, take func(line []byte) error) (readStats, error) {
+	if _, err := f.Seek(offset, io.SeekStart); err != nil {
+		return readStats{}, err
+	}
+	got, err := readLines(f, maxLine, take)
+	got.completeBytes += offset
+	return got, err
+}
+
 // readLines passes each complete line to take, without its newline. It counts lines that are too long, or
 // that take rejects, as damaged. It ignores a last line without a newline, whose writer is still writing
-// or has died.
+// or has died. The line is valid only during the call of take.
 func readLines(r io.Reader, maxLine int, take func(line []byte) error) (readStats, error) {
 	var got readStats
 	br := bufio.NewReaderSize(r, 64<<10)
@@ -140,12 +156,16 @@ func readLines(r io.Reader, maxLine int, take func(line []byte) error) (readStat
 var errLongLine = errors.New("the line is too long")
 
 // readLine returns the next complete line, including its newline. If the line is longer than maxLine, it
-// returns the part that it has read and errLongLine.
+// returns the part that it has read and errLongLine. The line is valid until the next read from br.
 func readLine(br *bufio.Reader, maxLine int) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := br.ReadSlice('\n')
-		line = append(line, part...)
+		if line == nil && err == nil {
+			line = part // the whole line is in the buffer, so it need not be copied
+		} else {
+			line = append(line, part...)
+		}
 		switch {
 		case len(line) > maxLine+1:
 			return line, errLongLine

@@ -172,6 +172,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
 	}
 	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
+	r.Journal.file.path = filepath.Join(path, eventsName)
 	r.Operations.file.path = filepath.Join(path, operationsName)
 	r.startHeartbeat()
 	return r, nil
@@ -288,6 +289,21 @@ type RunInfo struct {
 // that a free lock does not prove that its launcher is dead.
 func (r RunInfo) Elsewhere() bool { return !r.Until.IsZero() }
 
+// StateText returns the state of the run as a short phrase for the user, such as "running" or "site failed".
+func (r RunInfo) StateText() string {
+	switch {
+	case r.Running && r.Elsewhere():
+		return "on " + r.Header.Machine
+	case r.Running && r.Name != "":
+		return "up"
+	case r.Running:
+		return string(RunRunning)
+	case r.Ended:
+		return OutcomeText(r.Status.Outcome, r.Status.NotStarted)
+	}
+	return string(RunDead)
+}
+
 // elsewhereError reports that a run may still be active on another machine.
 type elsewhereError struct{ run RunInfo }
 
@@ -359,8 +375,7 @@ func readRun(name, path string) RunInfo {
 			}
 		}
 	}
-	var t Tally
-	_, eventsErr := readEvents(filepath.Join(path, eventsName), t.Add)
+	t, _, eventsErr := readTally(filepath.Join(path, eventsName))
 	info.Status = t.Status()
 	info.Ended = info.Status.Outcome != ""
 	info.Header.Run = name

@@ -69,7 +69,7 @@ func (s Status) Detached() []string {
 }
 
 // Tally computes the current status of a run from its events. The zero value is ready to use. It is not
-// safe for concurrent use.
+// safe for concurrent use. A new field must also be added to [savedTally].
 type Tally struct {
 	run         RunStarted
 	name        string
