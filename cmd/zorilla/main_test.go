@@ -23,8 +23,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
@@ -77,11 +79,12 @@ func params(t *testing.T, dir string) testscript.Params {
 			return os.MkdirAll(tmp, 0o700)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"status": cmdStatus,
-			"await":  cmdAwait,
-			"clean":  cmdClean,
-			"queue":  cmdQueue,
-			"pilot":  cmdPilot,
+			"status":  cmdStatus,
+			"await":   cmdAwait,
+			"clean":   cmdClean,
+			"queue":   cmdQueue,
+			"pilot":   cmdPilot,
+			"running": cmdRunning,
 		},
 		Condition: func(cond string) (bool, error) {
 			switch cond {
@@ -158,6 +161,42 @@ func cmdStatus(ts *testscript.TestScript, neg bool, args []string) {
 	if got != want {
 		ts.Fatalf("%s ended with status %d, want %d", args[1], got, want)
 	}
+}
+
+// cmdRunning implements "running TASK...", which waits until some run lists exactly these tasks as running.
+// The tasks are given in ascending order.
+func cmdRunning(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: running TASK...")
+	}
+	state, err := record.OpenState(filepath.Join(ts.Getenv("XDG_STATE_HOME"), "zorilla"))
+	ts.Check(err)
+	want := fmt.Sprint(args)
+	var list []control.RunningTask
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); <-tick.C {
+		sockets, _ := filepath.Glob(filepath.Join(ts.Getenv("XDG_STATE_HOME"), "zorilla", "runs", "*", record.ControlSocket))
+		for _, socket := range sockets {
+			client, err := control.OpenRun(state, filepath.Base(filepath.Dir(socket)))
+			if err != nil {
+				continue
+			}
+			list, _ = client.RunningTasks(context.Background()) // the run may be starting or ending
+			var numbers []int
+			for _, t := range list {
+				if t.Site == "" || t.Host == "" || time.Since(t.Started).Abs() > time.Hour {
+					ts.Fatalf("running task %+v lacks its site, host or start", t)
+				}
+				numbers = append(numbers, t.Task)
+			}
+			slices.Sort(numbers)
+			if fmt.Sprint(numbers) == want {
+				return
+			}
+		}
+	}
+	ts.Fatalf("timed out waiting for the running tasks %s; the last list was %+v", want, list)
 }
 
 // cmdAwait implements "await FILE [PATTERN]", which waits until the file exists and matches the pattern.

@@ -8,6 +8,8 @@
 //	GET  /v1/run/status            the run's state in numbers
 //	GET  /v1/run/overlay           the nodes and links of its session
 //	GET  /v1/run/events     stream all past events, then new events and output
+//	GET  /v1/run/running           the running tasks of a sweep, by host
+//	POST /v1/run/tail              the end of the output of a running task
 //	POST /v1/run/cancel            end the run
 //	POST /v1/run/redial     stream log in again to detached sites
 //

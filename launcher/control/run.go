@@ -19,6 +19,8 @@ const (
 	eventsRoute  StreamRoute[None, None]     = "GET /v1/run/events"
 	cancelRoute  Route[StopRequest, None]    = "POST /v1/run/cancel"
 	redialRoute  StreamRoute[None, None]     = "POST /v1/run/redial"
+	runningRoute Route[None, []hostTasks]    = "GET /v1/run/running"
+	tailRoute    Route[TailRequest, Tail]    = "POST /v1/run/tail"
 )
 
 // A StopRequest asks to end a run or a session.
@@ -49,6 +51,11 @@ type RunActions struct {
 	Redial func(ctx context.Context, ask gat.Asker) error
 	// Overlay returns the current nodes and links of the session.
 	Overlay func(ctx context.Context) (record.Overlay, error)
+	// RunningTasks lists the running tasks, with those of one host next to each other. It is nil if the run
+	// is not a sweep.
+	RunningTasks func(ctx context.Context) ([]RunningTask, error)
+	// Tail fetches the end of a task's output from its host. It is nil if the run is not a sweep.
+	Tail func(ctx context.Context, request TailRequest) (Tail, error)
 }
 
 // ServeRun serves the control API of a run on the socket in its directory. The caller closes the server
@@ -70,6 +77,8 @@ func runAPI(dir *record.Dir, actions RunActions) *API {
 	eventsRoute.Handle(api, h.events)
 	cancelRoute.Handle(api, h.cancel)
 	redialRoute.Handle(api, h.redial)
+	runningRoute.Handle(api, h.running)
+	tailRoute.Handle(api, h.tail)
 	return api
 }
 

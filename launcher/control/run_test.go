@@ -90,6 +90,50 @@ func TestRunRequests(t *testing.T) {
 	})
 }
 
+func TestTaskRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		running := []RunningTask{
+			{Task: 7, Site: "lab", Host: controltest.Awkward, Started: time.UnixMilli(1001)},
+			{Task: 3, Site: "lab", Host: controltest.Awkward, Started: time.UnixMilli(1002), Ended: true},
+			{Task: 4, Site: "lab", Host: "b", Started: time.UnixMilli(1003)},
+			{Task: 0, Site: "das", Host: "b", Started: time.UnixMilli(1004)},
+		}
+		request := TailRequest{Task: 7, Stream: record.Stderr}
+		tail := Tail{Running: true, Size: 1 << 40, Data: []byte(controltest.Awkward)}
+		sweep := serveTestRun(t, RunActions{
+			RunningTasks: func(context.Context) ([]RunningTask, error) { return running, nil },
+			Tail: func(ctx context.Context, got TailRequest) (Tail, error) {
+				if got == request {
+					return tail, nil
+				}
+				<-ctx.Done()
+				return Tail{}, ctx.Err()
+			},
+		}).client
+		if got, err := sweep.RunningTasks(ctx); err != nil || !cmp.Equal(running, got) {
+			t.Errorf("RunningTasks = %v, %v; want %v", got, err, running)
+		}
+		if got, err := sweep.Tail(ctx, request); err != nil || !cmp.Equal(tail, got) {
+			t.Errorf("Tail = %v, %v; want %v", got, err, tail)
+		}
+		if _, err := sweep.Tail(ctx, TailRequest{Task: 8, Stream: record.Stdout}); !HasCode(err, CodeFailed) {
+			t.Errorf("Tail from an unresponsive host: %v, want a failure", err)
+		}
+		if _, err := sweep.Tail(ctx, TailRequest{Task: 7, Stream: "other"}); !HasCode(err, CodeBadRequest) {
+			t.Errorf("Tail of an unknown stream: %v, want a bad request", err)
+		}
+
+		gang := serveTestRun(t, RunActions{}).client
+		if got, err := gang.RunningTasks(ctx); err != nil || len(got) > 0 {
+			t.Errorf("RunningTasks without a sweep = %v, %v", got, err)
+		}
+		if got, err := gang.Tail(ctx, request); err != nil || got.Running {
+			t.Errorf("Tail without a sweep = %v, %v", got, err)
+		}
+	})
+}
+
 func TestRedial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0

@@ -192,9 +192,14 @@ func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
 }
 
 // serveControl opens the socket in a run's state directory through which other zorilla commands control
-// the run.
-func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool)) (*control.Server, error) {
-	return control.ServeRun(dir, control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay})
+// the run. The sweep is nil if the run is a session or another kind of job.
+func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), sweep *sweepRun) (*control.Server, error) {
+	actions := control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay}
+	if sweep != nil {
+		actions.RunningTasks = sweep.runningTasks
+		actions.Tail = sweep.tail
+	}
+	return control.ServeRun(dir, actions)
 }
 
 // down cleans up at all sites, and removes the jobs that are still in the session.

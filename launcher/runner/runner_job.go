@@ -176,7 +176,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 // execute submits a job that has entered the session, and waits for its end.
 func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core.JobEnded, err error) {
 	if !j.job.Unlisted {
-		j.control, err = r.serveControl(j.record, j.cancel)
+		j.control, err = r.serveControl(j.record, j.cancel, j.sweep)
 		if err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}

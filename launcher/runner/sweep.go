@@ -47,6 +47,9 @@ type sweepRun struct {
 	parked   []*parkedTasks
 	tableErr error // error from the final write of the task table
 
+	watcher  taskWatcher
+	applying []core.Event // the events that processEvents has taken from queue and is applying; guarded by mu
+
 	mu     sync.Mutex
 	parts  map[bundleKey]*receivedBundle // downloaded bundles of task results, until the node that manages the job decides which of their tasks to accept
 	queue  []core.Event                  // events waiting to be written to the table and emitted
@@ -233,6 +236,7 @@ func (s *sweepRun) processEvents() {
 		s.mu.Lock()
 		list := s.queue
 		s.queue = nil
+		s.applying = list
 		s.mu.Unlock()
 		for len(list) > 0 {
 			var done []core.TasksDone
@@ -249,6 +253,9 @@ func (s *sweepRun) processEvents() {
 				list = list[1:]
 			}
 		}
+		s.mu.Lock()
+		s.applying = nil
+		s.mu.Unlock()
 		if over {
 			return
 		}
@@ -395,6 +402,7 @@ func exitOf(e wire.Exit) int {
 // close processes the remaining task events and closes the task table. No task events may arrive
 // afterwards.
 func (s *sweepRun) close() {
+	s.watcher.close()
 	close(s.over)
 	s.wg.Wait()
 	close(s.closed)

@@ -107,7 +107,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	// Also open the session's control socket, because the message about a lost login names the session's
 	// run.
 	if !j.sharesRecord() {
-		server, err = r.serveControl(rec.dir, j.cancel)
+		server, err = r.serveControl(rec.dir, j.cancel, nil)
 		if err != nil {
 			r.leave()
 			j.closeSweep()

@@ -51,6 +51,8 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamGrow:         "launcher",
 		wire.StreamExport:       "launcher",
 		wire.StreamPlatform:     "launcher",
+		wire.StreamRunningTasks: "launcher",
+		wire.StreamTail:         "launcher",
 		wire.StreamManagerFiles: "hub",
 		wire.StreamHandover:     all,
 		wire.StreamRetain:       all,

@@ -73,6 +73,21 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
+	// The caller must be the launcher of the job that it names. This also holds for StreamTail.
+	wire.StreamRunningTasks: {
+		callers:        launchers,
+		maxRequest:     64,
+		maxReply:       24 * wire.MaxSlots,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   3 * wire.RunningTasksRefresh,
+	},
+	wire.StreamTail: {
+		callers:        launchers,
+		maxRequest:     128,
+		maxReply:       wire.MaxTail + 32,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   30 * time.Second,
+	},
 	// The calling hub must have been appointed by the launcher to manage the job.
 	wire.StreamManagerFiles: {
 		callers:        hubs,

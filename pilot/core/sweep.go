@@ -62,6 +62,15 @@ func (n *Node) Sweep(id wire.JobID) (sweep.Summary, bool) {
 	return sweep.Summary{}, false
 }
 
+// Dispatcher returns the state of each task of a sweep that this node manages, or nil. The caller must not
+// change it or keep it.
+func (n *Node) Dispatcher(id wire.JobID) *sweep.Dispatcher {
+	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
+		return p.Sweep().Dispatcher()
+	}
+	return nil
+}
+
 // Describe returns the known information about another node.
 func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.overlay.Describe(id) }
 

@@ -41,6 +41,12 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	return c != nil && (c.MayRead(with) || c.IsSweep() && with == n.jobs.resultsHub())
 }
 
+// IsLauncherOf reports whether node is the launcher of a job that has work on this pilot.
+func (n *Node) IsLauncherOf(id wire.JobID, node wire.NodeID) bool {
+	c := n.jobs.hostedJob(id)
+	return c != nil && c.Launcher() == node
+}
+
 // Runs reports whether this node manages the job, and a is a current attempt that runs on node.
 func (n *Node) Runs(id wire.JobID, node wire.NodeID, a wire.Attempt) bool {
 	p := n.jobs.primary(id)

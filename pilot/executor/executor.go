@@ -173,6 +173,9 @@ func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamAccess:   func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
 		wire.StreamRetain:   x.Agent.RetainHandler(x.park),
 		wire.StreamPlatform: transport.Handle(servePlatform),
+
+		wire.StreamRunningTasks: transport.HandleStream(x.serveRunningTasks),
+		wire.StreamTail:         transport.Handle(x.serveTail),
 	}
 }
 

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -34,18 +37,24 @@ func newTaskOutputs(dir string, umask disk.Umask) *taskOutputs {
 type taskStream struct {
 	path  string
 	umask disk.Umask
+
+	mu    sync.Mutex // lets tail run concurrently with the other methods
+	size  int64      // bytes that the task has written
 	short []byte
 	file  *os.File
 	err   error // first write error
 }
 
 func (s *taskStream) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.size += int64(len(p))
 	if s.err == nil && s.file == nil {
 		if len(s.short)+len(p) <= sweep.MaxPacked {
 			s.short = append(s.short, p...)
 			return len(p), nil
 		}
-		s.file, s.err = s.umask.OpenFile(disk.Paths{}, s.path, os.O_WRONLY|os.O_EXCL, 0o666)
+		s.file, s.err = s.umask.OpenFile(disk.Paths{}, s.path, os.O_RDWR|os.O_EXCL, 0o666)
 		if s.err == nil {
 			_, s.err = s.file.Write(s.short)
 		}
@@ -59,9 +68,29 @@ func (s *taskStream) Write(p []byte) (int, error) {
 	return n, s.err
 }
 
+// tail returns the last [wire.MaxTail] bytes of the output and its total size. The data is nil if it cannot
+// be read. The file is read through its open descriptor, because the task may have replaced its path.
+func (s *taskStream) tail() (data []byte, size int64) {
+	s.mu.Lock()
+	size, file, err := s.size, s.file, s.err
+	data = slices.Clone(s.short[max(0, len(s.short)-wire.MaxTail):])
+	s.mu.Unlock()
+	if file != nil && err == nil {
+		data = make([]byte, min(size, wire.MaxTail))
+		_, err = file.ReadAt(data, size-int64(len(data)))
+	}
+	if err != nil {
+		return nil, size
+	}
+	return data, size
+}
+
 // finish returns the output if it is short, and prepares the stream for the next task. The
 // returned slice is valid until the next write.
 func (s *taskStream) finish() ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.size = 0
 	short, err := s.short, s.err
 	if s.file != nil {
 		err = errors.Join(err, s.file.Close())

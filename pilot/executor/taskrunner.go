@@ -145,6 +145,8 @@ func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
 
 // runTaskProgram runs a task's program, and runs it again while it is a job script that requeues itself.
 func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, error) {
+	t.tasks.running.add(l.slot.outputs, l.task)
+	defer t.tasks.running.remove(l.slot.outputs)
 	env := slices.Clip(l.spec.Env)
 	for restarts := 1; ; restarts++ {
 		exit, err := t.runTaskProcess(ctx, l)

@@ -19,6 +19,7 @@ import (
 // workers take them one at a time.
 type tasks struct {
 	results *bundles
+	running runningTasks
 	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
 	primary atomic.Pointer[core.PrimaryChange] // the sweep's current managing node and launcher; nil while the first launcher manages the sweep

@@ -277,6 +277,50 @@ func TestTasks(t *testing.T) {
 	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})
 }
 
+// The output of a running task can be read, whether it is short or long, and whatever the task does to the
+// file in which the pilot stores it.
+func TestTailOfRunningTask(t *testing.T) {
+	gate := filepath.Join(t.TempDir(), "gate")
+	long := taskWithArgs("head -c 300000 /dev/zero; echo last; echo oops >&2; until [ -e " + gate + " ]; do sleep 0.02; done")
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, taskWithArgs("echo next; sleep 1000"))
+	s.sendBatch(false, 0, 2)
+	running := &s.x.tasks[s.job].running
+	await := func(request wire.TailWanted, want wire.Tail) {
+		t.Helper()
+		tick := time.NewTicker(5 * time.Millisecond)
+		defer tick.Stop()
+		for deadline := time.Now().Add(time.Minute); ; <-tick.C {
+			got := running.tail(&request)
+			if got.Running == want.Running && got.Size == want.Size && bytes.Equal(got.Data, want.Data) {
+				return
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("%+v: running %v, %d of %d bytes; want %d of %d", request, got.Running, len(got.Data), got.Size, len(want.Data), want.Size)
+			}
+		}
+	}
+	stdout := wire.Tail{Running: true, Size: 300005, Data: append(make([]byte, wire.MaxTail-5), "last\n"...)}
+	await(wire.TailWanted{Attempt: 1}, stdout)
+	await(wire.TailWanted{Attempt: 1, Stderr: true}, wire.Tail{Running: true, Size: 5, Data: []byte("oops\n")})
+	await(wire.TailWanted{Attempt: 2}, wire.Tail{})
+	await(wire.TailWanted{Index: 1, Attempt: 1}, wire.Tail{})
+	if list := running.list().Tasks; len(list) != 1 || list[0].Index != 0 || list[0].Elapsed <= 0 {
+		t.Errorf("running tasks: %+v, want only the first", list)
+	}
+
+	path := running.find(0, 1).stdout.path
+	if err := errors.Join(os.Remove(path), syscall.Mkfifo(path, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	await(wire.TailWanted{Attempt: 1}, stdout)
+
+	if err := errors.Join(os.Remove(path), os.WriteFile(gate, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	await(wire.TailWanted{Index: 1, Attempt: 1}, wire.Tail{Running: true, Size: 5, Data: []byte("next\n")})
+	await(wire.TailWanted{Attempt: 1}, wire.Tail{})
+}
+
 // Recalled tasks that have not started are reported as drained. So is the running task when its worker is
 // killed.
 func TestTasksRecalled(t *testing.T) {

@@ -34,6 +34,9 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 // Summary returns the number of tasks in each state.
 func (s *Sweep) Summary() sweep.Summary { return s.tasks.Summary() }
 
+// Dispatcher returns the state of the tasks. The caller must not change it.
+func (s *Sweep) Dispatcher() *sweep.Dispatcher { return s.tasks }
+
 // Spare stops assigning tasks to a pilot.
 func (s *Sweep) Spare(now time.Duration, id wire.NodeID) {
 	s.tasks.Spare(id)

@@ -1,0 +1,81 @@
+package runner
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+	"time"
+
+	gocmp "github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// A task is listed from its start until its results are recorded, and only for the pilot that was given it.
+func TestListRunning(t *testing.T) {
+	a, b := wire.NodeID{1}, wire.NodeID{2}
+	d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 3, AwaitRecord: true}, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var fx sweep.Effects
+	d.Slots(time.Second, a, "a", 2, &fx) // gets the indices 0 and 1
+	d.Slots(time.Second, b, "b", 1, &fx) // gets index 2
+	s := &sweepRun{tasks: &tasks.Sweep{Numbers: []int{10, 20, 30}}}
+	s.watcher.pilots = map[wire.NodeID]*watchedPilot{
+		a: {host: "a", tasks: make(map[taskAttempt]watchedTask)},
+		b: {host: "b", tasks: make(map[taskAttempt]watchedTask)},
+	}
+	start := time.Unix(1000, 0)
+	report := func(pilot wire.NodeID, after time.Duration, list ...wire.RunningTask) {
+		s.watcher.update(s.watcher.pilots[pilot], &wire.RunningTasks{Tasks: list}, start.Add(after))
+	}
+	check := func(step string, want ...control.RunningTask) {
+		t.Helper()
+		got := s.listRunning(d)
+		slices.SortFunc(got, func(x, y control.RunningTask) int { return cmp.Compare(x.Task, y.Task) })
+		if diff := gocmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", step, diff)
+		}
+	}
+	first := control.RunningTask{Task: 10, Host: "a", Started: start}
+	third := control.RunningTask{Task: 30, Host: "b", Started: start}
+	check("assigned")
+
+	report(a, time.Second, wire.RunningTask{Index: 0, Attempt: 1, Elapsed: time.Second})
+	report(b, 0,
+		wire.RunningTask{Index: 2, Attempt: 1},
+		wire.RunningTask{Index: 2, Attempt: 2},
+		wire.RunningTask{Index: 1, Attempt: 1},
+		wire.RunningTask{Index: 99, Attempt: 1})
+	check("started, with false claims of b", first, third)
+
+	report(a, time.Hour, wire.RunningTask{Index: 0, Attempt: 1, Elapsed: 2 * time.Second})
+	check("a list was delayed", first, third)
+
+	d.Lost(b)
+	check("b is lost", first)
+
+	report(a, time.Hour)
+	first.Ended = true
+	check("exited", first)
+
+	bundle := wire.Bundle{Seq: 1, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}
+	d.Report(time.Second, a, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{bundle}}, &fx)
+	check("collecting", first)
+
+	d.Gathered(time.Second, a, 1, "", &fx)
+	s.event(core.TasksDone{Peer: wire.Peer{ID: a}, Bundle: fx.Done[0].Bundle})
+	check("collected", first)
+
+	s.queue = nil
+	check("recorded")
+	if left := s.watcher.pilots[a].tasks; len(left) > 0 {
+		t.Errorf("the cache still has %v", left)
+	}
+}

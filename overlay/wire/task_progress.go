@@ -1,0 +1,64 @@
+package wire
+
+import "time"
+
+// MaxTail is the maximum number of output bytes in a [Tail].
+const MaxTail = 64 << 10
+
+// The timing of a [StreamRunningTasks]. The request is a [JobID], and the replies are [RunningTasks].
+const (
+	RunningTasksInterval = 500 * time.Millisecond // minimum time between two replies
+	RunningTasksRefresh  = 5 * time.Second        // time after which the pilot repeats a list that has not changed
+)
+
+// RunningTasks lists the tasks of a sweep whose programs are running on a pilot.
+type RunningTasks struct {
+	Tasks []RunningTask `cbor:"1,keyasint,omitempty"`
+}
+
+// A RunningTask is an attempt of a task whose program is running.
+type RunningTask struct {
+	_       struct{} `cbor:",toarray"`
+	Index   uint32
+	Attempt uint32
+	Elapsed time.Duration // time since the program started; the clocks of two hosts may differ
+}
+
+// Validate reports the first field that is out of its limits.
+func (m *RunningTasks) Validate() error {
+	if len(m.Tasks) > MaxSlots {
+		return invalidf("too many running tasks: %d", len(m.Tasks))
+	}
+	for _, t := range m.Tasks {
+		if t.Index >= MaxTasks || t.Attempt == 0 {
+			return invalidf("attempt %d of task %d is out of range", t.Attempt, t.Index)
+		}
+		if err := checkTime("run time of a task", t.Elapsed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// TailWanted is the request on a [StreamTail]. It names one output stream of one attempt of a task.
+type TailWanted struct {
+	Job     JobID  `cbor:"1,keyasint"`
+	Index   uint32 `cbor:"2,keyasint,omitempty"`
+	Attempt uint32 `cbor:"3,keyasint"`
+	Stderr  bool   `cbor:"4,keyasint,omitempty"` // standard error instead of standard output
+}
+
+// Tail is the reply on a [StreamTail]. All fields are empty if the attempt is not running.
+type Tail struct {
+	Running bool   `cbor:"1,keyasint,omitempty"`
+	Size    int64  `cbor:"2,keyasint,omitempty"` // bytes that the task has written so far
+	Data    []byte `cbor:"3,keyasint,omitempty"` // the last of those bytes; empty if the pilot could not store or read them
+}
+
+// Validate reports the first field that is out of its limits.
+func (m *Tail) Validate() error {
+	if int64(len(m.Data)) > min(m.Size, MaxTail) || !m.Running && m.Size != 0 {
+		return invalidf("end of a task's output is inconsistent: %d of %d bytes", len(m.Data), m.Size)
+	}
+	return nil
+}
