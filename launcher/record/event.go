@@ -29,6 +29,7 @@ type RunStarted struct {
 	Min     int      `json:"min"`               // smallest number of workers with which the job can start
 	Cores   int      `json:"cores,omitempty"`   // cores of each worker; omitted if each worker gets one slot
 	Memory  int64    `json:"memory,omitempty"`  // memory requested for each worker or task in bytes; omitted if none was requested
+	Once    bool     `json:"once,omitempty"`    // true if only worker 0 runs the command, which starts processes in the other workers
 	MaxCost float64  `json:"max_usd,omitempty"` // cap on the cost of all clouds together in US dollars
 	Out     string   `json:"out"`               // path of the output directory
 	Sites   []string `json:"sites"`             // names of the sites that the run may use
@@ -108,8 +109,9 @@ type WorkerChanged struct {
 	Reason      string       `json:"reason,omitempty"`  // why the attempt ended, as a message for people
 	Resumes     bool         `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
 	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
-	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; measured only with --memory
+	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; omitted if unknown
 	CPU         float64      `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds, once the program has ended
+	Seconds     float64      `json:"seconds,omitempty"` // running time of the program in seconds as its host measured it, once it has ended
 
 	// Code identifies the reason, with values such as "over-time", "over-memory", "walltime", "pilot-silent",
 	// "gang-restart" or "job-ended"

@@ -29,6 +29,9 @@ type Report struct {
 	// workers.
 	Idle float64 `json:"held_idle_core_s"`
 
+	// Usage is the CPU time and memory of the tasks, or of the workers if the job is not a sweep.
+	Usage Usage `json:"usage,omitzero"`
+
 	// Notes are remarks from the program that ran the job, for example that its stdout contains more than
 	// one attempt of a worker.
 	Notes []string `json:"notes,omitempty"`
@@ -73,8 +76,10 @@ type WorkerReport struct {
 	Ended       time.Time    `json:"ended,omitzero"`
 	Wall        float64      `json:"wall_s"` // running time of the program in seconds
 	Files       *FilesReport `json:"files,omitempty"`
-	Undelivered *Undelivered `json:"away,omitempty"`   // set if some of the worker's output files were not delivered
-	Memory      int64        `json:"memory,omitempty"` // peak memory use of all the worker's processes in bytes; measured only with --memory
+	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered
+	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes
+	CPU         float64      `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds
+	Seconds     float64      `json:"seconds,omitempty"` // running time of the program in seconds, as its host measured it
 }
 
 // FilesReport lists the output files of a worker that were stored differently on this machine, or not at
@@ -109,6 +114,8 @@ type SiteReport struct {
 	// CoreHours is the cores multiplied by hours that the pilots used. It is set for sites with a batch
 	// scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
+
+	Usage Usage `json:"usage,omitzero"`
 
 	Error string `json:"error,omitempty"`
 }

@@ -122,7 +122,11 @@ func (t *Tally) Add(e Event) {
 	case TasksEnded:
 		if t.tasks != nil {
 			t.tasks.add(e.Time, d)
-			t.site(d.Site).Tasks += len(d.Tasks)
+			site := t.site(d.Site)
+			site.Tasks += len(d.Tasks)
+			for _, task := range d.Tasks {
+				site.Usage.add(t.run.usage(task.Exit, task.Seconds, task.CPU, task.Memory))
+			}
 		}
 	case TasksAgain:
 		if t.tasks != nil {
@@ -163,7 +167,7 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	}
 	w.State = d.State
 	w.Site, w.Node, w.Host = cmp.Or(d.Site, w.Site), cmp.Or(d.Node, w.Node), cmp.Or(d.Host, w.Host)
-	w.Memory = cmp.Or(d.Memory, w.Memory)
+	w.Memory, w.CPU, w.Seconds = cmp.Or(d.Memory, w.Memory), cmp.Or(d.CPU, w.CPU), cmp.Or(d.Seconds, w.Seconds)
 	w.Signal, w.Reason = cmp.Or(d.Signal, w.Signal), cmp.Or(d.Reason, w.Reason)
 	if d.Undelivered != nil {
 		w.Undelivered = d.Undelivered
@@ -219,6 +223,10 @@ func (t *Tally) Status() Status {
 			site.Running++
 		case WorkerDone:
 			site.Done++
+			// With Once, the first worker of a host may run the processes of the others.
+			if t.tasks == nil && !t.run.Once && w.Exit != nil {
+				site.Usage.add(t.run.usage(*w.Exit, w.Seconds, w.CPU, w.Memory))
+			}
 			if w.failed() {
 				s.Failed++
 			} else {
@@ -229,8 +237,12 @@ func (t *Tally) Status() Status {
 		}
 	}
 	for _, name := range t.order {
-		s.Sites = append(s.Sites, *sites[name])
+		site := sites[name]
+		site.Usage.round()
+		s.Usage.add(site.Usage)
+		s.Sites = append(s.Sites, *site)
 	}
+	s.Usage.round()
 	return s
 }
 
@@ -243,7 +255,7 @@ func (t *Tally) Status() Status {
 func (t *Tally) Report() Report {
 	s := t.Status()
 	r := Report{V: 1, Run: t.name, App: t.run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Started: t.started,
-		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.files}
+		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.files, Usage: s.Usage}
 	if t.end != nil {
 		r.Wall, r.Idle = t.end.Wall, t.end.Idle
 	}
@@ -284,7 +296,7 @@ func (t *Tally) Report() Report {
 	}
 	for _, site := range s.Sites {
 		r.Sites = append(r.Sites, SiteReport{Site: site.Site, State: site.State, Platform: site.Platform, Pilots: site.Submitted,
-			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Error: site.Error})
+			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Usage: site.Usage, Error: site.Error})
 	}
 	return r
 }

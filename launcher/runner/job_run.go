@@ -289,6 +289,8 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Workers: j.job.Workers,
 		Min:     j.job.Min,
 		Cores:   j.job.Cores,
+		Memory:  j.job.Memory,
+		Once:    j.job.Once != nil,
 		Out:     j.out.Path,
 		Sites:   sites.Names(j.cfg.Sites),
 		Inputs:  j.describeInputs(),

@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -21,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -249,7 +252,11 @@ func (s *sweepRun) processEvents() {
 			}
 			s.commit(done)
 			if len(list) > 0 {
-				s.requeue(list[0].(core.TasksAgain))
+				again := list[0].(core.TasksAgain)
+				for part := range slices.Chunk(again.Ended, maxEventNumbers) {
+					again.Ended = part
+					s.requeue(again)
+				}
 				list = list[1:]
 			}
 		}
@@ -300,7 +307,9 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 				s.j.checkpoints.Done(t.Index)
 			}
 		}
-		s.j.events.Emit(events[i])
+		for _, part := range splitEnded(events[i]) {
+			s.j.events.Emit(part)
+		}
 		if !s.j.job.HideTaskOutput && bundles[i].undelivered == nil {
 			s.print(e.Bundle.Ended, bundles[i])
 		}
@@ -328,11 +337,37 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		event.Undelivered = len(e.Bundle.Ended)
 		return event
 	}
+	origin := clock.Origin()
 	for i := range e.Bundle.Ended {
 		t := &e.Bundle.Ended[i]
 		index, text := int(t.Index), b.outputs[t.Index]
-		row := tasks.Row{State: tasks.Done, Exit: exitOf(t.Exit), Seconds: t.Took.Seconds(), Site: event.Site, Host: event.Host, Result: text.result}
-		one := record.TaskEnded{Task: s.tasks.Number(index), Exit: row.Exit, Seconds: row.Seconds, Result: format.Shortened(text.result, maxEventText)}
+		row := tasks.Row{
+			State:   tasks.Done,
+			Exit:    exitOf(t.Exit),
+			Seconds: roundedSeconds(t.Took),
+			Site:    event.Site,
+			Host:    event.Host,
+			Result:  text.result,
+			CPU:     roundedSeconds(t.CPU),
+			Memory:  t.Memory,
+		}
+		one := record.TaskEnded{
+			Task:    s.tasks.Number(index),
+			Exit:    row.Exit,
+			Seconds: row.Seconds,
+			CPU:     row.CPU,
+			Memory:  row.Memory,
+			Result:  row.Result,
+		}
+		if t.Start != 0 {
+			one.Started = roundedSeconds(time.Duration(origin.Add(t.Start).UnixNano()))
+		}
+		if len(row.Result) > maxEventText && tasks.Fields(row.Result) == nil {
+			one.Result = format.Shortened(row.Result, maxEventText)
+		}
+		if tasks.IsCutObject(row.Result) {
+			s.j.warnings.add(s.j.events, warning{aboutTask, cutObjectWarning()}, one.Task, e.Peer.Site)
+		}
 		for _, text := range t.Warnings {
 			s.j.warnings.add(s.j.events, warning{aboutTask, text}, one.Task, e.Peer.Site)
 		}
@@ -365,13 +400,52 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 }
 
 // maxEventText is the length limit for a task's last line of output, and similar text, in an event.
+// A result that is a JSON object is never shortened.
 const maxEventText = 200
+
+func cutObjectWarning() string {
+	text := fmt.Sprintf("the last line is invalid JSON or longer than %d bytes, so its keys are not in %s", tasks.MaxObject, tasks.TableName)
+	return hint.Add(text, "print a shorter line, and write the other results to a file")
+}
+
+// roundedSeconds converts d to seconds with four decimals, which keeps events short. Only zero becomes 0,
+// because that means unknown.
+func roundedSeconds(d time.Duration) float64 {
+	const step = 100 * time.Microsecond
+	if d <= 0 {
+		return 0
+	}
+	return float64(max(d.Round(step)/step, 1)) / float64(time.Second/step)
+}
+
+// maxEventBytes limits the text of all tasks in one event. JSON can make the text six times as long, and
+// readers accept events of 4 MiB.
+const maxEventBytes = 512 << 10
+
+// splitEnded splits an event into parts that have at most maxEventBytes of text.
+func splitEnded(e record.TasksEnded) (parts []record.TasksEnded) {
+	first, size := 0, 0
+	for i, t := range e.Tasks {
+		n := len(t.Result) + len(t.Reason)
+		if size+n > maxEventBytes {
+			parts = append(parts, record.TasksEnded{Site: e.Site, Host: e.Host, Tasks: e.Tasks[first:i]})
+			first, size = i, 0
+		}
+		size += n
+	}
+	e.Tasks = e.Tasks[first:]
+	return append(parts, e)
+}
+
+// maxEventNumbers limits the task numbers in one event, for the same reason as maxEventBytes.
+const maxEventNumbers = 100_000
 
 func (s *sweepRun) requeue(e core.TasksAgain) {
 	event := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {
 		index := int(e.Ended[i].Index)
+		event.Numbers = append(event.Numbers, s.tasks.Number(index))
 		switch s.dir.Row(index).State {
 		case tasks.Done:
 			event.Done++
@@ -406,6 +480,10 @@ func (s *sweepRun) close() {
 	close(s.over)
 	s.wg.Wait()
 	close(s.closed)
+	if s.dir.OmitsKeys() {
+		text := fmt.Sprintf("%s has columns for only %d keys of the tasks' JSON results, with names of up to %d bytes", tasks.TableName, tasks.MaxKeys, tasks.MaxKeyLength)
+		s.j.events.Emit(record.Warned{Text: hint.Add(text, `read the other keys from the column "result"`)})
+	}
 	s.tableErr = s.dir.Close()
 	os.Remove(s.tablePath())
 }

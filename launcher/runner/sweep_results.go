@@ -380,7 +380,7 @@ func (s *sweepRun) reportParked() (list []record.Undelivered) {
 }
 
 // endSize is the number of bytes at the end of an output file that are searched for the last line.
-const endSize = 4 << 10
+const endSize = 2 * tasks.MaxObject
 
 // lastLine returns the last line of a file, and reports whether the file has any content.
 func lastLine(path string) (line string, any bool) {
@@ -393,8 +393,8 @@ func lastLine(path string) (line string, any bool) {
 		return "", false
 	}
 	defer f.Close()
-	var buf [endSize]byte
-	n, _ := f.ReadAt(buf[:], max(0, info.Size()-endSize))
+	buf := make([]byte, min(info.Size(), endSize))
+	n, _ := f.ReadAt(buf, max(0, info.Size()-endSize))
 	return tasks.LastLine(buf[:n]), true
 }
 

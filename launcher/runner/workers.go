@@ -146,6 +146,8 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	}
 	if e.Change >= job.Exited {
 		w.Memory = e.Result.Memory
+		w.CPU = roundedSeconds(e.Result.CPU)
+		w.Seconds = roundedSeconds(e.Result.Took)
 	}
 	reason := e.Reason
 	if reason.IsZero() && e.Change >= job.Exited {

@@ -18,6 +18,7 @@ type Handover struct {
 	Result  Result        `cbor:"6,keyasint"`
 	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the result files and their manifests, in bytes
 	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // results of a sweep's tasks; if set, the Worker and Result fields are unused
+	Now     time.Duration `cbor:"9,keyasint,omitempty"` // the sender's monotonic clock when it sent the message
 }
 
 // Kind implements [Message].
@@ -29,7 +30,7 @@ func (m *Handover) Validate() error {
 		return invalidf("transfer of %d bytes of results to a hub has no managing node, no lease or a negative size", m.Size)
 	}
 	if m.Bundle != nil {
-		return firstError(checkTime("lease", m.Lease), m.Bundle.Validate())
+		return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Bundle.Validate())
 	}
 	return firstError(checkAttempts([]Attempt{m.Worker}), checkTime("lease", m.Lease), m.Result.Validate())
 }

@@ -1,5 +1,7 @@
 package wire
 
+import "time"
+
 // WorkerState is the state of an attempt as seen by its pilot. States only increase, so of two reports
 // about an attempt the one with the higher state is newer.
 type WorkerState uint8
@@ -106,9 +108,11 @@ type Result struct {
 
 	Times Digest `cbor:"7,keyasint,omitzero"` // digest of the output files' modification times; zero means unknown
 
-	// Memory is the peak total memory of the attempt's processes, in bytes. It is set only if a memory
-	// limit was monitored.
-	Memory int64 `cbor:"8,keyasint,omitempty"`
+	// Memory is the peak total memory of the attempt's processes, in bytes. CPU is their total processor
+	// time, and Took is the run time of the program. Each is 0 if unknown.
+	Memory int64         `cbor:"8,keyasint,omitempty"`
+	CPU    time.Duration `cbor:"11,keyasint,omitempty"`
+	Took   time.Duration `cbor:"12,keyasint,omitempty"`
 
 	// FullWalltime reports that a stopped attempt ran for nearly the longest time that a pilot at its site can
 	// provide.
@@ -124,8 +128,8 @@ type Result struct {
 
 // Validate reports the first field that is out of its limits.
 func (r *Result) Validate() error {
-	if r.Memory < 0 {
-		return invalidf("peak memory is negative: %d bytes", r.Memory)
+	if err := firstError(checkUsage(r.CPU, r.Memory), checkTime("run time", r.Took)); err != nil {
+		return err
 	}
 	if r.Stdout < 0 || r.Stderr < 0 {
 		return invalidf("negative size of stdout (%d) or stderr (%d)", r.Stdout, r.Stderr)
@@ -138,6 +142,14 @@ func (r *Result) Validate() error {
 		return invalidf("warnings are too large: %d bytes", warningBytes)
 	}
 	return firstError(checkList("warnings", r.Warnings, MaxWarnings, MaxReason), r.Exit.Validate())
+}
+
+// checkUsage checks the measurements of a worker or task. The time of many cores can exceed [MaxTime].
+func checkUsage(cpu time.Duration, memory int64) error {
+	if cpu < 0 || memory < 0 || memory > MaxBytes {
+		return invalidf("CPU time (%v) or peak memory (%d bytes) is out of range", cpu, memory)
+	}
+	return nil
 }
 
 // Status is the state of one attempt.

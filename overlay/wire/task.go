@@ -1,6 +1,9 @@
 package wire
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Kinds of the messages between the node that manages a sweep and its pilots.
 const (
@@ -15,7 +18,7 @@ const (
 	MaxTaskRanges = 1024     // ranges in all batches of one message
 	MaxBundles    = 32       // groups of task results ([Bundle]) in one message
 	MaxEnded      = 1024     // task results in one [Bundle]
-	MaxEndedAll   = 4096     // total task results in one message
+	MaxEndedAll   = 2048     // total task results in one message
 	maxEndedText  = 16 << 10 // total bytes of warnings and other text in one [Bundle] of task results
 	maxEndedTexts = 64 << 10 // total bytes of warnings and other text in all task results of a message
 )
@@ -105,6 +108,25 @@ type TaskEnd struct {
 	// Missing and Warnings have the same meaning as in a worker's [Result].
 	Missing  uint32   `cbor:"5,keyasint,omitempty"`
 	Warnings []string `cbor:"6,keyasint,omitempty"`
+
+	// CPU and Memory have the same meaning as in a worker's [Result].
+	CPU    time.Duration `cbor:"7,keyasint,omitempty"`
+	Memory int64         `cbor:"8,keyasint,omitempty"`
+
+	// Start is when the task started; 0 if unknown. It is a time on the monotonic clock of the node that has
+	// this value. A node that receives it converts it with [Bundle.Shifted], which can make it negative.
+	Start time.Duration `cbor:"9,keyasint,omitempty"`
+}
+
+// maxClock limits the readings of a node's monotonic clock, so that sums of a few cannot overflow. It is
+// about 36 years.
+const maxClock = time.Duration(1 << 60)
+
+func checkClock(t time.Duration) error {
+	if t < -maxClock || t > maxClock {
+		return invalidf("clock reading is out of range: %v", t)
+	}
+	return nil
 }
 
 // Bundle holds the results of tasks that ended at about the same time.
@@ -127,7 +149,7 @@ func (b *Bundle) Validate() error {
 		if e.Index >= MaxTasks || e.Attempt == 0 {
 			return invalidf("attempt %d of task %d is out of range", e.Attempt, e.Index)
 		}
-		if err := firstError(checkTime("run time of a task", e.Took), e.Exit.Validate()); err != nil {
+		if err := firstError(checkTime("run time of a task", e.Took), checkUsage(e.CPU, e.Memory), checkClock(e.Start), e.Exit.Validate()); err != nil {
 			return err
 		}
 		for _, text := range e.Warnings {
@@ -140,6 +162,22 @@ func (b *Bundle) Validate() error {
 		return invalidf("group of task results has too much text: %d bytes", n)
 	}
 	return checkText("host", b.Host, MaxName)
+}
+
+// Shifted returns a copy of b with the start times on the receiver's clock, which reads now and is ahead of
+// the sender's clock by offset. It removes times that are older than [MaxTime], and limits the others to now.
+func (b *Bundle) Shifted(offset, now time.Duration) *Bundle {
+	shifted := *b
+	shifted.Ended = slices.Clone(b.Ended)
+	for i := range shifted.Ended {
+		e := &shifted.Ended[i]
+		if e.Start == 0 || e.Start+offset < now-MaxTime {
+			e.Start = 0
+		} else {
+			e.Start = min(e.Start+offset, now)
+		}
+	}
+	return &shifted
 }
 
 // warningOverhead is added to the length of each warning, so that maxEndedText also limits their number.
@@ -193,6 +231,7 @@ type TaskReport struct {
 	Seen    uint64        `cbor:"4,keyasint,omitempty"` // Seq of the newest [Batch] of tasks received
 	Delay   time.Duration `cbor:"5,keyasint,omitempty"` // time since the newest batch of tasks arrived
 	Bundles []Bundle      `cbor:"6,keyasint,omitempty"` // the oldest unacknowledged groups of task results, as many as fit
+	Now     time.Duration `cbor:"7,keyasint,omitempty"` // the sender's monotonic clock when it sent the report; 0 if unknown
 }
 
 // Kind implements [Message].
@@ -217,7 +256,7 @@ func (m *TaskReport) Validate() error {
 	if ended > MaxEndedAll || texts > maxEndedTexts {
 		return invalidf("task report is too large: %d tasks, %d bytes of text", ended, texts)
 	}
-	return checkTime("delay", m.Delay)
+	return firstError(checkTime("delay", m.Delay), checkClock(m.Now))
 }
 
 // Fits returns how many groups of task results from the start of list fit in one report.

@@ -11,7 +11,8 @@ import (
 // largest returns the largest valid TaskReport.
 func largest() *wire.TaskReport {
 	end := wire.TaskEnd{Index: wire.MaxTasks - 1, Attempt: 1 << 31, Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64}, Took: wire.MaxTime, Missing: 1 << 31}
-	m := &wire.TaskReport{Job: jobID, Term: 1 << 31, Life: 1 << 63, Seen: 1 << 63, Delay: wire.MaxTime}
+	end.CPU, end.Memory, end.Start = 1<<62, wire.MaxBytes, -1<<60
+	m := &wire.TaskReport{Job: jobID, Term: 1 << 31, Life: 1 << 63, Seen: 1 << 63, Delay: wire.MaxTime, Now: 1 << 60}
 	for i := range wire.MaxBundles {
 		b := wire.Bundle{Seq: 1<<63 + uint64(i), Ended: repeat(end, wire.MaxEndedAll/wire.MaxBundles), Root: digest, Times: digest}
 		b.Ended[0].Exit.Why = largestReason(wire.MaxReason - 48 - 24) // leaves room for the reason's numbers and code
@@ -70,6 +71,10 @@ func TestRefusedTasks(t *testing.T) {
 		"task with attempt zero":         bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Attempt = 0 }),
 		"task without exit reason":       bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Exit.Reason = 0 }),
 		"negative run time":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Took = -1 }),
+		"negative CPU time":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].CPU = -1 }),
+		"too much memory":                bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Memory++ }),
+		"start that is too early":        bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Start-- }),
+		"clock that is too late":         bundles(func(m *wire.TaskReport) { m.Now++ }),
 		"one task too many":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
 		"empty warnings":                 bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
 		"one reason too many":            bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Why = wire.Reason{Code: "x"} }),

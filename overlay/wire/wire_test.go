@@ -47,7 +47,7 @@ var (
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
 		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},
 		Array: wire.Array{First: 2, Last: 10, Step: 2, Count: 5}, Defaults: []string{"LR=1"}, Withheld: []string{"TOKEN"}}
-	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Why: wire.Reason{Code: wire.ReasonOverMemory, Name: "n", Detail: "d", Number: 2, Total: 1, Time: time.Second}}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, FullWalltime: true, Requeued: true, Times: wire.Digest{4, 5}}
+	exited = wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram, Code: 3, Why: wire.Reason{Code: wire.ReasonOverMemory, Name: "n", Detail: "d", Number: 2, Total: 1, Time: time.Second}}, Root: digest, Stdout: 10, Stderr: 1 << 40, Warnings: []string{"*.csv matches nothing"}, Missing: 3, Memory: 1 << 31, CPU: time.Second, Took: time.Minute, FullWalltime: true, Requeued: true, Times: wire.Digest{4, 5}}
 )
 
 var (
@@ -96,8 +96,8 @@ var samples = []wire.Message{
 	&wire.Tasks{Job: jobID, Term: 2, After: 6, Batches: []wire.Batch{
 		{Seq: 7, Attempt: 1, Ranges: []wire.Range{{Count: 16}, {First: 40, Count: 1}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 9, Ranges: []wire.Range{{First: 8, Count: 8}}, Recall: true}}, Known: 5, Delivered: 4, Life: 3},
-	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Bundles: []wire.Bundle{
-		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
+	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Now: time.Hour, Bundles: []wire.Bundle{
+		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, CPU: time.Second, Memory: 1 << 20, Start: -time.Hour, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
 	&wire.Appointment{Mandate: wire.Mandate{Node: id(3), Job: jobID, Size: 4, Until: 99, By: id(4), Site: "das", Place: 2, Pilots: 8}, Program: wire.Program{Argv: []string{"app"}},
 		Lease: time.Minute, WorkerLease: time.Hour, Beat: time.Second, Tasks: 50, Partition: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true},
@@ -117,7 +117,7 @@ var samples = []wire.Message{
 	&wire.Dial{Address: "inner3:22"},
 	&wire.GrowOrder{Seq: 3, Submit: "qsub -t 1-$1 x", Status: "qstat", Cancel: `qdel "$@"`, Pilots: 16, MaxSubmits: 48, Interval: time.Minute, Away: 30 * time.Second, TTL: time.Hour, Jobs: []string{"17.2", "4711_[3];das5"}},
 	&wire.Grown{Seq: 3, Jobs: []wire.GrowJob{{ID: "17.2", State: wire.GrowDone}, {ID: "18.1", State: wire.GrowQueued, Ours: true, Cancelled: true}}, Submitted: 1, Cancelled: 1, Commands: 7, Error: "exit status 1"},
-	&wire.Handover{Job: jobID, Epoch: 1, Primary: id(1), Lease: time.Minute, Worker: wire.Attempt{Rank: 7, Attempt: 2}, Result: exited, Size: 1 << 40,
+	&wire.Handover{Job: jobID, Epoch: 1, Primary: id(1), Lease: time.Minute, Worker: wire.Attempt{Rank: 7, Attempt: 2}, Result: exited, Size: 1 << 40, Now: time.Hour,
 		Bundle: &wire.Bundle{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit}}, Root: digest, Of: id(4)}},
 	&wire.Retain{Job: jobID, Primary: id(1), Lease: time.Hour, Bundle: 6, Root: digest, Times: digest, Tasks: []wire.TaskNumber{{Index: 3, Number: 17}}, Size: 1 << 20},
 	&wire.Retained{Dir: "/tmp/tasks", AtHub: true, Host: "head", Error: "no room"},
@@ -305,6 +305,7 @@ func TestLargest(t *testing.T) {
 	for _, a := range attempts[:wire.MaxWorkers] {
 		status = append(status, wire.Status{Attempt: a, State: wire.WorkerExited, Result: &wire.Result{
 			Exit: wire.Exit{Reason: wire.ExitLost, Code: -1 << 31, Signal: 64, Why: largestReason(wire.MaxReason)}, Root: digest, Stdout: 1 << 62, Stderr: 1 << 62,
+			Memory: wire.MaxBytes, CPU: 1 << 62, Took: wire.MaxTime,
 			Warnings: repeat(strings.Repeat("w", wire.MaxWarningBytes/wire.MaxWarnings), wire.MaxWarnings)}})
 	}
 	args := repeat("", wire.MaxArgs)

@@ -18,6 +18,14 @@ const (
 	roleImport = "import" // imports an image into Docker, and removes it later
 )
 
+// The names of the engines, which are also the names of their programs.
+const (
+	apptainer   = "apptainer"
+	singularity = "singularity"
+	podman      = "podman"
+	docker      = "docker"
+)
+
 // Config describes the containers of one image.
 type Config struct {
 	Root string // the root directory of the image, which is never modified
@@ -48,6 +56,9 @@ type Engine struct {
 	settings
 	removeImage func() error // removes the image that Docker has imported; nil for other engines
 }
+
+// HasDaemon reports whether a daemon starts the containers. Their processes are then not descendants of the stub.
+func (e *Engine) HasDaemon() bool { return e.Name == docker }
 
 // settings are the part of an [Engine] that each stub reads from a file.
 type settings struct {

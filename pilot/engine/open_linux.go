@@ -18,14 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// The names of the engines, which are also the names of their programs.
-const (
-	apptainer   = "apptainer"
-	singularity = "singularity"
-	podman      = "podman"
-	docker      = "docker"
-)
-
 const (
 	startTimeout = 2 * time.Minute  // timeout for an engine to start a container
 	stopTimeout  = 20 * time.Second // timeout for an engine to remove a container or an image

@@ -51,6 +51,10 @@ type launch struct {
 	script   *batchjob.Allocation
 	once     *once
 	slot     *taskSlot
+
+	// The following fields are the measurements of the processes that have exited; see addUsage.
+	cpu        time.Duration
+	peakMemory int64 // bytes
 }
 
 // An outcome is the result of a worker whose process has exited.
@@ -115,6 +119,15 @@ func (l *launch) wait(p *process.Process) process.Exit {
 		return l.machine.wait(l, p)
 	}
 	return p.Exit()
+}
+
+// addUsage adds the CPU time and memory of an exited process to those of the launch.
+func (l *launch) addUsage(e process.Exit) {
+	if l.engine != nil && l.engine.HasDaemon() {
+		return // the figures are those of the engine's client
+	}
+	l.cpu += e.CPU
+	l.peakMemory = max(l.peakMemory, e.Memory)
 }
 
 // warn adds a warning for the user to the launch's results.

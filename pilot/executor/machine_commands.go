@@ -83,6 +83,7 @@ func (m *machine) wait(l *launch, stub *process.Process) process.Exit {
 	stop()
 	following.Wait()
 	usage, err := m.Wait(m.ctx, stub.PID())
+	exit.CPU = usage.CPU
 	exit.Memory = usage.Memory
 	exit.OverMemory = usage.OverMemory
 	for _, b := range l.entry.Mounts {

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -117,6 +118,7 @@ func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*outpu
 }
 
 func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*output) error {
+	m.Now = clock.Now()
 	s, err := transport.Send(r.ctx, r.x.Agent, hub, wire.StreamHandover, m)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -88,11 +89,13 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 			return o.Result, nil
 		}
 		l.initTask(worker, next)
+		end := wire.TaskEnd{Start: clock.Now()}
 		began := time.Now()
-		exit, err := t.runTask(ctx, l)
-		ran := time.Since(began)
+		end.Exit, err = t.runTask(ctx, l)
+		end.Took = time.Since(began)
+		end.CPU, end.Memory = l.cpu, l.peakMemory
 		t.awaitInventory()
-		if err := t.finishTask(ctx, l, exit, ran, err); err != nil {
+		if err := t.finishTask(ctx, l, end, err); err != nil {
 			return wire.Result{}, err
 		}
 		if err := worker.machine.failure(); err != nil { // the worker's replacement boots a new guest
@@ -107,6 +110,7 @@ func (l *launch) initTask(worker *launch, k task) {
 	l.kind = kindTask
 	l.task = k
 	l.exitHooks = nil
+	l.cpu, l.peakMemory = 0, 0
 }
 
 // A taskFailure is an error in preparing a task that ends only that task. After any other error the worker
@@ -173,6 +177,7 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		defer timer.Stop()
 	}
 	end := l.wait(proc)
+	l.addUsage(end)
 	if end.Left > 0 {
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}
@@ -190,7 +195,7 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 // finishTask resets the worker's directory after a task, and adds the task's exit and results to the
 // current result bundle. runErr is the error of runTask. An error means that the worker cannot run further
 // tasks.
-func (t *attempt) finishTask(ctx context.Context, l *launch, exit wire.Exit, took time.Duration, runErr error) error {
+func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, runErr error) error {
 	files, err := l.resetSlot(ctx)
 	err = errors.Join(runErr, err)
 	killed := t.killer.wasKilled()
@@ -199,16 +204,16 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, exit wire.Exit, too
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
 			result.warnings = slices.Concat(result.warnings, l.script.Refusals(), l.warnings, t.x.Environment.warnings)
-			t.tasks.ended(l.task, exit, took, result)
+			t.tasks.ended(l.task, end, result)
 			return nil
 		}
 	}
-	exit = wire.Exit{Reason: wire.ExitDrained}
+	end.Exit = wire.Exit{Reason: wire.ExitDrained}
 	if !killed {
-		exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
+		end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
 	t.discardTaskOutput(l.slot)
-	t.tasks.ended(l.task, exit, took, taskResult{})
+	t.tasks.ended(l.task, end, taskResult{})
 	return err
 }
 

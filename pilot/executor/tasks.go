@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -83,7 +82,7 @@ func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 	defer s.mu.Unlock()
 	if h.Batch.Recall {
 		for _, t := range s.recall(h.Batch.Ranges) {
-			s.ended(t, wire.Exit{Reason: wire.ExitDrained}, 0, taskResult{})
+			s.ended(t, wire.TaskEnd{Exit: wire.Exit{Reason: wire.ExitDrained}}, taskResult{})
 		}
 		if len(s.waiting) == 0 {
 			s.results.idle()
@@ -180,13 +179,14 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 }
 
 // ended adds the exit and the results of a task to the open bundle.
-func (s *tasks) ended(t task, exit wire.Exit, took time.Duration, result taskResult) {
+func (s *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 	if t.inputs != nil {
 		if err := t.inputs.ended(); err != nil {
 			s.results.log.Warn("cannot remove per-task input files", "error", err)
 		}
 	}
-	s.results.add(wire.TaskEnd{Index: t.index, Attempt: t.attempt, Exit: exit, Took: took}, result)
+	end.Index, end.Attempt = t.index, t.attempt
+	s.results.add(end, result)
 }
 
 // open returns the table with the tasks' arguments, and opens it from path on the first call. It removes

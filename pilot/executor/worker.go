@@ -16,6 +16,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	if err != nil {
 		return wire.Result{}, err
 	}
+	started := time.Now()
 	t.killer.track(proc)
 	t.started(l, proc.PID())
 	stdout := t.streamOutput(1, proc.Stdout)
@@ -23,9 +24,11 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	t.outputs = []*output{stdout, stderr}
 
 	exit := l.wait(proc)
+	took := time.Since(started)
+	l.addUsage(exit)
 	t.gate.close()
 	o := outcome{
-		Result: wire.Result{Exit: exitWithin(l.program, exit), Memory: exit.Memory},
+		Result: wire.Result{Exit: exitWithin(l.program, exit), Memory: l.peakMemory, CPU: l.cpu, Took: min(took, wire.MaxTime)},
 		ended:  time.Now(),
 		ran:    time.Since(l.began),
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -97,6 +98,10 @@ func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire
 }
 
 func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+	if h.Bundle != nil { // convert the times before any wait
+		now := clock.Now()
+		h.Bundle = h.Bundle.Shifted(now-h.Now, now)
+	}
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { refusal = n.MayHold(pilot, h) }); err != nil || refusal != nil {

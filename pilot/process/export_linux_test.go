@@ -59,3 +59,10 @@ func MakeGroup(mount, self string, limit int64) (dir string, end func() (peak in
 	}
 	return g.dir, g.end
 }
+
+// SampledMemory returns the highest memory use that a sample has found so far.
+func (p *Process) SampledMemory() int64 {
+	p.memory.mu.Lock()
+	defer p.memory.mu.Unlock()
+	return p.memory.peak
+}

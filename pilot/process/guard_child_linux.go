@@ -155,6 +155,9 @@ func (g *guardState) report(more bool) error {
 		unix.Close(g.ended)
 	}
 	g.exit.killed = g.killed
+	if g.isInherited(g.exit.maxRSS) {
+		g.exit.maxRSS = 0
+	}
 	g.pid, g.ended, g.reaped = 0, -1, false
 	if g.reportAt.IsZero() {
 		g.out = g.out[:0]

@@ -165,6 +165,8 @@ type guardState struct {
 
 	leave bool // the pilot is exiting cleanly
 
+	ownPeak uint64 // the guard's own peak resident set in bytes, when it was last read
+
 	pid      int // the worker's process ID; 0 if none runs
 	seq      uint64
 	group    string // control group of the last worker; "" if it had none

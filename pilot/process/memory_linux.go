@@ -46,7 +46,18 @@ func (l *processCache) get() []procstat.Process {
 	return l.all
 }
 
-// watch kills a worker whose processes exceed its memory limit, and records their peak use.
+// worker returns a worker's main process, and the other descendants of its guard that are in the list.
+func (l *processCache) worker(main, guard int) []int {
+	pids := []int{main}
+	for _, q := range descendantsOf(l.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
+		if q.PID != main {
+			pids = append(pids, q.PID)
+		}
+	}
+	return pids
+}
+
+// watch kills a worker whose processes exceed its memory limit.
 func (k *spawner) watch(p *Process, guard int, in *group) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -57,17 +68,14 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 		case <-timer.C:
 		}
 		began := time.Now()
-		pids := []int{p.pid}
-		for _, q := range descendantsOf(k.seen.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
-			if q.PID != p.pid {
-				pids = append(pids, q.PID)
-			}
-		}
-		used, files := memoryOf(pids, p.spec.Memory)
+		used, files := memoryOf(k.seen.worker(p.pid, guard), p.spec.Memory)
 		p.memory.mu.Lock()
-		p.memory.peak, p.memory.files = max(p.memory.peak, used), max(p.memory.files, files)
+		p.memory.files = max(p.memory.files, files)
 		over := used > p.spec.Memory || in.exceeded()
-		p.memory.over = p.memory.over || over
+		if over {
+			p.memory.peak = max(p.memory.peak, used)
+			p.memory.over = true
+		}
 		p.memory.mu.Unlock()
 		if over {
 			p.Kill(0)

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 const mib = 1 << 20
@@ -86,5 +88,28 @@ func TestMemory(t *testing.T) {
 				t.Errorf("%v, over %v with %d MiB of %d; it printed %q, %q", e, e.OverMemory, e.Memory/mib, tt.limit, out, serr)
 			}
 		})
+	}
+}
+
+// Memory is also measured without a limit.
+func TestMemoryWithoutLimit(t *testing.T) {
+	sup := open(t, 1)
+	run := func(id, script string) *process.Process {
+		s := sh(id, script)
+		s.Argv = append(s.Argv, self())
+		return start(t, sup, s)
+	}
+	if e := exit(t, run("small", "exit 1")); e.Memory > 4*mib {
+		t.Errorf("a shell used %d MiB, which must be the memory of its guard", e.Memory/mib)
+	}
+	p := run("concurrent", `export HOLD=1h; "$0" memory touch - 60 & "$0" memory touch - 60 & "$0" memory touch - 60 & wait`)
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(2 * time.Minute); p.SampledMemory() < 180*mib && time.Now().Before(end); {
+		<-tick.C
+	}
+	p.Kill(0)
+	if e := exit(t, p); e.Memory < 180*mib || e.OverMemory || e.CPU == 0 {
+		t.Errorf("three processes of 60 MiB ended with %+v", e)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -147,12 +148,15 @@ type Exit struct {
 	Left int
 	// User and System are the processor time of the main process and of all
 	// descendants that were waited for. MaxRSS is the largest resident set of
-	// any one of them, in bytes; 0 where unknown.
+	// any one of them, in bytes. It is 0 where unknown, which includes programs
+	// that are smaller than the guard that started them.
 	User, System time.Duration
 	MaxRSS       int64
-	// Memory is the highest observed memory use of all the worker's processes together, in bytes. It is
-	// set only for a worker with a limit. OverMemory reports that the worker exceeded its limit. The
-	// worker was then killed, unless it exited by itself at that moment.
+	// CPU is the processor time of all the worker's processes; 0 where unknown.
+	CPU time.Duration
+	// Memory is the highest observed memory use of all the worker's processes together, in bytes; 0 where
+	// unknown. OverMemory reports that the worker exceeded its limit. The worker was then killed, unless it
+	// exited by itself at that moment.
 	Memory     int64
 	OverMemory bool
 }
@@ -198,6 +202,8 @@ type Process struct {
 		over        bool
 		end         func() (peak int64, over bool) // returns the control group's measurements; nil without a group; called once
 	}
+	polledCPU atomic.Int64 // highest processor time that a poll of the processes has found, in nanoseconds
+
 	link link // the spawner's state for this process
 }
 
@@ -234,6 +240,7 @@ func (p *Process) Kill(grace time.Duration) {
 // finish records the exit. Only the first call has an effect.
 func (p *Process) finish(e Exit) {
 	p.once.Do(func() {
+		e.CPU = max(e.User+e.System, time.Duration(p.polledCPU.Load()))
 		p.exit = p.addMemoryUse(e)
 		p.free()
 		close(p.done)
@@ -251,14 +258,15 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 	m := &p.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	last := e.MaxRSS - m.files
 	if p.spec.Memory == 0 || !HasMemoryWatch {
+		e.Memory = max(m.peak, last)
 		return e
 	}
 	if m.end != nil {
 		peak, over := m.end()
 		m.peak, m.over = max(m.peak, peak), m.over || over
 	}
-	last := e.MaxRSS - m.files
 	if last > p.spec.Memory && last > maxInheritedMemory && m.files < e.MaxRSS/8 {
 		m.over = true
 	}

@@ -87,7 +87,7 @@ func TestExit(t *testing.T) {
 				if out != "out\n" || serr != "err\n" {
 					t.Errorf("output %q and %q", out, serr)
 				}
-				if e.MaxRSS == 0 {
+				if e.CPU == 0 {
 					t.Errorf("no resource use in %+v", e)
 				}
 			})

@@ -116,7 +116,10 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		pipes = append(pipes, out.copyUntilDone(p))
 	}
 	copied = nil
-	p.link.grow = time.AfterFunc(pipeAge, func() { k.grow(p, pipes) })
+	p.link.grow = time.AfterFunc(pipeAge, func() {
+		k.grow(p, pipes)
+		k.measure(p, g.cmd.Process.Pid)
+	})
 	k.wg.Go(func() { k.follow(g, p) })
 	if p.spec.Memory > 0 {
 		k.wg.Go(func() { k.watch(p, g.cmd.Process.Pid, group) })

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"sync"
 	"syscall"
@@ -73,6 +74,7 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 
 func (k *spawner) wait(p *Process) {
 	err := p.link.cmd.Wait()
+	state := p.link.cmd.ProcessState
 	l := &p.link
 	l.mu.Lock()
 	l.tree.kill()
@@ -92,9 +94,11 @@ func (k *spawner) wait(p *Process) {
 			e.Signal = ws.Signal()
 			e.SignalName = signalName(e.Signal)
 		}
-		e.User, e.System = ee.UserTime(), ee.SystemTime()
 	default:
 		e.Code, e.Err = -1, fmt.Errorf("%w: %w", ErrLost, err)
+	}
+	if state != nil && runtime.GOOS != "windows" { // Windows would omit the time of child processes
+		e.User, e.System = state.UserTime(), state.SystemTime()
 	}
 	p.finish(e)
 }

@@ -87,7 +87,7 @@ func (a *guestAgent) run(ctx context.Context, s io.ReadWriter, r *request) error
 	if exit.Err != nil {
 		return exit.Err
 	}
-	return events.send(event{Exited: true, Code: exit.Code, Signal: int(exit.Signal), Usage: Usage{exit.Memory, exit.OverMemory}})
+	return events.send(event{Exited: true, Code: exit.Code, Signal: int(exit.Signal), Usage: Usage{exit.Memory, exit.OverMemory, exit.CPU}})
 }
 
 // deliverSignals sends the stub's signals to the process group of p. When the stream ends, it kills p and returns.

@@ -235,10 +235,13 @@ func (m *Machine) serveStub(stub net.Conn) {
 		if wire.ReadValue(s, 0, &ev) != nil {
 			return
 		}
-		c.usage = Usage{min(max(ev.Usage.Memory, 0), wire.MaxBytes), ev.Usage.OverMemory}
+		c.usage = Usage{min(max(ev.Usage.Memory, 0), wire.MaxBytes), ev.Usage.OverMemory, min(max(ev.Usage.CPU, 0), maxCPU)}
 		_ = wire.WriteValue(stub, ev) // the stub may have been killed
 	}
 }
+
+// maxCPU limits the CPU time that a guest reports for a command, so that sums cannot overflow.
+const maxCPU = 10 * wire.MaxTime
 
 // Wait waits until the processes of a command have ended in the guest. Stub is the process ID of the command's
 // stub, which must have exited.

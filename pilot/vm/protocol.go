@@ -96,10 +96,11 @@ type event struct {
 	Usage  Usage `cbor:",omitzero"` // set with Exited
 }
 
-// Usage holds the measurements of a command with a memory limit, as in [process.Exit].
+// Usage holds the measurements of a command, as in [process.Exit].
 type Usage struct {
 	Memory     int64
 	OverMemory bool
+	CPU        time.Duration
 }
 
 // answer sends r, or err if that is not nil. It returns an error if it has not sent r.

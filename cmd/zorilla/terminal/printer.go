@@ -260,17 +260,8 @@ func (p *Printer) line(e record.Event) string {
 			return installedLine(d)
 		}
 	case record.RunEnded:
-		switch {
-		case p.o.Quiet, p.session:
-		case p.sweep.started != nil:
-			p.mu.Lock()
-			st := p.tally.Status()
-			p.mu.Unlock()
-			for _, text := range p.sweep.end(st.Sweep, d, e.Run) {
-				p.screen.Printf("%s", text)
-			}
-		default:
-			return p.endLine(d)
+		if !p.o.Quiet && !p.session {
+			return p.summarize(e.Run, d)
 		}
 	}
 	return ""
@@ -365,10 +356,27 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	return ""
 }
 
-func (p *Printer) endLine(d record.RunEnded) string {
+// summarize prints the advice about wasted resources, and then the summary of a sweep. For other runs it
+// returns the summary.
+func (p *Printer) summarize(run string, d record.RunEnded) string {
 	p.mu.Lock()
 	st := p.tally.Status()
 	p.mu.Unlock()
+	for _, advice := range st.Advice() {
+		if advice.Wasteful {
+			p.screen.Printf("%s", advice.Text)
+		}
+	}
+	if p.sweep.started == nil {
+		return endLine(st, d)
+	}
+	for _, text := range p.sweep.end(st.Sweep, d, run) {
+		p.screen.Printf("%s", text)
+	}
+	return ""
+}
+
+func endLine(st record.Status, d record.RunEnded) string {
 	text := fmt.Sprintf("%d of %d %s done in %s", st.Done, st.Workers, format.Plural(st.Workers, "worker"), Seconds(d.Wall))
 	if d.Outcome != record.OutcomeOK {
 		text += fmt.Sprintf(" (%s, exit %d)", record.OutcomeText(d.Outcome, d.NotStarted), d.Exit)

@@ -145,12 +145,15 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	return fmt.Sprintf("%d %s, starting with: %s", d.Tasks, format.Plural(d.Tasks, "task"), d.First)
 }
 
+// maxResultText is the length limit for a task's result in a line.
+const maxResultText = 200
+
 // ended returns a line for each failed task. If verbose is set, it includes successful tasks.
 func (s *sweepPrinter) ended(d record.TasksEnded, verbose, stderrShown bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			if verbose {
-				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), format.Because(t.Result)))
+				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), format.Because(format.Shortened(t.Result, maxResultText))))
 			}
 			continue
 		}

@@ -111,6 +111,7 @@ type pilot struct {
 	gathers                     []gather
 	unrecorded                  []uint64 // downloaded result bundles that wait for [Dispatcher.Recorded]
 
+	clock   clockOffset
 	rtt     time.Duration
 	took    time.Duration // average duration of a task on this pilot; 0 until one has ended
 	pace    time.Duration // assumed duration of a task on this pilot; 0 means unknown

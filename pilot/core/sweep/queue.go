@@ -194,7 +194,7 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	case q.ackAt == 0 || now < q.ackAt:
 		return
 	}
-	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen}
+	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen, Now: now}
 	if q.seen > 0 {
 		rep.Delay = min(now-q.seenAt, wire.MaxTime)
 	}

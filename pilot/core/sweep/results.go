@@ -63,10 +63,12 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		d.send(now, p, fx)
 		return
 	}
+	p.clock.received(now, rep.Now)
 	for len(p.batches) > 0 && p.batches[0].Seq <= rep.Seen && p.batches[0].sent != 0 {
 		b := &p.batches[0]
 		if rtt := now - b.sent - rep.Delay; b.Seq == rep.Seen && !b.again && rtt >= 0 {
 			p.rtt = max(mean(p.rtt, rtt), 1)
+			p.clock.roundTrip(now, rep.Now, rtt)
 		}
 		p.seen = b.Seq
 		p.batches = p.batches[1:]
@@ -74,7 +76,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	for i := range rep.Bundles {
 		if b := &rep.Bundles[i]; b.Seq == p.known+1 {
 			p.known = b.Seq
-			d.take(p, b, fx)
+			d.take(p, b.Shifted(p.clock.offset, now), fx)
 			if b.Seq <= p.replay {
 				d.extendRollCall(now)
 			}
