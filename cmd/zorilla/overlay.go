@@ -16,6 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -111,21 +112,29 @@ func writeOverlay(out io.Writer, o record.Overlay) error {
 	}
 	for i, l := range o.Links {
 		if order[l.A] > order[l.B] {
-			o.Links[i].A, o.Links[i].B = l.B, l.A
+			o.Links[i].Reverse()
 		}
 	}
 	slices.SortStableFunc(o.Links, func(a, b record.OverlayLink) int {
 		return cmp.Or(cmp.Compare(order[a.A], order[b.A]), cmp.Compare(order[a.B], order[b.B]))
 	})
-	fmt.Fprintln(w, "\nLINK\t\tPATH\tRTT")
+	fmt.Fprintln(w, "\nLINK\t\tPATH\tRTT\tSENT\tRECEIVED")
 	for _, l := range o.Links {
 		rtt := "-"
 		if l.RTTMS > 0 {
 			rtt = fmt.Sprintf("%.3g ms", l.RTTMS)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", shortID(l.A), shortID(l.B), l.Path, rtt)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", shortID(l.A), shortID(l.B), l.Path, rtt, trafficText(l.AToB), trafficText(l.BToA))
 	}
 	return w.Flush()
+}
+
+// trafficText formats the bytes in one direction of a link, where 0 means unknown.
+func trafficText(bytes int64) string {
+	if bytes == 0 {
+		return "-"
+	}
+	return bytesize.Format(bytes)
 }
 
 // roleOrder returns the position of a role in the table of nodes.

@@ -47,6 +47,7 @@ that left nothing is forgotten after 30 days.
 Below the table, ps lists the sites that need "zorilla attach", queued pilots with the
 scheduler's reason, the newest checkpoints, and the costs of sessions. With --overlay, it
 shows a running run's nodes, their network coordinates, and the links between them.
+SENT and RECEIVED are the bytes of a link's first node; only the launcher's are known.
 
 Examples:
    zorilla ps

@@ -239,8 +239,8 @@ func (p *probe) event(e record.Event) {
 	}
 }
 
-// pollLink polls the overlay for the type of a pilot's link. It needs several polls, because at first the hub
-// knows only that the pilot has joined.
+// pollLink polls the overlay for the type of a pilot's link. It needs several polls, because the pilot may
+// reach the launcher before its hub has reported the link.
 func (p *probe) pollLink(ctx context.Context, run, node string) {
 	defer func() {
 		p.mu.Lock()
@@ -259,7 +259,7 @@ func (p *probe) pollLink(ctx context.Context, run, node string) {
 		p.mu.Lock()
 		p.check.Link, p.check.Hub = link, hub
 		p.mu.Unlock()
-		if link != "" && link != wire.PathRouted.String() {
+		if link != "" && link != wire.PathRouted.String() && link != wire.PathUnknown.String() {
 			return
 		}
 		select {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -32,6 +31,8 @@ func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Stre
 		Handlers: handlers,
 		Network:  transport.NewHostNetwork(),
 		NoListen: true,
+
+		CountTraffic: true,
 	})
 	return err
 }
@@ -73,15 +74,6 @@ func (s *Session) listen() error {
 	return nil
 }
 
-// Overlay returns the overlay network as the launcher's node sees it.
-func (s *Session) Overlay(ctx context.Context) (record.Overlay, error) {
-	var o core.Overview
-	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { o = n.Overview() }); err != nil {
-		return record.Overlay{}, err
-	}
-	return record.OverlayOf(o), nil
-}
-
 // receiver is the session's [agent.Receiver]. It handles the events about pilots and hubs, and passes all
 // events on to the jobs.
 type receiver struct{ *Session }
@@ -101,10 +93,14 @@ func (h receiver) Event(e core.Event) {
 		if site := h.Site(e.Peer.Site); site != nil {
 			site.NoteRemains(e)
 		}
+	case core.JobEnded:
+		h.requestSave() // the job's pilots may exit now
 	}
 }
 
 func (s *Session) peerUp(p wire.Peer) {
+	s.history.Joined(p)
+	s.requestSave()
 	s.Supply.peerUp(p)
 	if p.Role == wire.RoleLauncher {
 		return
@@ -121,6 +117,10 @@ func (s *Session) peerUp(p wire.Peer) {
 }
 
 func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
+	if !s.Supply.Over() { // all nodes leave at the end, and the saved network shows the state before that
+		s.history.Left(p.ID)
+		s.requestSave()
+	}
 	s.Supply.peerDown(p, reason)
 	if p.Role == wire.RoleLauncher {
 		return

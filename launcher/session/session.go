@@ -40,10 +40,13 @@ type Session struct {
 	provisioner *provision.Provisioner
 	earlier     map[string]*record.SavedSite // the previous launcher's saved state of each site, by site name; nil unless this launcher has taken over
 
+	history    *record.OverlayHistory
+	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one
+
 	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
 	unwatch    func() bool    // stops watching the context of Open
-	wg         sync.WaitGroup // waits for the node, the listener and the ticker
+	wg         sync.WaitGroup // waits for the node, the listener, the ticker and saveOnRequest
 
 	// adding serializes AddSite with the start of Close. The node's loop never takes it.
 	adding    sync.Mutex
@@ -70,6 +73,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		log:        cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 		jobs:       jobs,
 		binaryName: rand.Text(),
+		saveWanted: make(chan struct{}, 1),
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
 	authority, err := s.openAuthority()
@@ -90,13 +94,17 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	binaries := cfg.Pilots.Binary
 	binaries.Log = func(text string) { cfg.Events.Emit(record.Warned{Text: text}) }
 	s.binaries = binary.New(binaries)
+	var network record.Overlay
 	if cfg.Resumed != "" {
+		network, _ = record.ReadOverlay(cfg.Record.Path) // without the previous launcher's network, the history starts empty
 		s.earlier = cfg.Keys.Earlier(cfg.Record, cfg.Resumed, s.Agent, s.Supply.Over)
 	}
+	s.history = record.NewOverlayHistory(network)
 	s.provisioner = s.newProvisioner(authority, signer)
 	s.unwatch = context.AfterFunc(ctx, s.provisioner.Halt)
 	s.wg.Go(func() { s.runNode(identity) })
 	s.wg.Go(s.tick)
+	s.wg.Go(s.saveOnRequest)
 	return s, nil
 }
 
@@ -152,6 +160,7 @@ func (s *Session) tick() {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	reported := make(map[string]record.Transferred)
+	var unsaved time.Duration // time since the last periodic request to save the network
 	for {
 		select {
 		case <-ticker.C:
@@ -160,6 +169,11 @@ func (s *Session) tick() {
 		}
 		s.jobs.Tick()
 		s.Supply.tick()
+		unsaved += time.Second
+		if unsaved >= s.saveInterval() {
+			unsaved = 0
+			s.requestSave()
+		}
 		for _, site := range s.provisioner.Sites() {
 			t := site.Transferred()
 			if t != reported[t.Site] && (t.Up > 0 || t.Down > 0) {
@@ -177,6 +191,7 @@ func (s *Session) Close() {
 	if !s.beginClosing() {
 		return
 	}
+	s.updateHistory()
 	s.provisioner.Stop()
 	ctx, cancel := context.WithTimeout(context.Background(), cleanTimeout)
 	defer cancel()
@@ -196,6 +211,7 @@ func (s *Session) Leave() {
 	if !s.beginClosing() {
 		return
 	}
+	s.updateHistory()
 	s.provisioner.Halt()
 	s.stopNode()
 }
@@ -215,6 +231,7 @@ func (s *Session) stopNode() {
 	s.Endpoint.Close()
 	s.binaries.Close()
 	s.wg.Wait()
+	s.saveHistory()
 	s.provisioner.Close()
 }
 

@@ -199,6 +199,32 @@ func TestOpenSessionWorks(t *testing.T) {
 	})
 }
 
+// The saved network has a node as soon as it joins. Only a node that leaves before the end is gone.
+func TestNetworkIsSaved(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		s := w.open(t.Context())
+		wantGone := func(p wire.Peer, want bool) {
+			t.Helper()
+			o, err := record.ReadOverlay(w.cfg.Record.Path)
+			must(t, err)
+			i := slices.IndexFunc(o.Nodes, func(n record.OverlayNode) bool { return n.ID == p.ID.String() })
+			if i < 0 || o.Nodes[i].Gone != want {
+				t.Errorf("saved nodes %+v, want node %v with Gone = %v", o.Nodes, p.ID, want)
+			}
+		}
+		early := w.join("a", 1)
+		wantGone(early, false)
+		late := w.join("a", 1)
+		receiver{s}.Event(core.PeersDown{Peers: []wire.Peer{early}})
+		s.Supply.Drain()
+		receiver{s}.Event(core.PeersDown{Peers: []wire.Peer{late}})
+		s.Close()
+		wantGone(early, true)
+		wantGone(late, false)
+		wantGone(wire.Peer{ID: s.NodeID()}, false)
+	})
+}
+
 // The bubble detects any goroutine that a failed Open leaves behind.
 func TestFailedOpenLeavesNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

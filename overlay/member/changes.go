@@ -87,6 +87,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		}
 		if ps.Config.Role == wire.RoleLauncher && (l == nil || l.Peer.Role == wire.RolePilot) {
 			ps.up(now, &p, from, from)
+			ps.addHubLink(from, p)
 			if p.Role == wire.RolePilot {
 				ps.watch.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site, Hub: from})
 			}
@@ -171,7 +172,7 @@ func (ps *peers) reachableFor(l *Link) []wire.Peer {
 // that peer.
 func (ps *peers) withRTT(p wire.Peer) wire.Peer {
 	if l := ps.Link(p.ID); l != nil {
-		p.RTT = l.rttMicros
+		p.RTT = l.shownRTT()
 	}
 	return p
 }

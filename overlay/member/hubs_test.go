@@ -231,3 +231,32 @@ func TestNearHubIsPreferred(t *testing.T) {
 		}
 	}
 }
+
+// The launcher shows the link between a hub and a pilot as the hub has reported it, before the first ping.
+// The launcher's own link to the pilot does not change that.
+func TestOverviewOfHubLink(t *testing.T) {
+	t.Parallel()
+	w := clusters(t, 0, map[string]string{"a": "L"})
+	w.run(time.Second)
+	w.add("a0", wire.RolePilot, "a", nil)
+	pilot := w.peers["a0"]
+	pilot.Path = wire.PathReverse
+	w.peers["a0"] = pilot
+	w.link("a0", "hub-a", 200*time.Microsecond)
+	w.do("hub-a", func(n *node) { n.Measured(pilot.ID, 450*time.Microsecond) })
+	w.run(200 * time.Millisecond)
+	pilot.Path = wire.PathRouted
+	w.peers["a0"] = pilot
+	w.linkThroughHubs("L", "a0")
+	w.run(200 * time.Millisecond)
+
+	links := w.node("L").Overview().Links
+	for _, want := range []member.LinkView{
+		{A: nodeID("L"), B: pilot.ID, Path: wire.PathRouted},
+		{A: pilot.ID, B: nodeID("hub-a"), Path: wire.PathReverse, RTT: 450 * time.Microsecond},
+	} {
+		if !slices.Contains(links, want) {
+			t.Errorf("links %+v lack %+v", links, want)
+		}
+	}
+}

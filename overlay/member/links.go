@@ -30,6 +30,7 @@ type Link struct {
 	probedAt  time.Duration // when probeRoutedLink last checked that this link through hubs still works
 	rateLimit Bucket
 	rttMicros uint32 // smoothed round-trip time in microseconds; 0 if unknown
+	setupRTT  uint32 // round-trip time in microseconds when the connection was made; 0 if unknown; see [Node.Measured]
 	forgedAt  uint32 // time of the latest invalid signature on this link, in seconds plus 1; 0 if none; see SignedBy
 	Welcomed  bool   // the peer has answered this node's Hello message, the first message on a link
 	Routed    bool   // the link goes through hubs

@@ -45,6 +45,33 @@ func (ps *peers) addPath(from wire.NodeID, p wire.Peer) {
 	ps.routing.paths[ends] = p.Path
 }
 
+// A hubLink describes the link between a hub and a peer, as the hub has reported it.
+type hubLink struct {
+	hub       wire.NodeID
+	rttMicros uint32
+	path      wire.Path
+}
+
+// addHubLink records how the reporting hub is connected to the known peer p, for [Node.Overview]. The
+// description of the peer cannot hold that, because this node's own link to the peer replaces it.
+func (ps *peers) addHubLink(from wire.NodeID, p wire.Peer) {
+	if known := ps.known[p.ID]; known != nil {
+		known.hubLink = hubLink{hub: from, rttMicros: p.RTT, path: p.Path}
+	}
+}
+
+// Measured records the round-trip time that the transport has measured for a new connection to a
+// neighbour. It is used only for display, until the first ping on the link is answered.
+func (n *Node) Measured(id wire.NodeID, rtt time.Duration) {
+	if l := n.Link(id); l != nil && !l.Routed {
+		l.setupRTT = max(1, uint32(min(rtt, wire.MaxRTT*time.Millisecond).Microseconds()))
+	}
+}
+
+// shownRTT returns the round-trip time of the link for display, in microseconds. It returns 0 if that is
+// unknown.
+func (l *Link) shownRTT() uint32 { return cmp.Or(l.rttMicros, l.setupRTT) }
+
 // Overview returns the nodes and links that this node knows, including the node itself. On a launcher it
 // covers the whole session, but of the pilots' links it shows only those to their hubs.
 func (n *Node) Overview() Overview {
@@ -55,7 +82,7 @@ func (n *Node) Overview() Overview {
 		if l.Routed {
 			path = wire.PathRouted
 		}
-		o.link(n.Config.ID, l.Peer.ID, path, l.rtt())
+		o.link(n.Config.ID, l.Peer.ID, path, time.Duration(l.shownRTT())*time.Microsecond)
 	}
 	for _, p := range n.peers.peers() {
 		o.peer(p)
@@ -103,8 +130,12 @@ func (o *overviewBuilder) peer(p wire.Peer) {
 	lost := x != nil && x.lostAt != 0
 	if x != nil && !x.via.IsZero() {
 		hubs = []wire.NodeID{x.via}
+		reported := x.hubLink
+		if reported.hub != x.via {
+			reported = hubLink{}
+		}
 		if !lost {
-			o.link(p.ID, x.via, p.Path, time.Duration(p.RTT)*time.Microsecond)
+			o.link(p.ID, x.via, reported.path, time.Duration(reported.rttMicros)*time.Microsecond)
 		}
 	}
 	if l := o.n.Link(p.ID); l != nil && len(l.hubs) > 0 {

@@ -31,6 +31,7 @@ type peers struct {
 type peer struct {
 	*wire.Peer                    // description of the peer; replaced, never modified
 	via             wire.NodeID   // the hub that reported the peer; zero if it is known by a link
+	hubLink         hubLink       // the peer's link to the hub that reported it last
 	lostAt          time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
 	reportedRemains bool          // the peer has reported the files that it leaves behind
 	leaveBy         time.Duration // deadline by which a pilot whose scheduler job was restarted must leave; 0 if it was not restarted
@@ -151,7 +152,7 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 	}
 	wasLost := old.lostAt != 0
 	changed := *old.Peer != *p
-	*old = peer{Peer: p, via: via, leaveBy: old.leaveBy}
+	*old = peer{Peer: p, via: via, hubLink: old.hubLink, leaveBy: old.leaveBy}
 	if changed || wasLost {
 		ps.queueChange(change{peer: *p, from: from})
 	}

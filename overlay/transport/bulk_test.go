@@ -156,6 +156,43 @@ func TestLanesThroughHub(t *testing.T) {
 	}
 }
 
+// A relayed stream counts once for its other end and once for the hub, before and after it moves to a lane.
+// The hub counts the data that it relays.
+func TestTraffic(t *testing.T) {
+	t.Parallel()
+	w := newNetwork(t, transport.Config{CountTraffic: true}, transport.Config{CountTraffic: true, Handlers: handle(wire.StreamFetch, echo)}, nil)
+	l := w.launcher
+	p := w.pilot(t, transport.Config{Handlers: handle(wire.StreamFetch, echo)})
+	const size, rounds = 64 << 10, 64
+	for _, to := range []*testNode{p, w.hub} {
+		s := open(t, l, to.ID(), wire.StreamFetch)
+		exchange(t, s, marked(size), func(round int) bool { return round == rounds })
+		s.Close()
+	}
+	l.Close()
+	w.hub.Close()
+	for _, test := range []struct {
+		name    string
+		got     transport.Traffic
+		streams int64
+		path    wire.Path
+	}{
+		{"launcher with pilot", l.Traffic()[p.ID()], 1, wire.PathRouted},
+		{"launcher with hub", l.Traffic()[w.hub.ID()], 2, wire.PathLocal},
+		{"hub with pilot", w.hub.Traffic()[p.ID()], 1, wire.PathDirect},
+	} {
+		least := test.streams * size * rounds
+		most := least + least/20
+		got := test.got
+		if min(got.Sent, got.Received) < least || max(got.Sent, got.Received) > most || got.Path != test.path {
+			t.Errorf("%s: got %+v, want %d to %d bytes in each direction, and path %v", test.name, got, least, most, test.path)
+		}
+	}
+	if got := p.Traffic(); len(got) > 0 {
+		t.Errorf("a node without CountTraffic has counted %v", got)
+	}
+}
+
 // A stream continues on the carrier if no lane can be opened.
 func TestNoLane(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,7 @@ type pipe interface {
 type lane struct {
 	net.Conn
 	c           *carrier
+	meter       *meter
 	noDeadlines bool // Conn has no deadlines, so timers close it instead
 	once        sync.Once
 
@@ -39,7 +40,7 @@ type lane struct {
 // connection c ends.
 func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	tuneLane(conn)
-	l := &lane{Conn: conn, c: c}
+	l := &lane{Conn: conn, c: c, meter: c.metered.meter.Load()}
 	if _, ok := conn.(mux.PipeConn); ok || conn.SetDeadline(time.Time{}) != nil {
 		l.noDeadlines = true
 	}
@@ -65,6 +66,18 @@ func (c *carrier) endLanes() {
 	for l := range lanes {
 		l.Reset()
 	}
+}
+
+func (l *lane) Read(p []byte) (int, error) {
+	n, err := l.Conn.Read(p)
+	l.meter.addReceived(n)
+	return n, err
+}
+
+func (l *lane) Write(p []byte) (int, error) {
+	n, err := l.Conn.Write(p)
+	l.meter.addSent(n)
+	return n, err
 }
 
 // Close closes the data connection gracefully. Data already written is still delivered.
@@ -165,7 +178,7 @@ type recordConn struct {
 const maxHeld = 34 << 10
 
 func newRecordConn(l *lane) *recordConn {
-	return &recordConn{lane: l, r: bufio.NewReaderSize(l.Conn, readAhead)}
+	return &recordConn{lane: l, r: bufio.NewReaderSize(l, readAhead)}
 }
 
 func (c *recordConn) Read(p []byte) (int, error) {

@@ -56,10 +56,11 @@ func (e *Endpoint) copyPipe(from, to pipe, bulk bool) {
 	var err error
 	in, a := from.(*lane)
 	out, b := to.(*lane)
+	inKernel := a && b && !e.config.CountTraffic
 	switch {
-	case a && b && e.throttle == nil:
+	case inKernel && e.throttle == nil:
 		_, err = io.Copy(out.Conn, in.Conn)
-	case a && b && bulk:
+	case inKernel && bulk:
 		err = e.throttle.Copy(out.Conn, in.Conn)
 	case e.throttle != nil && bulk:
 		err = e.throttle.Copy(to, from)

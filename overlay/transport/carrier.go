@@ -31,6 +31,7 @@ type carrier struct {
 	e             *Endpoint
 	kind          CarrierKind
 	conn          net.Conn
+	metered       *meteredConn // conn as the multiplexer uses it
 	mux           *mux.Mux
 	authenticated chan struct{} // closed when the peer has authenticated
 	gone          chan struct{} // closed when the connection has ended
@@ -53,11 +54,12 @@ type carrier struct {
 // startCarrier starts multiplexing a connection and accepting streams. The peer is nil if it has not been
 // authenticated yet.
 func (e *Endpoint) startCarrier(conn net.Conn, kind CarrierKind, client bool, window uint32, peer *Peer) (*carrier, error) {
-	m, err := mux.New(conn, client, window)
+	metered := &meteredConn{Conn: conn}
+	m, err := mux.New(metered, client, window)
 	if err != nil {
 		return nil, err
 	}
-	c := &carrier{e: e, kind: kind, conn: conn, mux: m, authenticated: make(chan struct{}), gone: make(chan struct{}),
+	c := &carrier{e: e, kind: kind, conn: conn, metered: metered, mux: m, authenticated: make(chan struct{}), gone: make(chan struct{}),
 		setups: make(chan struct{}, maxSetups)}
 	e.mu.Lock()
 	if e.closed {
@@ -137,6 +139,10 @@ func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 		return fmt.Errorf("%w: too many connections to one node (limit %d)", ErrRefused, maxCarriers)
 	}
 	c.peer = p
+	if m := e.meterLocked(p.ID); m != nil {
+		m.path = p.Path
+		c.metered.meter.Store(m)
+	}
 	n.carriers = append(n.carriers, c)
 	close(c.authenticated)
 	return nil
@@ -294,10 +300,13 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 		return channel{}, err
 	}
 	other.Direct, other.Path = other.ID == peer.ID, wire.PathRouted
+	metered := &meteredTLS{Conn: conn}
 	if other.Direct {
 		other.Path = peer.Path
+	} else if !peer.ID.IsZero() { // a stream that authenticates c itself is not relayed
+		metered.meter = c.e.meter(other.ID)
 	}
-	return channel{pipe: p, tls: conn, peer: other, rtt: time.Since(begin)}, nil
+	return channel{pipe: p, tls: metered, peer: other, rtt: time.Since(begin)}, nil
 }
 
 // newStream wraps an authenticated byte stream in a [Stream].

@@ -83,6 +83,9 @@ type Config struct {
 	MaxStreams int
 	// Limits bound the bulk data that the node transfers, especially the data that it relays for others.
 	Limits throttle.Limits
+	// CountTraffic enables [Endpoint.Traffic]. The node then copies relayed data itself, and not within
+	// the kernel. It is meant for launchers.
+	CountTraffic bool
 }
 
 // Limits of an endpoint.
@@ -129,6 +132,7 @@ type Endpoint struct {
 	signer   *ca.Signer
 	carriers map[*carrier]struct{}
 	nodes    map[wire.NodeID]*node
+	meters   map[wire.NodeID]*meter
 	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
 	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
@@ -176,6 +180,7 @@ func New(c Config) (*Endpoint, error) {
 		signer:         c.Signer,
 		carriers:       make(map[*carrier]struct{}),
 		nodes:          make(map[wire.NodeID]*node),
+		meters:         make(map[wire.NodeID]*meter),
 	}
 	e.puncher = newPuncher(e)
 	e.ctx, e.cancel = context.WithCancel(context.Background())

@@ -40,13 +40,13 @@ type rawStream interface {
 
 // tlsStream wraps a TLS connection so that each record fits in one frame of the multiplexer. It implements
 // [duplex].
-type tlsStream struct{ *tls.Conn }
+type tlsStream struct{ *meteredTLS }
 
 // Write writes records that each fit a frame of the multiplexer.
 func (s tlsStream) Write(p []byte) (int, error) {
 	var done int
 	for done < len(p) {
-		n, err := s.Conn.Write(p[done:min(done+tlsPiece, len(p))])
+		n, err := s.meteredTLS.Write(p[done:min(done+tlsPiece, len(p))])
 		done += n
 		if err != nil {
 			return done, err

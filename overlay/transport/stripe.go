@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bufio"
-	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -50,7 +49,7 @@ func parseFrame(b []byte) frame {
 // A channel is a byte stream (a [pipe]) whose two ends are authenticated.
 type channel struct {
 	pipe pipe
-	tls  *tls.Conn // TLS on the stream; nil if the protection of the underlying connection is enough
+	tls  *meteredTLS // TLS on the stream; nil if the protection of the underlying connection is enough
 	peer Peer
 	rtt  time.Duration // approximate round-trip time to the peer; zero if unknown
 }
@@ -91,7 +90,7 @@ type stripe struct {
 
 func newStripe(c channel, number uint8) *stripe {
 	s := &stripe{channel: c, number: number}
-	l, isLane := c.pipe.(*lane)
+	_, isLane := c.pipe.(*lane)
 	switch {
 	case c.tls != nil && isLane:
 		s.r, s.w, s.piece = c.tls, c.tls, maxPiece
@@ -100,7 +99,7 @@ func newStripe(c channel, number uint8) *stripe {
 	case c.tls != nil:
 		s.r, s.w, s.piece = c.tls, c.tls, tlsPiece-flowHeader
 	case isLane:
-		s.r, s.w, s.piece = bufio.NewReaderSize(strictConn{c.pipe}, laneBuffer), l.Conn, maxPiece
+		s.r, s.w, s.piece = bufio.NewReaderSize(strictConn{c.pipe}, laneBuffer), c.pipe, maxPiece
 	default:
 		s.r, s.w, s.piece = bufio.NewReaderSize(strictConn{c.pipe}, 4<<10), c.pipe, 4*mux.SmallFrame-flowHeader
 	}
@@ -146,7 +145,8 @@ func (s *stripe) send(h frame, data []byte) error {
 		if len(data) == 0 {
 			frame = frame[:1]
 		}
-		_, err := frame.WriteTo(s.w)
+		n, err := frame.WriteTo(l.Conn) // the socket itself writes both parts in one system call
+		l.meter.addSent(int(n))
 		return err
 	}
 	// Send the header together with data. Alone, it would take a whole TLS record or SSH packet.

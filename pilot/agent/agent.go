@@ -201,7 +201,18 @@ func (a *Agent) event(now time.Duration, e transport.Event) {
 		delete(a.paths, e.ID)
 		a.node.LinkDown(now, e.ID)
 	case transport.Received:
+		if _, ok := e.Message.(*wire.Welcome); ok {
+			a.reportRTT(e.From)
+		}
 		a.node.Receive(now, e.From, e.Message)
+	}
+}
+
+// reportRTT passes the round-trip time of the connection to a neighbour to the core. The transport pings a
+// new connection at once, so it has a measurement when the neighbour answers the first message.
+func (a *Agent) reportRTT(id wire.NodeID) {
+	if rtt, ok := a.ep.RTT(id); ok {
+		a.node.Measured(id, rtt)
 	}
 }
 

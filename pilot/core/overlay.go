@@ -15,6 +15,9 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer) { n.connect(now, p, false)
 // LinkRouted is like [Node.LinkUp] for a link through hubs. The peer does not become a neighbour.
 func (n *Node) LinkRouted(now time.Duration, p wire.Peer) { n.connect(now, p, true) }
 
+// Measured records the round-trip time of a new connection to a neighbour, for [Node.Overview].
+func (n *Node) Measured(id wire.NodeID, rtt time.Duration) { n.overlay.Measured(id, rtt) }
+
 func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	if n.exit.done || p.ID == n.overlay.Config.ID {
 		return
