@@ -22,6 +22,7 @@ const (
 // An Update is the state of a step.
 type Update struct {
 	Step     string // such as "reading inputs"; identifies the step
+	Site     string // the site that the step is for, if any; see [ForSite]
 	Done     int64  // bytes processed
 	Total    int64  // bytes in all; 0 if unknown
 	Finished bool   // the step has ended, with or without success
@@ -32,6 +33,18 @@ type reporterKey struct{}
 // WithReporter returns a context whose steps call report. Different steps may call it concurrently.
 func WithReporter(ctx context.Context, report func(Update)) context.Context {
 	return context.WithValue(ctx, reporterKey{}, report)
+}
+
+// ForSite returns a context whose steps have the name of a site in their updates.
+func ForSite(ctx context.Context, site string) context.Context {
+	report, ok := ctx.Value(reporterKey{}).(func(Update))
+	if !ok {
+		return ctx
+	}
+	return WithReporter(ctx, func(u Update) {
+		u.Site = site
+		report(u)
+	})
 }
 
 // A Step counts the bytes of one slow operation. It is safe for concurrent use.

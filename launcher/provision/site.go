@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -176,7 +177,7 @@ func (s *Site) Behind(p wire.Peer) string {
 func (s *Site) run(ctx context.Context, detection error) {
 	err := detection
 	if err == nil {
-		err = s.deploy(ctx)
+		err = s.deploy(progress.ForSite(ctx, s.Name()))
 	}
 	s.installer.EndSurvey()
 	failed := err != nil && ctx.Err() == nil

@@ -70,7 +70,7 @@ type SiteChanged struct {
 
 	// The following fields are set for clouds.
 
-	Cost    float64 `json:"usd,omitempty"`     // cost of the site's instances so far in US dollars
+	Cost    float64 `json:"usd,omitempty"`     // upper bound on the cost of the site's instances so far in US dollars; an instance's traffic is added when it ends
 	MaxCost float64 `json:"max_usd,omitempty"` // cap on that cost in US dollars
 }
 
@@ -195,6 +195,7 @@ func (Noted) EventType() string { return "note" }
 // It is not written to the events file.
 type Progressed struct {
 	Step     string `json:"step"`               // name of the step, such as "reading inputs"
+	Site     string `json:"site,omitempty"`     // the site that the step is for, if any
 	Done     int64  `json:"done"`               // bytes processed so far
 	Total    int64  `json:"total,omitempty"`    // total bytes to process; omitted if unknown
 	Finished bool   `json:"finished,omitempty"` // true if the step has ended, with or without success

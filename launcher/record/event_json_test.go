@@ -3,6 +3,7 @@ package record_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,7 +83,7 @@ func FuzzDecodeEvent(f *testing.F) {
 	})
 }
 
-// The journal's file has no output events, and has transfer events only at intervals.
+// The journal's file has no output events, and has transfer events only at intervals and before the end.
 func TestJournalFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	j, err := record.OpenJournal(path)
@@ -103,15 +104,56 @@ func TestJournalFile(t *testing.T) {
 	if got := j.Status().Sites[0].Sent; got != 99 {
 		t.Errorf("bytes sent = %d, want 99, because the status includes every event", got)
 	}
+	if err := j.Write(record.Event{Time: at, Run: "r", Data: record.RunEnded{Outcome: record.OutcomeOK}}); err != nil {
+		t.Fatal(err)
+	}
 	j.Close()
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(string(data), `"transfer"`); n != 10 || strings.Contains(string(data), `"output"`) {
-		t.Errorf("%d transfer events in 100 s, want 10, and no output:\n%s", n, data)
+	if n := strings.Count(string(data), `"transfer"`); n != 11 || strings.Contains(string(data), `"output"`) {
+		t.Errorf("%d transfer events in 100 s, want 11, and no output:\n%s", n, data)
+	}
+	if last := strings.Index(string(data), `"up":99`); last < 0 || last > strings.Index(string(data), `"end"`) {
+		t.Errorf("the last transfer event is not before the end:\n%s", data)
 	}
 	if err := j.Write(record.Event{Time: at, Data: record.Warned{}}); err == nil {
 		t.Error("Write succeeded on a closed journal")
+	}
+}
+
+func TestStepsInStatus(t *testing.T) {
+	j, err := record.OpenJournal(filepath.Join(t.TempDir(), "events.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.Close()
+	upload := func(done int64) record.Progressed {
+		return record.Progressed{Step: "upload", Site: "a", Done: done, Total: 9000}
+	}
+	uploading := func(done, rate int64) record.Step {
+		return record.Step{Name: "upload", Site: "a", Done: done, Total: 9000, Rate: rate}
+	}
+	start := time.Now()
+	for _, test := range []struct {
+		second int
+		event  record.EventData
+		want   []record.Step
+	}{
+		{0, upload(1000), []record.Step{uploading(1000, 0)}},
+		{2, upload(5000), []record.Step{uploading(5000, 2000)}},
+		{2, record.Progressed{Step: "read", Done: 7}, []record.Step{uploading(5000, 2000), {Name: "read", Done: 7}}},
+		{3, record.Progressed{Step: "read", Finished: true}, []record.Step{uploading(5000, 2000)}},
+		{6, upload(5400), []record.Step{uploading(5400, 100)}}, // the first reading is too old for the rate
+		{7, upload(10), []record.Step{uploading(10, 0)}},
+		{8, record.RunEnded{}, nil},
+	} {
+		if err := j.Write(record.Event{Time: start.Add(time.Duration(test.second) * time.Second), Data: test.event}); err != nil {
+			t.Fatal(err)
+		}
+		if got := j.Status().Steps; !slices.Equal(got, test.want) {
+			t.Errorf("after %+v: steps %+v, want %+v", test.event, got, test.want)
+		}
 	}
 }

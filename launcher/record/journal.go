@@ -3,13 +3,16 @@ package record
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 )
 
 const (
 	// transferInterval is the minimum interval between a site's [Transferred] events in the events file.
+	// The last event of each site is always written before the run's end.
 	transferInterval = 10 * time.Second
 	// maxOptional limits the bytes in the events file for events that sites can repeat indefinitely. The
 	// run's start, its end and the results of tasks are always written.
@@ -25,15 +28,17 @@ type Journal struct {
 	tally     Tally
 	followers map[*follower]bool
 	transfers map[string]time.Time // when a Transferred event was last written, by site
-	optional  int                  // bytes written that count towards maxOptional
-	nextSave  int64                // size of the events file at which its tally is saved next
+	delayed   map[string][]byte    // the latest Transferred event of each site, if it has not been written
+	steps     steps
+	optional  int   // bytes written that count towards maxOptional
+	nextSave  int64 // size of the events file at which its tally is saved next
 	closed    bool
 }
 
 // OpenJournal opens the events file at path for appending. It creates the file with mode 0600 if it does
 // not exist.
 func OpenJournal(path string) (*Journal, error) {
-	j := &Journal{followers: make(map[*follower]bool), transfers: make(map[string]time.Time)}
+	j := &Journal{followers: make(map[*follower]bool), transfers: make(map[string]time.Time), delayed: make(map[string][]byte)}
 	var offset int64
 	j.tally, offset = loadTally(path)
 	j.nextSave = offset + tallyInterval
@@ -64,14 +69,24 @@ func (j *Journal) Write(e Event) error {
 	for f := range j.followers {
 		f.offer(line, output)
 	}
-	if _, transient := e.Data.(Progressed); output || transient {
+	if output {
 		return nil
+	}
+	if p, ok := e.Data.(Progressed); ok {
+		j.steps.update(e.Time, p)
+		return nil
+	}
+	if _, ok := e.Data.(RunEnded); ok {
+		j.steps = nil
+		j.writeDelayed()
 	}
 	j.tally.Add(e)
 	if t, ok := e.Data.(Transferred); ok {
 		if last, ok := j.transfers[t.Site]; ok && e.Time.Sub(last) < transferInterval {
+			j.delayed[t.Site] = line
 			return nil
 		}
+		delete(j.delayed, t.Site)
 		j.transfers[t.Site] = e.Time
 	}
 	switch e.Data.(type) {
@@ -105,11 +120,22 @@ func (j *Journal) save() {
 	}
 }
 
-// Status returns the status of the run as of the last event.
+// writeDelayed writes the [Transferred] events that were left out and have no successor in the file. The
+// caller must hold j.mu.
+func (j *Journal) writeDelayed() {
+	for _, site := range slices.Sorted(maps.Keys(j.delayed)) {
+		_ = j.file.write(j.delayed[site], false) // the file retains a write error, and Close returns it
+	}
+	clear(j.delayed)
+}
+
+// Status returns the status of the run as of the last event, with the steps that are in progress.
 func (j *Journal) Status() Status {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.tally.Status()
+	s := j.tally.Status()
+	s.Steps = j.steps.status()
+	return s
 }
 
 // Report returns the report as of the last event; see [Tally.Report].
@@ -130,5 +156,6 @@ func (j *Journal) Close() error {
 	for f := range j.followers {
 		f.end()
 	}
+	j.writeDelayed()
 	return j.file.close()
 }

@@ -87,8 +87,9 @@ type Outputs struct {
 	skipped     atomic.Int64 // number of links and special files that were left out of the results
 	limitedOnce sync.Once    // ensures that the user is warned only once that the umask has changed a mode
 
-	syncer  syncer
-	parking parking
+	downloads downloads
+	syncer    syncer
+	parking   parking
 
 	mu             sync.Mutex
 	granted        map[uint32]grantee // the newest attempt of each rank, and the node that has its output
@@ -120,6 +121,7 @@ func NewOutputs(cfg Config) *Outputs {
 		undelivered:    make(map[wire.Key]*record.Undelivered),
 	}
 	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, abort: make(chan struct{})}
+	o.downloads.report = cfg.Events.Progress
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
 	o.sets = staging.NewResults(cfg.Out.Root)
 	o.sink = spool.NewSink(cfg.Job, cfg.Out.Root, spool.SinkOptions{

@@ -54,6 +54,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		delete(o.receiving, set)
 	}()
 
+	download := download{all: &o.downloads}
 	missing := int64(-1) // bytes that remain to be downloaded; negative until the size is known
 	source := staging.Request{
 		Job:     o.cfg.Job,
@@ -67,6 +68,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 				o.countBytes(total)
 			}
 			missing = total - done
+			download.update(done, total)
 		},
 		Log: o.cfg.Log,
 	}
@@ -87,6 +89,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		}
 		return 0, receiving.Err()
 	})
+	download.end()
 	switch {
 	case err == nil:
 		return nil

@@ -40,6 +40,7 @@ type Session struct {
 	provisioner *provision.Provisioner
 	earlier     map[string]*record.SavedSite // the previous launcher's saved state of each site, by site name; nil unless this launcher has taken over
 
+	transfers  map[string]record.Transferred // the last reported traffic by site; owned by the ticker while that runs
 	history    *record.OverlayHistory
 	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one
 
@@ -73,6 +74,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		log:        cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 		jobs:       jobs,
 		binaryName: rand.Text(),
+		transfers:  make(map[string]record.Transferred),
 		saveWanted: make(chan struct{}, 1),
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
@@ -159,7 +161,6 @@ func (s *Session) giveUp(id wire.JobID) {
 func (s *Session) tick() {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	reported := make(map[string]record.Transferred)
 	var unsaved time.Duration // time since the last periodic request to save the network
 	for {
 		select {
@@ -174,12 +175,17 @@ func (s *Session) tick() {
 			unsaved = 0
 			s.requestSave()
 		}
-		for _, site := range s.provisioner.Sites() {
-			t := site.Transferred()
-			if t != reported[t.Site] && (t.Up > 0 || t.Down > 0) {
-				reported[t.Site] = t
-				s.cfg.Events.Emit(t)
-			}
+		s.reportTransfers()
+	}
+}
+
+// reportTransfers emits the traffic of each site for which it has changed.
+func (s *Session) reportTransfers() {
+	for _, site := range s.provisioner.Sites() {
+		t := site.Transferred()
+		if t != s.transfers[t.Site] && (t.Up > 0 || t.Down > 0) {
+			s.transfers[t.Site] = t
+			s.cfg.Events.Emit(t)
 		}
 	}
 }
@@ -231,6 +237,7 @@ func (s *Session) stopNode() {
 	s.Endpoint.Close()
 	s.binaries.Close()
 	s.wg.Wait()
+	s.reportTransfers()
 	s.saveHistory()
 	s.provisioner.Close()
 }

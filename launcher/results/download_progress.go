@@ -1,0 +1,69 @@
+package results
+
+import (
+	"context"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/launcher/progress"
+)
+
+// minReportedSet is the size in bytes from which the download of a result set counts as a slow step. The
+// small sets of a sweep arrive all the time, so their sum has no end to show progress towards.
+const minReportedSet = 4 << 20
+
+// downloads reports the concurrent downloads of large result sets as one slow step. It is safe for
+// concurrent use.
+type downloads struct {
+	report func(progress.Update)
+
+	mu     sync.Mutex
+	active int            // number of downloads that count towards step
+	step   *progress.Step // nil if active is 0
+}
+
+// A download is the share of one result set in [downloads]. It is not safe for concurrent use.
+type download struct {
+	all         *downloads
+	step        *progress.Step // nil until the set is known to be large
+	done, total int64
+}
+
+// update records that done of total bytes have arrived.
+func (d *download) update(done, total int64) {
+	if d.step == nil {
+		if total < minReportedSet {
+			return
+		}
+		d.step = d.all.join()
+	}
+	d.step.Add(done-d.done, total-d.total)
+	d.done, d.total = done, total
+}
+
+// end records that no more bytes will arrive.
+func (d *download) end() {
+	if d.step != nil {
+		d.step.Add(0, d.done-d.total)
+		d.all.leave()
+	}
+}
+
+func (a *downloads) join() *progress.Step {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.active == 0 {
+		a.step = progress.Start(progress.WithReporter(context.Background(), a.report), "downloading results", 0)
+	}
+	a.active++
+	return a.step
+}
+
+func (a *downloads) leave() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.active--
+	if a.active == 0 {
+		a.step.End()
+		a.step = nil
+	}
+}
