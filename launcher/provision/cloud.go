@@ -100,10 +100,14 @@ func (d *cloudDriver) deploy(ctx context.Context) error {
 // finish terminates the instances, so their files need no cleaning.
 func (d *cloudDriver) finish(ctx context.Context, _ bool) {
 	rented, err := d.renter.Finish(ctx, func() { d.status.set(record.SiteCleaning) })
+	if rented {
+		spent, _ := d.renter.Cost()
+		d.status.change(func(c *record.SiteChanged) { c.Cost = spent.Dollars() })
+		d.status.emitTransferred()
+	}
 	if err != nil {
 		d.cleaner.setUnclean(err, format.OneLine(err), 1)
 	} else if rented {
-		d.status.emitTransferred()
 		d.status.set(record.SiteClean)
 	}
 }
@@ -137,7 +141,12 @@ func (d *cloudDriver) Demand(ctx context.Context) (budget.Demand, error) {
 
 // Report implements [cloud.Hosts].
 func (d *cloudDriver) Report(instances int, err error) {
-	d.status.changeIfNew(func(c *record.SiteChanged) { cloud.UpdateStatus(c, instances, err) })
+	spent, limit := d.renter.Cost()
+	d.status.changeIfNew(func(c *record.SiteChanged) {
+		cloud.UpdateStatus(c, instances, err)
+		c.Cost = coarse(c.Cost, spent.Dollars(), costStep)
+		c.MaxCost = limit.Dollars()
+	})
 	d.update(func() { d.err = err })
 }
 

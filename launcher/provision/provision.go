@@ -143,6 +143,10 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 	if err != nil {
 		return nil, err
 	}
+	status := newReporter(site.Name, p.deps.Events, request.Count())
+	if p.deps.Earlier != nil {
+		status.resume(p.deps.Run)
+	}
 	return &pendingSite{
 		request: request,
 		number:  number,
@@ -150,7 +154,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 			Site:     conn,
 			session:  p.cfg.Session,
 			lease:    p.cfg.leaseAt(site),
-			status:   newReporter(site.Name, p.deps.Events, request.Count()),
+			status:   status,
 			redialed: make(chan struct{}),
 		},
 		ledger:     siteLedger{Ledger: p.deps.Run.Ledger, site: site.Name, local: !traits.Remote},

@@ -102,6 +102,7 @@ func newQueueDriver(s *Site) *queueDriver {
 		wake:          make(chan struct{}, 1),
 		platform:      host.UsualPlatform,
 	}
+	d.status.setMaxCoreHours(d.config.MaxCoreHours)
 	d.wg.Go(newQueueLoop(d).run)
 	return d
 }

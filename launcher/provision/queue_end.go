@@ -50,8 +50,8 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	var hours float64
-	d.call(func(l *queueLoop) { hours = l.queue.Spent(time.Now()).Hours() })
-	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours = 0, 0, rounded3(hours) })
+	d.call(func(l *queueLoop) { hours = l.coreHours(time.Now()) })
+	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours = 0, 0, hours })
 	if err := <-cancelled; err != nil {
 		return err
 	}

@@ -99,11 +99,18 @@ func (d *queueDriver) nudge() {
 	}
 }
 
+// coreHoursInterval is how often a site's core hours are updated while nothing else changes.
+const coreHoursInterval = 10 * time.Second
+
 func (l *queueLoop) run() {
 	d := l.d
 	var due <-chan time.Time
+	ticker := time.NewTicker(coreHoursInterval)
+	defer ticker.Stop()
 	for {
 		select {
+		case <-ticker.C:
+			l.publishCoreHours(time.Now())
 		case c := <-d.calls:
 			c.f(l)
 			due = l.step()
@@ -245,7 +252,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 // publish reports changes of the queue's state to the user and to the provisioner's [Observer].
 func (l *queueLoop) publish(now time.Time) {
 	d := l.d
-	c, hours, growing := l.queue.Counts(), l.queue.Spent(now).Hours(), l.queue.MayGrow()
+	c, hours, growing := l.queue.Counts(), l.coreHours(now), l.queue.MayGrow()
 	err := l.queue.Err()
 	failed := err != nil && !l.reportedFailure
 	if failed {
@@ -257,9 +264,7 @@ func (l *queueLoop) publish(now time.Time) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
 		s.Reason = gat.TrimSite(d.Name(), format.OneLine(errors.New(c.Reason)))
-		if math.Abs(hours-s.CoreHours) >= 0.1 {
-			s.CoreHours = rounded3(hours)
-		}
+		s.CoreHours = coarse(s.CoreHours, hours, coreHoursStep)
 		switch {
 		case failed && c.Up == 0 && !growing:
 			s.State, s.Error = record.SiteFailed, format.OneLine(err)
@@ -273,6 +278,21 @@ func (l *queueLoop) publish(now time.Time) {
 	if d.growing.Swap(growing) != growing {
 		d.deps.Observer.Changed()
 	}
+}
+
+// publishCoreHours reports the core hours that the site's pilots have used, until the cleanup reports the
+// final number.
+func (l *queueLoop) publishCoreHours(now time.Time) {
+	if l.phase != active || l.d.owner.work.Err() != nil {
+		return
+	}
+	hours := l.coreHours(now)
+	l.d.status.changeIfNew(func(s *record.SiteChanged) { s.CoreHours = coarse(s.CoreHours, hours, coreHoursStep) })
+}
+
+// coreHours returns the core hours that the site's pilots have used until now.
+func (l *queueLoop) coreHours(now time.Time) float64 {
+	return rounded3(l.d.status.earlierHours + l.queue.Spent(now).Hours())
 }
 
 // rounded3 rounds x to three decimals.

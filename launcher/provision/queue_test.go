@@ -255,6 +255,9 @@ func TestCoreHoursEndThePilots(t *testing.T) {
 		q.start(1)
 		pass(2 * time.Minute)
 		w.want("das", record.SiteUp, 2)
+		if got := w.status("das"); got.CoreHours < 0.05 || got.CoreHours > 0.068 || got.MaxCoreHours != 0.1 {
+			t.Errorf("after 2 minutes on 2 cores: %v of %v core hours, want nearly 0.067 of 0.1", got.CoreHours, got.MaxCoreHours)
+		}
 		pass(2 * time.Minute)
 		if s := w.p.Site("das"); q.count(gat.Cancelled) != 2 || s.Failure() == nil || s.MayGrow() {
 			t.Errorf("%d jobs are cancelled, Failure() = %v; want 2 and an error", q.count(gat.Cancelled), s.Failure())

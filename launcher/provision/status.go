@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -16,12 +17,49 @@ type reporter struct {
 
 	sent, received atomic.Int64 // bytes sent to and received from the site over its logins
 
+	earlierHours float64 // core hours that previous launchers of the session have recorded
+
 	mu     sync.Mutex
 	status record.SiteChanged
 }
 
 func newReporter(site string, events *record.Emitter, wanted int) *reporter {
 	return &reporter{site: site, events: events, status: record.SiteChanged{Site: site, Wanted: wanted}}
+}
+
+// resume continues the site's totals from the record of a session that this launcher has taken over. Call
+// it before the reporter is used.
+func (r *reporter) resume(run *record.Dir) {
+	for _, s := range run.Journal.Status().Sites {
+		if s.Site == r.site {
+			r.sent.Store(s.Sent)
+			r.received.Store(s.Received)
+			r.earlierHours = s.CoreHours
+			r.status.CoreHours, r.status.MaxCost = s.CoreHours, s.MaxCost
+		}
+	}
+	// The instances ran on without a launcher, so only the upper bounds in the ledger are known.
+	for _, m := range run.Ledger.All() {
+		if m.Site == r.site && m.Kind == record.KindOrder {
+			r.status.Cost += m.Details.Cost
+		}
+	}
+}
+
+// The smallest changes of a site's totals that cause an event; see [coarse].
+const (
+	costStep      = 0.001 // US dollars
+	coreHoursStep = 0.01
+	relativeStep  = 0.005
+)
+
+// coarse returns the value to report for a growing total. That is the last reported value, until the total
+// differs from it by both step and half a percent. A long session therefore causes few events.
+func coarse(reported, total, step float64) float64 {
+	if math.Abs(total-reported) < max(step, relativeStep*reported) {
+		return reported
+	}
+	return total
 }
 
 func (r *reporter) get() record.SiteChanged {
@@ -61,6 +99,13 @@ func (r *reporter) setWanted(pilots int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.status.Wanted = pilots
+}
+
+// setMaxCoreHours sets the cap on the core hours for the next event.
+func (r *reporter) setMaxCoreHours(hours float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.status.MaxCoreHours = hours
 }
 
 // fail marks the site as failed, with a message for the user.

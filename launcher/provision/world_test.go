@@ -43,6 +43,8 @@ import (
 type world struct {
 	t        *testing.T
 	cfg      provision.Config
+	state    *record.State
+	earlier  map[string]*record.SavedSite // see [provision.Deps].Earlier
 	run      *record.Dir
 	polls    *record.PollStore
 	emitter  *record.Emitter
@@ -99,6 +101,7 @@ func newWorld(t *testing.T) *world {
 	must(t, os.WriteFile(w.binary.Path, []byte("pilot"), 0o600))
 	state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))
 	must(t, err)
+	w.state = state
 	w.polls, err = state.Polls()
 	must(t, err)
 	w.run, err = state.Create(record.Header{Run: string(w.cfg.Session), Time: time.Now()})
@@ -138,7 +141,7 @@ func (w *world) hostSite(name string) (*sites.Site, *hosttest.Host) {
 }
 
 func (w *world) backends() []gat.Backend {
-	return []gat.Backend{w.machines, queueBackend{w, "queue", queueKind}, queueBackend{w, "noshell", noShellKind}}
+	return []gat.Backend{w.machines, queueBackend{w, "queue", queueKind}, queueBackend{w, "noshell", noShellKind}, new(provider)}
 }
 
 // start creates the provisioner, adds the sites and waits until all goroutines are blocked.
@@ -146,6 +149,8 @@ func (w *world) start(list ...*sites.Site) {
 	w.t.Helper()
 	var ctx context.Context
 	ctx, w.cancel = context.WithCancel(context.Background())
+	login := sites.Access{Backends: w.backends()}.Config()
+	login.Ask = func(context.Context, string, string, bool) (string, error) { return "yes", nil }
 	w.p = provision.New(ctx, w.cfg, provision.Deps{
 		Demand:   demand{w},
 		Observer: observer{},
@@ -155,12 +160,13 @@ func (w *world) start(list ...*sites.Site) {
 		Hubs:     hubs{},
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
-		Login:    sites.Access{Backends: w.backends()}.Config(),
-		Cloud:    new(cloud.Account),
+		Login:    login,
+		Cloud:    &cloud.Account{Job: cloud.Workload{Wanted: sites.Wanted{Workers: 1, Min: 1}}},
 		Log:      slog.New(slog.DiscardHandler),
 		Events:   w.emitter,
 		Run:      w.run,
 		Polls:    w.polls,
+		Earlier:  w.earlier,
 	})
 	must(w.t, w.p.Add(list...))
 	synctest.Wait()
@@ -450,8 +456,19 @@ func (w *world) admits(rec *boot.Record) (ok bool) {
 
 type demand struct{ *world }
 
-func (demand) Over() bool                                  { return false }
-func (demand) Unpaid(string) (budget.Demand, []wire.JobID) { return budget.Demand{}, nil }
+func (demand) Over() bool { return false }
+
+// Unpaid takes over a minute while pilots are wanted. A cloud site's clock does not follow the bubble's, but
+// after such a pause the site asks its provider for the time.
+func (d demand) Unpaid(site string) (budget.Demand, []wire.JobID) {
+	if wanted, changed := d.Short(site); wanted {
+		select {
+		case <-time.After(61 * time.Second):
+		case <-changed:
+		}
+	}
+	return budget.Demand{Want: 1, Min: 1}, nil
+}
 
 // Workload also checks the lock order. The session calls MayGrow with its own lock held, so a
 // site that asks for the workload while it holds its lock can deadlock. Here it always does.

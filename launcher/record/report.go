@@ -115,6 +115,9 @@ type SiteReport struct {
 	// scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
 
+	// Cost is an upper bound on the cost of the site's instances in US dollars. It is set for clouds.
+	Cost float64 `json:"usd,omitempty"`
+
 	Usage Usage `json:"usage,omitzero"`
 
 	Error string `json:"error,omitempty"`

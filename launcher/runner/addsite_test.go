@@ -55,6 +55,20 @@ func TestAddSite(t *testing.T) {
 		t.Errorf("Info() = %+v, want both sites with their pilots", info)
 	}
 
+	// A later job gets an event for each pilot that joined before it.
+	var pilotSites []string
+	notePilot := func(e record.Event) {
+		if p, ok := e.Data.(record.PilotChanged); ok && p.State == record.PilotUp {
+			pilotSites = append(pilotSites, p.Site)
+		}
+	}
+	job.Out = filepath.Join(b.Dir, "later")
+	e2e.WantOK(t, r.RunJob(t.Context(), job, runner.Options{Events: notePilot}, runner.Stopper{}))
+	slices.Sort(pilotSites)
+	if !slices.Equal(pilotSites, []string{"first", "second"}) {
+		t.Errorf("a later job has events for pilots at %q, want one at each site", pilotSites)
+	}
+
 	if err := r.AddSite(second); !errors.Is(err, provision.ErrDuplicate) {
 		t.Errorf("AddSite of the same name: %v, want ErrDuplicate", err)
 	}

@@ -295,6 +295,9 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Sites:   sites.Names(j.cfg.Sites),
 		Inputs:  j.describeInputs(),
 	}
+	if j.sharesRecord() { // otherwise the cap belongs to the session
+		began.MaxCost = j.cfg.MaxCost.Dollars()
+	}
 	if j.sweep != nil {
 		began.Sweep = j.sweep.started()
 	}

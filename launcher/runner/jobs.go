@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -18,8 +19,9 @@ import (
 type jobTable struct {
 	mu         sync.Mutex
 	jobs       map[wire.JobID]*tableEntry
-	ended      int                           // the number of jobs that were removed
-	siteStates map[string]record.SiteChanged // the latest event of each site, for new jobs
+	ended      int                            // the number of jobs that were removed
+	siteStates map[string]record.SiteChanged  // the latest event of each site, for new jobs
+	pilots     map[string]record.PilotChanged // the event of each pilot and hub that is up, by node, for new jobs
 }
 
 // A tableEntry holds a job and tracks the calls of [jobTable.with] that are using it.
@@ -31,10 +33,15 @@ type tableEntry struct {
 }
 
 func newJobTable() *jobTable {
-	return &jobTable{jobs: make(map[wire.JobID]*tableEntry), siteStates: make(map[string]record.SiteChanged)}
+	return &jobTable{
+		jobs:       make(map[wire.JobID]*tableEntry),
+		siteStates: make(map[string]record.SiteChanged),
+		pilots:     make(map[string]record.PilotChanged),
+	}
 }
 
-// add adds a job, and gives it the latest event of each site in list.
+// add adds a job, and gives it the latest event of each site in list. A job that is listed as a run also
+// gets an event for each pilot and hub that is up.
 func (t *jobTable) add(j *jobRun, list []*sites.Site) {
 	e := &tableEntry{job: j}
 	e.listed, e.unlist = context.WithCancel(context.Background())
@@ -44,6 +51,14 @@ func (t *jobTable) add(j *jobRun, list []*sites.Site) {
 	for _, state := range t.statesOf(list) {
 		if j.job.AllowsSite(state.Site) {
 			j.events.Emit(state)
+		}
+	}
+	if j.job.Unlisted {
+		return
+	}
+	for _, node := range slices.Sorted(maps.Keys(t.pilots)) {
+		if pilot := t.pilots[node]; j.job.AllowsSite(pilot.Site) {
+			j.events.Emit(pilot)
 		}
 	}
 }
@@ -114,8 +129,8 @@ func (t *jobTable) statesOf(list []*sites.Site) (states []record.SiteChanged) {
 	return states
 }
 
-// forward copies a session's event about a site or pilot, or a warning or note, to the event streams of
-// the jobs that may use that site. It ignores other events.
+// forward copies a session's event about a site or pilot, a warning, a note or the progress of a step to the
+// event streams of the jobs that may use that site. It ignores other events.
 func (t *jobTable) forward(e record.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -124,10 +139,20 @@ func (t *jobTable) forward(e record.Event) {
 	switch d := data.(type) {
 	case record.SiteChanged:
 		site = d.Site
-		d.CoreHours = 0 // core hours are accounted to the session, not to a job
+		d = withoutCosts(d)
+		if d == t.siteStates[d.Site] {
+			return
+		}
 		t.siteStates[d.Site] = d
 		data = d
 	case record.PilotChanged:
+		site = d.Site
+		if d.State == record.PilotUp {
+			t.pilots[d.Node] = d
+		} else {
+			delete(t.pilots, d.Node)
+		}
+	case record.Progressed:
 		site = d.Site
 	case record.Warned:
 		site = d.Site
@@ -141,6 +166,14 @@ func (t *jobTable) forward(e record.Event) {
 			entry.job.events.Emit(data)
 		}
 	}
+}
+
+// withoutCosts removes the core hours, the money and their caps from the event of a site. They are accounted
+// to the session, not to a job.
+func withoutCosts(d record.SiteChanged) record.SiteChanged {
+	d.CoreHours, d.MaxCoreHours = 0, 0
+	d.Cost, d.MaxCost = 0, 0
+	return d
 }
 
 // Tick implements [session.Jobs].

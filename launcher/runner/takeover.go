@@ -135,8 +135,12 @@ func (j *jobRun) reopenRecords() (*sessionRecord, error) {
 	events := j.opts.Events
 	if !j.sharesRecord() {
 		events = func(e record.Event) {
-			if _, end := e.Data.(record.RunEnded); !end {
-				j.events.Emit(e.Data)
+			switch d := e.Data.(type) {
+			case record.RunEnded, record.Transferred: // these describe the whole session
+			case record.SiteChanged:
+				j.events.Emit(withoutCosts(d))
+			default:
+				j.events.Emit(d)
 			}
 		}
 	}

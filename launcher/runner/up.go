@@ -49,7 +49,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, Sites: sites.Names(cfg.Sites)})
+	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, MaxCost: cfg.MaxCost.Dollars(), Sites: sites.Names(cfg.Sites)})
 	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil && keys != nil {
 		rec.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sites of this session for zorilla attach: %v", err)})
 	}

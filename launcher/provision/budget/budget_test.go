@@ -145,6 +145,9 @@ func TestBurstAndRelease(t *testing.T) {
 	if used := b.Committed() - reserved/2; used < 10*iaas.Cent || used > 11*iaas.Cent {
 		t.Errorf("two half hours at 10 cents an hour cost %v, want 10 to 11 cents", used)
 	}
+	if spent := b.Spent(b.now); spent < 20*iaas.Cent || spent > 21*iaas.Cent {
+		t.Errorf("with the two running instances, the cost so far is %v, want 20 to 21 cents", spent)
+	}
 }
 
 func TestIdleAndHead(t *testing.T) {

@@ -116,13 +116,19 @@ func (s *Planner) Diagnosed(in *Instance, reason string) {
 	}
 }
 
+// hourly returns the price of the instance's type, or the highest price of its order if the type is unknown.
+func (in *Instance) hourly() iaas.Money {
+	o := in.Order
+	if i := slices.IndexFunc(o.Types, func(t Type) bool { return t.Name == in.Type }); i >= 0 {
+		return o.Types[i].Hourly
+	}
+	return o.Hourly()
+}
+
 // markGone marks an instance as terminated, and releases the unused part of the money that was reserved
 // for it.
 func (s *Planner) markGone(now time.Time, in *Instance) {
-	o, hourly := in.Order, in.Order.Hourly()
-	if i := slices.IndexFunc(o.Types, func(t Type) bool { return t.Name == in.Type }); i >= 0 {
-		hourly = o.Types[i].Hourly
-	}
+	o, hourly := in.Order, in.hourly()
 	in.state, in.Cost = gone, o.rent(hourly, now)+in.traffic
 	if in.lastListed.After(o.Expires.Add(Slack)) {
 		in.Cost = hourly.For(now.Sub(o.at)) + in.traffic

@@ -57,6 +57,21 @@ func (s *Planner) Committed() (sum iaas.Money) {
 	return sum
 }
 
+// Spent returns an upper bound on the cost of the listed instances until now. It leaves out the traffic of
+// an instance until that is gone.
+func (s *Planner) Spent(now time.Time) (sum iaas.Money) {
+	for _, o := range s.orders {
+		for _, in := range o.instances {
+			if in.state == gone {
+				sum += in.Cost
+			} else {
+				sum += o.rent(in.hourly(), now)
+			}
+		}
+	}
+	return sum
+}
+
 // Cost returns an upper bound on the total cost of the order's instances.
 func (o *Order) Cost() iaas.Money {
 	sum := iaas.Money(o.unseen()) * o.unseenCost

@@ -109,7 +109,9 @@ type Renter struct {
 	// Account.mu guards the following fields.
 	started     bool // Start has returned
 	plan        *budget.Planner
-	epoch       time.Time // the provider's time at which clock.Now was 0
+	limit       iaas.Money // the spending cap that the user has approved for the site
+	costIsFinal bool       // Finish has tried to remove all instances
+	epoch       time.Time  // the provider's time at which clock.Now was 0
 	hub         hub
 	loginFailed bool      // a login to an instance has failed
 	reached     time.Time // when an instance that does not run the hub last responded
@@ -211,6 +213,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	s.locked(func(time.Time) {
 		s.plan, s.epoch = a.budget.Add(s.offer.config), epoch
 		s.plan.Listed(l)
+		s.limit = limit
 	})
 	return nil
 }
@@ -241,6 +244,20 @@ func (s *Renter) consent(ctx context.Context, limit iaas.Money, q budget.Quote) 
 		return hint.Errorf(err, "add --max-cost %v to approve it", limit.Dollars())
 	}
 	return nil
+}
+
+// Cost returns the site's cost so far (see [budget.Planner.Spent]) and its spending cap. After
+// [Renter.Finish], it returns the upper bound on the total cost. Both are zero unless Start has succeeded.
+func (s *Renter) Cost() (spent, limit iaas.Money) {
+	s.locked(func(now time.Time) {
+		limit = s.limit
+		if s.costIsFinal {
+			spent = s.plan.Committed()
+		} else if s.plan != nil {
+			spent = s.plan.Spent(now)
+		}
+	})
+	return spent, limit
 }
 
 // MayGrow reports whether more pilots may still come up. It takes no lock.
@@ -307,6 +324,7 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 			s.plan.Removed(now)
 		}
 		fx, spent = s.plan.Flush(), s.plan.Committed()
+		s.costIsFinal = true
 	})
 	s.recordGone(fx.Gone)
 	if err != nil {
