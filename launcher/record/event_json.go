@@ -100,7 +100,6 @@ var errUnknownEvent = errors.New("event of an unknown type")
 
 // DecodeEvent is the inverse of [EncodeEvent]. The event shares no memory with line.
 func DecodeEvent(line []byte) (Event, error) {
-	line, output := cutBase64(line)
 	lexer := jlexer.Lexer{Data: line}
 	h, lexed := lexHead(&lexer)
 	if !lexed {
@@ -119,6 +118,7 @@ func DecodeEvent(line []byte) (Event, error) {
 			return e, nil
 		}
 	}
+	line, output := cutBase64(line)
 	var err error
 	switch h.Type {
 	case "run":

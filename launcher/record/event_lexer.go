@@ -53,8 +53,9 @@ func lexTasksEnded(l *jlexer.Lexer) (d TasksEnded, ok bool) {
 			if d.Tasks != nil {
 				return d, false
 			}
-			// Counting first is cheaper than growing the slice.
-			d.Tasks = make([]TaskEnded, 0, bytes.Count(l.Data, []byte(`{"task":`)))
+			// Estimating the number of tasks is cheaper than growing the slice.
+			const shortest = len(`{"task":0,"exit":0,"seconds":0},`)
+			d.Tasks = make([]TaskEnded, 0, min(bytes.Count(l.Data, []byte("{"))-1, len(l.Data)/shortest))
 			l.Delim('[')
 			for !l.IsDelim(']') {
 				task, ok := lexTaskEnded(l)
