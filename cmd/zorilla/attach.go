@@ -95,6 +95,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	if errors.Is(err, record.ErrNotRunning) {
+		if c.Bool("json") {
+			printRecorded(stdout, state, info.Header.Run, false)
+		}
 		return reportEnded(stderr, info, true)
 	}
 	if err != nil {
@@ -130,7 +133,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}()
 	var end *record.RunEnded
+	received := false
 	err = launcher.Events(ctx, func(e record.Event) {
+		received = true
 		if d, ok := e.Data.(record.RunEnded); ok {
 			end = &d
 		}
@@ -155,12 +160,24 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		return exitStatus(record.ExitInterrupted)
 	case errors.Is(err, record.ErrNotRunning):
 		// The launcher died, or the run ended just now.
-		if state, serr := openState(); serr == nil {
-			if now, rerr := state.Run(info.Header.Run); rerr == nil {
-				info = now
-			}
+		if now, err := state.Run(info.Header.Run); err == nil {
+			info = now
+		}
+		if c.Bool("json") {
+			printRecorded(stdout, state, info.Header.Run, received)
 		}
 		return reportEnded(stderr, info, true)
 	}
 	return err
+}
+
+// printRecorded prints the recorded events of a run that has no launcher, or only its end event. A script
+// thus gets the outcome whether it attaches before or after the end.
+func printRecorded(stdout *os.File, state *record.State, run string, onlyEnd bool) {
+	// Ignore errors: the caller reports the state of the run, and sets the exit status.
+	_, _ = state.History(run, func(e record.Event) {
+		if _, isEnd := e.Data.(record.RunEnded); isEnd || !onlyEnd {
+			_ = terminal.PrintEvent(stdout, e)
+		}
+	})
 }
