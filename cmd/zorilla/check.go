@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -108,13 +107,14 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		}
 	}
 	var found []check.SiteCheck // the results, in the order in which the sites answered
-	if !c.Bool("json") {
-		t := newCheckTable(terminal.PlainFile{File: stdout}, chosen)
-		o.Found = func(s check.SiteCheck) {
-			if ctx.Err() == nil {
-				found = append(found, s)
-				t.add(s)
-			}
+	table := newCheckTable(terminal.PlainFile{File: stdout}, chosen)
+	o.Found = func(s check.SiteCheck) {
+		if ctx.Err() != nil {
+			return
+		}
+		found = append(found, s)
+		if !c.Bool("json") {
+			table.add(s)
 		}
 	}
 	checks := check.Sites(ctx, chosen, o)
@@ -122,8 +122,10 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		provision.NoteNetwork(chosen[i], s.Network)
 		provision.NoteSandbox(chosen[i], s.Sandbox)
 	}
-	for _, s := range found {
-		printCheck(terminal.PlainFile{File: stdout}, s, c.Bool("verbose"))
+	if !c.Bool("json") {
+		for _, s := range found {
+			printCheck(terminal.PlainFile{File: stdout}, s, c.Bool("verbose"))
+		}
 	}
 	if ctx.Err() != nil {
 		for _, s := range chosen {
@@ -134,14 +136,13 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		return exitStatus(record.ExitInterrupted)
 	}
 	if c.Bool("json") {
-		line, err := json.Marshal(struct {
+		err := printJSONLine(stdout, struct {
 			V     int               `json:"v"`
 			Sites []check.SiteCheck `json:"sites"`
-		}{1, checks})
+		}{jsonVersion, notNull(checks)})
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(stdout, "%s\n", line)
 	}
 	for _, s := range checks {
 		if !s.Usable {

@@ -89,7 +89,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	jobs := info.Ended + len(info.Jobs)
-	screen.Printf("session %s is down after %d %s%s; for details, run zorilla receipt %s", info.Name, jobs, format.Plural(jobs, "job"), costText(info.Run), info.Run)
+	screen.Printf("session %s is down after %d %s%s; for details, run zorilla receipt %s", info.Name, jobs, format.Plural(jobs, "job"), costText(sessionUsage(info.Run)), info.Run)
 	reportLeftovers(screen, end.Session, end.Report.Leftovers)
 	if len(end.Report.Leftovers) > 0 {
 		return exitStatus(exitLeftovers)
@@ -113,20 +113,27 @@ func printWaitingSweeps(screen *terminal.Screen, name string) {
 	}
 }
 
-// costText returns a session's cost so far as a clause that starts with a comma, or "" if the cost is
-// unknown.
-func costText(run string) string {
+// sessionUsage returns the resources that a session has used so far, or nil if they are unknown.
+func sessionUsage(run string) *receipt.Usage {
 	state, err := openState()
 	if err != nil {
-		return ""
+		return nil
 	}
 	r, err := receipt.Read(state, run)
 	if err != nil {
+		return nil
+	}
+	return &r.Total
+}
+
+// costText returns a session's cost as a clause that starts with a comma, or "" if total is nil.
+func costText(total *receipt.Usage) string {
+	if total == nil {
 		return ""
 	}
-	text := fmt.Sprintf(", %s allocated, %s used", coreTime(r.Total.Allocated), coreTime(r.Total.Used))
-	if r.Total.Cost > 0 {
-		text += fmt.Sprintf(", at most $%.2f", r.Total.Cost)
+	text := fmt.Sprintf(", %s allocated, %s used", coreTime(total.Allocated), coreTime(total.Used))
+	if total.Cost > 0 {
+		text += fmt.Sprintf(", at most $%.2f", total.Cost)
 	}
 	return text
 }

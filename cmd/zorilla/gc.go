@@ -23,7 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 )
 
-func gcCommand(stderr *os.File) *cli.Command {
+func gcCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "gc",
 		Usage:     "clean up what killed or disconnected runs left at the sites",
@@ -33,6 +33,7 @@ func gcCommand(stderr *os.File) *cli.Command {
 			&cli.BoolFlag{Name: "fetch", DisableDefaultText: true, Usage: "download results that remain at a site, then remove them"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the remaining results of RUN without asking"},
 			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the package cache of this machine"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print what was removed and kept as one line of JSON"},
 		},
 		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
 batch jobs, and removes their files. It does not touch running runs. Without RUN, it cleans
@@ -47,11 +48,11 @@ Examples:
 
 Exit status: 0 if nothing is left; 2 if the results of a named run were kept; 3 if a site
 could not be reached.`,
-		Action: func(c *cli.Context) error { return gc(c, stderr) },
+		Action: func(c *cli.Context) error { return gc(c, stdout, stderr) },
 	}
 }
 
-func gc(c *cli.Context, stderr *os.File) error {
+func gc(c *cli.Context, stdout, stderr *os.File) error {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}}
 	var list []*sites.Site
@@ -106,46 +107,119 @@ func gc(c *cli.Context, stderr *os.File) error {
 			}
 		}
 	}
-	report, err := cleanup.Run(ctx, opts)
-	var rented []string
+	var result gcResult
+	result.Report, result.err = cleanup.Run(ctx, opts)
 	if len(opts.Runs) == 0 {
-		var failed error
 		clouds := slices.DeleteFunc(slices.Clone(list), func(s *sites.Site) bool { return !provision.TraitsOf(s).Paid })
-		rented, failed = cleanup.Clouds(ctx, opts, clouds)
-		err = errors.Join(err, failed)
+		result.clouds, err = cleanup.Clouds(ctx, opts, clouds)
+		result.err = errors.Join(result.err, err)
 	}
 	asker.Close()
-	for _, text := range rented {
-		screen.Printf("%s", text)
+	for _, m := range result.Emptied {
+		provision.ForgetPackages(m.Site)
 	}
-	left, last, kept := 0, "", false
-	for _, r := range report.Runs {
-		for _, results := range r.Results {
+	result.packages, err = cleanPackageCache(c.Bool("packages"))
+	result.err = errors.Join(result.err, err)
+	if c.Bool("json") {
+		if err := printJSONLine(stdout, result.json()); err != nil {
+			return err
+		}
+	} else {
+		result.print(screen)
+	}
+	left, kept := result.remains()
+	switch {
+	case errors.Is(result.err, record.ErrRunning):
+		return usage("", "%w", result.err)
+	case result.err != nil:
+		return fmt.Errorf("clean up: %w", result.err)
+	case ctx.Err() != nil:
+		return exitStatus(record.ExitInterrupted)
+	case left:
+		return exitStatus(record.ExitSites)
+	case kept && len(opts.Runs) > 0:
+		return exitStatus(record.ExitUsage)
+	case c.Bool("json"), len(result.Runs)+len(result.Alone)+len(result.Elsewhere)+len(result.clouds) > 0:
+	case len(result.Kept) > 0:
+		screen.Printf("nothing else is left behind at the sites")
+	default:
+		screen.Printf("nothing is left behind at the sites")
+	}
+	return nil
+}
+
+// A gcResult holds everything that gc reports, as text or as JSON.
+type gcResult struct {
+	cleanup.Report
+	clouds   []cleanup.CloudRun
+	packages packageCache
+	err      error
+}
+
+// packageCache describes the package cache of this machine after gc.
+type packageCache struct {
+	Path    string `json:"path"`
+	Bytes   int64  `json:"bytes"`
+	Removed *int64 `json:"removed_bytes,omitempty"` // set only if the cache was emptied
+}
+
+// cleanPackageCache removes old entries from the package cache, or all entries if empty is set.
+func cleanPackageCache(empty bool) (cache packageCache, err error) {
+	packages.Sweep("")
+	cache.Path, cache.Bytes = packages.CacheSize("")
+	if !empty {
+		return cache, nil
+	}
+	before := cache.Bytes
+	err = packages.Clear("")
+	cache.Path, cache.Bytes = packages.CacheSize("")
+	if err != nil {
+		return cache, fmt.Errorf("empty the package cache of this machine: %w", err)
+	}
+	cache.Removed = new(max(0, before-cache.Bytes))
+	return cache, nil
+}
+
+// remains reports whether some resource could not be removed, and whether results were kept at a site.
+func (r gcResult) remains() (left, kept bool) {
+	for _, run := range r.Runs {
+		left = left || len(run.Left) > 0
+		for _, results := range run.Results {
 			kept = kept || results.Action == cleanup.Keep
-			screen.Printf("run %s: %s", r.Run, resultsText(results))
 		}
-		if len(r.Results) == 0 || len(r.Removed)+len(r.Left) > 0 {
-			screen.Printf("run %s: removed %d %s, %d left", r.Run, len(r.Removed), format.Plural(len(r.Removed), "resource"), len(r.Left))
+	}
+	return left, kept
+}
+
+func (r gcResult) print(screen *terminal.Screen) {
+	for _, run := range r.clouds {
+		screen.Printf("%s", run)
+	}
+	last := ""
+	for _, run := range r.Runs {
+		for _, results := range run.Results {
+			screen.Printf("run %s: %s", run.Run, resultsText(results))
 		}
-		for _, l := range r.Left {
-			left++
+		if len(run.Results) == 0 || len(run.Removed)+len(run.Left) > 0 {
+			screen.Printf("run %s: removed %d %s, %d left", run.Run, len(run.Removed), format.Plural(len(run.Removed), "resource"), len(run.Left))
+		}
+		for _, l := range run.Left {
 			screen.Printf("  %s", leftoverText(l, last))
 			last = l.Reason
 		}
 	}
-	for _, r := range report.Alone {
-		for _, text := range waitingSweepTexts(r) {
-			screen.Printf("skipped run %s: %s", r.Header.Run, text)
+	for _, run := range r.Alone {
+		for _, text := range waitingSweepTexts(run) {
+			screen.Printf("skipped run %s: %s", run.Header.Run, text)
 		}
 	}
-	for _, r := range report.Elsewhere {
-		screen.Printf("skipped run %s: %s", r.Header.Run, otherMachineText(r))
+	for _, run := range r.Elsewhere {
+		screen.Printf("skipped run %s: %s", run.Header.Run, otherMachineText(run))
 	}
-	for _, m := range report.Emptied {
-		provision.ForgetPackages(m.Site)
+	for _, m := range r.Emptied {
 		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.Details.Path, ":"))
 	}
-	for _, k := range report.Kept {
+	for _, k := range r.Kept {
 		expiry := "removed after 30 days without use"
 		switch k.Kind {
 		case record.KindPackages:
@@ -155,39 +229,15 @@ func gc(c *cli.Context, stderr *os.File) error {
 		}
 		screen.Printf("site %s caches %s for later runs (%s)", k.Site, k.Details.Path, expiry)
 	}
-	packages.Sweep("")
-	if c.Bool("packages") {
-		_, before := packages.CacheSize("")
-		if err := packages.Clear(""); err != nil {
-			return fmt.Errorf("empty the package cache of this machine: %w", err)
-		}
-		_, after := packages.CacheSize("")
-		screen.Printf("removed %s from the package cache", bytesize.Format(max(0, before-after)))
+	cache := r.packages
+	if cache.Removed != nil {
+		screen.Printf("removed %s from the package cache", bytesize.Format(*cache.Removed))
 	}
-	if dir, size := packages.CacheSize(""); size > 0 {
+	if cache.Bytes > 0 {
 		limit := bytesize.Format(packages.MaxCache + packages.MaxInstalled)
-		text := fmt.Sprintf("the package cache %s uses %s of at most %s", terminal.ShortPath(dir), bytesize.Format(size), limit)
+		text := fmt.Sprintf("the package cache %s uses %s of at most %s", terminal.ShortPath(cache.Path), bytesize.Format(cache.Bytes), limit)
 		screen.Printf("%s", hint.Add(text, "empty it with zorilla gc --packages"))
 	}
-	switch {
-	case errors.Is(err, record.ErrRunning):
-		return usage("", "%w", err)
-	case err != nil:
-		return fmt.Errorf("clean up: %w", err)
-	case ctx.Err() != nil:
-		return exitStatus(record.ExitInterrupted)
-	case left > 0:
-		return exitStatus(record.ExitSites)
-	case kept && len(opts.Runs) > 0:
-		return exitStatus(record.ExitUsage)
-	case len(report.Runs)+len(report.Alone)+len(report.Elsewhere)+len(rented) == 0:
-		if len(report.Kept) > 0 {
-			screen.Printf("nothing else is left behind at the sites")
-		} else {
-			screen.Printf("nothing is left behind at the sites")
-		}
-	}
-	return nil
 }
 
 // decideOnResults returns the function that chooses whether to fetch, discard or keep results that exist

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
@@ -29,6 +31,9 @@ func logsCommand(stdout, stderr *os.File) *cli.Command {
 task after another. RUN defaults to the newest run. To follow new output, use "zorilla
 attach".
 
+With --json, each line is an event of the type "output"; see "zorilla help events". Its
+time is when logs read the output. An event need not end at the end of a line.
+
 Examples:
    zorilla logs
    zorilla logs 7                        # task or worker 7 of the newest run
@@ -37,10 +42,14 @@ Examples:
 Exit status: 0; 2 if there is no such run, worker or task.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line with [RANK], also in a file or pipe"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print both streams as JSON lines on standard output"},
 		},
 		Action: func(c *cli.Context) error {
 			if c.NArg() > 2 {
 				return usage(c.Command.HelpName, "expected at most one RUN and one RANK or TASK")
+			}
+			if c.Bool("json") && c.Bool("prefix") {
+				return usage(c.Command.HelpName, "--prefix cannot be combined with --json")
 			}
 			state, err := openState()
 			if err != nil {
@@ -53,36 +62,69 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 			if _, err := os.Stat(info.Header.Out); errors.Is(err, os.ErrNotExist) {
 				return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", info.Header.Run)
 			}
+			p := logPrinter{
+				screen: terminal.NewScreen(stdout, stderr, false),
+				run:    info,
+				prefix: c.Bool("prefix"),
+			}
+			if c.Bool("json") {
+				p.events = stdout
+			}
 			if isSweep(info) {
-				return taskLogs(c, info, number, terminal.NewScreen(stdout, stderr, false))
+				return p.printTasks(number)
 			}
-			ranks, err := ranksOf(info, number)
-			if err != nil {
-				return err
-			}
-			s := terminal.NewScreen(stdout, stderr, false)
-			for _, rank := range ranks {
-				for _, out := range []struct {
-					name string
-					w    io.Writer
-					tty  bool
-				}{{"stdout", s.Stdout(), s.OutTTY}, {"stderr", s.Stderr(), s.ErrTTY}} {
-					w := out.w // a single worker's output is copied unchanged, as "zorilla run" does
-					if c.Bool("prefix") || len(ranks) > 1 {
-						opts := spool.LinesOptions{Terminate: true}
-						if c.Bool("prefix") || out.tty {
-							opts.Prefix = fmt.Sprintf("[%d] ", rank)
-						}
-						w = spool.NewLines(out.w, opts)
-					}
-					if err := copyOutput(filepath.Join(info.Header.Out, record.WorkerName(rank), out.name), w); err != nil {
-						return err
-					}
-				}
-			}
-			return nil
+			return p.printWorkers(number)
 		},
 	}
+}
+
+// A logPrinter shows the saved output of a run.
+type logPrinter struct {
+	screen *terminal.Screen
+	run    record.RunInfo
+	prefix bool
+	events io.Writer // receives the output as JSON events; nil without --json
+}
+
+// open returns the writer for one stream of a worker or task, and the function that flushes it. Several is
+// true if the output of other workers or tasks is shown too.
+func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.Writer, flush func() error) {
+	if p.events != nil {
+		head := record.OutputWritten{Rank: number, Stream: stream, Task: isSweep(p.run)}
+		events := &outputEvents{out: p.events, run: p.run.Header.Run, head: head}
+		return events, events.Close
+	}
+	w, tty := p.screen.Stdout(), p.screen.OutTTY
+	if stream == record.Stderr {
+		w, tty = p.screen.Stderr(), p.screen.ErrTTY
+	}
+	if !several && !p.prefix {
+		return w, func() error { return nil } // the output is copied unchanged, as "zorilla run" does
+	}
+	opts := spool.LinesOptions{Terminate: true}
+	if p.prefix || tty {
+		opts.Prefix = fmt.Sprintf("[%d] ", number)
+	}
+	lines := spool.NewLines(w, opts)
+	return lines, lines.Close
+}
+
+// printWorkers shows the output of all workers, or only of the worker in arg if that is not empty.
+func (p logPrinter) printWorkers(arg string) error {
+	ranks, err := ranksOf(p.run, arg)
+	if err != nil {
+		return err
+	}
+	for _, rank := range ranks {
+		for _, stream := range []record.Stream{record.Stdout, record.Stderr} {
+			w, flush := p.open(rank, stream, len(ranks) > 1)
+			err := copyOutput(filepath.Join(p.run.Header.Out, record.WorkerName(rank), string(stream)), w)
+			if err := errors.Join(err, flush()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // logsTarget returns the run that the arguments name, and the number of a task or worker, which may be
@@ -144,17 +186,13 @@ func copyOutput(path string, w io.Writer) error {
 		return err
 	}
 	defer f.Close()
-	if _, err := io.Copy(w, f); err != nil {
-		return err
-	}
-	if l, ok := w.(*spool.Lines); ok {
-		return l.Close()
-	}
-	return nil
+	_, err = io.Copy(w, f)
+	return err
 }
 
-// taskLogs shows the output of all tasks of a sweep, or only of the task in arg if that is not empty.
-func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Screen) error {
+// printTasks shows the output of all tasks of a sweep, or only of the task in arg if that is not empty.
+func (p logPrinter) printTasks(arg string) error {
+	info := p.run
 	r, err := results.Read(info.Header.Out)
 	if err != nil {
 		return fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
@@ -178,26 +216,57 @@ func taskLogs(c *cli.Context, info record.RunInfo, arg string, s *terminal.Scree
 		}
 	}
 	for _, i := range indices {
-		stdout, stderr := s.Stdout(), s.Stderr()
-		var lines []*spool.Lines
-		if len(indices) > 1 || c.Bool("prefix") {
-			for w, tty := range map[*io.Writer]bool{&stdout: s.OutTTY, &stderr: s.ErrTTY} {
-				o := spool.LinesOptions{Terminate: true}
-				if tty || c.Bool("prefix") {
-					o.Prefix = fmt.Sprintf("[%d] ", r.Numbers[i])
-				}
-				l := spool.NewLines(*w, o)
-				lines = append(lines, l)
-				*w = l
-			}
-		}
+		stdout, flushStdout := p.open(r.Numbers[i], record.Stdout, len(indices) > 1)
+		stderr, flushStderr := p.open(r.Numbers[i], record.Stderr, len(indices) > 1)
 		err := r.Output(i, stdout, stderr)
-		for _, l := range lines {
-			err = errors.Join(err, l.Close())
-		}
-		if err != nil {
+		if err := errors.Join(err, flushStdout(), flushStderr()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// maxOutputEvent is the largest number of bytes of output in one event of logs --json.
+const maxOutputEvent = 64 << 10
+
+// outputEvents is a writer that turns one stream of a worker or task into "output" events. It does not
+// split a UTF-8 character, because both events would then be in base64.
+type outputEvents struct {
+	out     io.Writer
+	run     string
+	head    record.OutputWritten // all fields of the events except Data
+	pending []byte
+}
+
+func (w *outputEvents) Write(p []byte) (int, error) {
+	w.pending = append(w.pending, p...)
+	for len(w.pending) > maxOutputEvent {
+		n := maxOutputEvent
+		for n > maxOutputEvent-(utf8.UTFMax-1) && !utf8.RuneStart(w.pending[n]) {
+			n--
+		}
+		if err := w.emit(n); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}
+
+// Close writes the last event.
+func (w *outputEvents) Close() error {
+	if len(w.pending) == 0 {
+		return nil
+	}
+	return w.emit(len(w.pending))
+}
+
+// emit writes an event with the first n pending bytes.
+func (w *outputEvents) emit(n int) error {
+	output := w.head
+	output.Data, w.pending = w.pending[:n], w.pending[n:]
+	line, err := record.EncodeEvent(record.Event{Time: time.Now(), Run: w.run, Data: output})
+	if err == nil {
+		_, err = w.out.Write(line)
+	}
+	return err
 }

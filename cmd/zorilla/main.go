@@ -163,7 +163,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		),
 		group("Clean up",
 			exitOnQuit(cleanCommand(stdout, stderr)),
-			gcCommand(stderr),
+			gcCommand(stdout, stderr),
 		),
 		group("Other commands",
 			exitOnQuit(completionCommand(stdout)),

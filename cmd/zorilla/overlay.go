@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -46,11 +45,11 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 		return err
 	}
 	if c.Bool("json") {
-		return json.NewEncoder(stdout).Encode(struct {
+		return printJSONLine(stdout, struct {
 			V   int    `json:"v"`
 			Run string `json:"run"`
 			record.Overlay
-		}{1, name, o})
+		}{jsonVersion, name, o})
 	}
 	return writeOverlay(terminal.PlainFile{File: stdout}, o)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
@@ -70,14 +70,14 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 		return addHints(c, r, err)
 	}
 	if c.Bool("json") {
-		line, err := json.Marshal(struct {
+		err := printJSONLine(stdout, struct {
 			V int `json:"v"`
 			*provision.Plan
-		}{1, p})
+			Capacity []sites.SiteCapacity `json:"capacity"`
+		}{jsonVersion, p, notNull(p.Capacity.Sites)})
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(stdout, "%s\n", line)
 	} else {
 		printPlan(terminal.PlainFile{File: stdout}, p, c.Bool("scripts"))
 		printScripts(terminal.PlainFile{File: stdout}, p.Scripts, c.Bool("scripts"))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
 
 // psWidth is the width of the narrowest terminal on which ps shows all its columns.
@@ -51,20 +53,18 @@ SENT and RECEIVED are the bytes of a link's first node; only the launcher's are 
 
 Examples:
    zorilla ps
+   zorilla ps --json | jq -r '.runs[] | select(.state == "dead") | .run'
    zorilla ps --overlay --json ab12cd34 | jq .
 
 Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
-		UsageText: "[--overlay [--json] [RUN]]",
+		UsageText: "[--json] [--overlay [RUN]]",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "overlay", DisableDefaultText: true, Usage: "show the overlay network of the running run, or of RUN"},
-			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "with --overlay, print one line of JSON"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print one line of JSON"},
 		},
 		Action: func(c *cli.Context) error {
 			if c.Bool("overlay") {
 				return psOverlay(c, stdout)
-			}
-			if c.Bool("json") {
-				return usage(c.Command.HelpName, "--json requires --overlay")
 			}
 			if err := noArguments(c); err != nil {
 				return err
@@ -77,71 +77,186 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 			if err != nil {
 				return err
 			}
-			t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
-			var notes []string
-			anyLeft := false
+			list := []psRun{}
 			for _, r := range runs {
-				st := r.Status
-				left := len(r.Leftovers)
-				if r.Name == "" && record.Resumable(r) {
-					notes = append(notes, r.Header.Run+": "+waitingSweepText(r.Header.Run, r.Owner()))
-				}
-				if r.Running {
-					left = 0 // a running run's resources are in use, so they do not count as left behind
-					if now, err := statusNow(c.Context, state, r.Header.Run); err == nil {
-						st = now
-					}
-					for _, c := range st.Checkpoints {
-						notes = append(notes, r.Header.Run+": "+c.String())
-					}
-					if n := st.MoreCheckpoints; n > 0 {
-						notes = append(notes, fmt.Sprintf("%s: %d more workers or tasks have checkpoints", r.Header.Run, n))
-					}
-					for _, site := range st.Sites {
-						text := terminal.Waiting(site.SiteChanged)
-						if site.State == record.SiteDetached {
-							text = fmt.Sprintf("site %s: detached%s", site.Site, format.Because(terminal.FirstLine(site.Error)))
-							text = hint.Add(text, "log in again with zorilla attach "+r.Header.Run)
-						}
-						if text != "" && r.Session == "" {
-							notes = append(notes, r.Header.Run+": "+text)
-						}
-					}
-				}
 				if r.Err != nil {
-					fmt.Fprintf(stderr, "zorilla: run %s: %s\n", r.Header.Run, terminal.Plain(r.Err.Error()))
+					printLine(stderr, "run %s: %v", r.Header.Run, r.Err)
 				}
-				done := fmt.Sprintf("%d/%d", st.Done, st.Workers)
-				if st.Sweep != nil {
-					done = fmt.Sprintf("%d/%d", st.Sweep.Done, st.Sweep.Tasks)
-				}
-				if r.Name != "" {
-					done = "-"
-				}
-				if info, ok := sessionNow(c.Context, r); ok {
-					done, st.Running = fmt.Sprintf("%d/%d", info.Ended, info.Ended+len(info.Jobs)), len(info.Jobs)
-					notes = append(notes, fmt.Sprintf("%s: session %s: %s%s", info.Run, info.Name, slotsText(info), costText(info.Run)))
-					notes = append(notes, jobLines(info)...)
-				}
-				anyLeft = anyLeft || left > 0
-				t.Row(r.Header.Run, r.StateText(), terminal.Since(r.Header.Time, time.Now()), done,
-					fmt.Sprint(runningOf(r, st)), fmt.Sprint(left), directoryOf(r), commandText(r.Header.Command))
+				list = append(list, psRunOf(c.Context, state, r))
 			}
-			if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
-				t.Drop("RUNNING")
-				if !anyLeft {
-					t.Drop("LEFTOVERS")
-				}
+			if c.Bool("json") {
+				return printJSONLine(stdout, struct {
+					V    int     `json:"v"`
+					Runs []psRun `json:"runs"`
+				}{jsonVersion, list})
 			}
-			if err := t.Flush(); err != nil {
-				return err
-			}
-			for _, text := range notes {
-				fmt.Fprintln(stdout, terminal.Plain(text))
-			}
-			return nil
+			return printRuns(stdout, list)
 		},
 	}
+}
+
+// A psRun holds everything that ps shows about a run or session.
+type psRun struct {
+	Run       string          `json:"run"`
+	State     record.RunState `json:"state"`
+	StateText string          `json:"state_text"` // the column STATE, for people
+	Started   time.Time       `json:"started,omitzero"`
+	Command   []string        `json:"command"`
+	Out       string          `json:"out,omitempty"`       // the output directory, if it exists
+	Progress  *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
+	Running   int             `json:"running"`             // number of running workers, or of a session's jobs
+	Leftovers int             `json:"leftovers"`           // number of resources that may remain at the sites
+	Resumable bool            `json:"resumable,omitempty"` // the sweep continues at its sites without a launcher
+	Elsewhere *otherMachine   `json:"elsewhere,omitempty"`
+	InSession string          `json:"in_session,omitempty"` // for a job of a session: the session's run
+	Name      string          `json:"name,omitempty"`       // set only for a session
+	Session   *psSession      `json:"session,omitempty"`    // set for a session that answers
+	Status    record.Status   `json:"status"`               // from the launcher if it answers, else as of the last event
+	Error     string          `json:"error,omitempty"`      // why part of the run's record could not be read
+}
+
+// psProgress counts the successful tasks or workers of a run, or the ended jobs of a session.
+type psProgress struct {
+	Done  int `json:"done"`
+	Total int `json:"total"`
+}
+
+// psSession describes a session that is up.
+type psSession struct {
+	Slots int            `json:"slots"`
+	Usage *receipt.Usage `json:"usage,omitempty"`
+	Jobs  []psJob        `json:"jobs"` // the jobs that have not ended
+
+	info launcher.Info
+}
+
+type psJob struct {
+	Run         string    `json:"run"`
+	Command     []string  `json:"command"`
+	Started     time.Time `json:"started,omitzero"`
+	Workers     int       `json:"workers"`
+	CoreSeconds float64   `json:"used_core_s"`
+}
+
+// psRunOf describes a run. If the run has a launcher, it asks that for the current status.
+func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
+	p := psRun{
+		Run:       r.Header.Run,
+		State:     record.RunState(cmp.Or(string(r.Status.Outcome), string(record.RunDead))),
+		StateText: r.StateText(),
+		Started:   r.Header.Time.UTC(),
+		Command:   notNull(r.Header.Command),
+		Resumable: r.Name == "" && record.Resumable(r),
+		Elsewhere: otherMachineOf(r),
+		InSession: r.Session,
+		Name:      r.Name,
+		Status:    r.Status,
+	}
+	if r.Err != nil {
+		p.Error = r.Err.Error()
+	}
+	if _, err := os.Stat(r.Header.Out); err == nil && !r.Status.Discarded() {
+		p.Out = r.Header.Out
+	}
+	if r.Running {
+		if now, err := statusNow(ctx, state, p.Run); err == nil {
+			p.Status = now
+		}
+		p.State, p.Running = record.RunRunning, p.Status.Running
+	} else {
+		p.Leftovers = len(r.Leftovers) // the resources of a running run are in use, so they do not count
+	}
+	switch info, isUp := sessionNow(ctx, r); {
+	case isUp:
+		p.Session = psSessionOf(info)
+		p.Progress = &psProgress{Done: info.Ended, Total: info.Ended + len(info.Jobs)}
+		p.Running = len(info.Jobs)
+	case r.Name != "":
+	case p.Status.Sweep != nil:
+		p.Progress = &psProgress{Done: p.Status.Sweep.Done, Total: p.Status.Sweep.Tasks}
+	default:
+		p.Progress = &psProgress{Done: p.Status.Done, Total: p.Status.Workers}
+	}
+	return p
+}
+
+func psSessionOf(info launcher.Info) *psSession {
+	s := &psSession{Slots: info.Slots(), Usage: sessionUsage(info.Run), Jobs: []psJob{}, info: info}
+	for _, j := range info.Jobs {
+		s.Jobs = append(s.Jobs, psJob{
+			Run:         j.Run,
+			Command:     notNull(j.Command),
+			Started:     j.Began.UTC(),
+			Workers:     j.Workers,
+			CoreSeconds: j.CoreSeconds,
+		})
+	}
+	return s
+}
+
+// printRuns writes the table of runs, followed by their notes.
+func printRuns(stdout *os.File, list []psRun) error {
+	t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
+	anyLeft := false
+	for _, p := range list {
+		done, dir := "-", "-"
+		if p.Progress != nil {
+			done = fmt.Sprintf("%d/%d", p.Progress.Done, p.Progress.Total)
+		}
+		if p.Out != "" {
+			dir = filepath.Clean(terminal.ShortPath(p.Out))
+		}
+		anyLeft = anyLeft || p.Leftovers > 0
+		t.Row(p.Run, p.StateText, terminal.Since(p.Started, time.Now()), done,
+			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), dir, commandText(p.Command))
+	}
+	if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
+		t.Drop("RUNNING")
+		if !anyLeft {
+			t.Drop("LEFTOVERS")
+		}
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	for _, p := range list {
+		for _, text := range p.notes() {
+			fmt.Fprintln(stdout, terminal.Plain(text))
+		}
+	}
+	return nil
+}
+
+// notes returns the lines about a run that follow the table.
+func (p psRun) notes() (notes []string) {
+	add := func(text string) { notes = append(notes, p.Run+": "+text) }
+	if p.Resumable {
+		add(waitingSweepText(p.Run, cmp.Or(p.InSession, p.Run)))
+	}
+	if p.State != record.RunRunning {
+		return notes
+	}
+	for _, c := range p.Status.Checkpoints {
+		add(c.String())
+	}
+	if n := p.Status.MoreCheckpoints; n > 0 {
+		add(fmt.Sprintf("%d more workers or tasks have checkpoints", n))
+	}
+	for _, site := range p.Status.Sites {
+		text := terminal.Waiting(site.SiteChanged)
+		if site.State == record.SiteDetached {
+			text = fmt.Sprintf("site %s: detached%s", site.Site, format.Because(terminal.FirstLine(site.Error)))
+			text = hint.Add(text, "log in again with zorilla attach "+p.Run)
+		}
+		if text != "" && p.InSession == "" {
+			add(text)
+		}
+	}
+	if s := p.Session; s != nil {
+		add(fmt.Sprintf("session %s: %s%s", p.Name, slotsText(s.info), costText(s.Usage)))
+		notes = append(notes, jobLines(s.info)...)
+	}
+	return notes
 }
 
 // sessionNow returns the current state of r, if r is a running background session.
@@ -166,23 +281,6 @@ func statusNow(ctx context.Context, s *record.State, run string) (record.Status,
 		return record.Status{}, err
 	}
 	return launcher.Status(ctx)
-}
-
-// runningOf returns the number of workers of a run that are running.
-func runningOf(r record.RunInfo, st record.Status) int {
-	if !r.Running {
-		return 0
-	}
-	return st.Running
-}
-
-// directoryOf returns the output directory of a run for a table, or "-" if it has none.
-func directoryOf(r record.RunInfo) string {
-	_, err := os.Stat(r.Header.Out)
-	if err != nil || r.Status.Discarded() {
-		return "-"
-	}
-	return filepath.Clean(terminal.ShortPath(r.Header.Out))
 }
 
 // commandText returns a command line for a table.

@@ -40,13 +40,13 @@ type Capacity struct {
 
 // SiteCapacity is the capacity of one site for a job.
 type SiteCapacity struct {
-	Site    string
-	Pilots  int
-	Slots   int    // slots per pilot; 0 if only the site itself can determine that
-	Granted bool   // a queueing system decides the resources of each pilot
-	Workers int    // the maximum number of workers that fit; valid only if Known is set
-	Known   bool   // the capacity is known without contacting the site
-	Why     string // why fewer workers fit than there are slots; may be empty
+	Site    string `json:"site"`
+	Pilots  int    `json:"pilots"`
+	Slots   int    `json:"slots,omitempty"`   // slots per pilot; 0 if only the site itself can determine that
+	Granted bool   `json:"granted,omitempty"` // a queueing system decides the resources of each pilot
+	Workers int    `json:"workers"`           // the maximum number of workers that fit; valid only if Known is set
+	Known   bool   `json:"known"`             // the capacity is known without contacting the site
+	Why     string `json:"why,omitempty"`     // why fewer workers fit than there are slots; may be empty
 
 	hint string // how to make a worker fit; may be empty
 }

@@ -51,10 +51,17 @@ type Options struct {
 // Report describes the result of [Run].
 type Report struct {
 	Runs      []RunReport
+	Failed    []FailedRun       // runs that could not be examined
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
 	Alone     []record.RunInfo  // sweeps that were skipped because they can be resumed, and whose sites may hold results
 	Kept      []record.Resource // pilot binaries, files and packages that sites retain for later runs, without duplicates
 	Emptied   []record.Resource // cache directories that were removed from the sites
+}
+
+// A FailedRun is a run that [Run] could not examine.
+type FailedRun struct {
+	Run string
+	Err error
 }
 
 // RunReport describes the cleanup of one run.
@@ -117,6 +124,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	for i, run := range reports {
 		if errs[i] == nil {
 			report.Runs = append(report.Runs, run)
+		} else {
+			report.Failed = append(report.Failed, FailedRun{Run: names[i], Err: errs[i]})
 		}
 	}
 	if len(report.Kept) > 0 {

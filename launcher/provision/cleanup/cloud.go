@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
@@ -39,11 +40,37 @@ func cleanCloud(ctx context.Context, o Options, run *record.Dir, site string, lo
 	return c.Clean(ctx, run)
 }
 
+// A CloudRun describes resources of one run that [Clouds] has found.
+type CloudRun struct {
+	Site      string          `json:"site"`
+	Run       string          `json:"run"`
+	Owner     string          `json:"owner"`
+	Removed   bool            `json:"removed"`          // the resources had expired, and were removed
+	Expires   time.Time       `json:"expires,omitzero"` // the latest expiry time in their tags
+	Resources []iaas.Resource `json:"resources"`
+}
+
+func cloudRunOf(site string, resources []iaas.Resource, removed bool) CloudRun {
+	last := slices.MaxFunc(resources, func(a, b iaas.Resource) int { return a.Expires.Compare(b.Expires) })
+	return CloudRun{Site: site, Run: last.Run, Owner: last.Owner, Removed: removed, Expires: last.Expires, Resources: resources}
+}
+
+// String describes the resources in one line for the user.
+func (r CloudRun) String() string {
+	if r.Removed {
+		return fmt.Sprintf("site %s: run %s of %s has expired: removed %s", r.Site, r.Run, r.Owner, cloud.Describe(r.Resources))
+	}
+	until := "no expiry time in the tags"
+	if !r.Expires.IsZero() {
+		until = "expiry on " + r.Expires.Local().Format("Jan 2 15:04")
+	}
+	return fmt.Sprintf("site %s: run %s of %s was not cleaned up because it has not expired: %s, %s", r.Site, r.Run, r.Owner, cloud.Describe(r.Resources), until)
+}
+
 // Clouds lists the resources of all runs at the given sites, which must be clouds, and removes those that
-// are past their lifetime. It finds them by their tags, so it needs no local record of the runs. It
-// returns a message for the user about each run that it found.
-func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error) {
-	found, errs := make([][]string, len(list)), make([]error, len(list))
+// are past their lifetime. It finds them by their tags, so it needs no local record of the runs.
+func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]CloudRun, error) {
+	found, errs := make([][]CloudRun, len(list)), make([]error, len(list))
 	seen := make(map[string]bool)
 	var wg sync.WaitGroup
 	for i, site := range list {
@@ -62,7 +89,7 @@ func Clouds(ctx context.Context, o Options, list []*sites.Site) ([]string, error
 	return slices.Concat(found...), errors.Join(errs...)
 }
 
-func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err error) {
+func reap(ctx context.Context, o Options, site *sites.Site) (runs []CloudRun, err error) {
 	c, err := cloud.Open(ctx, o.Config(), site.Name, site.URLs[0], o.Notify)
 	if err != nil {
 		return nil, err
@@ -70,17 +97,12 @@ func reap(ctx context.Context, o Options, site *sites.Site) (texts []string, err
 	defer c.Close()
 	removed, others, err := c.Reap(ctx)
 	for _, resources := range byRun(removed) {
-		texts = append(texts, fmt.Sprintf("site %s: run %s of %s has expired: removed %s", site.Name, resources[0].Run, resources[0].Owner, cloud.Describe(resources)))
+		runs = append(runs, cloudRunOf(site.Name, resources, true))
 	}
 	for _, resources := range byRun(others) {
-		last := slices.MaxFunc(resources, func(a, b iaas.Resource) int { return a.Expires.Compare(b.Expires) })
-		until := "no expiry time in the tags"
-		if !last.Expires.IsZero() {
-			until = "expiry on " + last.Expires.Local().Format("Jan 2 15:04")
-		}
-		texts = append(texts, fmt.Sprintf("site %s: run %s of %s was not cleaned up because it has not expired: %s, %s", site.Name, last.Run, last.Owner, cloud.Describe(resources), until))
+		runs = append(runs, cloudRunOf(site.Name, resources, false))
 	}
-	return texts, err
+	return runs, err
 }
 
 func byRun(resources []iaas.Resource) (groups [][]iaas.Resource) {

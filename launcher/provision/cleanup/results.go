@@ -26,14 +26,14 @@ import (
 // because it could not deliver them, or the output files of workers that ended after their launcher had
 // died.
 type Results struct {
-	Run   string
-	Host  string    // SITE, or SITE/HOST for a host behind the site's login host
-	Path  string    // directory on the host
-	Until time.Time // when the host removes the results; zero if unknown
+	Run   string    `json:"run"`
+	Host  string    `json:"host"`           // SITE, or SITE/HOST for a host behind the site's login host
+	Path  string    `json:"path"`           // directory on the host
+	Until time.Time `json:"until,omitzero"` // when the host removes the results; zero if unknown
 
-	Action  Action // the action that [Run] took
-	Fetched string // the directory on this machine, after [Fetch]
-	Skipped int    // number of entries that were not fetched: special files, and links that point outside the results
+	Action  Action `json:"action"`            // the action that [Run] took
+	Fetched string `json:"fetched,omitempty"` // the directory on this machine, after [Fetch]
+	Skipped int    `json:"skipped,omitempty"` // number of entries that were not fetched: special files, and links that point outside the results
 }
 
 // An Action is what [Run] does with [Results].
@@ -45,6 +45,11 @@ const (
 	Fetch                 // copy the results to the run's output directory, then remove them from the host
 	Discard               // remove the results from the host
 )
+
+// MarshalText returns "keep", "fetch" or "discard".
+func (a Action) MarshalText() ([]byte, error) {
+	return []byte([...]string{Keep: "keep", Fetch: "fetch", Discard: "discard"}[a]), nil
+}
 
 // errKept reports that a host is not cleaned, because its results are to be kept.
 var errKept = errors.New("the host has results that were not fetched")

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// gcJSON is the output of gc --json. Its lists are never null.
+type gcJSON struct {
+	V            int                `json:"v"`
+	Runs         []gcRun            `json:"runs"`
+	Skipped      []gcSkipped        `json:"skipped"`
+	Clouds       []cleanup.CloudRun `json:"clouds"`
+	Caches       []gcCache          `json:"caches"`
+	PackageCache packageCache       `json:"package_cache"`
+	Error        string             `json:"error,omitempty"`
+}
+
+// gcRun describes the cleanup of one run.
+type gcRun struct {
+	Run     string            `json:"run"`
+	Removed []gcResource      `json:"removed"`
+	Left    []record.Leftover `json:"left"`            // resources that could not be removed
+	Results []cleanup.Results `json:"results"`         // results that existed only at a site
+	Error   string            `json:"error,omitempty"` // why the run could not be examined; the lists are then empty
+}
+
+// gcResource describes a resource that was removed.
+type gcResource struct {
+	Site string      `json:"site"`
+	Host string      `json:"host,omitempty"`
+	Kind record.Kind `json:"kind"`
+	Name string      `json:"name"` // description for the user
+}
+
+// gcSkipped describes a run that gc did not touch. Either Sweeps or Elsewhere is set.
+type gcSkipped struct {
+	Run       string        `json:"run"`
+	Sweeps    []string      `json:"sweeps,omitempty"` // sweeps that continue at their sites without a launcher
+	Elsewhere *otherMachine `json:"elsewhere,omitempty"`
+}
+
+// otherMachine describes a run that was started on another machine, where it may still be running.
+type otherMachine struct {
+	Machine string    `json:"machine"`
+	Until   time.Time `json:"until"` // when the run's resources expire if its launcher is dead
+}
+
+// otherMachineOf returns nil unless the run may be running on another machine.
+func otherMachineOf(r record.RunInfo) *otherMachine {
+	if !r.Elsewhere() {
+		return nil
+	}
+	return &otherMachine{Machine: r.Header.Machine, Until: r.Until.UTC()}
+}
+
+// gcCache describes files that a site retains, or has retained, for later runs.
+type gcCache struct {
+	Site    string      `json:"site"`
+	Host    string      `json:"host,omitempty"`
+	Kind    record.Kind `json:"kind"`
+	Path    string      `json:"path"`
+	Removed bool        `json:"removed"`
+}
+
+func (r gcResult) json() gcJSON {
+	j := gcJSON{
+		V:            jsonVersion,
+		Runs:         []gcRun{},
+		Skipped:      []gcSkipped{},
+		Clouds:       notNull(r.clouds),
+		Caches:       []gcCache{},
+		PackageCache: r.packages,
+	}
+	if r.err != nil {
+		j.Error = r.err.Error()
+	}
+	for _, run := range r.Runs {
+		j.Runs = append(j.Runs, gcRunOf(run))
+	}
+	for _, failed := range r.Failed {
+		run := gcRunOf(cleanup.RunReport{Run: failed.Run})
+		run.Error = failed.Err.Error()
+		j.Runs = append(j.Runs, run)
+	}
+	for _, run := range r.Alone {
+		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sweeps: record.WaitingSweeps(run)})
+	}
+	for _, run := range r.Elsewhere {
+		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Elsewhere: otherMachineOf(run)})
+	}
+	for _, m := range r.Emptied {
+		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Removed: true})
+	}
+	for _, m := range r.Kept {
+		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path})
+	}
+	return j
+}
+
+func gcRunOf(r cleanup.RunReport) gcRun {
+	run := gcRun{Run: r.Run, Removed: []gcResource{}, Left: notNull(r.Left), Results: notNull(r.Results)}
+	for _, m := range r.Removed {
+		run.Removed = append(run.Removed, gcResource{Site: m.Site, Host: m.Host, Kind: m.Kind, Name: m.Name()})
+	}
+	return run
+}
