@@ -25,15 +25,20 @@ func helpCommand(stdout, stderr *os.File) *cli.Command {
 		Usage:     "read the guide",
 		UsageText: "[TOPIC | COMMAND]",
 		Description: `Without an argument, help lists the topics of the guide. On a terminal, a page is shown
-with $PAGER, or with less.
+with $PAGER, or with less. The topic "agents" is printed as a skill file for coding agents.
 
 Examples:
    zorilla help
    zorilla help sweeps
    zorilla help sites add
+   zorilla help agents > SKILL.md
 
 Exit status: 0; 2 if there is no such topic or command.`,
 		Action: func(c *cli.Context) error {
+			if c.NArg() == 1 && c.Args().First() == skillTopic {
+				_, err := io.WriteString(stdout, skillFile())
+				return err
+			}
 			text, err := helpText(c.App, c.Args().Slice(), help.Width(stdout))
 			if err != nil {
 				return &usageError{err: err}
@@ -41,6 +46,24 @@ Exit status: 0; 2 if there is no such topic or command.`,
 			return showPaged(c.Context, text, stdout, stderr)
 		},
 	}
+}
+
+// skillTopic is the page of the guide that help prints as a skill file.
+const skillTopic = "agents"
+
+// skillHeader is the front matter of the skill file. An agent reads the description to decide whether it
+// needs the rest.
+const skillHeader = `---
+name: zorilla
+description: Run a command, a parameter sweep or a parallel program on SSH hosts, clusters and clouds with the zorilla command. Use when the user wants to run work on other machines, or to inspect, cancel or clean up a Zorilla run.
+---
+
+`
+
+// skillFile returns the page for agents in the format of SKILL.md.
+func skillFile() string {
+	page, _ := docs.Page(skillTopic)
+	return skillHeader + help.ReplaceLinks(page)
 }
 
 // helpText returns the help of the command that args name, or else the page of that topic.

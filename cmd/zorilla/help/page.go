@@ -55,6 +55,12 @@ func writeHeading(b *strings.Builder, title string, level, width int) {
 // follow.
 func inline(text string) string {
 	text = emphasis.ReplaceAllStringFunc(text, func(s string) string { return strings.Trim(s, "*") })
+	return ReplaceLinks(text)
+}
+
+// ReplaceLinks replaces each link in Markdown text with a pointer that works without the guide's files,
+// such as a command of "zorilla help".
+func ReplaceLinks(text string) string {
 	return link.ReplaceAllStringFunc(text, func(s string) string {
 		m := link.FindStringSubmatch(s)
 		label, target := m[1], m[2]
