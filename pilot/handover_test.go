@@ -193,6 +193,9 @@ func TestHubStoresTaskResultsWhileOffline(t *testing.T) {
 	w.call(func(time.Duration, *core.Node) error {
 		w.agent.Handle(func(ctx context.Context, fx core.Effects) {
 			for _, g := range fx.BundleCollects {
+				if e := g.Bundle.Ended[0]; e.Start == 0 || e.CPU == 0 {
+					t.Errorf("the hub reported a task without its measurements: %+v", e)
+				}
 				w.agent.Go(func() {
 					text := ""
 					if err := w.gather(ctx, g); err != nil {

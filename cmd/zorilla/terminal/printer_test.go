@@ -39,6 +39,19 @@ func TestPrinterUsesCodes(t *testing.T) {
 	}
 }
 
+func TestOnlyWasteIsPrinted(t *testing.T) {
+	for _, quiet := range []bool{false, true} {
+		var out strings.Builder
+		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Quiet: quiet})
+		p.Event(record.Event{Data: record.RunStarted{Workers: 1, Memory: 4e9, Cores: 2, Sweep: &record.SweepStarted{Tasks: 1}}})
+		p.Event(record.Event{Data: record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Seconds: 100, CPU: 100, Memory: 310e6}}}})
+		p.Event(record.Event{Data: record.RunEnded{Outcome: record.OutcomeOK}})
+		if got := out.String(); strings.Contains(got, "--memory 500MB") == quiet || strings.Contains(got, "--cores") {
+			t.Errorf("quiet %v: printed %q", quiet, got)
+		}
+	}
+}
+
 func TestEachFailureIsPrintedOnce(t *testing.T) {
 	reason := hint.Add("FAILURE; tried:\n  DETAIL", "ADVICE")
 	flattened := format.OneLine(errors.New(reason))

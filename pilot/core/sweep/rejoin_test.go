@@ -66,3 +66,27 @@ func TestPartitionsOfHeldTasks(t *testing.T) {
 		t.Errorf("unexpected partitions %v", got)
 	}
 }
+
+// The start times of tasks are converted to the dispatcher's clock, also if the tasks ended long ago.
+func TestStartTimes(t *testing.T) {
+	const now, pilotNow = time.Hour, 500 * 24 * time.Hour
+	d := partitioned(t, 0)
+	id := wire.NodeID{1}
+	d.Locate(id, "b")
+	term, _ := d.Rejoin(now, id, "host", &wire.Rejoin{Life: 1, Last: 1})
+	ended := []wire.TaskEnd{exited(0, 1, 0), exited(1, 1, 0), exited(2, 1, 0)}
+	ended[0].Start = pilotNow - 3*time.Hour
+	ended[1].Start = pilotNow + time.Hour // in the future
+	ended[2].Start = time.Hour            // impossibly old
+	var fx sweep.Effects
+	d.Report(now, id, &wire.TaskReport{Term: term, Life: 1, Now: pilotNow, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, &fx)
+	var got []time.Duration
+	for _, done := range fx.Done {
+		for _, e := range done.Bundle.Ended {
+			got = append(got, e.Start)
+		}
+	}
+	if want := []time.Duration{now - 3*time.Hour, now, 0}; !slices.Equal(got, want) {
+		t.Errorf("got start times %v, want %v", got, want)
+	}
+}
