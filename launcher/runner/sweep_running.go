@@ -297,6 +297,9 @@ func (s *sweepRun) tail(ctx context.Context, request control.TailRequest) (contr
 		return control.Tail{}, err
 	}
 	reply, err := transport.Call[wire.Tail](ctx, s.j.agent, pilot.ID, wire.StreamTail, &want)
+	if err != nil && ctx.Err() != nil {
+		return control.Tail{}, fmt.Errorf("cannot read the output of task %d, because host %s does not answer", request.Task, pilot.Name)
+	}
 	if err != nil {
 		return control.Tail{}, fmt.Errorf("read the output of task %d on %s: %w", request.Task, pilot.Name, err)
 	}
