@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,7 @@ func logsCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText: "[flags] [RUN] [RANK | TASK]",
 		Description: `Prints the standard output and standard error that the run has saved so far, one worker or
 task after another. RUN defaults to the newest run. To follow new output, use "zorilla
-attach".
+attach". If TASK is still running, logs prints the last 64 KiB of each stream so far.
 
 With --json, each line is an event of the type "output"; see "zorilla help events". Its
 time is when logs read the output. An event need not end at the end of a line.
@@ -71,7 +72,7 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 				p.events = stdout
 			}
 			if isSweep(info) {
-				return p.printTasks(number)
+				return p.printTasks(c.Context, number)
 			}
 			return p.printWorkers(number)
 		},
@@ -191,7 +192,7 @@ func copyOutput(path string, w io.Writer) error {
 }
 
 // printTasks shows the output of all tasks of a sweep, or only of the task in arg if that is not empty.
-func (p logPrinter) printTasks(arg string) error {
+func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 	info := p.run
 	r, err := results.Read(info.Header.Out)
 	if err != nil {
@@ -199,6 +200,7 @@ func (p logPrinter) printTasks(arg string) error {
 	}
 	defer r.Close()
 	indices := make([]int, 0, len(r.Numbers))
+	output := r.Output
 	if arg != "" {
 		number, err := strconv.Atoi(arg)
 		index := slices.Index(r.Numbers, number)
@@ -206,8 +208,17 @@ func (p logPrinter) printTasks(arg string) error {
 			table := terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName))
 			return hint.Errorf(usage("", "run %s has no task %s", info.Header.Run, arg), "see its tasks in %s", table)
 		}
-		if !r.HasOutput(index) {
-			return usage("", "task %d has not run yet", number)
+		running, err := readRunningOutput(ctx, info, number)
+		switch {
+		case running != nil:
+			running.noteOmitted(p.screen)
+			output = func(_ int, stdout, stderr io.Writer) error { return running.write(stdout, stderr) }
+		case err != nil && r.HasOutput(index):
+			p.screen.Printf("showing the saved output of task %d, which may be running again: %v", number, err)
+		case err != nil:
+			return err
+		case !r.HasOutput(index):
+			return usage("", "task %d has not run yet, or its results have not arrived", number)
 		}
 		indices = append(indices, index)
 	} else {
@@ -218,7 +229,7 @@ func (p logPrinter) printTasks(arg string) error {
 	for _, i := range indices {
 		stdout, flushStdout := p.open(r.Numbers[i], record.Stdout, len(indices) > 1)
 		stderr, flushStderr := p.open(r.Numbers[i], record.Stderr, len(indices) > 1)
-		err := r.Output(i, stdout, stderr)
+		err := output(i, stdout, stderr)
 		if err := errors.Join(err, flushStdout(), flushStderr()); err != nil {
 			return err
 		}
