@@ -282,7 +282,7 @@ func TestTasks(t *testing.T) {
 func TestTailOfRunningTask(t *testing.T) {
 	gate := filepath.Join(t.TempDir(), "gate")
 	long := taskWithArgs("head -c 300000 /dev/zero; echo last; echo oops >&2; until [ -e " + gate + " ]; do sleep 0.02; done")
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, taskWithArgs("echo next; sleep 1000"))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, long, taskWithArgs("echo next; while [ -e "+gate+" ]; do sleep 0.02; done"))
 	s.sendBatch(false, 0, 2)
 	running := &s.x.tasks[s.job].running
 	await := func(request wire.TailWanted, want wire.Tail) {
@@ -319,6 +319,14 @@ func TestTailOfRunningTask(t *testing.T) {
 	}
 	await(wire.TailWanted{Index: 1, Attempt: 1}, wire.Tail{Running: true, Size: 5, Data: []byte("next\n")})
 	await(wire.TailWanted{Attempt: 1}, wire.Tail{})
+
+	if err := os.Remove(gate); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitEnds(2)
+	if list := running.list().Tasks; len(list) > 0 {
+		t.Errorf("tasks that have ended are listed as running: %+v", list)
+	}
 }
 
 // Recalled tasks that have not started are reported as drained. So is the running task when its worker is
