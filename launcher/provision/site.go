@@ -114,8 +114,8 @@ func (s *Site) Request() sites.PilotRequest { return s.request }
 // Paid reports whether the site's pilots cost money.
 func (s *Site) Paid() bool { return s.traits.Paid }
 
-// Transferred returns the bytes that were sent to the site and received from it.
-func (s *Site) Transferred() record.Transferred { return s.status.transferred() }
+// ReportTraffic emits the bytes that were sent to the site and received from it, if they have changed.
+func (s *Site) ReportTraffic() { s.status.emitTransferred() }
 
 // Nudge makes the site check soon whether more pilots are wanted.
 func (s *Site) Nudge() { s.driver.nudge() }

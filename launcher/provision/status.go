@@ -19,12 +19,18 @@ type reporter struct {
 
 	earlierHours float64 // core hours that previous launchers of the session have recorded
 
-	mu     sync.Mutex
-	status record.SiteChanged
+	mu          sync.Mutex
+	status      record.SiteChanged
+	transferred record.Transferred // the last event about the site's traffic
 }
 
 func newReporter(site string, events *record.Emitter, wanted int) *reporter {
-	return &reporter{site: site, events: events, status: record.SiteChanged{Site: site, Wanted: wanted}}
+	return &reporter{
+		site:        site,
+		events:      events,
+		status:      record.SiteChanged{Site: site, Wanted: wanted},
+		transferred: record.Transferred{Site: site},
+	}
 }
 
 // resume continues the site's totals from the record of a session that this launcher has taken over. Call
@@ -158,8 +164,13 @@ func (r *reporter) countBytes(sent, received int) {
 	r.received.Add(int64(received))
 }
 
-func (r *reporter) transferred() record.Transferred {
-	return record.Transferred{Site: r.site, Up: r.sent.Load(), Down: r.received.Load()}
+// emitTransferred emits the site's traffic if that has changed since the last call.
+func (r *reporter) emitTransferred() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t := record.Transferred{Site: r.site, Up: r.sent.Load(), Down: r.received.Load()}
+	if t != r.transferred {
+		r.transferred = t
+		r.events.Emit(t)
+	}
 }
-
-func (r *reporter) emitTransferred() { r.events.Emit(r.transferred()) }

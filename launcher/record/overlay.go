@@ -42,8 +42,9 @@ type OverlayCoordinate struct {
 // OverlayLink is a link between two nodes. An [Overlay] lists the launcher's links, the links between
 // hubs, and the links from each other node to its relays.
 //
-// Traffic is known only for the launcher's links. The traffic of a routed link also counts for the
-// launcher's link to the hub that relays it. A routed link to a pilot has no round-trip time.
+// Traffic is known only for the launcher's links. Relayed traffic also counts for the launcher's link to
+// the hub that relays it. If the launcher's messages to a pilot go through a hub, their link has no
+// round-trip time, and its path is the one that most bytes have taken.
 type OverlayLink struct {
 	A     string  `json:"a"`
 	B     string  `json:"b"`
@@ -102,10 +103,17 @@ func (o *Overlay) AddTraffic(launcher wire.NodeID, traffic map[wire.NodeID]trans
 		if link.A > link.B {
 			link.Reverse()
 		}
-		if i, ok := index[[2]string{link.A, link.B}]; ok {
-			o.Links[i].AToB, o.Links[i].BToA = link.AToB, link.BToA
-		} else if !node.Lost {
-			o.Links = append(o.Links, link)
+		i, ok := index[[2]string{link.A, link.B}]
+		if !ok {
+			if !node.Lost {
+				o.Links = append(o.Links, link)
+			}
+			continue
+		}
+		l := &o.Links[i]
+		l.AToB, l.BToA = link.AToB, link.BToA
+		if l.Path == wire.PathRouted.String() { // bulk data may have a connection of its own
+			l.Path = link.Path
 		}
 	}
 	o.sortLinks()

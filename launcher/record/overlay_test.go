@@ -50,8 +50,8 @@ func TestOverlayHistory(t *testing.T) {
 	whole := record.OverlayOf(core.Overview{
 		Nodes: []member.NodeView{{Peer: hub}, {Peer: launcher}, {Peer: pilot}},
 		Links: []member.LinkView{
-			{A: hub.ID, B: launcher.ID, Path: wire.PathSSH, RTT: time.Millisecond},
-			{A: hub.ID, B: pilot.ID, Path: wire.PathDirect},
+			{A: hub.ID, B: pilot.ID, Path: wire.PathDirect, RTT: time.Millisecond},
+			{A: launcher.ID, B: pilot.ID, Path: wire.PathRouted},
 		},
 	})
 	h := record.NewOverlayHistory(record.Overlay{})
@@ -62,7 +62,7 @@ func TestOverlayHistory(t *testing.T) {
 	o := h.Overlay()
 	o.AddTraffic(launcher.ID, map[wire.NodeID]transport.Traffic{
 		hub.ID:   {Sent: 100, Received: 200, Path: wire.PathSSH},
-		pilot.ID: {Sent: 10, Received: 20, Path: wire.PathRouted},
+		pilot.ID: {Sent: 10, Received: 20, Path: wire.PathReverse},
 		{4}:      {Sent: 1},
 	})
 	if err := o.Save(dir); err != nil {
@@ -80,9 +80,9 @@ func TestOverlayHistory(t *testing.T) {
 			{ID: pilotID, Role: wire.RolePilot, Host: "node1", Gone: true},
 		},
 		Links: []record.OverlayLink{
-			{A: hubID, B: launcherID, Path: "ssh", RTTMS: 1, AToB: 200, BToA: 100},
-			{A: hubID, B: pilotID, Path: "direct", Gone: true},
-			{A: launcherID, B: pilotID, Path: "routed", AToB: 10, BToA: 20, Gone: true},
+			{A: hubID, B: launcherID, Path: "ssh", AToB: 200, BToA: 100},
+			{A: hubID, B: pilotID, Path: "direct", RTTMS: 1, Gone: true},
+			{A: launcherID, B: pilotID, Path: "reverse", AToB: 10, BToA: 20, Gone: true},
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -40,7 +40,6 @@ type Session struct {
 	provisioner *provision.Provisioner
 	earlier     map[string]*record.SavedSite // the previous launcher's saved state of each site, by site name; nil unless this launcher has taken over
 
-	transfers  map[string]record.Transferred // the last reported traffic by site; owned by the ticker while that runs
 	history    *record.OverlayHistory
 	saveWanted chan struct{} // see [Session.requestSave]; has a buffer of one
 
@@ -74,7 +73,6 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		log:        cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
 		jobs:       jobs,
 		binaryName: rand.Text(),
-		transfers:  make(map[string]record.Transferred),
 		saveWanted: make(chan struct{}, 1),
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
@@ -182,11 +180,7 @@ func (s *Session) tick() {
 // reportTransfers emits the traffic of each site for which it has changed.
 func (s *Session) reportTransfers() {
 	for _, site := range s.provisioner.Sites() {
-		t := site.Transferred()
-		if t != s.transfers[t.Site] && (t.Up > 0 || t.Down > 0) {
-			s.transfers[t.Site] = t
-			s.cfg.Events.Emit(t)
-		}
+		site.ReportTraffic()
 	}
 }
 

@@ -139,9 +139,9 @@ func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 		return fmt.Errorf("%w: too many connections to one node (limit %d)", ErrRefused, maxCarriers)
 	}
 	c.peer = p
-	if m := e.meterLocked(p.ID); m != nil {
+	if m := e.metersLocked(p.ID); m != nil {
 		m.path = p.Path
-		c.metered.meter.Store(m)
+		c.metered.meter.Store(&m.direct)
 	}
 	n.carriers = append(n.carriers, c)
 	close(c.authenticated)
@@ -304,7 +304,7 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 	if other.Direct {
 		other.Path = peer.Path
 	} else if !peer.ID.IsZero() { // a stream that authenticates c itself is not relayed
-		metered.meter = c.e.meter(other.ID)
+		metered.meter = c.e.relayedMeter(other.ID)
 	}
 	return channel{pipe: p, tls: metered, peer: other, rtt: time.Since(begin)}, nil
 }

@@ -132,7 +132,7 @@ type Endpoint struct {
 	signer   *ca.Signer
 	carriers map[*carrier]struct{}
 	nodes    map[wire.NodeID]*node
-	meters   map[wire.NodeID]*meter
+	meters   map[wire.NodeID]*nodeMeters
 	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
 	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
@@ -180,7 +180,7 @@ func New(c Config) (*Endpoint, error) {
 		signer:         c.Signer,
 		carriers:       make(map[*carrier]struct{}),
 		nodes:          make(map[wire.NodeID]*node),
-		meters:         make(map[wire.NodeID]*meter),
+		meters:         make(map[wire.NodeID]*nodeMeters),
 	}
 	e.puncher = newPuncher(e)
 	e.ctx, e.cancel = context.WithCancel(context.Background())

@@ -19,8 +19,8 @@ const maxMeters = 64 << 10
 // A relayed stream therefore counts both for its other end and for the first hub on its route.
 type Traffic struct {
 	Sent, Received int64
-	// Path is how the newest connection to the node was made. It is [wire.PathRouted] if there never was
-	// one.
+	// Path is [wire.PathRouted] if hubs have relayed most of the bytes. Otherwise it is how the newest
+	// connection to the node was made.
 	Path wire.Path
 }
 
@@ -31,16 +31,26 @@ func (e *Endpoint) Traffic() map[wire.NodeID]Traffic {
 	defer e.mu.Unlock()
 	all := make(map[wire.NodeID]Traffic, len(e.meters))
 	for id, m := range e.meters {
-		all[id] = Traffic{Sent: m.sent.Load(), Received: m.received.Load(), Path: m.path}
+		sent, received := m.relayed.sent.Load(), m.relayed.received.Load()
+		t := Traffic{Sent: m.direct.sent.Load(), Received: m.direct.received.Load(), Path: m.path}
+		if sent+received > t.Sent+t.Received {
+			t.Path = wire.PathRouted
+		}
+		t.Sent += sent
+		t.Received += received
+		all[id] = t
 	}
 	return all
 }
 
-// A meter counts the traffic with one node. A nil meter counts nothing.
-type meter struct {
-	sent, received atomic.Int64
-	path           wire.Path // see [Traffic]; guarded by the endpoint's mutex
+// nodeMeters counts the traffic with one node.
+type nodeMeters struct {
+	direct, relayed meter
+	path            wire.Path // how the newest connection was made; guarded by the endpoint's mutex
 }
+
+// A meter counts bytes in both directions. A nil meter counts nothing.
+type meter struct{ sent, received atomic.Int64 }
 
 func (m *meter) addSent(bytes int) {
 	if m != nil {
@@ -54,20 +64,24 @@ func (m *meter) addReceived(bytes int) {
 	}
 }
 
-// meterLocked returns the meter of a node, or nil if its traffic is not counted.
-func (e *Endpoint) meterLocked(id wire.NodeID) *meter {
+// metersLocked returns the meters of a node, or nil if its traffic is not counted.
+func (e *Endpoint) metersLocked(id wire.NodeID) *nodeMeters {
 	m := e.meters[id]
 	if m == nil && e.config.CountTraffic && len(e.meters) < maxMeters {
-		m = &meter{path: wire.PathRouted}
+		m = new(nodeMeters)
 		e.meters[id] = m
 	}
 	return m
 }
 
-func (e *Endpoint) meter(id wire.NodeID) *meter {
+// relayedMeter returns the meter for the streams to a node that hubs relay.
+func (e *Endpoint) relayedMeter(id wire.NodeID) *meter {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.meterLocked(id)
+	if m := e.metersLocked(id); m != nil {
+		return &m.relayed
+	}
+	return nil
 }
 
 // A meteredConn counts the bytes of a multiplexed connection, from the moment that its peer is

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -78,6 +79,16 @@ func TestManySites(t *testing.T) {
 	}
 	if len(hosts) != 5 {
 		t.Errorf("workers ran on %v, want five hosts", hosts)
+	}
+	network, err := record.ReadOverlay(r.State)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, w := range r.Report.Workers {
+		hasTraffic := func(l record.OverlayLink) bool { return (l.A == w.Node || l.B == w.Node) && l.AToB > 0 && l.BToA > 0 }
+		if !slices.ContainsFunc(network.Links, hasTraffic) {
+			t.Errorf("the saved network has no traffic for the pilot on %s: %+v", w.Host, network)
+		}
 	}
 	farm.NoLeftovers(t)
 }
