@@ -183,8 +183,14 @@ func (d *Dispatcher) recall(now time.Duration) {
 		if has := p.assigned - p.slots; has < least || has < 0 {
 			need += most - has
 		}
+		// A small surplus is tolerated, unless a worker is idle.
+		tolerated := most / 4
+		if d.idle > 0 {
+			tolerated = 0
+		}
 		// Waiting tasks are not worth recalling if they would start before the recall completes.
-		if over := p.waits() - most; over > most/4 && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime() {
+		over := p.waits() - most
+		if over > tolerated && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime() {
 			list = append(list, victim{p, over})
 		}
 	}

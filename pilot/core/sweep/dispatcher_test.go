@@ -80,6 +80,22 @@ func TestLatePilot(t *testing.T) {
 	}
 }
 
+// A pilot that adds only a few slots gets tasks too, although each of the others then has only a small surplus.
+func TestSmallLatePilot(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 4000})
+	w.took = func(*machine, uint32) time.Duration { return 3 * time.Second }
+	for i := range 10 {
+		w.add(fmt.Sprint("early", i), 4)
+	}
+	var late *machine
+	w.after(30*time.Second, func() { late = w.add("late", 4) })
+	w.run(time.Hour)
+	w.complete(4000)
+	if share := late.busy.Seconds() / 4 / (w.now - 30*time.Second).Seconds(); share < 0.95 {
+		t.Errorf("the late pilot was busy for %.0f%% of its time, want 95%%", 100*share)
+	}
+}
+
 // The last tasks do not wait for a disconnected pilot. That pilot's results count as long as the tasks
 // have not started elsewhere.
 func TestSilentPilotDoesNotDelayLastTasks(t *testing.T) {
