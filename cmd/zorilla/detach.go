@@ -134,6 +134,9 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 			Event: func(e record.Event) {
 				stop.setRun(e.Run)
 				printer.Event(e)
+				if c.Bool("ui") {
+					announcePage(e, screen)
+				}
 			},
 			Ask:     asker.Ask,
 			Stop:    stop.graceful,

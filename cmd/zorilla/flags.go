@@ -103,6 +103,7 @@ func viewFlags(r *workload.Request) boundFlags {
 	v := &r.Spec.View
 	return boundFlags{
 		bindBool(&v.JSON, &cli.BoolFlag{Name: "json", Category: groupOther, Usage: "print events as JSON lines on standard output"}),
+		bindBool(&v.UI, &cli.BoolFlag{Name: "ui", Category: groupOther, Usage: "print the address of a web page that shows the run"}),
 		bindBool(&v.Prefix, &cli.BoolFlag{Name: "prefix", Category: groupOther, Usage: "start each line of output with [RANK]"}),
 		bindBool(&v.Quiet, &cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, Category: groupOther, Usage: "report only problems"}),
 		bindBool(&v.Verbose, &cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Category: groupOther, Usage: "report every pilot and worker"}),

@@ -198,7 +198,6 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
 	}
-	defer r.Close()
 	indices := make([]int, 0, len(r.Numbers))
 	output := r.Output
 	if arg != "" {

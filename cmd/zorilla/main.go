@@ -149,6 +149,8 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		group("Manage runs",
 			exitOnQuit(psCommand(stdout, stderr)),
 			exitOnQuit(logsCommand(stdout, stderr)),
+			exitOnQuit(uiCommand(stdout, stderr)),
+			exitOnQuit(reportCommand(stdout)),
 			attachCommand(stdout, stderr),
 			exitOnQuit(cancelCommand(stderr)),
 			rerunCommand(stdout, stderr),

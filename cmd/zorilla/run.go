@@ -33,7 +33,7 @@ failed or results are missing; 4 if one of your limits was reached; 130 if
 interrupted.
 
 For details, run "zorilla help TOPIC": tutorial, hosts, clusters, sweeps, files,
-packages, images, sandbox, job-scripts, mpi, checkpoints, runs, laptop,
+packages, images, sandbox, job-scripts, mpi, checkpoints, runs, page, laptop,
 troubleshooting.`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {
@@ -116,6 +116,9 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 				warnOfPipe()
 			}
 			printer.Event(e)
+			if view.UI {
+				announcePage(e, screen)
+			}
 		},
 		HideTaskOutput: printer.HidesTasks(),
 		Notes:          printer.Notes,

@@ -41,7 +41,7 @@ const backgroundVariable = "ZORILLA_IN_BACKGROUND"
 
 func upCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
-	flags := slices.Concat(machineFlags(&r), viewFlags(&r).without("prefix"))
+	flags := slices.Concat(machineFlags(&r), viewFlags(&r).without("prefix", "ui"))
 	return &cli.Command{
 		Name:        "up",
 		Usage:       "start a session, which keeps machines for later runs",

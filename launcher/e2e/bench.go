@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -45,6 +46,19 @@ func Main(m *testing.M) {
 	}
 	_ = os.Unsetenv("SSH_AUTH_SOCK") // use only the test's own keys
 	os.Exit(testbed.Main(m))
+}
+
+// BuildPrograms builds zorilla and zorilla-pilot, and returns the temporary directory that has them.
+func BuildPrograms(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	const module = "github.com/zorilla-grid/zorilla"
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir, module+"/cmd/zorilla", module+"/cmd/zorilla-pilot")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return dir
 }
 
 // Bench represents a user on the client machine of a test network, with a home directory that holds keys,

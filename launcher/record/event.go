@@ -110,7 +110,7 @@ type WorkerChanged struct {
 	Resumes     bool         `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
 	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
 	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; omitted if unknown
-	CPU         float64      `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds, once the program has ended
+	CPU         float64      `json:"cpu_s,omitempty"`   // user and system time of the worker's processes in seconds, once the program has ended
 	Seconds     float64      `json:"seconds,omitempty"` // running time of the program in seconds as its host measured it, once it has ended
 
 	// Code identifies the reason, with values such as "over-time", "over-memory", "walltime", "pilot-silent",

@@ -341,18 +341,30 @@ func (s *State) Run(name string) (RunInfo, error) {
 	return readRun(name, path), nil
 }
 
-// Runs returns information about all runs, oldest first.
-func (s *State) Runs() ([]RunInfo, error) {
+// Names returns the names of all runs. It reads none of their files.
+func (s *State) Names() ([]string, error) {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
 	}
-	var runs []RunInfo
+	var names []string
 	for _, d := range list {
-		if !d.IsDir() || wire.SessionID(d.Name()).Validate() != nil {
-			continue
+		if d.IsDir() && wire.SessionID(d.Name()).Validate() == nil {
+			names = append(names, d.Name())
 		}
-		runs = append(runs, readRun(d.Name(), filepath.Join(s.dir, d.Name())))
+	}
+	return names, nil
+}
+
+// Runs returns information about all runs, oldest first.
+func (s *State) Runs() ([]RunInfo, error) {
+	names, err := s.Names()
+	if err != nil {
+		return nil, err
+	}
+	var runs []RunInfo
+	for _, name := range names {
+		runs = append(runs, readRun(name, filepath.Join(s.dir, name)))
 	}
 	slices.SortStableFunc(runs, func(a, b RunInfo) int {
 		return cmp.Or(a.Header.Time.Compare(b.Header.Time), strings.Compare(a.Header.Run, b.Header.Run))

@@ -44,7 +44,6 @@ func printed(t *testing.T, path string, index int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Close()
 	var out, errs strings.Builder
 	if err := r.Output(index, &out, &errs); err != nil {
 		t.Fatal(err)

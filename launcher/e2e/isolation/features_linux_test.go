@@ -25,7 +25,7 @@ func TestFeatures(t *testing.T) {
 	}
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle")
 	b := sandboxHosts(t)
-	bin, debian := buildZorilla(t), debianArchive(t)
+	bin, debian := e2e.BuildPrograms(t), debianArchive(t)
 	scripts, err := filepath.Glob("testdata/features/*.sh")
 	if err != nil {
 		t.Fatal(err)
@@ -105,19 +105,6 @@ func runScript(t *testing.T, b *e2e.Bench, bin, script string, env []string) {
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, output)
 	}
-}
-
-// buildZorilla builds zorilla and a static pilot, and returns their directory.
-func buildZorilla(t testing.TB) string {
-	t.Helper()
-	dir := t.TempDir()
-	const module = "github.com/zorilla-grid/zorilla"
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir, module+"/cmd/zorilla", module+"/cmd/zorilla-pilot")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	return dir
 }
 
 // debianArchive returns the path of an image with this machine's release of Debian, Python and Open MPI. It is cached

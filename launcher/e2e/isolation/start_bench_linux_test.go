@@ -22,7 +22,7 @@ func BenchmarkStart(b *testing.B) {
 	testbed.Require(b, "mmdebstrap", "bubblewrap")
 	apptainer := testbed.Conda(b, "apptainer", "apptainer")
 	bench := e2e.NewBenchIn(b, testbed.OddHosts(b, testbed.Oddity{Name: "host", Setup: testbed.EnlargeScratch}).Net)
-	host, bin, archive := bench.Net.Host("host"), buildZorilla(b), debianArchive(b)
+	host, bin, archive := bench.Net.Host("host"), e2e.BuildPrograms(b), debianArchive(b)
 	unpacked := unpackWithApptainer(b, host, apptainer, archive)
 	sites := filepath.Join(bench.Dir, "sites.toml")
 	if err := os.WriteFile(sites, []byte(siteAt(bench, "host", 1)+"use = \"all\"\n"), 0o600); err != nil {

@@ -40,7 +40,7 @@ func buildGuests(t *testing.T) (tiny, debian string) {
 func TestMachineFeatures(t *testing.T) {
 	tiny, debian := buildGuests(t)
 	b := sandboxHosts(t)
-	bin := buildZorilla(t)
+	bin := e2e.BuildPrograms(t)
 	for _, c := range []struct {
 		script string
 		level  wire.SandboxLevel

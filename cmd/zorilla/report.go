@@ -1,0 +1,117 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/web"
+	"github.com/zorilla-grid/zorilla/launcher/web/view"
+)
+
+const reportHelp = `Writes report.html in the run's output directory, and prints its path. The file has the views
+of "zorilla ui", is smaller than 2 MB, and needs no server and no network. It contains the
+command, host names and some output of the tasks. RUN defaults to the newest run, which may
+still be running. For details, run "zorilla help page".
+
+Examples:
+   zorilla report
+   zorilla report --trace -o sweep.json ab12cd34   # for ui.perfetto.dev
+   zorilla report --json | jq .tasks.failures
+
+Exit status: 0; 2 if there is no such run, or the file cannot be written.`
+
+func reportCommand(stdout *os.File) *cli.Command {
+	return &cli.Command{
+		Name:        "report",
+		Usage:       "save the web page of a run as one file",
+		UsageText:   "[flags] [RUN]",
+		Description: reportHelp,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to `FILE`; - is standard output"},
+			&cli.BoolFlag{Name: "trace", DisableDefaultText: true, Usage: "write trace.json, with every task, in the format that Perfetto opens"},
+			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the data of the report as one line of JSON"},
+		},
+		Action: func(c *cli.Context) error { return writeReport(c, stdout) },
+	}
+}
+
+func writeReport(c *cli.Context, stdout *os.File) error {
+	if c.NArg() > 1 {
+		return usage(c.Command.HelpName, "expected at most one RUN, after the flags")
+	}
+	if c.Bool("trace") && c.Bool("json") {
+		return usage(c.Command.HelpName, "--trace and --json cannot be combined")
+	}
+	state, err := openState()
+	if err != nil {
+		return err
+	}
+	info, err := chosenRun(c, state, anyRun)
+	if err != nil {
+		return err
+	}
+	run, err := view.Open(state, info.Header.Run)
+	if err == nil {
+		err = run.Update(c.Context, 0)
+	}
+	if err != nil {
+		return err
+	}
+
+	var name string
+	var write func(io.Writer) error
+	switch {
+	case c.Bool("trace"):
+		name, write = "trace.json", run.WriteTrace
+	case c.Bool("json"):
+		name = "-"
+		write = func(w io.Writer) error { return json.NewEncoder(w).Encode(run.Snapshot(c.Context, web.ReportRows)) }
+	default:
+		html, err := web.Report(c.Context, run)
+		if err != nil {
+			return err
+		}
+		name = "report.html"
+		write = func(w io.Writer) error {
+			_, err := w.Write(html)
+			return err
+		}
+	}
+	path := c.String("output")
+	if path == "-" || path == "" && name == "-" {
+		return write(stdout)
+	}
+	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+	if path == "" {
+		path, flags = defaultReportPath(info, name)
+	}
+	f, err := os.OpenFile(path, flags, 0o666)
+	if err == nil {
+		err = errors.Join(write(f), f.Close())
+	}
+	if err != nil {
+		return hint.Errorf(usage("", "cannot write the report: %w", err), "choose another file with --output FILE")
+	}
+	_, err = fmt.Fprintln(stdout, filepath.Clean(terminal.ShortPath(path)))
+	return err
+}
+
+// defaultReportPath returns the path of a report file in the run's output directory, and the flags with which to
+// open it. For a run without that directory, the file is in the current one. There it must not exist yet, because
+// it could be one of the user's own files.
+func defaultReportPath(info record.RunInfo, name string) (path string, flags int) {
+	if _, err := os.Stat(info.Out); errors.Is(err, fs.ErrNotExist) {
+		return name, os.O_WRONLY | os.O_CREATE | os.O_EXCL
+	}
+	return filepath.Join(info.Out, name), os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+}

@@ -1,0 +1,336 @@
+// The page's state is its address: #/RUN/VIEW?QUERY. This file loads the data for that address, and draws the
+// frame around the views.
+
+// snapshot holds the data of a report. It is null on the live page.
+const snapshot = JSON.parse(document.getElementById("snapshot").textContent || "null");
+
+const page = {
+  route: null,
+  width: 0, // of the main column, in pixels
+  runs: null,
+  overview: null,
+  data: null, // of the current view
+  detail: null, // of the open task
+  errors: {}, // the last error of each of those four
+  dialog: null, // a question that waits for the user's confirmation
+};
+
+const pollInterval = 500; // milliseconds
+const restingInterval = 900; // for a run that has ended
+const hiddenInterval = 30_000; // for a hidden page, which only keeps its server alive
+const fetchTimeout = 20_000;
+
+// Each view has a title and a function that draws it. If it has a request function, that returns the query for
+// the route with the view's name.
+function views() {
+  const { name, sweep } = page.overview ?? {};
+  return {
+    overview: { title: "Overview", draw: overviewView },
+    network: { title: "Network", draw: networkView, request: (q) => q },
+    timeline: { title: "Timeline", draw: timelineView, request: timelineRequest },
+    tasks: { title: sweep ? "Tasks" : "Workers", draw: tasksView, request: tasksRequest, hidden: name },
+    results: { title: "Results", draw: resultsView, request: (q) => q, hidden: !sweep },
+    efficiency: { title: "Efficiency", draw: efficiencyView, request: (q) => q, hidden: name },
+  };
+}
+
+function parseRoute() {
+  const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
+  const [run, view] = path.split("/");
+  return {
+    run: snapshot?.overview.run ?? (/^[\w-]+$/.test(run) ? run : ""),
+    view: Object.hasOwn(views(), view) ? view : "overview",
+    query: new URLSearchParams(query),
+  };
+}
+
+// link returns the address of a view of the current run. Null and empty values are left out of the query.
+function link(view, values = {}, base = "") {
+  const query = new URLSearchParams(base);
+  for (const [key, value] of Object.entries(values)) {
+    if (value == null || value === "") {
+      query.delete(key);
+    } else {
+      query.set(key, value);
+    }
+  }
+  return `#/${page.route.run}/${view}${query.size ? `?${query}` : ""}`;
+}
+
+// here returns the current address with some values of its query changed.
+function here(values) {
+  return link(page.route.view, values, page.route.query);
+}
+
+// fetchJSON returns the reply to a request. It sets cost.server to the milliseconds that the server needed.
+async function fetchJSON(path, query, { method = "GET", cost = {} } = {}) {
+  if (snapshot) return fromSnapshot(path.split("/").slice(2), query);
+  let response;
+  try {
+    const signal = method === "GET" ? AbortSignal.timeout(fetchTimeout) : null;
+    response = await fetch(`api/${path}?${query}&partial=1`, { method, signal });
+  } catch {
+    throw Object.assign(new Error("The server does not answer."), { offline: true });
+  }
+  if (response.status === 403) throw Object.assign(new Error(await response.text()), { offline: true });
+  cost.server = Number(response.headers.get("Server-Timing")?.split("=")[1] ?? 0);
+  const reply = await response.json();
+  if (!response.ok) throw new Error(reply.error);
+  return reply;
+}
+
+let polling = new AbortController();
+
+// poll updates page[field] until the address changes. A view that takes long to load and draw is updated less
+// often, so that the page does not take the processor from the run.
+async function poll(field, path, query, signal) {
+  for (let previous; !signal.aborted; ) {
+    const cost = { server: 0 };
+    const reply = await fetchJSON(path, query(), { cost }).catch((error) => error);
+    if (signal.aborted) return;
+    const began = performance.now();
+    const failed = reply instanceof Error;
+    const text = failed ? reply.message : JSON.stringify(reply);
+    if (text !== previous) {
+      previous = text;
+      page.errors[field] = failed ? reply : null;
+      if (!failed) page[field] = reply;
+      render();
+    }
+    if (snapshot) return;
+    let delay = field === "runs" || page.overview?.state === "running" ? pollInterval : restingInterval;
+    const spent = cost.server + performance.now() - began;
+    delay = Math.max(delay, field === "data" ? Math.min(10_000, 20 * spent) : Math.min(3000, 5 * spent));
+    if (page.overview?.loading != null && !failed) delay = field === "overview" ? 0 : pollInterval;
+    await new Promise((resolve) => setTimeout(resolve, document.hidden ? hiddenInterval : delay));
+  }
+}
+
+// navigate shows the current address. The old data of the same view stays visible until the new data arrives.
+function navigate() {
+  const old = page.route;
+  const route = (page.route = parseRoute());
+  const task = route.query.get("task");
+  if (route.run !== old?.run) page.overview = null;
+  if (route.run !== old?.run || route.view !== old.view) page.data = null;
+  if (route.run !== old?.run || task !== old.query.get("task")) page.detail = null;
+  page.errors = {};
+  render();
+
+  polling.abort();
+  polling = new AbortController();
+  const { signal } = polling;
+  if (!route.run) {
+    poll("runs", "runs", () => "", signal);
+    return;
+  }
+  poll("overview", `runs/${route.run}`, () => "", signal);
+  const { request } = views()[route.view];
+  if (request) poll("data", `runs/${route.run}/${route.view}`, () => request(new URLSearchParams(route.query)), signal);
+  if (route.view === "overview") pollForOverview(signal);
+  if (task) poll("detail", `runs/${route.run}/tasks/${Number(task)}`, () => "", signal);
+}
+
+function render() {
+  const app = document.getElementById("app");
+  const gutter = innerWidth < 640 ? 12 : 24;
+  page.width = Math.max(320, Math.min(1280, document.body.clientWidth)) - 2 * gutter;
+  const o = page.overview;
+  const logs = [...app.querySelectorAll("pre")].filter((log) => log.scrollTop + log.clientHeight < log.scrollHeight - 20);
+  patch(app, [topBar(), h("main", connectionNotice(), page.route.run ? runPage() : runsView()), taskDialog(), confirmDialog()]);
+  for (const dialog of app.querySelectorAll("dialog")) {
+    if (dialog.firstChild && !dialog.open) dialog.showModal();
+    if (!dialog.firstChild && dialog.open) dialog.close();
+  }
+  // Follow new output, unless the reader has scrolled up.
+  for (const log of app.querySelectorAll("pre")) {
+    if (!logs.includes(log)) log.scrollTop = log.scrollHeight;
+  }
+  const progress = o?.state === "running" && o.sweep ? percent((o.done + o.failed) / o.total) : o?.state_text;
+  document.title = [progress, page.route.run, "Zorilla"].filter(Boolean).join(" · ");
+}
+
+function topBar() {
+  const logo = h("svg", { width: 22, height: 22, viewBox: "0 0 32 32", "aria-hidden": "true" },
+    h("rect", { width: 32, height: 32, rx: 7 }), h("path", { d: "M9 9h14L9 23h14" }));
+  const { run } = page.route;
+  return h("header.top", h("div.top-inner",
+    h("span.logo", logo, "Zorilla"),
+    h("nav.crumbs", { "aria-label": "Location" },
+      snapshot ? h("span", "Report") : h("a", { href: "#/" }, "Runs"),
+      run && [h("span.slash", "/"), h("span.mono", run)]),
+    h("button.quiet", { onclick: toggleTheme, "aria-label": "Switch between the light and the dark theme" }, "◐ Theme")));
+}
+
+function toggleTheme() {
+  const root = document.documentElement;
+  const dark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  root.dataset.theme = dark ? "light" : "dark";
+  stored(() => sessionStorage.setItem("theme", root.dataset.theme));
+}
+
+// stored calls a function that uses the browser's storage, which may be disabled.
+function stored(f) {
+  try {
+    return f();
+  } catch {
+    return null;
+  }
+}
+
+function connectionNotice() {
+  const error = page.errors.overview ?? page.errors.runs;
+  const advice = ["Your runs are not affected. If the server has ended, run ", h("code", "zorilla ui"), " for a new address."];
+  return h("div", error?.offline && notice("bad", h("strong", error.message), " ", advice));
+}
+
+function runPage() {
+  const o = page.overview;
+  const error = page.errors.overview;
+  if (error && !error.offline) return empty("This run cannot be shown", error.message, ". ", h("a", { href: "#/" }, "See all runs"), ".");
+  if (!o) return h("p.loading", error ? "" : "Loading…");
+  const tabs = visibleViews().map(([name, view], i) => {
+    const current = name === page.route.view ? "page" : null;
+    return h("a", { href: link(name), "aria-current": current, "aria-keyshortcuts": i + 1 }, view.title);
+  });
+  return [
+    runHeader(o),
+    h("nav.tabs", { "aria-label": "Views" }, tabs),
+    h("div",
+      o.loading != null && notice("busy", `Reading the run's record: ${percent(o.loading)}. The views are incomplete until then.`),
+      o.problems?.map((problem) => notice("warn", h("strong", "Damaged record: "), problem))),
+    h("div.view", { key: page.route.view }, currentView()),
+  ];
+}
+
+function visibleViews() {
+  return Object.entries(views()).filter(([, view]) => !view.hidden);
+}
+
+function currentView() {
+  const view = views()[page.route.view];
+  const error = page.errors.data;
+  if (view.request && error && !error.offline) {
+    return empty("This view cannot be shown", error.message, ". ", h("a", { href: link(page.route.view) }, "Reset the view"), ".");
+  }
+  if (view.request && !page.data) return h("p.loading", "Loading…");
+  return view.draw(page.data, page.overview);
+}
+
+function stateBadge(run) {
+  const kinds = { running: "busy", ok: "good", interrupted: "idle", limit: "warn" };
+  return badge(kinds[run.state] ?? "bad", run.state_text);
+}
+
+function progressMeter(run) {
+  const label = `${count(run.done)} done and ${count(run.failed)} failed of ${count(run.total)}`;
+  return meter(label, run.total, ["good", run.done], ["bad", run.failed], ["busy", run.running]);
+}
+
+function runLink(name) {
+  return snapshot ? h("span.mono", name) : h("a.mono", { href: `#/${name}` }, name);
+}
+
+function runHeader(o) {
+  const facts = [
+    `started ${clock(o.started)}`,
+    o.state === "running" ? `running for ${duration(Math.floor(o.seconds))}` : `took ${duration(o.seconds)}`,
+    o.ended && `exit status ${o.exit}`,
+    o.session && ["in session ", runLink(o.session)],
+    o.earlier_run && ["continues ", runLink(o.earlier_run)],
+    o.out && ["results in ", h("span.mono", o.out.startsWith(`${o.dir}/`) ? o.out.slice(o.dir.length + 1) : o.out)],
+  ];
+  return h("div.run-head",
+    h("div.run-title", h("h1", o.name ? `Session ${o.name}` : `Run ${o.run}`), stateBadge(o), h("div.actions", !snapshot && actions(o))),
+    h("div.command", o.command),
+    h("ul.facts", facts.filter(Boolean).map((fact) => h("li", fact))));
+}
+
+function actions(o) {
+  const unfinished = o.total - o.done;
+  const cancel = {
+    action: "cancel",
+    title: `Cancel run ${o.run}?`,
+    text: "The run stops its workers, collects their files and cleans up its sites. Finished results are kept.",
+    button: "Cancel the run",
+    decline: "Keep it running",
+  };
+  const rerun = {
+    action: "rerun",
+    title: `Run ${plural(unfinished, "task")} again?`,
+    text: `This starts "zorilla rerun" for the tasks that failed or never ran. It uses the current files in ${o.dir}, ` +
+      "and the environment in which this page's server was started.",
+    button: `Run ${plural(unfinished, "task")}`,
+    decline: "Not now",
+  };
+  return [
+    o.can_cancel && h("button.danger", { key: "cancel", onclick: () => ask(cancel) }, "Cancel run"),
+    o.can_rerun && h("button.primary", { key: "rerun", onclick: () => ask(rerun) }, `Rerun ${plural(unfinished, "task")}`),
+  ];
+}
+
+function ask(question) {
+  page.dialog = question && { ...question, run: page.route.run };
+  render();
+}
+
+function confirmDialog() {
+  const d = page.dialog;
+  const confirm = async () => {
+    Object.assign(d, { busy: true, error: null });
+    render();
+    try {
+      const reply = await fetchJSON(`runs/${d.run}/${d.action}`, "", { method: "POST" });
+      page.dialog = null;
+      if (reply.run !== d.run) location.hash = `#/${reply.run}`;
+    } catch (error) {
+      Object.assign(d, { busy: false, error: error.message });
+    }
+    render();
+  };
+  return h("dialog.confirm", { key: "confirm", "aria-labelledby": "question", onclose: () => ask(null) }, d && [
+    h("h2", { id: "question" }, d.title),
+    h("p", d.text),
+    h("div", d.error && notice("bad", message(d.error))),
+    h("div.buttons",
+      h("button", { autofocus: true, onclick: () => ask(null) }, d.busy ? "Close" : d.decline),
+      h("button", { class: d.action === "cancel" ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),
+  ]);
+}
+
+// onKey handles the shortcuts: a digit opens a view, "/" searches, and j and k move through the rows of a table.
+function onKey(event) {
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, select, dialog")) return;
+  const view = page.overview && visibleViews()[Number(event.key) - 1];
+  if (view) {
+    location.hash = link(view[0]);
+  } else if (event.key === "/" && document.querySelector("input[type=search]")) {
+    document.querySelector("input[type=search]").focus();
+  } else if (event.key === "j" || event.key === "k") {
+    const rows = [...document.querySelectorAll("tr.link td:first-child a")];
+    rows[rows.indexOf(document.activeElement) + (event.key === "j" ? 1 : -1)]?.focus();
+  } else {
+    return;
+  }
+  event.preventDefault();
+}
+
+function start() {
+  const theme = stored(() => sessionStorage.getItem("theme"));
+  if (theme) document.documentElement.dataset.theme = theme;
+  document.body.append(Object.assign(document.createElement("div"), { className: "tip", hidden: true }));
+  const tipOf = (event) => event.target.closest?.("[data-tip]")?.getAttribute("data-tip");
+  addEventListener("pointermove", (event) => event.defaultPrevented || showTip(tipOf(event), event.clientX, event.clientY));
+  addEventListener("focusin", (event) => {
+    const box = event.target.getBoundingClientRect();
+    showTip(event.target.matches(":focus-visible") && tipOf(event), box.left, box.bottom - 8);
+  });
+  addEventListener("keydown", onKey);
+  addEventListener("resize", render);
+  addEventListener("hashchange", () => {
+    showTip("");
+    navigate();
+  });
+  document.addEventListener("visibilitychange", () => document.hidden || navigate());
+  navigate();
+}

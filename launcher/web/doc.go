@@ -1,0 +1,34 @@
+// Package web shows runs in a browser: live from a [Server], or afterwards in one file ([Report]).
+//
+// Both use the same page, which is built from the files in the directory assets. It is plain JavaScript
+// without a build step, and draws the views of package view. The live page polls the server for them. A report
+// has them embedded.
+//
+// # Routes
+//
+// Every path starts with the server's token. A reply is JSON unless noted, and an error is {"error": TEXT}.
+//
+//	GET  /TOKEN/                                      the page
+//	GET  /TOKEN/api/runs                              all runs
+//	GET  /TOKEN/api/runs/RUN                          the overview
+//	GET  /TOKEN/api/runs/RUN/network                  ?open=SITE
+//	GET  /TOKEN/api/runs/RUN/timeline                 ?from= &to= &buckets=
+//	GET  /TOKEN/api/runs/RUN/tasks                    ?state= &site= &param.NAME= &failure= &text= &sort= &order=desc &offset= &limit=
+//	GET  /TOKEN/api/runs/RUN/tasks/N                  one task with the end of its output
+//	GET  /TOKEN/api/runs/RUN/tasks/N/files/PATH       the content of a file
+//	GET  /TOKEN/api/runs/RUN/results                  ?metric=
+//	GET  /TOKEN/api/runs/RUN/efficiency
+//	POST /TOKEN/api/runs/RUN/cancel
+//	POST /TOKEN/api/runs/RUN/rerun                    the reply names the new run
+//
+// With ?partial=1, a request does not wait until the whole record of a large run has been read.
+//
+// # Security
+//
+// The server listens on loopback, which the other users of a machine can reach. The token keeps them out. It is
+// in the path and not in a cookie, because browsers send cookies to every port of a host, including a port of
+// another user. The checks of Host and Origin keep out other web sites.
+//
+// Output, file names and host names come from other machines. The page inserts them only as text, and its
+// content security policy allows only its own script. Files are served as downloads, except for raster images.
+package web

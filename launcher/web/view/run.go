@@ -1,0 +1,346 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// Timeouts for requests to a launcher.
+const (
+	listTimeout   = 500 * time.Millisecond // for the running tasks, which every update asks for
+	outputTimeout = 2 * time.Second        // for a task's output
+)
+
+// A Run is the state of one run in memory. Its views show the state as of the last [Run.Update]. It is not
+// safe for concurrent use.
+type Run struct {
+	*source
+	tail     *record.Tail
+	complete bool    // all recorded events have been read
+	now      float64 // end of the run's timeline
+
+	started  record.RunStarted
+	history  history
+	table    *table
+	tableErr error // why the sweep's tasks could not be listed
+	packed   *results.Packed
+	lastLive Detail // the running task whose output was fetched last
+
+	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
+	// tasks.csv.
+	lacksDone bool         // tasks were done before the newest launcher started, and tasks.csv has not been read
+	repaired  record.Stamp // state of a damaged record when tasks.csv was last read
+}
+
+// Open returns a run of which no event has been read. The error matches [record.ErrNoRun] if the run does
+// not exist.
+func Open(state *record.State, name string) (*Run, error) {
+	s, err := openSource(state, name)
+	if err != nil {
+		return nil, err
+	}
+	r := new(Run)
+	r.reset(s)
+	return r, nil
+}
+
+func (r *Run) reset(s *source) {
+	*r = Run{
+		source: s,
+		tail:   record.NewTail(s.info.Path),
+		table:  newTable(new(tasks.Sweep)),
+		packed: results.NewPacked(s.info.Out),
+	}
+}
+
+// Info returns the run's state directory, header and status.
+func (r *Run) Info() record.RunInfo { return r.info }
+
+// Update reads the events that were recorded since the last call, and asks the launcher which tasks are running.
+// A budget other than zero limits the time for reading. If it ends first, [Overview.Loading] reports that, and the
+// next call continues.
+func (r *Run) Update(ctx context.Context, budget time.Duration) error {
+	began := time.Now()
+	if err := r.refresh(ctx); err != nil {
+		return err
+	}
+	if r.tableErr != nil && r.live() { // the launcher may not have saved its list of tasks yet
+		r.reset(r.source)
+	}
+	// Ask before reading the events, so that a task that ends in between is in at least one of the two.
+	running, known := r.askRunning(ctx)
+	for more := true; more; {
+		var err error
+		more, err = r.tail.Read(r.add)
+		if errors.Is(err, record.ErrTruncated) {
+			r.reset(r.source)
+			more = true
+		} else if err != nil {
+			return err
+		}
+		r.complete = !more
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if budget > 0 && time.Since(began) > budget {
+			break
+		}
+	}
+	r.now = r.history.last
+	if r.complete && r.info.Running {
+		r.now = max(r.now, r.since(time.Now()))
+	}
+	if r.complete {
+		r.readMissingTasks()
+	}
+	if r.complete && !r.info.Running {
+		r.history.closeAll()
+		r.table.stopRunning(r.history.last)
+	}
+	r.table.knowsRunning = known
+	if known || !r.live() {
+		r.setRunning(running)
+	}
+	return nil
+}
+
+// askRunning returns the running tasks of a sweep, and reports whether its launcher has listed them.
+func (r *Run) askRunning(ctx context.Context) (_ []control.RunningTask, known bool) {
+	if !r.live() || r.info.Status.Sweep == nil {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	list, err := r.launcher.RunningTasks(ctx)
+	return list, err == nil
+}
+
+func (r *Run) isSweep() bool { return r.started.Sweep != nil }
+
+// since returns the seconds from the start of the run to t.
+func (r *Run) since(t time.Time) float64 { return t.Sub(r.info.Time).Seconds() }
+
+func (r *Run) add(e record.Event) {
+	at := r.since(e.Time)
+	r.history.add(at, e.Data)
+	switch d := e.Data.(type) {
+	case record.RunStarted:
+		r.start(d)
+	case record.WorkerChanged:
+		if !r.isSweep() {
+			r.addWorker(at, d)
+		}
+	case record.TasksEnded:
+		place := r.table.places.id(Place{d.Site, d.Host})
+		origin := float64(r.info.Time.UnixMicro()) / 1e6
+		for i := range d.Tasks {
+			t := &d.Tasks[i]
+			start := at - t.Seconds
+			if t.Started != 0 {
+				start = min(max(0, t.Started-origin), at) // the pilot may lie
+			}
+			one := row{
+				state:   stateOfExit(t.Exit),
+				exit:    int16(t.Exit),
+				place:   place,
+				start:   start,
+				seconds: float32(t.Seconds),
+				cpu:     float32(t.CPU),
+				memory:  t.Memory,
+				result:  t.Result,
+			}
+			r.table.set(r.table.index(t.Task), one, t.Reason)
+			r.history.taskEnded(Place{d.Site, d.Host}, start+t.Seconds)
+		}
+	case record.TasksAgain:
+		for _, number := range d.Numbers {
+			r.discard(r.table.index(number))
+		}
+	}
+}
+
+// discard makes a task wait again. The time of its attempt stays on the timeline.
+func (r *Run) discard(index int) {
+	if index < 0 {
+		return
+	}
+	if one := &r.table.rows[index]; one.state.ended() && one.started() {
+		attempt := span{site: r.table.places.values[one.place].Site, from: one.start, to: one.start + float64(one.seconds)}
+		r.history.wasted = append(r.history.wasted, attempt)
+	}
+	r.table.set(index, row{}, "")
+}
+
+// start handles the first event of a launcher. A run has several if it was taken over.
+func (r *Run) start(d record.RunStarted) {
+	r.started = d
+	r.lacksDone = d.Sweep != nil && d.Sweep.Done > 0
+	switch {
+	case len(r.table.rows) > 0: // the new launcher runs the failed tasks again
+		for i := range r.table.rows {
+			if r.table.rows[i].state != done {
+				r.discard(i)
+			}
+		}
+	case d.Sweep != nil:
+		var request workload.Request
+		request, r.tableErr = workload.ReadSweep(r.info.Path)
+		if r.tableErr == nil {
+			r.table = newTable(request.Spec.Earlier.Sweep)
+		}
+	case r.info.Name == "":
+		ranks := make([]int, min(max(0, d.Workers), maxWorkers))
+		for i := range ranks {
+			ranks[i] = i
+		}
+		r.table = newTable(&tasks.Sweep{Numbers: ranks})
+	}
+}
+
+// maxWorkers limits the memory that a damaged record can claim for the table of workers.
+const maxWorkers = 1 << 20
+
+// addWorker updates the row of a worker in a run that is not a sweep.
+func (r *Run) addWorker(at float64, d record.WorkerChanged) {
+	index := r.table.index(d.Rank)
+	if index < 0 || d.Attempt < int(r.table.rows[index].attempt) {
+		return
+	}
+	one := r.table.rows[index]
+	if d.Attempt > int(one.attempt) {
+		one = row{attempt: int32(d.Attempt), start: math.NaN()}
+	}
+	if d.Site != "" {
+		one.place = r.table.places.id(Place{d.Site, d.Host})
+	}
+	if d.State.Ended() && one.seconds == 0 && !math.IsNaN(one.start) {
+		one.seconds = float32(at - one.start)
+	}
+	if d.Exit != nil {
+		one.exit = int16(*d.Exit)
+	}
+	one.cpu, one.memory = max(one.cpu, float32(d.CPU)), max(one.memory, d.Memory)
+	reason := ""
+	switch {
+	case d.State == record.WorkerRunning:
+		one.state, one.start = running, at
+	case d.State == record.WorkerLost || d.State == record.WorkerStopped:
+		one.state, reason = stopped, d.Reason
+	case d.State == record.WorkerDone && one.exit == 0 && d.Signal == "":
+		one.state = done
+	case d.State == record.WorkerDone:
+		one.state, reason = failed, r.workerError(d)
+	}
+	r.table.set(index, one, reason)
+}
+
+// workerError returns why a worker failed: the cause of its termination, or the last line of its stderr.
+func (r *Run) workerError(d record.WorkerChanged) string {
+	if d.Signal != "" && d.Reason != "" {
+		return d.Reason
+	}
+	if d.Signal != "" {
+		return "killed by " + d.Signal
+	}
+	stderr := r.readOutput(filepath.Join(record.WorkerName(d.Rank), string(record.Stderr)), maxMessage)
+	if line := tasks.LastLine([]byte(stderr.Text)); line != "" {
+		return line
+	}
+	return d.Reason
+}
+
+// setRunning marks the listed tasks of a sweep as running, and the other unfinished tasks as waiting.
+func (r *Run) setRunning(list []control.RunningTask) {
+	t := r.table
+	for _, index := range t.running {
+		if t.rows[index].state == running {
+			t.set(index, row{}, "")
+		}
+	}
+	t.running = t.running[:0]
+	t.busy = make(map[Place]int)
+	for _, task := range list {
+		index := t.index(task.Task)
+		if index < 0 || t.rows[index].state != waiting {
+			continue
+		}
+		one := row{state: running, place: t.places.id(Place{task.Site, task.Host}), start: math.NaN()}
+		if !task.Started.IsZero() {
+			one.start = r.since(task.Started)
+		}
+		t.set(index, one, "")
+		t.running = append(t.running, index)
+		t.busy[Place{task.Site, task.Host}]++
+	}
+}
+
+// damaged reports whether events may be missing from the record.
+func (r *Run) damaged() bool { return r.tail.Damaged > 0 || r.cutOff() }
+
+// cutOff reports whether the record ends in the middle of a line that no launcher will complete.
+func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Offset < r.tail.Size }
+
+// readMissingTasks copies the tasks that the events do not describe from tasks.csv.
+func (r *Run) readMissingTasks() {
+	repair := !r.info.Running && (r.damaged() || !r.info.Ended) && r.repaired != r.stamp
+	if !r.isSweep() || r.tableErr != nil || !r.lacksDone && !repair {
+		return
+	}
+	r.lacksDone = false
+	if repair {
+		r.repaired = r.stamp
+	}
+	saved, err := results.ReadTable(r.info.Out, r.table.sweep)
+	if err != nil {
+		r.history.warn(Warning{At: r.now, Text: fmt.Sprintf("some finished tasks may be listed as waiting: %v", err)})
+		return
+	}
+	for i := range r.table.rows {
+		from := saved.Row(i)
+		missing := from.State == tasks.Done || from.State == tasks.Failed && repair
+		if !missing || r.table.rows[i].state.ended() {
+			continue
+		}
+		one := row{
+			state:   stateOfExit(from.Exit),
+			exit:    int16(from.Exit),
+			place:   r.table.places.id(Place{from.Site, from.Host}),
+			start:   math.NaN(),
+			seconds: float32(from.Seconds),
+			cpu:     float32(from.CPU),
+			memory:  from.Memory,
+			result:  from.Result,
+		}
+		r.table.set(i, one, "")
+	}
+}
+
+// problems describes the parts of the run's record that could not be read.
+func (r *Run) problems() (list []string) {
+	if n := r.tail.Damaged; n > 0 {
+		list = append(list, fmt.Sprintf("skipped %d damaged %s of the run's record", n, format.Plural(n, "line")))
+	}
+	if r.cutOff() {
+		list = append(list, "the run's record ends in the middle of a line, so its last events are missing")
+	}
+	for _, err := range []error{r.info.Err, r.tableErr} {
+		if err != nil {
+			list = append(list, format.Shortened(err.Error(), maxMessage))
+		}
+	}
+	return list
+}
+
+// round returns x with at most four decimals, which keeps the JSON short.
+func round(x float64) float64 { return math.Round(x*1e4) / 1e4 }

@@ -1,0 +1,289 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// A state is the state of a task.
+type state uint8
+
+const (
+	waiting state = iota
+	running
+	done
+	failed
+	stopped // only for workers: the attempt was lost or stopped
+	stateCount
+)
+
+var stateNames = [stateCount]string{"waiting", "running", "done", "failed", "stopped"}
+
+func (s state) String() string { return stateNames[s] }
+
+func (s state) ended() bool { return s >= done }
+
+func stateOfExit(exit int) state {
+	if exit == 0 {
+		return done
+	}
+	return failed
+}
+
+// A row holds one task. The zero value is a waiting task.
+type row struct {
+	result  string
+	start   float64 // NaN if unknown
+	memory  int64
+	seconds float32
+	cpu     float32
+	place   int32 // in table.places
+	reason  int32 // in table.reasons
+	attempt int32 // only for workers
+	exit    int16
+	state   state
+}
+
+// A Place is a host at a site.
+type Place struct {
+	Site string `json:"site,omitempty"`
+	Host string `json:"host,omitempty"`
+}
+
+// An interner numbers distinct values. The zero value of T has the number 0.
+type interner[T comparable] struct {
+	values []T
+	ids    map[T]int32
+}
+
+func newInterner[T comparable]() interner[T] {
+	var zero T
+	return interner[T]{values: []T{zero}, ids: map[T]int32{zero: 0}}
+}
+
+func (in *interner[T]) id(value T) int32 {
+	id, ok := in.ids[value]
+	if !ok {
+		id = int32(len(in.values))
+		in.values = append(in.values, value)
+		in.ids[value] = id
+	}
+	return id
+}
+
+// A table holds all tasks of a run, by index.
+type table struct {
+	sweep   *tasks.Sweep
+	rows    []row
+	indices map[int]int // by task number; built only if the numbers are not consecutive
+	count   [stateCount]int
+	params  []*param
+	metrics []*metric
+
+	cachedAxes []*axis
+
+	running      []int         // indices of the tasks that the launcher last reported as running
+	busy         map[Place]int // number of those tasks on each host
+	knowsRunning bool          // the launcher answered the last request for them
+
+	places   interner[Place]
+	reasons  interner[string]
+	patterns interner[string] // the groups of failures; see failurePattern
+	groups   []int32          // the pattern of each reason
+}
+
+// A param is a parameter of a sweep.
+type param struct {
+	name    string
+	values  []string
+	stride  int       // number of consecutive tasks with the same value
+	numbers []float64 // the values as numbers; nil unless all are numbers
+}
+
+// of returns the position of a task's value in p.values.
+func (p *param) of(index int) int { return index / p.stride % len(p.values) }
+
+// A metric is a number that tasks print: their whole last line, or a key of the JSON object in it.
+type metric struct {
+	name   string
+	values []float64 // by index; NaN if the task has not printed a finite number
+}
+
+const (
+	plainMetric = "result" // name of the metric for a last line that is a number
+
+	// These limit the memory for metrics. Further keys are not plotted.
+	maxMetrics      = 64
+	maxMetricValues = 16 << 20
+)
+
+func newTable(sweep *tasks.Sweep) *table {
+	t := &table{
+		sweep:    sweep,
+		rows:     make([]row, sweep.Count()),
+		places:   newInterner[Place](),
+		reasons:  newInterner[string](),
+		patterns: newInterner[string](),
+		groups:   []int32{0},
+	}
+	t.count[waiting] = len(t.rows)
+	stride := len(t.rows)
+	for _, p := range sweep.Params {
+		stride /= len(p.Values)
+		t.params = append(t.params, &param{name: cmp.Or(p.Name, "value"), values: p.Values, stride: stride, numbers: parseNumbers(p.Values)})
+	}
+	return t
+}
+
+// parseNumbers returns the values as numbers, or nil if any of them is not a finite number.
+func parseNumbers(values []string) (numbers []float64) {
+	for _, value := range values {
+		x := parseNumber(value)
+		if math.IsNaN(x) {
+			return nil
+		}
+		numbers = append(numbers, x)
+	}
+	return numbers
+}
+
+// maxNumber is the largest magnitude of a number that is plotted. Sums and differences of such numbers are
+// finite.
+const maxNumber = 1e300
+
+// parseNumber returns the decimal number in text, or NaN.
+func parseNumber(text string) float64 {
+	text = strings.TrimSpace(text)
+	if text == "" || !strings.ContainsRune("0123456789+-.", rune(text[0])) || strings.ContainsAny(text, "xX_ ") {
+		return math.NaN()
+	}
+	x, err := strconv.ParseFloat(text, 64)
+	if err != nil || math.Abs(x) > maxNumber {
+		return math.NaN()
+	}
+	return x
+}
+
+// index returns the index of the task with the given number, or -1.
+func (t *table) index(number int) int {
+	numbers := t.sweep.Numbers
+	if len(numbers) == 0 {
+		return t.sweep.Index(number)
+	}
+	if i := number - numbers[0]; i >= 0 && i < len(numbers) && numbers[i] == number {
+		return i
+	}
+	if t.indices == nil {
+		t.indices = make(map[int]int, len(numbers))
+		for i, n := range numbers {
+			t.indices[n] = i
+		}
+	}
+	if i, ok := t.indices[number]; ok {
+		return i
+	}
+	return -1
+}
+
+// set replaces the row of a task. It does nothing if index is negative.
+func (t *table) set(index int, one row, reason string) {
+	if index < 0 {
+		return
+	}
+	if reason == "" && one.state == failed {
+		reason = fmt.Sprintf("exit status %d, without an error message", one.exit)
+	}
+	one.reason = 0
+	if reason != "" {
+		one.reason = t.reasons.id(format.Shortened(reason, maxText))
+	}
+	if int(one.reason) == len(t.groups) {
+		t.groups = append(t.groups, t.patterns.id(failurePattern(t.reasons.values[one.reason])))
+	}
+	t.count[t.rows[index].state]--
+	t.count[one.state]++
+	t.rows[index] = one
+	for _, m := range t.metrics {
+		m.values[index] = math.NaN()
+	}
+	if one.state != done || one.result == "" {
+		return
+	}
+	t.setMetric(plainMetric, index, one.result)
+	for _, field := range tasks.Fields(one.result) {
+		t.setMetric(field.Key, index, field.Value)
+	}
+}
+
+func (t *table) setMetric(name string, index int, text string) {
+	x := parseNumber(text)
+	if math.IsNaN(x) || len(name) > maxText {
+		return
+	}
+	m := t.metric(name)
+	if m == nil {
+		if len(t.metrics) >= min(maxMetrics, maxMetricValues/len(t.rows)) {
+			return
+		}
+		m = &metric{name: name, values: slices.Repeat([]float64{math.NaN()}, len(t.rows))}
+		t.metrics = append(t.metrics, m)
+	}
+	m.values[index] = x
+}
+
+// metric returns the metric with the given name, or nil.
+func (t *table) metric(name string) *metric {
+	for _, m := range t.metrics {
+		if m.name == name {
+			return m
+		}
+	}
+	return nil
+}
+
+// param returns the parameter with the given name, or nil.
+func (t *table) param(name string) *param {
+	for _, p := range t.params {
+		if p.name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// stopRunning marks the workers that were running when a launcher died as stopped.
+func (t *table) stopRunning(at float64) {
+	for i := 0; t.count[running] > len(t.running) && i < len(t.rows); i++ {
+		if one := t.rows[i]; one.state == running && one.attempt > 0 {
+			one.state, one.seconds = stopped, float32(at-one.start)
+			t.set(i, one, "the launcher was killed")
+		}
+	}
+}
+
+// failurePattern returns an error line with each number replaced by "#". Failures with the same pattern form
+// a group, because error lines often contain a seed, an address or a file's number.
+func failurePattern(line string) string {
+	var pattern []byte
+	inNumber := false
+	for i := range len(line) {
+		c := line[i]
+		switch {
+		case inNumber && strings.IndexByte("0123456789abcdefx.", c) >= 0:
+		case c >= '0' && c <= '9':
+			pattern = append(pattern, '#')
+			inNumber = true
+		default:
+			pattern = append(pattern, c)
+			inNumber = false
+		}
+	}
+	return string(pattern)
+}

@@ -1,0 +1,220 @@
+package web_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/web"
+	"github.com/zorilla-grid/zorilla/launcher/web/view"
+	"github.com/zorilla-grid/zorilla/launcher/web/view/viewtest"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// A fixture is a server with one sweep, whose first task has failed.
+type fixture struct {
+	state  *record.State
+	server *web.Server
+	run    *viewtest.Run
+	api    string // the address of the run's overview
+	reruns int
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Helper()
+	f := new(fixture)
+	var err error
+	f.state, err = record.OpenState(filepath.Join(t.TempDir(), "state"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	rerun := func(context.Context, record.RunInfo) (string, error) {
+		f.reruns++
+		return "next", nil
+	}
+	f.server, err = web.Listen(web.Config{State: f.state, Rerun: rerun})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error)
+	go func() { served <- f.server.Serve(t.Context()) }()
+	t.Cleanup(func() {
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
+	f.run = viewtest.NewRun(t, f.state, record.RunStarted{}, &tasks.Sweep{Numbers: []int{1, 2}})
+	f.run.At(1, record.TasksEnded{Site: "lab", Tasks: []record.TaskEnded{{Task: 1, Exit: 1}}})
+	f.api = f.server.URL("") + "api/runs/" + f.run.Name
+	return f
+}
+
+func (f *fixture) do(method, address string, change func(*http.Request)) *httptest.ResponseRecorder {
+	request := httptest.NewRequest(method, address, nil)
+	if change != nil {
+		change(request)
+	}
+	response := httptest.NewRecorder()
+	f.server.ServeHTTP(response, request)
+	return response
+}
+
+func TestEveryRouteChecksTokenHostAndOrigin(t *testing.T) {
+	f := newFixture(t)
+	f.run.WriteFile("task-1/stdout", "secret")
+	f.run.End(2, record.OutcomeApp)
+	token := strings.Split(f.api, "/")[3]
+	replace := func(with string) func(*http.Request) {
+		return func(r *http.Request) { r.URL.Path = strings.Replace(r.URL.Path, "/"+token, with, 1) }
+	}
+	attacks := map[string]func(*http.Request){
+		"no token":       replace(""),
+		"short token":    replace("/" + token[1:]),
+		"long token":     replace("/" + token + "A"),
+		"rebound name":   func(r *http.Request) { r.Host = "localhost.example.org" },
+		"other site":     func(r *http.Request) { r.Header.Set("Origin", "http://example.org") },
+		"other port":     func(r *http.Request) { r.Header.Set("Origin", "http://127.0.0.1:1") },
+		"sandboxed page": func(r *http.Request) { r.Header.Set("Origin", "null") },
+	}
+	tunnel := func(r *http.Request) {
+		r.Host = "localhost:8000"
+		r.Header.Set("Origin", "http://localhost:8000")
+	}
+	routes := []string{"GET " + f.server.URL(""), "GET " + f.server.URL("") + "api/runs", "POST " + f.api + "/rerun"}
+	for _, suffix := range []string{"", "/network", "/timeline", "/tasks", "/tasks/1", "/tasks/1/files/stdout", "/results", "/efficiency"} {
+		routes = append(routes, "GET "+f.api+suffix)
+	}
+	for _, route := range routes {
+		method, address, _ := strings.Cut(route, " ")
+		for name, attack := range attacks {
+			if response := f.do(method, address, attack); response.Code != http.StatusForbidden || strings.Contains(response.Body.String(), token) {
+				t.Errorf("%s with %s: %d %s", route, name, response.Code, response.Body)
+			}
+		}
+		response := f.do(method, address, tunnel)
+		if response.Code != http.StatusOK || !strings.HasPrefix(response.Header().Get("Content-Security-Policy"), "default-src 'none'") {
+			t.Errorf("%s: %d %v %s", route, response.Code, response.Header(), response.Body)
+		}
+	}
+	if f.reruns != 1 {
+		t.Errorf("%d reruns, want 1", f.reruns)
+	}
+}
+
+func TestInvalidRequests(t *testing.T) {
+	f := newFixture(t)
+	for route, want := range map[string]int{
+		"GET x":                        http.StatusNotFound,
+		"GET /tasks/3":                 http.StatusNotFound,
+		"GET /tasks/one":               http.StatusNotFound,
+		"GET /tasks?limit=-1":          http.StatusBadRequest,
+		"GET /tasks?sort=x":            http.StatusBadRequest,
+		"GET /results?metric=x":        http.StatusBadRequest,
+		"GET /timeline?buckets=0":      http.StatusBadRequest,
+		"GET /timeline?from=NaN":       http.StatusBadRequest,
+		"GET /timeline?from=Inf&to=-5": http.StatusOK,
+		"GET /cancel":                  http.StatusMethodNotAllowed,
+		"POST /rerun":                  http.StatusConflict, // the run is still running
+	} {
+		method, suffix, _ := strings.Cut(route, " ")
+		if response := f.do(method, f.api+suffix, nil); response.Code != want {
+			t.Errorf("%s: %d %s, want %d", route, response.Code, response.Body, want)
+		}
+	}
+}
+
+func TestCancel(t *testing.T) {
+	f := newFixture(t)
+	cancelled := make(chan bool, 1)
+	launcher, err := control.ServeRun(f.run.Dir, control.RunActions{Cancel: func(now bool) { cancelled <- now }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if response := f.do("POST", f.api+"/cancel", nil); response.Code != http.StatusOK || len(cancelled) != 1 || <-cancelled {
+		t.Errorf("%d %s, want one graceful cancellation", response.Code, response.Body)
+	}
+	launcher.Close()
+	if response := f.do("POST", f.api+"/cancel", nil); response.Code != http.StatusConflict {
+		t.Errorf("without a launcher: %d %s, want 409", response.Code, response.Body)
+	}
+}
+
+func TestOnlyRasterImagesAreDisplayed(t *testing.T) {
+	f := newFixture(t)
+	const download = "application/octet-stream attachment"
+	for name, c := range map[string]struct{ content, want string }{
+		"a.html":    {"<html><script>1</script>", download},
+		"a.svg":     {`<svg xmlns="http://www.w3.org/2000/svg"/>`, download},
+		"a.png":     {"<html><script>1</script>", download},
+		"a.pdf":     {"%PDF-1.4", download},
+		"sub/b.txt": {"\x89PNG\r\n\x1a\n<script>1</script>", "image/png inline"},
+	} {
+		f.run.WriteFile("task-1/"+name, c.content)
+		response := f.do("GET", f.api+"/tasks/1/files/"+name, nil)
+		header := response.Header()
+		got := header.Get("Content-Type") + " " + header.Get("Content-Disposition")
+		if !strings.HasPrefix(got, c.want) || response.Body.String() != c.content || header.Get("X-Content-Type-Options") != "nosniff" {
+			t.Errorf("%s: %v %q, want %s", name, header, response.Body, c.want)
+		}
+	}
+
+	f.run.WriteFile("other", "secret")
+	for name, target := range map[string]string{"absolute": filepath.Join(f.run.Out, "other"), "relative": "../other", "up": ".."} {
+		if err := os.Symlink(target, filepath.Join(f.run.Out, "task-1", name)); err != nil {
+			t.Skip(err)
+		}
+	}
+	for _, name := range []string{"absolute", "relative", "up/other", "..%2Fother", "%2E%2E/other", "sub"} {
+		if response := f.do("GET", f.api+"/tasks/1/files/"+name, nil); response.Code != http.StatusNotFound {
+			t.Errorf("%s: %d %s, want 404", name, response.Code, response.Body)
+		}
+	}
+}
+
+// Every text of this run is as long as it can be, and grows sixfold when it is escaped.
+func TestReportOfHostileRunIsSmallAndInert(t *testing.T) {
+	f := newFixture(t)
+	markup := func(n int) string { return fmt.Sprint("</script><!--", n, strings.Repeat("<", 300)) }
+	const size = 400
+	sweep := &tasks.Sweep{Params: []tasks.Param{{Name: "x"}}}
+	for i := range size {
+		sweep.Params[0].Values = append(sweep.Params[0].Values, markup(i))
+	}
+	r := viewtest.NewRun(t, f.state, record.RunStarted{}, sweep)
+	for i := range size {
+		site := fmt.Sprint("site", i)
+		task := record.TaskEnded{Task: i + 1, Exit: i % 2, Reason: markup(i), Result: fmt.Sprintf(`{"%s": %d}`, markup(i % 4)[:99], i)}
+		r.At(1, record.TasksEnded{Site: site, Host: markup(i), Tasks: []record.TaskEnded{task}}, record.SiteChanged{Site: site, Error: markup(i)})
+	}
+	run, err := view.Open(f.state, r.Name)
+	if err == nil {
+		err = run.Update(t.Context(), 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	html, err := web.Report(t.Context(), run)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(html) >= web.MaxReport || bytes.Count(html, []byte("</script")) != 2 || bytes.Contains(html, []byte("<!--")) {
+		t.Errorf("the report has %d bytes and %d script elements", len(html), bytes.Count(html, []byte("</script")))
+	}
+	_, data, _ := bytes.Cut(html, []byte(`id="snapshot">`))
+	var snapshot view.Snapshot
+	if err := json.NewDecoder(bytes.NewReader(data)).Decode(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	if rows := len(snapshot.Tasks.Rows); rows == 0 || rows == size || snapshot.Tasks.States["failed"] != size/2 || len(snapshot.Results) == 0 {
+		t.Errorf("the report has %d rows and the counts %v, want some of the rows and complete counts", rows, snapshot.Tasks.States)
+	}
+}
