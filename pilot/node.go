@@ -119,6 +119,7 @@ func (n *node) open(ctx context.Context) (err error) {
 		n.service = n.hub
 		cfg.NoListen = true // a login node opens no port for direct links
 		cfg.Request = n.hub.ServeProgram
+		cfg.CountTraffic = true
 	} else {
 		n.workers, err = n.newWorkers(ctx)
 		if err != nil {

@@ -42,9 +42,9 @@ type OverlayCoordinate struct {
 // OverlayLink is a link between two nodes. An [Overlay] lists the launcher's links, the links between
 // hubs, and the links from each other node to its relays.
 //
-// Traffic is known only for the launcher's links. Relayed traffic also counts for the launcher's link to
-// the hub that relays it. If the launcher's messages to a pilot go through a hub, their link has no
-// round-trip time, and its path is the one that most bytes have taken.
+// The launcher counts the traffic of its own links. The saved network also has the traffic of the hubs' links,
+// which is a few seconds older. Relayed data counts for the routed link, and for the links that carry it. A routed
+// link to a pilot has no round-trip time.
 type OverlayLink struct {
 	A     string  `json:"a"`
 	B     string  `json:"b"`

@@ -166,6 +166,23 @@ func (h *OverlayHistory) putLink(l OverlayLink) {
 	h.links[ends] = l
 }
 
+// SetTraffic records the traffic that a hub has reported for its links. It ignores links that are not known.
+func (h *OverlayHistory) SetTraffic(hub wire.NodeID, traffic []wire.LinkTraffic) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, t := range traffic {
+		reported := OverlayLink{A: hub.String(), B: t.Peer.String(), AToB: t.Sent, BToA: t.Received}
+		if reported.A > reported.B {
+			reported.Reverse()
+		}
+		ends := [2]string{reported.A, reported.B}
+		if l, known := h.links[ends]; known {
+			l.AToB, l.BToA = reported.AToB, reported.BToA
+			h.links[ends] = l
+		}
+	}
+}
+
 // hasEnds reports whether the history has both nodes of a link.
 func (h *OverlayHistory) hasEnds(l OverlayLink) bool {
 	_, hasA := h.nodes[l.A]

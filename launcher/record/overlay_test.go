@@ -56,6 +56,7 @@ func TestOverlayHistory(t *testing.T) {
 	})
 	h := record.NewOverlayHistory(record.Overlay{})
 	h.Update(whole, false)
+	h.SetTraffic(hub.ID, []wire.LinkTraffic{{Peer: pilot.ID, Sent: 7, Received: 8}, {Peer: wire.NodeID{4}, Sent: 1}})
 	h.Left(pilot.ID)
 	h.Update(whole, false) // this state is older than the pilot's departure
 	h.Update(record.OverlayOf(core.Overview{Nodes: []member.NodeView{{Peer: hub, Lost: true}}}), true)
@@ -81,7 +82,7 @@ func TestOverlayHistory(t *testing.T) {
 		},
 		Links: []record.OverlayLink{
 			{A: hubID, B: launcherID, Path: "ssh", AToB: 200, BToA: 100},
-			{A: hubID, B: pilotID, Path: "direct", RTTMS: 1, Gone: true},
+			{A: hubID, B: pilotID, Path: "direct", RTTMS: 1, AToB: 7, BToA: 8, Gone: true},
 			{A: launcherID, B: pilotID, Path: "reverse", AToB: 10, BToA: 20, Gone: true},
 		},
 	}

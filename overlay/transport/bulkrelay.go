@@ -56,12 +56,16 @@ func (e *Endpoint) copyPipe(from, to pipe, bulk bool) {
 	var err error
 	in, a := from.(*lane)
 	out, b := to.(*lane)
-	inKernel := a && b && !e.config.CountTraffic
+	inKernel := a && b
+	count := func(bytes int) { // the kernel's copies bypass the lanes' own counting
+		in.meter.addReceived(bytes)
+		out.meter.addSent(bytes)
+	}
 	switch {
 	case inKernel && e.throttle == nil:
-		_, err = io.Copy(out.Conn, in.Conn)
+		err = copyCounted(out.Conn, in.Conn, count)
 	case inKernel && bulk:
-		err = e.throttle.Copy(out.Conn, in.Conn)
+		err = e.throttle.CopyCounted(out.Conn, in.Conn, count)
 	case e.throttle != nil && bulk:
 		err = e.throttle.Copy(to, from)
 	default:
@@ -73,6 +77,26 @@ func (e *Endpoint) copyPipe(from, to pipe, bulk bool) {
 	}
 	to.Reset()
 	from.Reset()
+}
+
+// copyCounted is like [io.Copy], and reports the copied bytes to count. Between TCP connections it does so after
+// each 4 MiB. Other connections are copied in one call, because the kernel cannot copy a limited amount to them.
+func copyCounted(to, from net.Conn, count func(bytes int)) error {
+	if _, tcp := to.(*net.TCPConn); !tcp {
+		n, err := io.Copy(to, from)
+		count(int(n))
+		return err
+	}
+	for {
+		n, err := io.CopyN(to, from, 4<<20)
+		count(int(n))
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // copyGrowing copies with a small buffer at first, and switches to a large one after spliceBuffer bytes. A

@@ -52,6 +52,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamExport:       "launcher",
 		wire.StreamPlatform:     "launcher",
 		wire.StreamRunningTasks: "launcher",
+		wire.StreamTraffic:      "launcher",
 		wire.StreamTail:         "launcher",
 		wire.StreamManagerFiles: "hub",
 		wire.StreamHandover:     all,

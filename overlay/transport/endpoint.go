@@ -83,8 +83,7 @@ type Config struct {
 	MaxStreams int
 	// Limits bound the bulk data that the node transfers, especially the data that it relays for others.
 	Limits throttle.Limits
-	// CountTraffic enables [Endpoint.Traffic]. The node then copies relayed data itself, and not within
-	// the kernel. It is meant for launchers.
+	// CountTraffic enables [Endpoint.Traffic].
 	CountTraffic bool
 }
 

@@ -73,6 +73,12 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
+	wire.StreamTraffic: {
+		callers:        launchers,
+		maxRequest:     16,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   10 * time.Second,
+	},
 	// The caller must be the launcher of the job that it names. This also holds for StreamTail.
 	wire.StreamRunningTasks: {
 		callers:        launchers,

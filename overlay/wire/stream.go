@@ -41,6 +41,8 @@ const (
 	StreamRunningTasks StreamKind = 25 // asks a pilot to report the running tasks of a sweep until the stream is closed; see [RunningTasks]
 	StreamTail         StreamKind = 26 // asks a pilot for the end of a running task's output; see [TailWanted]
 
+	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
+
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 

@@ -114,6 +114,15 @@ func (a *Agent) OpenStream(ctx context.Context, id wire.NodeID, kind wire.Stream
 	return a.ep.OpenStream(ctx, id, kind)
 }
 
+// Traffic returns the node's traffic with each other node; see [transport.Endpoint.Traffic]. It waits until Run
+// has started.
+func (a *Agent) Traffic(ctx context.Context) (map[wire.NodeID]transport.Traffic, error) {
+	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil {
+		return nil, err
+	}
+	return a.ep.Traffic(), nil
+}
+
 // Run runs the node. It returns nil when the node leaves, or the context's error when ctx ends. Before it
 // returns, it stops the goroutines that carry out effects and waits for them. It does not close the
 // endpoint. Run may be called only once.

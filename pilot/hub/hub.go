@@ -83,7 +83,22 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
 		wire.StreamPackages: transport.Handle(h.caches.servePackages),
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
+		wire.StreamTraffic:  transport.Handle(h.serveTraffic),
 	}
+}
+
+func (h *Hub) serveTraffic(ctx context.Context, _ transport.Peer, _ *struct{}) *wire.HubTraffic {
+	traffic, err := h.agent.Traffic(ctx)
+	if err != nil {
+		return nil
+	}
+	reply := new(wire.HubTraffic)
+	for peer, t := range traffic {
+		if len(reply.Links) < wire.MaxTrafficLinks {
+			reply.Links = append(reply.Links, wire.LinkTraffic{Peer: peer, Sent: t.Sent, Received: t.Received})
+		}
+	}
+	return reply
 }
 
 // ServeProgram answers an HTTP request for the pilot's binary. See [transport.Config.Request].

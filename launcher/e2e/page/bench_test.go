@@ -170,22 +170,26 @@ func openPage(b *testing.B) {
 	}
 }
 
-// eventDelay measures the time from the moment at which a task may end until the page shows that it has.
+// eventDelay measures the time from an event about a finished task until the page shows it.
 func eventDelay(b *testing.B) {
 	const rounds = 20
 	u := newLocalUser(b)
 	for b.Loop() {
 		gates := b.TempDir()
-		r := u.start("--array", fmt.Sprintf("1-%d%%1", rounds+1), "sh", "-c", "until [ -e "+gates+"/{} ]; do sleep 0.01; done")
+		r := u.start("--array", fmt.Sprintf("1-%d%%1", rounds), "--env", "GATES="+gates, "sh", "-c", `until [ -e "$GATES"/{} ]; do sleep 0.01; done`)
+		dir, _ := u.state.RunPath(r.name)
 		u.await("text('.counts').includes('1 running')")
 		slowest := 0.0
-		for task := 1; task <= rounds+1; task++ {
+		for task := 1; task <= rounds; task++ {
 			u.eval(fmt.Sprintf("new Promise((resolve) => setTimeout(resolve, %d))", rand.IntN(500))) // vary the phase of the polls
-			took := timed(func() {
-				os.WriteFile(filepath.Join(gates, strconv.Itoa(task)), nil, 0o600)
-				u.await("text('.counts').startsWith('%d done')", task)
-			})
-			slowest = max(slowest, took)
+			os.WriteFile(filepath.Join(gates, strconv.Itoa(task)), nil, 0o600)
+			u.await("text('.counts').startsWith('%d done')", task)
+			shown := time.Now()
+			for _, e := range e2e.ReadEvents(filepath.Join(dir, "events.jsonl")) {
+				if ended, ok := e.Data.(record.TasksEnded); ok && ended.Tasks[0].Task == task {
+					slowest = max(slowest, shown.Sub(e.Time).Seconds())
+				}
+			}
 		}
 		u.wait(r, 0)
 		report(b, slowest, 1, "s-slowest-event")

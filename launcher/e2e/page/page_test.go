@@ -65,6 +65,11 @@ func TestSweepWithKilledHost(t *testing.T) {
 	u.await("!$('dialog[open]')")
 	u.press("2")
 	u.await("$$('.node.pilot').length === 4 && $('.node.hub') && $('path.link.login') && $$('.node .worker').length === 8")
+	e2e.Eventually(t, "every link has traffic, and a round-trip time unless it is relayed", waitTimeout, func() bool {
+		var network view.Network
+		u.get(r.server+"api/runs/"+r.name+"/network", &network)
+		return !slices.ContainsFunc(network.Links, func(l view.Link) bool { return l.AToB == 0 || l.RTT == 0 && l.Kind != "relayed" })
+	})
 
 	if err := das.Kill(das.Nodes[0]); err != nil {
 		t.Fatal(err)

@@ -213,6 +213,11 @@ func (g *governor) adjust(now time.Time, rate float64) float64 {
 // Copy copies bulk data until the end of from, as fast as the limits allow. The kernel does the copying
 // where possible.
 func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
+	return t.CopyCounted(to, from, func(int) {})
+}
+
+// CopyCounted is like [Throttle.Copy], and calls count with the size of each copied piece.
+func (t *Throttle) CopyCounted(to io.Writer, from io.Reader, count func(bytes int)) error {
 	_, tcp := to.(*net.TCPConn)
 	if tcp && kernelCanCopy(from) {
 		for {
@@ -222,6 +227,7 @@ func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
 			}
 			moved, err := io.CopyN(to, from, int64(n))
 			t.refund(n - int(moved))
+			count(int(moved))
 			if err != nil {
 				return notEOF(err)
 			}
@@ -237,6 +243,7 @@ func (t *Throttle) Copy(to io.Writer, from io.Reader) error {
 			if _, err := to.Write(buf[:n]); err != nil {
 				return err
 			}
+			count(n)
 		}
 		if err != nil {
 			return notEOF(err)
