@@ -37,6 +37,7 @@ Exit status: that of the run; 2 if there is no such run; 3 if its launcher was k
 the run cannot be taken over; 130 if interrupted.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print events as JSON lines on standard output"},
+			&cli.BoolFlag{Name: "ui", DisableDefaultText: true, Usage: "print the address of a web page that shows the run"},
 			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line of output with [RANK]"},
 			&cli.BoolFlag{Name: "quiet", Aliases: []string{"q"}, DisableDefaultText: true, Usage: "report only problems"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "report every pilot and worker"},
@@ -86,6 +87,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	asker := terminal.NewAsker(screen)
 	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s continues", info.Header.Run))
 	defer stop()
+	if c.Bool("ui") {
+		announcePage(info.Header.Run, screen)
+	}
 	st, err := launcher.Status(ctx)
 	// Retry for a while, because a launcher that has just taken the run over may not answer yet.
 	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {

@@ -134,8 +134,8 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 			Event: func(e record.Event) {
 				stop.setRun(e.Run)
 				printer.Event(e)
-				if c.Bool("ui") {
-					announcePage(e, screen)
+				if _, first := e.Data.(record.RunStarted); first && c.Bool("ui") {
+					announcePage(e.Run, screen)
 				}
 			},
 			Ask:     asker.Ask,

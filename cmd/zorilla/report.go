@@ -1,11 +1,11 @@
 package main
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -13,9 +13,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const reportHelp = `Writes report.html in the run's output directory, and prints its path. The file has the views
@@ -91,13 +91,11 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	if path == "-" || path == "" && name == "-" {
 		return write(stdout)
 	}
-	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	if path == "" {
-		path, flags = defaultReportPath(info, name)
-	}
-	f, err := os.OpenFile(path, flags, 0o666)
-	if err == nil {
-		err = errors.Join(write(f), f.Close())
+		path = defaultReportPath(run.Overview(0), name)
+		err = replaceReport(path, write)
+	} else {
+		err = writeFile(path, os.O_TRUNC, write)
 	}
 	if err != nil {
 		return hint.Errorf(usage("", "cannot write the report: %w", err), "choose another file with --output FILE")
@@ -106,12 +104,43 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	return err
 }
 
-// defaultReportPath returns the path of a report file in the run's output directory, and the flags with which to
-// open it. For a run without that directory, the file is in the current one. There it must not exist yet, because
-// it could be one of the user's own files.
-func defaultReportPath(info record.RunInfo, name string) (path string, flags int) {
-	if _, err := os.Stat(info.Out); errors.Is(err, fs.ErrNotExist) {
-		return name, os.O_WRONLY | os.O_CREATE | os.O_EXCL
+// defaultReportPath returns the path of a report file in the run's output directory, or in the current directory if
+// the run has none. The plain name is left to the newest run that has written to the directory.
+func defaultReportPath(o view.Overview, name string) string {
+	if o.LaterRun != "" {
+		name = o.Run + "-" + name
 	}
-	return filepath.Join(info.Out, name), os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+	return filepath.Join(o.Out, name)
+}
+
+func writeFile(path string, flags int, write func(io.Writer) error) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flags, 0o666)
+	if err != nil {
+		return err
+	}
+	return errors.Join(write(f), f.Close())
+}
+
+// replaceReport writes a report to a path that the user has not chosen. It replaces only an earlier report, and
+// never writes through a link.
+func replaceReport(path string, write func(io.Writer) error) error {
+	temp := path + "." + rand.Text()
+	defer os.Remove(temp)
+	if err := writeFile(temp, os.O_EXCL, write); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(path); err == nil && reportStart(path) != reportStart(temp) {
+		return fmt.Errorf("%s exists, and is not a report", path)
+	}
+	return os.Rename(temp, path)
+}
+
+// reportStart returns the first bytes of a file, which are the same in all reports of one format.
+func reportStart(path string) (start [110]byte) {
+	f, err := os.OpenFile(path, disk.ReadFlags, 0)
+	if err == nil {
+		_, _ = io.ReadFull(f, start[:]) // a file that is shorter, or cannot be read, is not a report
+		f.Close()
+	}
+	return start
 }

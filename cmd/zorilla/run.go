@@ -116,8 +116,8 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 				warnOfPipe()
 			}
 			printer.Event(e)
-			if view.UI {
-				announcePage(e, screen)
+			if _, first := e.Data.(record.RunStarted); first && view.UI {
+				announcePage(e.Run, screen)
 			}
 		},
 		HideTaskOutput: printer.HidesTasks(),

@@ -38,7 +38,7 @@ machine. For details, run "zorilla help page".
 
 Examples:
    zorilla ui
-   zorilla ui --no-browser --port 8420 zorilla-last
+   zorilla ui --no-browser zorilla-last
 
 Exit status: 0 after Ctrl-C; 2 if there is no such run, or the port is in use.`
 
@@ -241,15 +241,12 @@ func rerunDetached(ctx context.Context, sweep record.RunInfo) (string, error) {
 	return cmp.Or(name, sweep.Header.Run), nil
 }
 
-// announcePage implements --ui. At the first event of a run it starts a server for the run's page, and prints
-// the address. The server is a process of its own, so that the page still works after the run.
-func announcePage(e record.Event, screen *terminal.Screen) {
-	if _, ok := e.Data.(record.RunStarted); !ok {
-		return
-	}
-	address, err := startPageServer(e.Run)
+// announcePage implements --ui. It starts a server for a run's page, and prints the address. The server is a
+// process of its own, so that the page still works after the run.
+func announcePage(run string, screen *terminal.Screen) {
+	address, err := startPageServer(run)
 	if err != nil {
-		screen.Printf("warning: %s", hint.Add("cannot start the server of the web page: "+err.Error(), "run zorilla ui "+e.Run))
+		screen.Printf("warning: %s", hint.Add("cannot start the server of the web page: "+err.Error(), "run zorilla ui "+run))
 		return
 	}
 	screen.Printf("%s", withTunnelHint("the run's page is at "+address.URL, address.Port))

@@ -24,16 +24,17 @@ type EventData interface {
 // RunStarted reports that a run has started, and is its first event. It is repeated when another launcher
 // takes the run over.
 type RunStarted struct {
-	App     string   `json:"app"`               // name of the job or its program; "session NAME" for a session
-	Workers int      `json:"workers"`           // number of workers requested
-	Min     int      `json:"min"`               // smallest number of workers with which the job can start
-	Cores   int      `json:"cores,omitempty"`   // cores of each worker; omitted if each worker gets one slot
-	Memory  int64    `json:"memory,omitempty"`  // memory requested for each worker or task in bytes; omitted if none was requested
-	Once    bool     `json:"once,omitempty"`    // true if only worker 0 runs the command, which starts processes in the other workers
-	MaxCost float64  `json:"max_usd,omitempty"` // cap on the cost of all clouds together in US dollars
-	Out     string   `json:"out"`               // path of the output directory
-	Sites   []string `json:"sites"`             // names of the sites that the run may use
-	Inputs  string   `json:"takes,omitempty"`   // short description of the files that are sent to the workers
+	App     string   `json:"app"`                // name of the job or its program; "session NAME" for a session
+	Workers int      `json:"workers"`            // number of workers requested
+	Min     int      `json:"min"`                // smallest number of workers with which the job can start
+	Cores   int      `json:"cores,omitempty"`    // cores of each worker; omitted if each worker gets one slot
+	Memory  int64    `json:"memory,omitempty"`   // memory requested for each worker or task in bytes; omitted if none was requested
+	Once    bool     `json:"once,omitempty"`     // true if only worker 0 runs the command, which starts processes in the other workers
+	MaxCost float64  `json:"max_usd,omitempty"`  // cap on the cost of all clouds together in US dollars
+	InPlace bool     `json:"in_place,omitempty"` // true if the result files are moved to the command's directory at the end, as with --out .
+	Out     string   `json:"out"`                // path of the output directory
+	Sites   []string `json:"sites"`              // names of the sites that the run may use
+	Inputs  string   `json:"takes,omitempty"`    // short description of the files that are sent to the workers
 
 	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }

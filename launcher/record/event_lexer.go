@@ -5,6 +5,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/mailru/easyjson/jlexer"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Almost all of a large events file is "tasks" events, which package json decodes too slowly. The functions
@@ -96,6 +98,8 @@ func lexTaskEnded(l *jlexer.Lexer) (t TaskEnded, ok bool) {
 			t.Result = l.String()
 		case "reason":
 			t.Reason = l.String()
+		case "code":
+			t.Code = wire.ReasonCode(l.String())
 		case "from_stderr":
 			t.FromStderr = l.Bool()
 		default:

@@ -1,6 +1,10 @@
 package record
 
-import "time"
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
 
 // SweepStarted is the part of [RunStarted] that describes a sweep.
 type SweepStarted struct {
@@ -36,6 +40,8 @@ type TaskEnded struct {
 	Reason  string  `json:"reason,omitempty"`  // why the task failed: the last line of its stderr, or the cause of its termination
 
 	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is the last line of the task's stderr
+
+	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"
 }
 
 // TasksAgain reports tasks that had ended and will run again, for example because they are retried or
@@ -48,6 +54,8 @@ type TasksAgain struct {
 	Done    int    `json:"done,omitempty"`    // how many of them a "tasks" event had reported as successful
 	Failed  int    `json:"failed,omitempty"`  // how many of them a "tasks" event had reported as failed
 	Reason  string `json:"reason"`            // why the tasks run again, as a message for people
+
+	Attempts []TaskEnded `json:"attempts,omitempty"` // the failed attempts that no "tasks" event has reported, because they are retried
 }
 
 // EventType implements [EventData].

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Report is the content of report.json, which summarizes a run.
@@ -63,23 +65,24 @@ type SweepReport struct {
 
 // WorkerReport describes the newest attempt of one rank.
 type WorkerReport struct {
-	Rank        int          `json:"rank"`
-	Attempt     int          `json:"attempt"`
-	Site        string       `json:"site,omitempty"`
-	Node        string       `json:"node,omitempty"`
-	Host        string       `json:"host,omitempty"`
-	State       WorkerState  `json:"state"`
-	Exit        *int         `json:"exit,omitempty"`
-	Signal      string       `json:"signal,omitempty"`
-	Reason      string       `json:"reason,omitempty"`
-	Started     time.Time    `json:"started,omitzero"` // when the program started
-	Ended       time.Time    `json:"ended,omitzero"`
-	Wall        float64      `json:"wall_s"` // running time of the program in seconds
-	Files       *FilesReport `json:"files,omitempty"`
-	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered
-	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes
-	CPU         float64      `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds
-	Seconds     float64      `json:"seconds,omitempty"` // running time of the program in seconds, as its host measured it
+	Rank        int             `json:"rank"`
+	Attempt     int             `json:"attempt"`
+	Site        string          `json:"site,omitempty"`
+	Node        string          `json:"node,omitempty"`
+	Host        string          `json:"host,omitempty"`
+	State       WorkerState     `json:"state"`
+	Exit        *int            `json:"exit,omitempty"`
+	Signal      string          `json:"signal,omitempty"`
+	Reason      string          `json:"reason,omitempty"`
+	Code        wire.ReasonCode `json:"code,omitempty"`
+	Started     time.Time       `json:"started,omitzero"` // when the program started
+	Ended       time.Time       `json:"ended,omitzero"`
+	Wall        float64         `json:"wall_s"` // running time of the program in seconds
+	Files       *FilesReport    `json:"files,omitempty"`
+	Undelivered *Undelivered    `json:"away,omitempty"`    // set if some of the worker's output files were not delivered
+	Memory      int64           `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes
+	CPU         float64         `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds
+	Seconds     float64         `json:"seconds,omitempty"` // running time of the program in seconds, as its host measured it
 }
 
 // FilesReport lists the output files of a worker that were stored differently on this machine, or not at

@@ -125,12 +125,15 @@ func (t *Tally) Add(e Event) {
 			site := t.site(d.Site)
 			site.Tasks += len(d.Tasks)
 			for _, task := range d.Tasks {
-				site.Usage.add(t.run.usage(task.Exit, task.Seconds, task.CPU, task.Memory))
+				site.Usage.add(t.run.usage(task))
 			}
 		}
 	case TasksAgain:
 		if t.tasks != nil {
 			t.tasks.again(d)
+			for _, attempt := range d.Attempts {
+				t.site(d.Site).Usage.add(t.run.usage(attempt))
+			}
 		}
 	case Checkpoint:
 		t.checkpoints[d.Of] = d
@@ -168,6 +171,7 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	w.State = d.State
 	w.Site, w.Node, w.Host = cmp.Or(d.Site, w.Site), cmp.Or(d.Node, w.Node), cmp.Or(d.Host, w.Host)
 	w.Memory, w.CPU, w.Seconds = cmp.Or(d.Memory, w.Memory), cmp.Or(d.CPU, w.CPU), cmp.Or(d.Seconds, w.Seconds)
+	w.Code = cmp.Or(d.Code, w.Code)
 	w.Signal, w.Reason = cmp.Or(d.Signal, w.Signal), cmp.Or(d.Reason, w.Reason)
 	if d.Undelivered != nil {
 		w.Undelivered = d.Undelivered
@@ -225,7 +229,7 @@ func (t *Tally) Status() Status {
 			site.Done++
 			// With Once, the first worker of a host may run the processes of the others.
 			if t.tasks == nil && !t.run.Once && w.Exit != nil {
-				site.Usage.add(t.run.usage(*w.Exit, w.Seconds, w.CPU, w.Memory))
+				site.Usage.add(t.run.usage(TaskEnded{Exit: *w.Exit, Seconds: w.Seconds, CPU: w.CPU, Memory: w.Memory, Code: w.Code}))
 			}
 			if w.failed() {
 				s.Failed++

@@ -7,10 +7,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Usage compares the CPU time and memory that finished tasks or workers used with the amounts that were
-// reserved for them. It includes those that failed. It is empty for a job with [RunStarted].Once.
+// reserved for them. It includes those that failed, and each retry of a task. It is empty for a job with [RunStarted].Once.
 type Usage struct {
 	Count       int     `json:"count"`                 // number of tasks or workers that were measured
 	CPU         float64 `json:"cpu_s"`                 // their total CPU time in seconds
@@ -20,28 +21,28 @@ type Usage struct {
 
 	Cores     int     `json:"cores,omitempty"`      // cores reserved for each; 1 if none were requested
 	PeakCores float64 `json:"peak_cores,omitempty"` // largest ratio of CPU time to run time of any one of them
-	Killed    int     `json:"killed,omitempty"`     // how many were ended by SIGKILL, which usually means a lack of memory
+	Killed    int     `json:"killed,omitempty"`     // how many were ended by SIGKILL before their time limit, which usually means a lack of memory
 }
 
 // exitKilled is the exit status for SIGKILL.
 const exitKilled = 128 + 9
 
 // usage returns the Usage of one task or worker of the run, which is empty if it was not measured.
-func (r *RunStarted) usage(exit int, seconds, cpu float64, memory int64) Usage {
-	if cpu <= 0 || seconds <= 0 {
+func (r *RunStarted) usage(t TaskEnded) Usage {
+	if t.CPU <= 0 || t.Seconds <= 0 {
 		return Usage{}
 	}
 	cores := max(r.Cores, 1)
 	u := Usage{
 		Count:       1,
-		CPU:         cpu,
-		CoreSeconds: seconds * float64(cores),
-		PeakMemory:  memory,
+		CPU:         t.CPU,
+		CoreSeconds: t.Seconds * float64(cores),
+		PeakMemory:  t.Memory,
 		Memory:      r.Memory,
 		Cores:       cores,
-		PeakCores:   cpu / seconds,
+		PeakCores:   t.CPU / t.Seconds,
 	}
-	if exit == exitKilled {
+	if t.Exit == exitKilled && t.Code != wire.ReasonOverTime {
 		u.Killed = 1
 	}
 	return u

@@ -291,6 +291,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Cores:   j.job.Cores,
 		Memory:  j.job.Memory,
 		Once:    j.job.Once != nil,
+		InPlace: j.job.InPlace,
 		Out:     j.out.Path,
 		Sites:   sites.Names(j.cfg.Sites),
 		Inputs:  j.describeInputs(),

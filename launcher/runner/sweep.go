@@ -325,6 +325,22 @@ func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, destinationError(s.dir.Set(rows)) }))
 }
 
+// attempt describes the end of one attempt of a task, without its output.
+func (s *sweepRun) attempt(t *wire.TaskEnd) record.TaskEnded {
+	one := record.TaskEnded{
+		Task:    s.tasks.Number(int(t.Index)),
+		Exit:    exitOf(t.Exit),
+		Seconds: roundedSeconds(t.Took),
+		CPU:     roundedSeconds(t.CPU),
+		Memory:  t.Memory,
+		Code:    t.Exit.Why.Code,
+	}
+	if t.Start != 0 {
+		one.Started = roundedSeconds(time.Duration(clock.Origin().Add(t.Start).UnixNano()))
+	}
+	return one
+}
+
 // ended adds the task table rows for a bundle of results to rows, and returns the event that reports those
 // tasks. If the results could not be downloaded and remain on another host, it adds no rows.
 func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) record.TasksEnded {
@@ -337,30 +353,20 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		event.Undelivered = len(e.Bundle.Ended)
 		return event
 	}
-	origin := clock.Origin()
 	for i := range e.Bundle.Ended {
 		t := &e.Bundle.Ended[i]
 		index, text := int(t.Index), b.outputs[t.Index]
+		one := s.attempt(t)
+		one.Result = text.result
 		row := tasks.Row{
 			State:   tasks.Done,
-			Exit:    exitOf(t.Exit),
-			Seconds: roundedSeconds(t.Took),
+			Exit:    one.Exit,
+			Seconds: one.Seconds,
 			Site:    event.Site,
 			Host:    event.Host,
-			Result:  text.result,
-			CPU:     roundedSeconds(t.CPU),
-			Memory:  t.Memory,
-		}
-		one := record.TaskEnded{
-			Task:    s.tasks.Number(index),
-			Exit:    row.Exit,
-			Seconds: row.Seconds,
-			CPU:     row.CPU,
-			Memory:  row.Memory,
-			Result:  row.Result,
-		}
-		if t.Start != 0 {
-			one.Started = roundedSeconds(time.Duration(origin.Add(t.Start).UnixNano()))
+			Result:  one.Result,
+			CPU:     one.CPU,
+			Memory:  one.Memory,
 		}
 		if len(row.Result) > maxEventText && tasks.Fields(row.Result) == nil {
 			one.Result = format.Shortened(row.Result, maxEventText)
@@ -451,6 +457,9 @@ func (s *sweepRun) requeue(e core.TasksAgain) {
 			event.Done++
 		case tasks.Failed:
 			event.Failed++
+		}
+		if e.Reason.Code == wire.ReasonRetry {
+			event.Attempts = append(event.Attempts, s.attempt(&e.Ended[i]))
 		}
 		rows[index] = tasks.Row{State: tasks.Waiting}
 	}

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
@@ -33,7 +34,7 @@ const (
 )
 
 // errConflict is matched by the error for an action that the run's state does not allow.
-var errConflict = errors.New("the run's state has changed")
+var errConflict = errors.New("not possible")
 
 func (s *Server) newRoutes() http.Handler {
 	mux := http.NewServeMux()
@@ -220,6 +221,9 @@ type actionReply struct {
 
 func (s *Server) cancel(r *http.Request) (any, error) {
 	name := r.PathValue("run")
+	if info, err := s.cfg.State.Run(name); err == nil && info.Name != "" {
+		return nil, hint.Errorf(fmt.Errorf("%w: %s is a session", errConflict, name), "end it with zorilla down")
+	}
 	launcher, err := control.OpenRun(s.cfg.State, name)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
@@ -140,10 +139,10 @@ func (u *user) wait(r *run, status int) {
 	}
 }
 
-// serve starts "zorilla ui", and returns its address and a function that stops it.
-func (u *user) serve() (address string, stop func() *os.ProcessState) {
+// serve starts "zorilla ui", and returns its address and its process.
+func (u *user) serve() (address string, cmd *exec.Cmd) {
 	u.T.Helper()
-	cmd := u.command("ui", "--no-browser")
+	cmd = u.command("ui", "--no-browser")
 	output, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -154,13 +153,8 @@ func (u *user) serve() (address string, stop func() *os.ProcessState) {
 	if err != nil {
 		u.T.Fatal(err)
 	}
-	stop = func() *os.ProcessState {
-		cmd.Process.Signal(syscall.SIGTERM)
-		cmd.Wait()
-		return cmd.ProcessState
-	}
-	u.T.Cleanup(func() { stop() })
-	return strings.TrimSpace(address), stop
+	u.T.Cleanup(func() { cmd.Wait() })
+	return strings.TrimSpace(address), cmd
 }
 
 // get requests an address on the client, and decodes a successful reply into result unless that is nil.

@@ -160,7 +160,7 @@ func TestCancelAndRerun(t *testing.T) {
 
 func TestWithoutToken(t *testing.T) {
 	u := newLocalUser(t)
-	address, stop := u.serve()
+	address, server := u.serve()
 	u.open(address)
 	u.await("$('.empty')")
 	u.zorilla(0, "run", "true")
@@ -172,7 +172,7 @@ func TestWithoutToken(t *testing.T) {
 			t.Errorf("GET %s: status %d, want 403", path, status)
 		}
 	}
-	stop()
+	server.Process.Kill()
 	u.await("$('main .notice.bad')")
 }
 

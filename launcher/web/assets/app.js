@@ -198,6 +198,7 @@ function runPage() {
     h("nav.tabs", { "aria-label": "Views" }, tabs),
     h("div",
       o.loading != null && notice("busy", `Reading the run's record: ${percent(o.loading)}. The views are incomplete until then.`),
+      o.later_run && notice("busy", "Run ", runLink(o.later_run), " has continued this sweep. The output and files of the tasks that it ran again are from that run."),
       o.problems?.map((problem) => notice("warn", h("strong", "Damaged record: "), problem))),
     h("div.view", { key: page.route.view }, currentView()),
   ];
@@ -214,7 +215,12 @@ function currentView() {
     return empty("This view cannot be shown", error.message, ". ", h("a", { href: link(page.route.view) }, "Reset the view"), ".");
   }
   if (view.request && !page.data) return h("p.loading", "Loading…");
-  return view.draw(page.data, page.overview);
+  try {
+    return view.draw(page.data, page.overview);
+  } catch (failure) {
+    reportError(failure);
+    return empty("This view cannot be drawn", `This is a fault in Zorilla: ${failure}`);
+  }
 }
 
 function stateBadge(run) {

@@ -37,6 +37,18 @@ function ticks(s, pixels, smallestStep = 0) {
   return multiples(s.low, s.high, Math.max(smallestStep, roundStep((s.high - s.low) / most)));
 }
 
+// tickLabel formats a round value exactly.
+function tickLabel(value) {
+  const extreme = Math.abs(value) >= 1e6 || Math.abs(value) < 1e-3;
+  const short = value.toExponential().replace("e+", "e");
+  return extreme && short.length < String(value).length ? short : String(value);
+}
+
+// marginFor returns the width that the labels of a vertical axis need.
+function marginFor(values, format) {
+  return 14 + 7.5 * Math.max(3, ...values.map((value) => format(value).length));
+}
+
 // xAxis draws labels below the line at y. Each tick is a value and its text.
 function xAxis(x, y, labels) {
   const marks = labels.map(([value, text]) => [

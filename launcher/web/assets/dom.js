@@ -140,6 +140,11 @@ function select(label, value, options, onchange) {
   return h("label.field", h("span", label), h("select", attributes, items));
 }
 
+// withFlags marks the flags in a sentence as code.
+function withFlags(text) {
+  return text.split(/(--[a-z]+ \w+)/).map((part, i) => (i % 2 ? h("code.fit", part) : part));
+}
+
 // message draws a message of the launcher. Its hints get their own lines.
 function message(text) {
   const [first, ...hints] = text.split(/\n\s*hint: /);

@@ -7,7 +7,7 @@ function efficiencyView(e, o) {
   const perRow = page.width < 760 ? 1 : 2;
   const cores = e.cores ? plural(e.cores, "core") : "one slot";
   return [
-    h("div", e.advice.map((a) => notice(a.wasteful ? "warn" : "idle", h("div.advice", a.text)))),
+    h("div", e.advice.map((a) => notice(a.wasteful ? "warn" : "idle", h("div.advice", withFlags(a.text))))),
     h("section.card", h("div.stats",
       stat("Peak memory", e.total.peak_memory ? bytes(e.total.peak_memory) : "–", e.total.memory ? `of ${bytes(e.total.memory)} requested` : "none was requested"),
       stat("CPU use", percent(cpuShare(e.total)), `of ${cores} for each ${unit}`),
@@ -50,8 +50,9 @@ function memoryGauge(used, site, e) {
 function histogram({ max, counts }, width, unit, requested, format) {
   if (!counts.some(Boolean)) return h("p.muted", "Not measured.");
   const height = 200;
-  const x = scale(0, max, 52, width - 20);
   const y = scale(0, Math.max(...counts) * 1.05, height - 26, 20);
+  const yTicks = ticks(y, 36, 1);
+  const x = scale(0, max, marginFor(yTicks, count), width - 24);
   const step = max / counts.length;
   const bars = counts.map((n, i) => {
     const top = Math.min(y(n), y.start - 2);
@@ -62,5 +63,5 @@ function histogram({ max, counts }, width, unit, requested, format) {
     h("path.request", { d: `M${x(requested)} 4V${y.start}` }),
     h("text.mark-label", { x: x(requested) + (requested > max / 2 ? -6 : 6), y: 13, "text-anchor": requested > max / 2 ? "end" : "start" }, `requested ${format(requested)}`),
   ];
-  return chart("Histogram", width, height, {}, yAxis(x, y, ticks(y, 36, 1), count), bars, xAxis(x, y.start, ticks(x, 70).map((t) => [t, format(t)])), request);
+  return chart("Histogram", width, height, {}, yAxis(x, y, yTicks, count), bars, xAxis(x, y.start, ticks(x, 70).map((t) => [t, format(t)])), request);
 }

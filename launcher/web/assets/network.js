@@ -28,7 +28,7 @@ function networkView(network, o) {
   const used = Object.keys(linkKinds).filter((kind) => network.links.some((l) => l.kind === kind));
   const key = legend([
     ...used.map((kind) => [h("path.link", { class: kind, d: "M-11 0H11" }), linkKinds[kind]]),
-    [h("circle.worker.site-other", { r: 4 }), o.state === "running" ? "busy worker" : "worker"],
+    !o.name && [h("circle.worker.site-other", { r: 4 }), o.state === "running" ? "busy worker" : "worker"],
   ]);
   return [
     card("Overlay", summary.filter(Boolean).join(" · "), networkMap(network), key),
@@ -81,8 +81,8 @@ function networkMap(network) {
   const { boxes, bands, width, height, narrow } = layOut(network.nodes);
   const most = Math.max(1, ...network.links.map(traffic));
   const nodes = new Map(network.nodes.map((node) => [node.id, node]));
-  // A relayed link to a pilot is drawn from the pilot's hub, just below the link between those two.
-  const relayOf = (l) => l.kind === "relayed" && network.links.find((other) => other.b === l.b && nodes.get(other.a).role === "hub" && other !== l);
+  // A link to a pilot that is relayed or shares the hub's login is drawn from the hub, just below the hub's own link.
+  const relayOf = (l) => ["relayed", "login"].includes(l.kind) && network.links.find((other) => other.b === l.b && nodes.get(other.a).role === "hub" && other !== l);
   const lowered = (box) => ({ ...box, middle: box.middle + 6 });
   const lines = network.links.map((l) => {
     const relay = nodes.get(l.b).role === "pilot" && relayOf(l);
@@ -146,7 +146,7 @@ function nodeBox(node, box) {
   const state = node.folded ? "" : (node.dead && "dead") || (node.gone && "gone") || "";
   const tip = [
     nodeName(node),
-    node.slots && `${plural(node.workers ?? 0, "worker")}, ${plural(node.slots, "slot")}`,
+    node.slots && !page.overview.name && `${plural(node.workers ?? 0, "worker")}, ${plural(node.slots, "slot")}`,
     node.dead && (node.folded ? `${count(node.dead)} died or unreachable` : "died or unreachable"),
     node.gone && (node.folded ? `${count(node.gone)} left` : "has left"),
   ];
@@ -157,6 +157,7 @@ function nodeBox(node, box) {
   if (node.role === "launcher") [title, content] = [box.width > 100 && "Launcher", null];
   if (node.role === "pilot") content = node.slots > box.width / 30 ? right(`${count(node.workers)} / ${count(node.slots)}`) : workerDots(node, box);
   if (node.role === "pilot" && node.folded) content = [box.width > 200 && right(plural(node.workers ?? 0, "worker")), pilotCells(node, box)];
+  if (node.role === "pilot" && page.overview.name) content = right(plural(node.slots ?? 0, "slot")); // a session's workers belong to its jobs
   if (state) content = right(state === "dead" ? "✕ died" : "left");
   return h("g.node", { class: `${node.role} ${state}`, transform: `translate(${box.x} ${box.y})`, "data-tip": tip.filter(Boolean).join("\n") },
     h("rect.box", { width: box.width, height: box.height, rx: node.role === "hub" ? 17 : 8 }),

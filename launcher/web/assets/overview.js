@@ -26,9 +26,9 @@ function outcomeNotices(o) {
     : ["To clean up its sites, run ", h("code", `zorilla gc ${o.run}`), "."];
   return [
     o.error && notice(o.state === "interrupted" ? "warn" : "bad", message(o.error), failures),
-    o.state === "dead" && notice("bad", h("strong", "The launcher was killed. "), next),
+    o.state === "dead" && notice("bad", h("strong", "The launcher was killed. "), (o.can_attach || o.leftovers > 0) && next),
     o.state !== "dead" && o.leftovers > 0 && notice("warn", `${plural(o.leftovers, "resource")} may remain at the sites. `, next),
-    o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Efficiency: "), a.text, ". ", h("a", { href: link("efficiency") }, "Details"))),
+    o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Efficiency: "), withFlags(a.text), ". ", h("a", { href: link("efficiency") }, "Details"))),
   ];
 }
 
@@ -143,8 +143,9 @@ function siteCard(site, o) {
 }
 
 function pilotChip(pilot) {
-  const slots = pilot.state === "up" ? `${pilot.slots_in_use}/${pilot.slots}` : plural(pilot.slots, "slot");
-  const tip = [`Pilot on ${pilot.host}`, pilot.state === "up" ? `${pilot.slots_in_use} of ${plural(pilot.slots, "slot")} in use` : pilot.reason];
+  const working = pilot.state === "up" && !page.overview.name; // a session's workers belong to its jobs
+  const slots = working ? `${pilot.slots_in_use}/${pilot.slots}` : plural(pilot.slots, "slot");
+  const tip = [`Pilot on ${pilot.host}`, working ? `${pilot.slots_in_use} of ${plural(pilot.slots, "slot")} in use` : pilot.reason];
   return h("li", { class: pilot.state, "data-tip": tip.filter(Boolean).join("\n") },
     h("span.host", pilot.host), h("span.slots", pilot.state === "died" ? "✕ died" : slots));
 }

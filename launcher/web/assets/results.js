@@ -47,13 +47,14 @@ function resultsChart(results, index, width, [low, high, logarithmic], best) {
   const category = plot.scale === "category";
   const [first, last] = [bins[0].from, bins.at(-1).to];
   const logX = plot.scale === "log";
-  const x = scale(...(category ? [first - 0.5, last + 0.5] : padded(first, last, logX)), 52, width - 8, logX);
   const height = results.plots.length === 1 && width > 500 ? 340 : 250;
   const y = scale(...padded(low, high, logarithmic), height - 26, 6, logarithmic);
+  const yTicks = ticks(y, 32);
+  const x = scale(...(category ? [first - 0.5, last + 0.5] : padded(first, last, logX)), marginFor(yTicks, tickLabel), width - 8, logX);
   const middle = (bin) => x((bin.from + bin.to) / 2);
   const single = bins.every((bin) => bin.from === bin.to);
 
-  let labels = ticks(x, 80, plot.param === "task" ? 1 : 0).map((t) => [t, number(t, 3)]);
+  let labels = ticks(x, 80, plot.param === "task" ? 1 : 0).map((t) => [t, tickLabel(t)]);
   if (category || (single && bins.length <= 10)) {
     const room = Math.max(8, Math.floor((x.end - x.start) / Math.min(bins.length, 5) / 7));
     let right = -Infinity; // the end of the previous label
@@ -84,7 +85,7 @@ function resultsChart(results, index, width, [low, high, logarithmic], best) {
       ]];
   const winner = results.points.find((point) => point.task === best.task);
   return chart(`${results.metric} by ${plot.param}`, width, height, {},
-    yAxis(x, y, ticks(y, 32), (t) => number(t, 3)),
+    yAxis(x, y, yTicks, tickLabel),
     xAxis(x, y.start, labels),
     summary.map(([range]) => range),
     points,
@@ -99,7 +100,7 @@ function bestTable(results, best, params) {
       { title: "Task", cell: (task) => taskLink(task.task), class: "fit" },
       { title: results.metric, cell: (task) => h("strong", number(task.metrics[results.metric], 5)), class: "number" },
       ...params.map((name, i) => ({ title: name, cell: (task) => shorten(task.params[i], 40), class: "number mono" })),
-      ...others.map((name) => ({ title: name, cell: (task) => number(task.metrics[name]), class: "number" })),
+      ...others.map((name) => ({ title: name, cell: (task) => number(metricOf(task, name)), class: "number" })),
       { title: "Time", cell: (task) => duration(task.seconds), class: "number" },
       { title: "Site", cell: (task) => siteName(task.site), class: "fit" },
     ],

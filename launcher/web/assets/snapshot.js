@@ -24,7 +24,7 @@ function snapshotTasks(query) {
   const all = snapshot.tasks;
   const paramOf = (row, name) => row.params[all.params.findIndex((p) => p.name === name)];
   const column = (row, name) => {
-    if (name.startsWith("metric.")) return row.metrics?.[name.slice("metric.".length)];
+    if (name.startsWith("metric.")) return metricOf(row, name.slice("metric.".length));
     if (name.startsWith("param.")) return paramOf(row, name.slice("param.".length));
     return name === "result" ? row.error || row.result : row[name];
   };

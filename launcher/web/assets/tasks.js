@@ -11,12 +11,21 @@ function tasksRequest(query) {
   return query;
 }
 
+// metricOf returns one of a task's metrics. Its name comes from the task, and may be "constructor".
+function metricOf(task, name) {
+  return Object.hasOwn(task.metrics ?? {}, name) ? task.metrics[name] : null;
+}
+
 function taskLink(number) {
   return h("a.figure", { href: here({ task: number }) }, number);
 }
 
 function taskBadge(task) {
-  return badge(taskStates[task.state], task.state === "failed" && task.exit ? `exit ${task.exit}` : task.state);
+  return badge(taskStates[task.state], task.state === "failed" && task.exit ? `exit ${task.exit}` : stateName(task.state));
+}
+
+function stateName(state) {
+  return state === "waiting" && page.overview.state !== "running" ? "unfinished" : state;
 }
 
 function tasksView(tasks, o) {
@@ -69,7 +78,7 @@ function filters(tasks) {
   const filtered = [...query.keys()].some((key) => !["sort", "order", "offset", "task"].includes(key));
   return h("div.filters",
     input("Search", "text", { type: "search", placeholder: "number or text", "aria-keyshortcuts": "/" }),
-    select("State", query.get("state") ?? "", [["", "all"], ...states.map((s) => [s, s])], set("state")),
+    select("State", query.get("state") ?? "", [["", "all"], ...states.map((s) => [s, stateName(s)])], set("state")),
     menu("Site", "site", tasks.sites.map((site) => [site, site])),
     params,
     filtered && h("a.clear", { href: link("tasks") }, "Clear filters"));
@@ -88,9 +97,9 @@ function tasksTable(tasks, o) {
   return table(
     [
       column(o.sweep ? "Task" : "Rank", "task", (task) => taskLink(task.task), "fit"),
-      column("State", "state", taskBadge, "fit"),
+      column("State", "state", (task) => [taskBadge(task), task.retries && h("span.small.muted", ` attempt ${task.retries + 1}`)], "fit"),
       ...tasks.params.map((p, i) => column(p.name, `param.${p.name}`, (task) => shorten(task.params[i], 40), "fit mono")),
-      ...metrics.map((name) => column(name, `metric.${name}`, (task) => number(task.metrics?.[name]), "number")),
+      ...metrics.map((name) => column(name, `metric.${name}`, (task) => number(metricOf(task, name)), "number")),
       column("Site", "site", (task) => siteName(task.site), "fit"),
       column("Host", "host", (task) => shorten(task.host ?? "", 24), "fit"),
       column("Time", "seconds", (task) => task.seconds && duration(task.seconds), "number"),
@@ -130,13 +139,14 @@ function taskDetail(d) {
     ["Site", siteName(d.site)],
     ["Host", d.host],
     ["Started", d.start_s != null && `${elapsed(d.start_s, 0.1)} into the run`],
+    ["Earlier attempts", d.retries],
     ["Time", d.seconds && duration(d.seconds)],
     ["CPU time", d.cpu_s && duration(d.cpu_s)],
     ["Peak memory", d.memory && bytes(d.memory)],
   ];
   const list = h("dl", facts.filter(([, value]) => value).map(([name, value]) => h("div", h("dt", name), h("dd", value))));
   const head = [h("div", d.error && notice("bad", h("span.mono", d.error)), d.problem && notice("warn", d.problem)), list];
-  if (d.state === "waiting" && page.overview.sweep) return [head, h("p.muted", "The task has no output, because it has not run.")];
+  if (d.state === "waiting" && page.overview.sweep) return [head, h("p.muted", "The task has no output, because it has not finished in this run.")];
   if (d.omitted || !d.stdout) {
     const command = h("code", `zorilla logs ${page.route.run} ${d.task}`);
     return [head, d.result && h("pre", d.result), h("p.muted", "This report does not include the output. To see it, run ", command, ".")];
@@ -167,9 +177,10 @@ function filesSection(d) {
     const name = snapshot ? file.path : h("a", { href: fileAddress(d, file.path), download: true }, file.path);
     return h("li", h("span.mono", name), h("span.figure.muted", bytes(file.size)));
   });
-  const none = d.state === "running" ? "they arrive when it ends" : "none";
+  const none = d.state === "running" ? "they arrive when it ends" : !d.moved_to && "none";
   return h("section", h("div.section-head", h("h3", "Files"), h("div.aside", d.files.length ? count(d.files.length) + (d.more_files ? " or more" : "") : none)),
     h("div.previews", previews),
     h("ul.files", rows),
+    d.moved_to && h("p.muted", "At the end of the run, result files are moved to ", h("span.mono", d.moved_to), ". They are then not listed here."),
     d.dir && h("p.small.muted.mono", d.dir));
 }

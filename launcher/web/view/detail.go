@@ -31,7 +31,8 @@ type Detail struct {
 	Stderr     Output   `json:"stderr"`
 	Files      []File   `json:"files"`
 	MoreFiles  bool     `json:"more_files,omitempty"`
-	Problem    string   `json:"problem,omitempty"` // why the output is missing
+	MovedTo    string   `json:"moved_to,omitempty"` // the directory to which --out . moves the files of successful tasks
+	Problem    string   `json:"problem,omitempty"`  // why the output is missing
 }
 
 // Output is the end of a task's stdout or stderr.
@@ -68,6 +69,9 @@ func (r *Run) Detail(ctx context.Context, number, limit int) (Detail, error) {
 	}
 	if err != nil {
 		d.Problem = err.Error()
+	}
+	if r.started.InPlace {
+		d.MovedTo = r.info.Dir
 	}
 	dir, err := r.openTaskDir(number)
 	if err == nil {

@@ -23,6 +23,7 @@ type Overview struct {
 	Dir        string  `json:"dir,omitempty"`         // working directory of the command
 	Out        string  `json:"out,omitempty"`         // output directory; omitted if it does not exist
 	EarlierRun string  `json:"earlier_run,omitempty"` // the run whose unfinished tasks this run executes
+	LaterRun   string  `json:"later_run,omitempty"`   // a rerun, which may have replaced the output of this run's unfinished tasks
 	MaxCost    float64 `json:"max_usd,omitempty"`
 
 	CanCancel bool `json:"can_cancel"`
@@ -46,8 +47,8 @@ type Overview struct {
 // A Site is the state of one site.
 type Site struct {
 	record.SiteStatus
-	SlotsInUse int     `json:"slots_in_use"`
-	Pilots     []Pilot `json:"pilots"` // those that died come first, then those that are up
+	SlotsInUse int     `json:"slots_in_use"` // by this run's workers; a session has none of its own
+	Pilots     []Pilot `json:"pilots"`       // those that died come first, then those that are up
 	MorePilots int     `json:"more_pilots,omitempty"`
 }
 
@@ -71,6 +72,7 @@ func (r *Run) Overview(limit int) Overview {
 		Error:     format.Shortened(status.Error, maxMessage),
 		Dir:       r.info.Dir,
 		MaxCost:   r.started.MaxCost,
+		LaterRun:  r.laterRun,
 		CanCancel: r.live() && r.info.Name == "",
 		CanAttach: resumable,
 		Sites:     r.sites(limit),
@@ -99,7 +101,8 @@ func (r *Run) Overview(limit int) Overview {
 		}
 		o.Running = min(o.Running, busy)
 	}
-	o.CanRerun = o.Sweep && !r.info.Running && !resumable && o.Done < o.Total && o.Out != ""
+	o.CanRerun = o.Sweep && o.Done < o.Total && !r.info.Running && !resumable && r.laterRun == "" && r.tableErr == nil &&
+		(o.Out != "" || status.NotStarted)
 	if !r.complete {
 		o.Loading = new(round(float64(r.tail.Offset) / float64(max(1, r.tail.Size))))
 	}

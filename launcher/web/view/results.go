@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"unicode"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -58,10 +58,25 @@ type Point struct {
 	Y    float64   `json:"y"`
 }
 
-// higherIsBetter lists the words in a metric's name that suggest that it should be maximized.
-var higherIsBetter = []string{
-	"acc", "accuracy", "auc", "auroc", "bleu", "f1", "fitness", "iou", "map", "precision", "r2", "recall", "reward",
-	"score", "speedup", "throughput",
+var (
+	metricWord     = lazyregexp.New(`[A-Z]*[a-z0-9]*`) // also splits names such as valAccuracy
+	lowerIsBetter  = []string{"cost", "err", "error", "loss", "penalty", "time"}
+	higherIsBetter = []string{
+		"acc", "accuracy", "auc", "auroc", "bleu", "f1", "fitness", "iou", "map", "precision", "r2", "recall",
+		"reward", "score", "speedup", "throughput",
+	}
+)
+
+// goalOf guesses from a metric's name whether it should be minimized or maximized.
+func goalOf(name string) string {
+	words := append(each(metricWord.FindAllString(name, -1), strings.ToLower), strings.ToLower(name))
+	has := func(list []string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(list, word) })
+	}
+	if has(higherIsBetter) && !has(lowerIsBetter) {
+		return "max"
+	}
+	return "min"
 }
 
 // Results plots the named metric. If name is empty, it plots the first metric.
@@ -80,11 +95,7 @@ func (r *Run) Results(name string, points int) (Results, error) {
 	if m == nil {
 		return res, fmt.Errorf("%w: no task has printed %q", ErrQuery, name)
 	}
-	res.Metric, res.Goal = name, "min"
-	words := strings.FieldsFunc(strings.ToLower(name), func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) })
-	if slices.ContainsFunc(words, func(word string) bool { return slices.Contains(higherIsBetter, word) }) {
-		res.Goal = "max"
-	}
+	res.Metric, res.Goal = name, goalOf(name)
 
 	has := func(i int) bool { return !math.IsNaN(m.values[i]) }
 	lowest, count := t.top(maxBest, has, func(a, b int) int { return cmp.Compare(m.values[a], m.values[b]) })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -37,6 +38,9 @@ type Run struct {
 	packed   *results.Packed
 	lastLive Detail // the running task whose output was fetched last
 
+	laterRun string          // a run that has written to the same output directory since
+	compared map[string]bool // the runs whose output directories are known
+
 	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
 	// tasks.csv.
 	lacksDone bool         // tasks were done before the newest launcher started, and tasks.csv has not been read
@@ -57,10 +61,11 @@ func Open(state *record.State, name string) (*Run, error) {
 
 func (r *Run) reset(s *source) {
 	*r = Run{
-		source: s,
-		tail:   record.NewTail(s.info.Path),
-		table:  newTable(new(tasks.Sweep)),
-		packed: results.NewPacked(s.info.Out),
+		source:   s,
+		tail:     record.NewTail(s.info.Path),
+		table:    newTable(new(tasks.Sweep)),
+		packed:   results.NewPacked(s.info.Out),
+		compared: make(map[string]bool),
 	}
 }
 
@@ -105,6 +110,7 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 		r.readMissingTasks()
 	}
 	if r.complete && !r.info.Running {
+		r.findLaterRun()
 		r.history.closeAll()
 		r.table.stopRunning(r.history.last)
 	}
@@ -113,6 +119,24 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 		r.setRunning(running)
 	}
 	return nil
+}
+
+// findLaterRun looks for a rerun of an unfinished sweep. It reads the record of each other run once.
+func (r *Run) findLaterRun() {
+	if sweep := r.info.Status.Sweep; sweep == nil || sweep.Done == sweep.Tasks || r.laterRun != "" {
+		return
+	}
+	names, _ := r.state.Names() // the next update tries again
+	for _, name := range names {
+		if r.compared[name] {
+			continue
+		}
+		r.compared[name] = true
+		other, err := r.state.Run(name)
+		if err == nil && other.Out == r.info.Out && other.Time.After(r.info.Time) {
+			r.laterRun = name
+		}
+	}
 }
 
 // askRunning returns the running tasks of a sweep, and reports whether its launcher has listed them.
@@ -142,32 +166,39 @@ func (r *Run) add(e record.Event) {
 			r.addWorker(at, d)
 		}
 	case record.TasksEnded:
-		place := r.table.places.id(Place{d.Site, d.Host})
-		origin := float64(r.info.Time.UnixMicro()) / 1e6
 		for i := range d.Tasks {
-			t := &d.Tasks[i]
-			start := at - t.Seconds
-			if t.Started != 0 {
-				start = min(max(0, t.Started-origin), at) // the pilot may lie
-			}
-			one := row{
-				state:   stateOfExit(t.Exit),
-				exit:    int16(t.Exit),
-				place:   place,
-				start:   start,
-				seconds: float32(t.Seconds),
-				cpu:     float32(t.CPU),
-				memory:  t.Memory,
-				result:  t.Result,
-			}
-			r.table.set(r.table.index(t.Task), one, t.Reason)
-			r.history.taskEnded(Place{d.Site, d.Host}, start+t.Seconds)
+			r.addTask(at, Place{d.Site, d.Host}, &d.Tasks[i])
 		}
 	case record.TasksAgain:
+		for i := range d.Attempts {
+			r.addTask(at, Place{d.Site, d.Host}, &d.Attempts[i])
+		}
 		for _, number := range d.Numbers {
 			r.discard(r.table.index(number))
 		}
 	}
+}
+
+// addTask records an attempt of a task that was reported at the given time.
+func (r *Run) addTask(at float64, place Place, t *record.TaskEnded) {
+	const longest = 1e9 // seconds; a damaged record must not produce infinite figures
+	seconds := min(t.Seconds, longest)
+	start := at - seconds
+	if t.Started != 0 {
+		start = t.Started - float64(r.info.Time.UnixMicro())/1e6
+	}
+	one := row{
+		state:   stateOfExit(t.Exit),
+		exit:    int16(t.Exit),
+		place:   r.table.places.id(place),
+		start:   min(max(0, start), at), // the pilot may lie
+		seconds: float32(seconds),
+		cpu:     float32(min(t.CPU, longest)),
+		memory:  t.Memory,
+		result:  t.Result,
+	}
+	r.table.set(r.table.index(t.Task), one, t.Reason)
+	r.history.taskEnded(place, one.start+seconds)
 }
 
 // discard makes a task wait again. The time of its attempt stays on the timeline.
@@ -178,6 +209,7 @@ func (r *Run) discard(index int) {
 	if one := &r.table.rows[index]; one.state.ended() && one.started() {
 		attempt := span{site: r.table.places.values[one.place].Site, from: one.start, to: one.start + float64(one.seconds)}
 		r.history.wasted = append(r.history.wasted, attempt)
+		r.table.retries[index]++
 	}
 	r.table.set(index, row{}, "")
 }
@@ -302,6 +334,9 @@ func (r *Run) readMissingTasks() {
 		r.repaired = r.stamp
 	}
 	saved, err := results.ReadTable(r.info.Out, r.table.sweep)
+	if err == nil {
+		_, err = os.Stat(filepath.Join(r.info.Out, tasks.TableName))
+	}
 	if err != nil {
 		r.history.warn(Warning{At: r.now, Text: fmt.Sprintf("some finished tasks may be listed as waiting: %v", err)})
 		return
@@ -333,6 +368,9 @@ func (r *Run) problems() (list []string) {
 	}
 	if r.cutOff() {
 		list = append(list, "the run's record ends in the middle of a line, so its last events are missing")
+	}
+	if r.tail.Size == 0 && !r.info.Running {
+		list = append(list, "the run's record has no events")
 	}
 	for _, err := range []error{r.info.Err, r.tableErr} {
 		if err != nil {

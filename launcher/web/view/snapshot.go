@@ -17,7 +17,8 @@ type Snapshot struct {
 
 	// Tasks has all tasks if they fit. Otherwise it has examples of each failure, the tasks that other views
 	// list, and then failed, slow and early tasks. They are sorted by index.
-	Tasks Tasks `json:"tasks"`
+	Tasks        Tasks `json:"tasks"`
+	OmittedTasks int   `json:"omitted_tasks"` // number of tasks that are not in Tasks.Rows
 	// Details has the output of the first of those tasks.
 	Details []Detail `json:"details"`
 }
@@ -80,5 +81,6 @@ func (r *Run) Snapshot(ctx context.Context, rows int) Snapshot {
 	}
 	slices.Sort(indices)
 	s.Tasks.Rows = r.rowsAt(indices)
+	s.OmittedTasks = len(t.rows) - len(indices)
 	return s
 }

@@ -84,6 +84,7 @@ type table struct {
 	rows    []row
 	indices map[int]int // by task number; built only if the numbers are not consecutive
 	count   [stateCount]int
+	retries map[int]int // number of discarded attempts, by index
 	params  []*param
 	metrics []*metric
 
@@ -132,6 +133,7 @@ func newTable(sweep *tasks.Sweep) *table {
 		reasons:  newInterner[string](),
 		patterns: newInterner[string](),
 		groups:   []int32{0},
+		retries:  make(map[int]int),
 	}
 	t.count[waiting] = len(t.rows)
 	stride := len(t.rows)

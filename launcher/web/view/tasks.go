@@ -30,6 +30,7 @@ type Task struct {
 	Start   *float64           `json:"start_s,omitempty"`
 	Seconds float64            `json:"seconds,omitempty"`
 	Exit    int                `json:"exit,omitempty"`
+	Retries int                `json:"retries,omitempty"` // number of earlier attempts
 	CPU     float64            `json:"cpu_s,omitempty"`
 	Memory  int64              `json:"memory,omitempty"`  // peak memory use in bytes
 	Result  string             `json:"result,omitempty"`  // the start of the last line of stdout
@@ -161,6 +162,7 @@ func (r *Run) rowAt(index int) Task {
 		Place:   t.places.values[one.place],
 		Seconds: round(r.seconds(one)),
 		Exit:    int(one.exit),
+		Retries: max(t.retries[index], int(one.attempt)-1),
 		CPU:     round(float64(one.cpu)),
 		Memory:  one.memory,
 		Result:  format.Shortened(one.result, maxText),

@@ -252,8 +252,8 @@ func TestIdleWorkersOfSweepAreNotBusy(t *testing.T) {
 	}
 	r.At(0, viewtest.Worker(0, 1, "lab", "lab1", record.WorkerRunning), viewtest.Worker(1, 1, "lab", "lab1", record.WorkerRunning))
 	r.At(0, viewtest.Worker(2, 1, "das", "das1", record.WorkerRunning))
-	r.At(1, ended("lab", task(1, 0, 1)), ended("das", task(3, 0, 1)))
-	r.At(1, record.TasksAgain{Tasks: 1, Done: 1, Numbers: []int{1}})
+	r.At(1, ended("das", task(3, 0, 1)))
+	r.At(1, record.TasksAgain{Site: "lab", Host: "lab1", Tasks: 1, Numbers: []int{1}, Attempts: []record.TaskEnded{task(1, 0, 1)}})
 	r.At(2, ended("lab", task(1, 1, 2)))
 	r.At(3, viewtest.Worker(2, 1, "das", "das1", record.WorkerLost)) // it was running task 4
 	r.At(5, ended("lab", task(2, 0, 5), task(4, 3, 4)))
@@ -307,6 +307,22 @@ func TestRerunIncludesEarlierTasks(t *testing.T) {
 	check(t, "lowest", numbers(results.Lowest), []int{1, 2})
 	check(t, "waiting", numbers(query(t, run, view.Query{State: "waiting"}).Rows), []int{3})
 	check(t, "tasks on the timeline", run.Timeline(view.Window{Buckets: 1}).Tasks, 1)
+}
+
+func TestRunThatWasContinuedCannotBeRerun(t *testing.T) {
+	state := newState(t)
+	r := viewtest.NewRun(t, state, record.RunStarted{}, array(1))
+	r.End(1, record.OutcomeInterrupted)
+	run := open(t, state, r.Name)
+	check(t, "can be rerun", run.Overview(1).CanRerun, true)
+	later, err := state.Create(record.Header{Run: "laterrun", Out: r.Out})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer later.Close()
+	update(t, run)
+	o := run.Overview(1)
+	check(t, "after the rerun", fmt.Sprint(o.CanRerun, " ", o.LaterRun), "false laterrun")
 }
 
 func TestLargeRecordIsReadInSteps(t *testing.T) {

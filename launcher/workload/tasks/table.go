@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // TableName is the name of the file in an output directory that lists the outcome of each task.
@@ -277,6 +279,9 @@ func (r *Row) parseNumbers(cells []string) error {
 	return errors.Join(errs[:]...)
 }
 
+// colourCode matches the escape sequences with which programs colour their output or move the cursor.
+var colourCode = lazyregexp.New(`\x1b\[[0-?]*[ -/]*[@-~]`)
+
 // LastLine returns the last non-blank line of text in the form stored in the table: as valid UTF-8, and
 // without control characters other than tab. It truncates the line to 1000 bytes, unless the line is a JSON
 // object of at most [MaxObject] bytes. Text may be the tail of a longer output.
@@ -284,6 +289,9 @@ func LastLine(text []byte) string {
 	text = bytes.TrimRight(text, "\r\n \t")
 	line := text[bytes.LastIndexByte(text, '\n')+1:]
 	line = line[bytes.LastIndexByte(line, '\r')+1:] // a progress bar overwrites its own line
+	if bytes.IndexByte(line, '\x1b') >= 0 {
+		line = []byte(colourCode.ReplaceAllString(string(line), ""))
+	}
 	if len(line) > MaxObject || len(line) > maxResult && Fields(string(line)) == nil {
 		line = line[:maxResult]
 	}

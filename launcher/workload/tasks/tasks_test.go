@@ -181,7 +181,7 @@ func TestLastLine(t *testing.T) {
 		"a\nb\n":                  "b",
 		"a\nb":                    "b",
 		"10 %\r50 %\rdone\r\n\n":  "done",
-		"a\x1b[1mb\xff\n":         "a[1mb",
+		"a\x1b[1mb\xff\n":         "ab",
 		"x\n" + longLine + "\n\n": longLine[:1000],
 		longObject + "\n":         longObject,
 		longObject + "}":          longObject[:1000],

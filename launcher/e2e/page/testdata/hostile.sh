@@ -7,4 +7,5 @@ case $1 in
 esac
 echo "$script" | tee page.html picture.png '<img src=x onerror=alert(1)>'
 echo '<svg xmlns="http://www.w3.org/2000/svg" onload="window.pwned = 1"/>' >picture.svg
-echo '{"</script><img src=x onerror=alert(1)>": '"$1"'}'
+[ "$1" = 1 ] && key=constructor || key=__proto__
+echo '{"</script><img src=x onerror=alert(1)>": '"$1, \"$key\": 1}"

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -90,10 +93,10 @@ func millionTasks(b *testing.B) {
 	u := newLocalUser(b)
 	name := writeMillion(b, u.state)
 	for b.Loop() {
-		var stop func() *os.ProcessState
+		var server *exec.Cmd
 		first := timed(func() {
 			var address string
-			address, stop = u.serve()
+			address, server = u.serve()
 			u.open(address + "#/" + name)
 			u.await("text('.stat').includes('1,000,000 of 1,000,000')")
 		})
@@ -118,7 +121,7 @@ func millionTasks(b *testing.B) {
 			slowest = max(slowest, timed(func() { u.visit(name+"/"+v[0], v[1]) }))
 		}
 		b.ReportMetric(slowest, "s-slowest-other-view")
-		stop()
+		server.Process.Kill()
 
 		info, err := os.Stat(u.zorilla(0, "report", name))
 		if err != nil {
@@ -128,44 +131,55 @@ func millionTasks(b *testing.B) {
 	}
 }
 
-// openPage compares sweeps of trivial tasks with and without an open page, which shows the overview or the table.
-// The browser runs on the same machine as the tasks.
+// openPage measures how much an open page slows a sweep of trivial tasks, which uses all cores. The browser runs on
+// the same machine. To cancel out the machine's noise, the page's server is suspended in alternate periods of one
+// long sweep, during which the page is idle. The result is the median ratio of the tasks started in adjacent periods.
 func openPage(b *testing.B) {
-	const rounds, size = 15, 10_500
+	const pairs, period = 40, 1500 * time.Millisecond
 	u := newLocalUser(b)
-	address, _ := u.serve()
-	sweep := func(route string) float64 {
-		u.call("Page.navigate", object{"url": "about:blank"}, nil)
-		out := filepath.Join(b.TempDir(), "out")
-		name := u.zorilla(0, "run", "--detach", "--out", out, "--array", fmt.Sprint("1-", size), "/bin/echo", "{}")
-		if route != "" {
-			u.open(address + "#/" + name + route)
-		}
-		u.zorilla(0, "attach", "--quiet", name)
-		var wall float64
-		e2e.Eventually(b, "the report is written", waitTimeout, func() bool {
-			report, err := record.ReadReport(filepath.Join(out, "report.json"))
-			wall = report.Wall
-			return err == nil
-		})
-		return wall
-	}
+	address, server := u.serve()
+	defer server.Process.Signal(syscall.SIGCONT)
 	for b.Loop() {
-		routes := []string{"", "/overview", "/tasks"}
-		ratios := make(map[string][]float64)
-		for range rounds {
-			took := make(map[string]float64)
-			for _, i := range rand.Perm(len(routes)) {
-				took[routes[i]] = sweep(routes[i])
+		name := u.zorilla(0, "run", "--detach", "--array", "1-1000000", "/bin/echo", "{}")
+		u.open(address + "#/" + name)
+		views := [][2]string{{"overview", ".site"}, {"tasks?state=done&order=desc", "tr.link"}}
+		begins := make([][]time.Time, len(views)) // of the periods; the page works in the even ones
+		for i, v := range views {
+			u.visit(name+"/"+v[0], v[1])
+			for n := range 2 * pairs {
+				server.Process.Signal([]syscall.Signal{syscall.SIGCONT, syscall.SIGSTOP}[n%2])
+				begins[i] = append(begins[i], time.Now())
+				<-time.After(period)
 			}
-			for _, route := range routes[1:] {
-				ratios[route] = append(ratios[route], took[route]/took[""])
-			}
+			server.Process.Signal(syscall.SIGCONT)
 		}
-		for _, route := range routes[1:] {
-			slices.Sort(ratios[route])
-			b.Logf("%s: time with the page divided by time without: %.3f", route, ratios[route])
-			report(b, 100*(ratios[route][rounds/2]-1), 3, "%-slower-with"+route)
+		u.visit(name+"/overview", ".site")
+		<-time.After(2 * period) // the results of the last period must arrive
+		u.zorilla(0, "cancel", name)
+		u.await("$('.run-title .badge.idle')")
+
+		var starts []float64
+		u.state.History(name, func(e record.Event) {
+			ended, _ := e.Data.(record.TasksEnded)
+			for _, task := range ended.Tasks {
+				starts = append(starts, task.Started)
+			}
+		})
+		slices.Sort(starts)
+		startedIn := func(begin time.Time) float64 {
+			from, _ := slices.BinarySearch(starts, float64(begin.UnixMicro())/1e6)
+			to, _ := slices.BinarySearch(starts, float64(begin.Add(period).UnixMicro())/1e6)
+			return float64(to - from)
+		}
+		for i, v := range views {
+			var ratios []float64
+			for n := 0; n < 2*pairs; n += 2 {
+				ratios = append(ratios, startedIn(begins[i][n+1])/startedIn(begins[i][n]))
+			}
+			slices.Sort(ratios)
+			b.Logf("%s: quartiles of the ratios: %.3f %.3f %.3f", v[0], ratios[pairs/4], ratios[pairs/2], ratios[3*pairs/4])
+			view, _, _ := strings.Cut(v[0], "?")
+			report(b, 100*(ratios[pairs/2]-1), 3, "%-slower-with-"+view)
 		}
 	}
 }
