@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view/viewtest"
@@ -134,8 +136,10 @@ func millionTasks(b *testing.B) {
 // openPage measures how much an open page slows a sweep of trivial tasks, which uses all cores. The browser runs on
 // the same machine. To cancel out the machine's noise, the page's server is suspended in alternate periods of one
 // long sweep, during which the page is idle. The result is the median ratio of the tasks started in adjacent periods.
+// That is still noisier than the target, so the benchmark checks the share of all cores that the browser and the server
+// use, which is the time that they take from the tasks.
 func openPage(b *testing.B) {
-	const pairs, period = 40, 1500 * time.Millisecond
+	const pairs, period = 10, 5 * time.Second
 	u := newLocalUser(b)
 	address, server := u.serve()
 	defer server.Process.Signal(syscall.SIGCONT)
@@ -146,12 +150,16 @@ func openPage(b *testing.B) {
 		begins := make([][]time.Time, len(views)) // of the periods; the page works in the even ones
 		for i, v := range views {
 			u.visit(name+"/"+v[0], v[1])
+			cpu := -cpuSeconds(u.pid) - cpuSeconds(server.Process.Pid)
 			for n := range 2 * pairs {
 				server.Process.Signal([]syscall.Signal{syscall.SIGCONT, syscall.SIGSTOP}[n%2])
 				begins[i] = append(begins[i], time.Now())
 				<-time.After(period)
 			}
 			server.Process.Signal(syscall.SIGCONT)
+			cpu += cpuSeconds(u.pid) + cpuSeconds(server.Process.Pid)
+			view, _, _ := strings.Cut(v[0], "?")
+			report(b, 100*cpu/(pairs*period).Seconds()/float64(runtime.NumCPU()), 3, "%-of-cores-for-"+view)
 		}
 		u.visit(name+"/overview", ".site")
 		<-time.After(2 * period) // the results of the last period must arrive
@@ -179,9 +187,24 @@ func openPage(b *testing.B) {
 			slices.Sort(ratios)
 			b.Logf("%s: quartiles of the ratios: %.3f %.3f %.3f", v[0], ratios[pairs/4], ratios[pairs/2], ratios[3*pairs/4])
 			view, _, _ := strings.Cut(v[0], "?")
-			report(b, 100*(ratios[pairs/2]-1), 3, "%-slower-with-"+view)
+			b.ReportMetric(100*(ratios[pairs/2]-1), "%-slower-with-"+view)
 		}
 	}
+}
+
+// cpuSeconds returns the CPU time of a process and its descendants.
+func cpuSeconds(pid int) (seconds float64) {
+	all, _ := procstat.List("/proc")
+	for family := []int{pid}; len(family) > 0; family = family[1:] {
+		for _, p := range all {
+			if p.PID == family[0] {
+				seconds += (p.CPU + p.ChildCPU).Seconds()
+			} else if p.Parent == family[0] {
+				family = append(family, p.PID)
+			}
+		}
+	}
+	return seconds
 }
 
 // eventDelay measures the time from an event about a finished task until the page shows it.
@@ -195,7 +218,7 @@ func eventDelay(b *testing.B) {
 		u.await("text('.counts').includes('1 running')")
 		slowest := 0.0
 		for task := 1; task <= rounds; task++ {
-			u.eval(fmt.Sprintf("new Promise((resolve) => setTimeout(resolve, %d))", rand.IntN(500))) // vary the phase of the polls
+			u.eval(fmt.Sprintf("new Promise((resolve) => setTimeout(resolve, %d))", rand.IntN(750))) // vary the phase of the polls
 			os.WriteFile(filepath.Join(gates, strconv.Itoa(task)), nil, 0o600)
 			u.await("text('.counts').startsWith('%d done')", task)
 			shown := time.Now()

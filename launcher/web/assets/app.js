@@ -15,8 +15,9 @@ const page = {
   dialog: null, // a question that waits for the user's confirmation
 };
 
-const pollInterval = 500; // milliseconds
-const restingInterval = 900; // for a run that has ended
+// Drawing must not take the processor from a run on the same machine. The intervals are in milliseconds.
+const pollInterval = 750; // for the overview, the list of runs and an open task
+const viewInterval = 5000; // for the other views, unless something has happened
 const hiddenInterval = 30_000; // for a hidden page, which only keeps its server alive
 const fetchTimeout = 20_000;
 
@@ -81,9 +82,13 @@ async function fetchJSON(path, query, { method = "GET", cost = {} } = {}) {
 
 let polling = new AbortController();
 
-// poll updates page[field] until the address changes. A view that takes long to load and draw is updated less
-// often, so that the page does not take the processor from the run.
+function sleep(milliseconds) {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+}
+
+// poll updates page[field] until the address changes.
 async function poll(field, path, query, signal) {
+  const pace = field === "data" ? viewPace() : (spent) => sleep(Math.max(pollInterval, Math.min(3000, 5 * spent)));
   for (let previous; !signal.aborted; ) {
     const cost = { server: 0 };
     const reply = await fetchJSON(path, query(), { cost }).catch((error) => error);
@@ -98,12 +103,41 @@ async function poll(field, path, query, signal) {
       render();
     }
     if (snapshot) return;
-    let delay = field === "runs" || page.overview?.state === "running" ? pollInterval : restingInterval;
-    const spent = cost.server + performance.now() - began;
-    delay = Math.max(delay, field === "data" ? Math.min(10_000, 20 * spent) : Math.min(3000, 5 * spent));
-    if (page.overview?.loading != null && !failed) delay = field === "overview" ? 0 : pollInterval;
-    await new Promise((resolve) => setTimeout(resolve, document.hidden ? hiddenInterval : delay));
+    if (document.hidden) {
+      await sleep(hiddenInterval);
+    } else if (page.overview?.loading != null && !failed) {
+      await sleep(field === "overview" ? 0 : pollInterval);
+    } else {
+      await pace(cost.server + performance.now() - began);
+    }
   }
+}
+
+// viewPace returns a function that waits until the current view should be loaded again. Its argument is the time that
+// the last load took. The view follows a change of the overview at once, and again a moment later, because the two
+// may be out of step. A steady stream of changes uses up the credit for that, and the view is then loaded
+// every few seconds.
+function viewPace() {
+  const maxCredit = 6;
+  const step = 100;
+  const activity = (o = page.overview) => o && JSON.stringify([o.state, o.done, o.failed, o.running, o.loading, o.sites.map((s) => [s.state, s.up])]);
+  let credit = maxCredit;
+  let seen = activity();
+  let again = true;
+  return async (spent) => {
+    for (let waited = 0; waited < Math.max(viewInterval, 40 * spent); waited += step) {
+      const changed = activity() !== seen;
+      const ended = changed && page.overview?.state !== "running";
+      if (ended || (credit >= 1 && (changed || (again && waited >= pollInterval)))) {
+        credit = Math.max(0, credit - 1);
+        break;
+      }
+      credit = Math.min(maxCredit, credit + step / Math.max(2 * viewInterval, 80 * spent));
+      await sleep(step);
+    }
+    again = activity() !== seen;
+    seen = activity();
+  };
 }
 
 // navigate shows the current address. The old data of the same view stays visible until the new data arrives.
@@ -208,6 +242,8 @@ function visibleViews() {
   return Object.entries(views()).filter(([, view]) => !view.hidden);
 }
 
+let drawn = { inputs: [] }; // the last view that was drawn
+
 function currentView() {
   const view = views()[page.route.view];
   const error = page.errors.data;
@@ -215,8 +251,12 @@ function currentView() {
     return empty("This view cannot be shown", error.message, ". ", h("a", { href: link(page.route.view) }, "Reset the view"), ".");
   }
   if (view.request && !page.data) return h("p.loading", "Loading…");
+  // Drawing a large view again is slow, and of the overview it needs only the sites and the state.
+  const o = page.overview;
+  const inputs = [view.request ? page.data : {}, page.route, page.width, selection?.to, o.state, o.sites.length];
   try {
-    return view.draw(page.data, page.overview);
+    if (inputs.some((input, i) => input !== drawn.inputs[i])) drawn = { inputs, view: view.draw(page.data, o) };
+    return drawn.view;
   } catch (failure) {
     reportError(failure);
     return empty("This view cannot be drawn", `This is a fault in Zorilla: ${failure}`);
@@ -241,6 +281,7 @@ function runHeader(o) {
   const facts = [
     `started ${clock(o.started)}`,
     o.state === "running" ? `running for ${duration(Math.floor(o.seconds))}` : `took ${duration(o.seconds)}`,
+    o.state === "running" && o.sweep && page.route.view !== "overview" && `${count(o.done)} of ${count(o.total)} done, ${count(o.failed)} failed`,
     o.ended && `exit status ${o.exit}`,
     o.session && ["in session ", runLink(o.session)],
     o.earlier_run && ["continues ", runLink(o.earlier_run)],

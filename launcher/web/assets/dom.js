@@ -31,11 +31,11 @@ function patch(parent, children) {
       }
       node = fresh;
     }
-    if (child.tag) {
+    if (!child.tag) {
+      if (node.data !== String(child)) node.data = child;
+    } else if (node.patchAttributes !== child.attributes) { // otherwise it is the same description as last time
       patch(node, child.children);
       setAttributes(node, child.attributes);
-    } else if (node.data !== String(child)) {
-      node.data = child;
     }
     node = node.nextSibling;
   }

@@ -91,6 +91,7 @@ function zoomHandlers(line, x, describe) {
     onpointerup: () => {
       const { from, to } = selection ?? {};
       selection = null;
+      render();
       if (Math.abs(to - from) > 5) setWindow(line, time(Math.min(from, to)), time(Math.max(from, to)));
     },
   };
