@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -35,6 +36,9 @@ type Grid struct {
 
 	clientPort port
 	machine    *machine
+
+	booting sync.Mutex // held while a [Server] starts
+	servers int        // number of servers
 }
 
 // Cluster is one of the clusters of a [Grid]. Its methods are safe for concurrent use.
@@ -158,7 +162,7 @@ func (c *Cluster) configureHosts() {
 		h.disks = []disk{{dir: filepath.Join(c.dir, "disks", h.Name, "home"), at: "/home"}}
 		if c.Spec.Shared != "" {
 			h.disks = slices.DeleteFunc(h.disks, func(d disk) bool { return d.at == c.Spec.Shared })
-			h.disks = append(h.disks, disk{filepath.Join(c.dir, "disks", c.Spec.Name, "shared"), c.Spec.Shared, true})
+			h.disks = append(h.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, "shared"), at: c.Spec.Shared, shared: true})
 		}
 		for _, at := range c.system.shares() {
 			h.disks = append(h.disks, disk{dir: filepath.Join(c.dir, "disks", c.Spec.Name, path.Base(at)), at: at})

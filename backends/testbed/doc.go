@@ -19,7 +19,8 @@
 //	        │             └─ inner2      no route from the client
 //	        └─ noforward ─── inner3      sshd forbids all forwarding
 //
-// A [SystemdHost] is the exception: it boots a root file system of its own, with systemd as process 1.
+// Two kinds of host boot a root file system of their own. A [Server] has Debian packages that the machine
+// must not have, and a [SystemdHost] has systemd as process 1.
 //
 // The client is only a network namespace. [Net.Dial] makes connections from it, and [Net.Command] runs
 // programs in it, which see the machine's files.

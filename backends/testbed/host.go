@@ -48,6 +48,7 @@ type Host struct {
 	net          *os.File   // network namespace
 	switches     *os.File   // network namespace of the bridges that the host is connected to
 
+	root    string                      // directories of a [Server]'s root file system, as in lowerdir; empty for the machine's
 	disks   []disk                      // directories that survive [Cluster.Reboot]
 	files   func() []hostFile           // returns additional files for populate to write; may be nil
 	daemons func(context.Context) error // starts the host's daemons other than sshd; may be nil
@@ -56,6 +57,7 @@ type Host struct {
 
 	mu       sync.Mutex
 	baseline map[string]fileState // files that do not count as leftovers, by path
+	resident []string             // lines of [Host.Leftovers] that describe daemons
 }
 
 // hostRun is the state of a host from one boot until it stops.
@@ -68,8 +70,9 @@ type hostRun struct {
 // disk is a directory of the machine that is mounted on a host. It survives a reboot, and several hosts
 // may mount the same one.
 type disk struct {
-	dir, at string
-	shared  bool
+	dir, at  string
+	shared   bool
+	readOnly bool // also includes the mounts below dir
 }
 
 // hostFile is a file that is written before a host starts.
@@ -89,7 +92,7 @@ func (h *Host) boot(ctx context.Context, lifeline *os.File, m *machine) error {
 	defer stdout.Close()
 	var stderr bytes.Buffer
 	init := &exec.Cmd{Stdout: w, Stderr: &stderr, ExtraFiles: []*os.File{lifeline}, Env: environment("root", "/root")}
-	err = startInit(h.net, m.mountpoint, h.Name, h.disks, init, func() error { return m.populate(h) })
+	err = startInit(h.net, h.root, m.mountpoint, h.Name, h.disks, init, func() error { return m.populate(h) })
 	w.Close()
 	if err != nil {
 		return err

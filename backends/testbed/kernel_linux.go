@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -78,8 +79,10 @@ func inHost(pidfd *os.File, fn func() error) error {
 }
 
 // initScript is process 1 of a host. It reaps orphans. It exits when the last writer closes the pipe on
-// its descriptor 3, and the kernel then kills all other processes of the host.
+// its descriptor 3, and the kernel then kills all other processes of the host. Its arguments are paths to make
+// read-only.
 const initScript = `mount -t proc -o nosuid,nodev,noexec proc /proc || exit 1
+for path; do mount -o bind,ro "$path" "$path" || exit 1; done
 echo up
 exec >/dev/null 2>&1
 cat <&3 &
@@ -87,12 +90,15 @@ wait $!`
 
 // startInit builds a host's root file system on the empty directory dir, and mounts the disks in it. With
 // that root in place, it calls populate and starts process 1. None of the mounts is visible in the
-// machine's mount namespace.
-func startInit(net *os.File, dir, name string, disks []disk, init *exec.Cmd, populate func() error) error {
+// machine's mount namespace. If lower is empty, the host has the machine's files.
+func startInit(net *os.File, lower, dir, name string, disks []disk, init *exec.Cmd, populate func() error) error {
 	init.Path = "/bin/sh"
-	init.Args = []string{"init", "-c", initScript}
+	init.Args = []string{"init", "-c", initScript, "init"}
+	if lower != "" {
+		init.Args = append(init.Args, "/proc/sys")
+	}
 	init.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWPID}
-	return startInRoot(net, "/", dir, name, disks, init, populate)
+	return startInRoot(net, cmp.Or(lower, "/"), dir, name, disks, init, populate)
 }
 
 // startInRoot is like startInit, but runs init as it is given, in an overlay on the directory lower.
@@ -158,20 +164,16 @@ func makeRoot(lower, dir string, disks []disk) error {
 			return err
 		}
 	}
-	for _, d := range disks {
-		at := filepath.Join(root, d.at)
-		if err := os.MkdirAll(at, 0o755); err != nil {
-			return err
-		}
-		if err := unix.Mount(d.dir, at, "", unix.MS_BIND, ""); err != nil {
-			return fmt.Errorf("mount disk on %s: %w", d.at, err)
-		}
-	}
 	if err := makeDev(filepath.Join(root, "dev")); err != nil {
 		return err
 	}
 	if err := unix.Mount("sysfs", filepath.Join(root, "sys"), "sysfs", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /sys: %w", err)
+	}
+	for _, d := range disks {
+		if err := d.mount(root); err != nil {
+			return fmt.Errorf("mount %s on %s: %w", d.dir, d.at, err)
+		}
 	}
 	if err := os.Chdir(root); err != nil {
 		return err
@@ -183,6 +185,21 @@ func makeRoot(lower, dir string, disks []disk) error {
 		return fmt.Errorf("detach the machine's root: %w", err)
 	}
 	return os.Chdir("/")
+}
+
+// mount mounts the disk below the directory root.
+func (d disk) mount(root string) error {
+	at := filepath.Join(root, d.at)
+	if err := os.MkdirAll(at, 0o755); err != nil {
+		return err
+	}
+	if !d.readOnly {
+		return unix.Mount(d.dir, at, "", unix.MS_BIND, "")
+	}
+	if err := unix.Mount(d.dir, at, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return err
+	}
+	return unix.MountSetattr(unix.AT_FDCWD, at, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 }
 
 // hideMachine mounts empty file systems over the machine's top-level directories that contain neither

@@ -24,7 +24,9 @@ func asUser(*exec.Cmd, uint32)                                {}
 func terminateGroup(int) error                                { return errLinuxOnly }
 func ownerOf(fs.FileInfo) uint32                              { return 0 }
 
-func startInit(*os.File, string, string, []disk, *exec.Cmd, func() error) error { return errLinuxOnly }
+func startInit(*os.File, string, string, string, []disk, *exec.Cmd, func() error) error {
+	return errLinuxOnly
+}
 
 func (*SystemdHost) start(*Grid, string, string) error { return errLinuxOnly }
 

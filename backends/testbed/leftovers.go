@@ -142,7 +142,7 @@ func (h *Host) expect(name string) error {
 //   - files of any kind that were created or changed in /tmp, /var/tmp, /dev/shm, /run and /home;
 //   - listening TCP and Unix sockets and bound UDP sockets, except sshd's.
 //
-// The processes of an open session count. On a cluster's host, only the processes, files and sockets of
+// The processes of an open session count. On a cluster's host or a [Server], only the processes, files and sockets of
 // alice and bob count, because all others belong to the daemons.
 func (h *Host) Leftovers(ctx context.Context) ([]string, error) {
 	if err := ctx.Err(); err != nil {
@@ -171,7 +171,9 @@ func (h *Host) Leftovers(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list leftovers on %s: %w", h.Name, err)
 	}
-	return left, nil
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.DeleteFunc(left, func(line string) bool { return slices.Contains(h.resident, line) }), nil
 }
 
 // newFiles compares the writable directories with the baseline. It must run inside the host.

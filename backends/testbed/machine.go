@@ -187,6 +187,14 @@ echo "warning: module load failed" >&2
 
 // populate writes the files of a host. It runs with the host's root directory as /.
 func (m *machine) populate(h *Host) error {
+	if h.root != "" {
+		// A server's programs need the accounts of its own root file system.
+		own := *m
+		m = &own
+		if err := m.addAccounts(); err != nil {
+			return err
+		}
+	}
 	// The machine's resolv.conf may be a symbolic link.
 	if err := os.RemoveAll("/etc/resolv.conf"); err != nil {
 		return err

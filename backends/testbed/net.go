@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -40,6 +41,7 @@ type Net struct {
 	SSHConfig string
 
 	dir      string
+	hostsMu  sync.Mutex // guards hosts after the network has started
 	hosts    []*Host
 	lifeline *os.File   // write end of a pipe; closing it stops the network
 	reader   *os.File   // read end of that pipe, which each starting host inherits
@@ -59,8 +61,12 @@ func newNet() *Net {
 	return n
 }
 
-// Hosts returns all hosts. Those that the client can reach directly come first.
-func (n *Net) Hosts() []*Host { return slices.Clone(n.hosts) }
+// Hosts returns all hosts. Those that the client can reach directly come first, except for those of [Grid.Boot].
+func (n *Net) Hosts() []*Host {
+	n.hostsMu.Lock()
+	defer n.hostsMu.Unlock()
+	return slices.Clone(n.hosts)
+}
 
 // make creates unconnected namespaces for the client, the hosts and the given number of routers, and
 // starts the cleanup process. After that, nothing is left behind if this process is killed.
@@ -177,7 +183,7 @@ func (n *Net) shutdown() error {
 	ended := make(chan error, 1)
 	go func() {
 		var errs []error
-		for _, h := range n.hosts {
+		for _, h := range n.Hosts() {
 			if err := h.release(); err != nil {
 				errs = append(errs, err)
 			}
@@ -205,6 +211,18 @@ func (n *Net) shutdown() error {
 	return errors.Join(errs...)
 }
 
+// Names maps the names of all hosts to their addresses.
+func (n *Net) Names() map[string]string {
+	names := make(map[string]string)
+	for _, h := range n.Hosts() {
+		names[h.Name] = h.Addr
+		if h.root != "" {
+			names[h.Name+domain] = h.Addr
+		}
+	}
+	return names
+}
+
 // Dial connects from the client to an address in the network. The address may use a host's name. Any
 // goroutine may use the connection.
 func (n *Net) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -212,9 +230,7 @@ func (n *Net) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
 	}
-	if i := slices.IndexFunc(n.hosts, func(h *Host) bool { return h.Name == host }); i >= 0 {
-		host = n.hosts[i].Addr
-	}
+	host = cmp.Or(n.Names()[host], host)
 	if net.ParseIP(host) == nil {
 		return nil, fmt.Errorf("dial %s: neither an address nor a host of this network", addr)
 	}
@@ -249,7 +265,7 @@ func descriptorPath(file *os.File) string {
 // [Host.NoLeftovers].
 func (n *Net) NoLeftovers(t testing.TB) {
 	t.Helper()
-	for _, h := range n.hosts {
+	for _, h := range n.Hosts() {
 		if h.up() {
 			h.NoLeftovers(t)
 		}
@@ -259,7 +275,7 @@ func (n *Net) NoLeftovers(t testing.TB) {
 // logSSHD writes the last 4 KiB of each host's sshd log to the test's log.
 func (n *Net) logSSHD(t testing.TB) {
 	const most = 4096
-	for _, h := range n.hosts {
+	for _, h := range n.Hosts() {
 		log, err := h.readFile(sshdLog)
 		if err != nil {
 			t.Logf("sshd on %s: no log: %v", h.Name, err)

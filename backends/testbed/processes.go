@@ -60,6 +60,7 @@ func processes() ([]Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	session, _ := os.Stat(sshdSession) // nil before OpenSSH 9.8
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func processes() ([]Process, error) {
 		if err != nil {
 			continue
 		}
-		p, err := readProcess(pid, sshd)
+		p, err := readProcess(pid, sshd, session)
 		if errors.Is(err, errDead) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
 			continue // the process has exited
 		}
@@ -84,7 +85,7 @@ func processes() ([]Process, error) {
 
 var errDead = errors.New("the process is a zombie")
 
-func readProcess(pid int, sshd os.FileInfo) (Process, error) {
+func readProcess(pid int, sshd, session os.FileInfo) (Process, error) {
 	p := Process{PID: pid}
 	dir := filepath.Join("/proc", strconv.Itoa(pid))
 	status, err := os.ReadFile(filepath.Join(dir, "status"))
@@ -126,7 +127,7 @@ func readProcess(pid int, sshd os.FileInfo) (Process, error) {
 	if err != nil {
 		return p, err
 	}
-	p.sshd = os.SameFile(exe, sshd)
+	p.sshd = os.SameFile(exe, sshd) || os.SameFile(exe, session)
 	fds, err := os.ReadDir(filepath.Join(dir, "fd"))
 	if err != nil {
 		return p, err

@@ -14,6 +14,7 @@ import (
 
 const (
 	sshdProgram = "/usr/sbin/sshd"
+	sshdSession = "/usr/lib/openssh/sshd-session"
 	sshdConfig  = "/etc/ssh/sshd_config"
 	sshdKey     = "/etc/ssh/ssh_host_ed25519_key"
 	sshdLog     = "/var/log/sshd.log"
