@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,7 +40,10 @@ type Child struct {
 	Poll       time.Duration // scheduler poll interval; a nonzero value also enables all backends
 	Quiet      bool          // omit the data from output events
 
-	Checkpoint []string
+	Checkpoint   []string
+	Only         []string          // sites to which the job is restricted; empty means all
+	StartTimeout time.Duration     // timeout for the first output of all workers; zero means one minute
+	Names        map[string]string // addresses of the network's hosts; set by StartChild
 }
 
 // childMain runs a job, in the network of a farm's client, and prints its events.
@@ -56,6 +60,13 @@ func childMain(text string) int {
 	}
 	o := runner.Config{Sites: useAllCores(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
 	ShortTimeouts(c.Lease)(&o)
+	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		host, port, err := net.SplitHostPort(addr)
+		if err == nil && c.Names[host] != "" {
+			addr = net.JoinHostPort(c.Names[host], port)
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
 	o.AgentLease = c.AgentLease
 	o.Poll = c.Poll
 	if c.Poll > 0 {
@@ -71,7 +82,7 @@ func childMain(text string) int {
 			_, _ = os.Stdout.Write(line)
 		}
 	}
-	r := runner.Run(context.Background(), o, workload.Job{App: c.App, Workers: c.Workers, Min: c.Min, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}, runner.Options{}, runner.Stopper{})
+	r := runner.Run(context.Background(), o, workload.Job{App: c.App, Workers: c.Workers, Min: c.Min, Sites: c.Only, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}, runner.Options{}, runner.Stopper{})
 	return r.Exit
 }
 
@@ -91,6 +102,7 @@ type Launcher struct {
 func (b *Bench) StartChild(c Child) *Launcher {
 	b.T.Helper()
 	c.Home, c.Out, c.State = b.Home, filepath.Join(b.Dir, "out"), filepath.Join(b.Dir, "state")
+	c.Names = b.Net.Names()
 	text, err := json.Marshal(c)
 	if err != nil {
 		b.T.Fatal(err)
@@ -130,7 +142,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 		<-x.stdoutClosed
 	})
 	printed := make(map[int]bool)
-	timeout := load.After(time.Minute)
+	timeout := load.After(cmp.Or(c.StartTimeout, time.Minute))
 	for len(printed) < cmp.Or(c.Min, c.Workers) {
 		select {
 		case e, ok := <-events:
@@ -142,7 +154,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 				printed[o.Rank] = true
 			}
 		case <-timeout:
-			b.T.Fatalf("got output from %d workers within a minute, want %d", len(printed), c.Workers)
+			b.T.Fatalf("got output from %d workers before the timeout, want %d", len(printed), c.Workers)
 		}
 	}
 	go func() {
