@@ -25,6 +25,7 @@ var (
 	customName  = lazyregexp.New(`^[a-z][a-z0-9-]{0,31}$`)
 	customID    = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._@#\[\]-]*$`)
 	placeholder = lazyregexp.New(`\{([a-z_0-9]+)(?::([^{}]*))?\}`)
+	fedTool     = lazyregexp.New(`(?s)^\s*(?:printf|echo|cat)\s.*?\s\|\s+(\S+)`) // a program whose input comes from a pipe
 	safe        = lazyregexp.New(`^[A-Za-z0-9_.,:/@=+*-]*$`)
 
 	placeholders = []string{"script", "ids", "ids_comma", "user", "name", "count", "nodes", "cores", "gpus", "queue", "account", "constraint",
@@ -48,6 +49,9 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 		return nil, err
 	}
 	tool := strings.Fields(cfg.Submit)[0]
+	if m := fedTool.FindStringSubmatch(cfg.Submit); m != nil {
+		tool = m[1]
+	}
 	if !safe.MatchString(tool) || strings.Contains(tool, "=") {
 		tool = "sh" // the submit command is compound shell code, so there is no single program to search for
 	}
@@ -68,7 +72,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 		Cancel: func(ids []gat.JobID) []string {
 			return []string{"/bin/sh", "-c", "set -f\n" + fill(c.Cancel, idValues(ids)) + "\n"}
 		},
-		Gone:       lazyregexp.New(`(?i)finished|completed|not found|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job`),
+		Gone:       lazyregexp.New(`(?i)finished|completed|not found|couldn't find|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job`),
 		NoJobNames: c.job.SubexpIndex("name") < 0,
 	}
 	if cfg.Array {

@@ -98,6 +98,21 @@ func TestCustomHostileValues(t *testing.T) {
 	}
 }
 
+// The tool that errors name is the scheduler's, even if another program writes its input.
+func TestCustomTool(t *testing.T) {
+	t.Parallel()
+	for submit, want := range map[string]string{
+		"qsub {count} | tail -1":                     "qsub",
+		"printf '%s' 'a||b' \\\n {count} | submit -": "submit",
+	} {
+		cfg := customSlurm()
+		cfg.Submit = submit
+		if got := custom(t, cfg).Tool; got != want {
+			t.Errorf("the tool of %q is %q, want %q", submit, got, want)
+		}
+	}
+}
+
 func TestCustomRendering(t *testing.T) {
 	t.Parallel()
 	cfg := customSlurm()
