@@ -71,6 +71,7 @@ type Resources struct {
 	Cores    int           // cores per node
 	GPUs     int           // GPUs per node
 	Memory   int64         // bytes per node
+	Disk     int64         // bytes of scratch space per node; ignored by schedulers that do not allocate disk space
 	Walltime time.Duration // rounded up to the scheduler's unit
 
 	Queue      string // queue, partition or pool

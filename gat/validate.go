@@ -94,7 +94,7 @@ func (r Resources) validate() error {
 	switch {
 	case r.Shape < Array || r.Shape > Multi:
 		return fmt.Errorf("invalid shape %d: must be array, single or multi", r.Shape)
-	case r.Nodes < 0 || r.Cores < 0 || r.GPUs < 0 || r.Memory < 0 || r.Walltime < 0 || r.Warning < 0:
+	case r.Nodes < 0 || r.Cores < 0 || r.GPUs < 0 || r.Memory < 0 || r.Disk < 0 || r.Walltime < 0 || r.Warning < 0:
 		return errors.New("resources cannot be negative")
 	case r.Nodes > 1 && r.Shape != Multi:
 		return fmt.Errorf("a job with %d nodes requires the shape multi", r.Nodes)

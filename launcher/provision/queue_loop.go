@@ -174,6 +174,9 @@ func (l *queueLoop) do(next queue.Actions) {
 		d.status.warn(fmt.Sprintf("the limit of %g core hours (max_core_hours) is reached, so the site's pilots are stopped", d.config.MaxCoreHours))
 		next.Cancel = l.queue.Unfinished()
 	}
+	for _, st := range next.Stopped {
+		d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", st.ID, st.Reason))
+	}
 	l.withdraw(slices.Concat(next.Cancel, next.Late, next.Ended))
 	l.unwanted = append(l.unwanted, next.Cancel...)
 	if len(l.unwanted) > 0 && !l.cancelling {

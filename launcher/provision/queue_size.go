@@ -35,9 +35,10 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	} else {
 		limitToRemaining(r, job.Needs)
 	}
+	workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // number of workers on each pilot
+	r.Disk = cmp.Or(r.Disk, job.Disk*int64(workers))
 	// Without a sites file, request the GPUs and memory that the job's workers need.
 	if r.Site.File == "" && job.Script == nil && !r.Exclusive {
-		workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // number of workers on each pilot
 		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
 		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
 	}
@@ -193,6 +194,7 @@ func pilotResources(r *sites.PilotRequest) gat.Resources {
 		Cores:      cmp.Or(r.Cores, r.Slots),
 		GPUs:       r.GPUs,
 		Memory:     r.Memory,
+		Disk:       r.Disk,
 		Walltime:   site.Walltime,
 		Queue:      site.Queue,
 		Account:    site.Account,

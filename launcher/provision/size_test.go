@@ -49,6 +49,9 @@ func TestQueueSize(t *testing.T) {
 	if got := requestFor(sites.Site{Kind: slurm}, sites.Needs{Workers: 4, Memory: 1 << 30}); got.Memory != 4<<30 {
 		t.Errorf("a pilot for 4 workers of 1 GiB requests %d bytes", got.Memory)
 	}
+	if got := requestFor(sites.Site{Kind: slurm}, sites.Needs{Workers: 4, Disk: 1 << 30}); pilotResources(&got).Disk != 4<<30 {
+		t.Errorf("a pilot for 4 workers with 1 GiB of scratch space each requests %d bytes", pilotResources(&got).Disk)
+	}
 }
 
 func TestLocalSize(t *testing.T) {

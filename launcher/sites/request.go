@@ -21,6 +21,7 @@ type Needs struct {
 	Cores   int   // cores per worker; 0 means one
 	GPUs    int   // GPUs per worker
 	Memory  int64 // bytes per worker
+	Disk    int64 // bytes of scratch space per worker
 
 	// Remaining is the number of unfinished tasks of a sweep that is run again or taken over, or 0. Queues
 	// get no more pilots than these tasks can use, even if the site sets a larger number.
@@ -39,6 +40,7 @@ type PilotRequest struct {
 	Slots      int
 	Cores      int
 	Memory     int64
+	Disk       int64
 	GPUs       int
 	Exclusive  bool
 	Native     []string
@@ -73,6 +75,7 @@ func (s *Site) Request() PilotRequest {
 		Slots:      s.Slots,
 		Cores:      s.Cores,
 		Memory:     s.Memory,
+		Disk:       s.Disk,
 		GPUs:       s.GPUs,
 		Exclusive:  s.Exclusive,
 		Native:     s.Native,

@@ -146,6 +146,7 @@ func (j *Job) Needs() sites.Needs {
 		Cores:   j.Cores,
 		GPUs:    j.GPUs,
 		Memory:  j.Memory,
+		Disk:    j.Disk,
 		Script:  j.Script,
 	}
 }

@@ -61,7 +61,7 @@ type Size struct {
 
 // Needs returns the description from which the size of the session's pilots is chosen.
 func (s Size) Needs() sites.Needs {
-	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory}
+	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory, Disk: s.Disk}
 }
 
 // Wanted returns the resources that the sites must be able to provide.

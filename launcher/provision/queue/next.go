@@ -24,6 +24,10 @@ type Actions struct {
 	// extra time of [Limits.Setup]. Each is reported again after every [Limits.Join].
 	Slow []gat.JobID
 
+	// Stopped lists jobs that lost a pilot because the scheduler stopped them, with the scheduler's reason.
+	// Each job is reported once.
+	Stopped []gat.JobStatus
+
 	// Drain is set, once, when the connected pilots must leave.
 	Drain bool
 
@@ -50,6 +54,9 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	}
 	for _, j := range q.order {
 		switch {
+		case j.lostPilot && j.state == gat.Failed && j.exit < 0 && j.reason != "" && !j.cancelled:
+			j.lostPilot = false
+			d.Stopped = append(d.Stopped, q.Status(j.id))
 		case j.pending() == 0 || j.late || len(j.up) > 0:
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
 			q.close(fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason)))

@@ -88,6 +88,7 @@ type job struct {
 
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
+	lostPilot bool // a pilot of the job was lost, and the job is not yet in Actions.Stopped
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
 }
 
@@ -304,6 +305,7 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 			j.since, j.late = now, false
 		default:
 			q.lost++
+			j.lostPilot = true
 		}
 		return
 	}

@@ -521,3 +521,19 @@ func TestAdoptedPilotsDoNotExhaustReplacements(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The scheduler's reason is reported once for a job that lost its pilot, and not for one whose pilot left.
+func TestReasonOfLostPilot(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 2, Lost: 5})
+	ids := x.submit(2)
+	x.Up(x.now, ids[0], node(1), 1)
+	x.Up(x.now, ids[1], node(2), 1)
+	x.Down(x.now, node(1), queue.Lost)
+	x.Down(x.now, node(2), queue.Unneeded)
+	x.submit(2)
+	for _, id := range ids {
+		x.UpdateStatus(x.now, gat.JobStatus{ID: id, State: gat.Failed, Exit: -1, Reason: "disk"})
+	}
+	x.want(queue.Actions{Stopped: []gat.JobStatus{{ID: ids[0], State: gat.Failed, Exit: -1, Reason: "disk"}}})
+	x.want(queue.Actions{})
+}
