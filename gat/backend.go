@@ -134,7 +134,7 @@ type JobSpec struct {
 
 	// Stdin is the job's standard input, at most 64 KiB. It may hold a secret, and never appears in an
 	// argument list, environment or log. At a site without a shell, Stdin and Files are embedded in the
-	// job description.
+	// job description. A site with [Kind] PublicScripts rejects both with class Invalid.
 	Stdin []byte
 
 	// Stderr is the absolute path of the file that receives the job's standard output and standard error.

@@ -18,6 +18,9 @@ package gat
 //
 // Values may contain only letters, digits and _.,:/@=+*-, so that they need no quoting anywhere in a line.
 // Other values are rejected. Do not put {script}, {user} or {native} inside single quotes.
+//
+// Submit may put the script where other users can list it. The sites of a custom dialect therefore always
+// have [Kind] PublicScripts.
 type CustomDialect struct {
 	Name   string // name of the dialect; the first part of its URL schemes
 	Submit string

@@ -15,6 +15,10 @@ type Kind struct {
 	// include their files.
 	NoShell bool
 
+	// PublicScripts is set if other users may be able to read the scripts of the site's jobs. Such a site
+	// rejects jobs with Stdin or Files, so a secret must reach a job through a shared directory.
+	PublicScripts bool
+
 	// MakesHosts is set if the site starts paid instances instead of accepting jobs. See package iaas.
 	MakesHosts bool
 }

@@ -53,8 +53,11 @@ func (b backend) shellURL(u *url.URL) *url.URL {
 
 func (b backend) Check(u *url.URL) error { return b.shell.Check(b.shellURL(u)) }
 
-// Kind reports the name of the scheduler, and whether its commands run on this machine.
-func (b backend) Kind() gat.Kind { return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name} }
+// Kind reports the name of the scheduler, whether its commands run on this machine, and whether other
+// users may see its job scripts.
+func (b backend) Kind() gat.Kind {
+	return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name, PublicScripts: !b.d.PrivateScript}
+}
 
 // Open logs in to the scheduler's login host. It does not contact the scheduler, so that the host can be
 // used while its scheduler is down.
@@ -139,6 +142,10 @@ func invalid(op gat.Op, err error) error {
 func (d *Dialect) valid(spec gat.JobSpec) error {
 	if err := spec.Validate(); err != nil {
 		return invalid(gat.OpSubmit, err)
+	}
+	if !d.PrivateScript && len(spec.Stdin)+len(spec.Files) > 0 {
+		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("the job script would contain a secret, and %s may show it to other users", d.Title),
+			Hint: "name a directory that this host and the nodes share", Key: "shared"}
 	}
 	if spec.Resources.Shape == gat.Multi && d.Spread == nil && !d.RunsOnEachNode {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("multi-node jobs are not supported for %s", d.Title), Hint: "use --set shape=array"}

@@ -14,6 +14,10 @@
 // paths and files appear in the script as data. The engine holds only state that it can safely discard. It
 // never retries, polls or logs by itself.
 //
+// A job's input and files may be secret, and some schedulers show a job's script to every user. The engine
+// therefore rejects such jobs unless the dialect declares PrivateScript. A custom dialect cannot declare
+// it, because nothing limits what its submit command does with the script.
+//
 // Commands and jobs do not inherit environment variables that come from another job or that filter the
 // output of the user's commands. See [Variables].
 package batch

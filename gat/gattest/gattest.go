@@ -33,6 +33,14 @@ type Harness struct {
 	// environment contain text. Nil skips the checks for leftovers and secrets.
 	Find func(text string) []string
 
+	// Listing returns everything that the middleware shows another user about the site's jobs. Nil skips
+	// the check that it contains no secret.
+	Listing func(t testing.TB) string
+
+	// PublicScripts is the field of the site's [gat.Kind]. If it is set, jobs with input or files must be
+	// rejected.
+	PublicScripts bool
+
 	// Foreign is a well-formed identifier of a job that the site has no record
 	// of. Empty means "no-such-job".
 	Foreign gat.JobID

@@ -188,6 +188,7 @@ var jobTests = map[string]func(*site){
 	"outlives its login": func(s *site) { testJobOutlivesLogin(s, s.newLogin) },
 
 	"input": func(s *site) {
+		s.needInput()
 		data := make([]byte, cmp.Or(s.MaxStdin, gat.MaxStdin))
 		rand.Read(data)
 		for _, data := range [][]byte{nil, []byte("line\n"), data} {
@@ -200,6 +201,7 @@ var jobTests = map[string]func(*site){
 	},
 
 	"input for each": func(s *site) {
+		s.needInput()
 		out := s.file()
 		s.awaitEnd(s.submit(gat.JobSpec{Argv: s.Tool(ToolCat), Count: 2, Stdin: []byte("twice "), Stderr: out}))
 		if got, err := s.read(out); err != nil || string(got) != "twice twice " {
@@ -207,7 +209,10 @@ var jobTests = map[string]func(*site){
 		}
 	},
 
+	"secret in a listing": testSecretInListing,
+
 	"secret": func(s *site) {
+		s.needInput()
 		if s.Find == nil {
 			s.Skip("the harness has no Find")
 		}
@@ -229,7 +234,11 @@ var jobTests = map[string]func(*site){
 
 func testJobOutlivesLogin(s *site, again func() *site) {
 	env, mark := s.mark()
-	ids := s.submit(gat.JobSpec{Argv: s.Tool(ToolSleep), Env: env, Stdin: []byte("unread")})
+	spec := gat.JobSpec{Argv: s.Tool(ToolSleep), Env: env}
+	if !s.PublicScripts {
+		spec.Stdin = []byte("unread")
+	}
+	ids := s.submit(spec)
 	s.awaitRunning(ids)
 	s.Close()
 	later := again()

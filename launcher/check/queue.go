@@ -138,7 +138,7 @@ func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about hostProperties)
 
 // sharedDir returns the directory from which pilots start at a site with a queueing system, and the reason
 // to assume that the compute nodes share it. It returns "" if there is no such directory. The home
-// directory is never chosen automatically, because that would use up the user's quota.
+// directory is chosen only if there is no other way, because it has a quota.
 func sharedDir(site *sites.Site, f host.Facts) (dir, why string) {
 	switch {
 	case site.Shared == "none":
@@ -147,6 +147,8 @@ func sharedDir(site *sites.Site, f host.Facts) (dir, why string) {
 		return site.Shared, "the configured shared directory"
 	case f.Base != "" && f.Networked():
 		return path.Dir(f.Base), "the scratch directory on a network file system (" + f.FS + ")"
+	case provision.StartsFromHome(site):
+		return f.Home, "the home directory, because other users may see the job script"
 	}
 	return "", ""
 }

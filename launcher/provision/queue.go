@@ -55,6 +55,11 @@ func sharedDir(site *sites.Site) string {
 	return site.Shared
 }
 
+// StartsFromHome reports whether a site's pilots start from the home directory, unless the scratch
+// directory is on a network file system. They do if other users may see the job script and the site names
+// no shared directory, because the join token must then be in a private file.
+func StartsFromHome(site *sites.Site) bool { return site.Kind.PublicScripts && site.Shared == "" }
+
 // holdTimeout returns how long the scheduler may hold or reject pilots before the site fails.
 func holdTimeout(site *sites.Site) time.Duration {
 	return cmp.Or(site.QueueTimeout, sites.DefaultQueueTimeout)

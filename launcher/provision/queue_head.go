@@ -70,7 +70,11 @@ func (d *queueDriver) prepare(ctx context.Context) error {
 		return err
 	}
 	store := head.Host
-	switch shared := d.config.Shared; {
+	shared := d.config.Shared
+	if StartsFromHome(d.config) && !head.Networked() {
+		shared = head.Home
+	}
+	switch {
 	case shared == sharedNone:
 	case shared != "":
 		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.dir()}

@@ -50,6 +50,9 @@ func (queueKind) describe(p *sitePlanner) error {
 	switch {
 	case sharedDir(site) != "":
 		p.step("upload %s to %s, where the compute nodes start it; remove the run's files at the end%s", p.binaryText(), site.Shared, p.keptText())
+	case StartsFromHome(site):
+		p.step("upload %s and a join token to your home directory, where the compute nodes read them; remove the run's files at the end%s", p.binaryText(), p.keptText())
+		p.step("if the head node's scratch directory is on a network file system, use that instead")
 	case site.Shared == sharedNone:
 		p.step("%s", DescribeUpload(site, p.binaryText()))
 	default:
@@ -169,7 +172,11 @@ func describeCost(p *sitePlanner) {
 func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	const address = "192.0.2.255:65535"
 	site := p.site
-	if shared := sharedDir(site); shared != "" {
+	shared := sharedDir(site)
+	if StartsFromHome(site) {
+		shared = "/HOME"
+	}
+	if shared != "" {
 		dir := path.Join(shared, "zorilla-UID", sessiondir.Name(placeholderSession))
 		startFromShared(spec, placeholderSession, path.Join(dir, "zorilla-pilot"), path.Join(dir, fmt.Sprintf(bootName, 1)), path.Join(dir, stderrName))
 		return nil

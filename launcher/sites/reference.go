@@ -401,7 +401,7 @@ var keys = []Key{
 		Example: "/home/me/zorilla",
 		Default: "detected",
 		For:     ForCluster,
-		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. The value "none" means that there is no such directory.`,
+		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. The value "none" means that there is no such directory. OAR and custom dialects need one, and use the home directory if none is detected.`,
 		read:    func(f *siteField, s *Site) { s.Shared = f.shared() },
 	},
 	{

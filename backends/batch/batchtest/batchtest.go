@@ -155,7 +155,13 @@ func (f *Fake) Conformance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gattest.Test(t, gattest.Harness{Open: f.Open, Dir: dir, Find: gattest.Processes, MissesStrays: true})
+	gattest.Test(t, gattest.Harness{
+		Open:          f.Open,
+		Dir:           dir,
+		Find:          gattest.Processes,
+		MissesStrays:  true,
+		PublicScripts: gat.KindOf(f.Backend).PublicScripts,
+	})
 }
 
 // Await polls a job's status until wanted accepts it, and returns that status. It fails the test after 30

@@ -23,6 +23,7 @@ func real(t *testing.T) queuetest.Harness {
 		Backend: batch.New(pbs.Dialect(), ssh.Backend{Agent: "none"}),
 		Scheme:  "pbs+ssh",
 		Submit:  "qsub", Status: "qstat", Cancel: "qdel",
+		Listing: "/opt/pbs/bin/qstat -f -w -t",
 		Foreign: "400000.pine", NoInside: true,
 		FilesOnFirstNode: true, // the nodes cannot log in to each other
 	}

@@ -49,6 +49,8 @@ func Dialect() *batch.Dialect {
 			{Match: lazyregexp.New(`(?i)quota exceeded|no space left`), Class: gat.Permanent, Hint: "free some space in the home directory, where prun jobs store their scripts"},
 		},
 		RunsOnEachNode: true,
+
+		PrivateScript: true,
 	}
 }
 

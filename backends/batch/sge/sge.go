@@ -67,6 +67,8 @@ func Dialect() *batch.Dialect {
 		Probe:       probeText,
 		Facts:       facts,
 		Faults:      faults,
+
+		PrivateScript: true,
 	}
 }
 

@@ -23,6 +23,7 @@ func real(t *testing.T) queuetest.Harness {
 		Backend: batch.New(sge.Dialect(), ssh.Backend{Agent: "none"}),
 		Scheme:  "sge+ssh",
 		Submit:  "qsub", Status: "qstat", Cancel: "qdel",
+		Listing: `qstat -u "*" -r -ext; qstat -j "*"`,
 		Foreign: "4000000",
 	}
 }

@@ -68,6 +68,8 @@ func Dialect() *batch.Dialect {
 		Probe:     probeText,
 		Facts:     facts,
 		Faults:    faults,
+
+		PrivateScript: true,
 	}
 }
 

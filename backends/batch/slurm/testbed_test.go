@@ -25,6 +25,7 @@ func real(t *testing.T) queuetest.Harness {
 		Backend: batch.New(slurm.Dialect(), ssh.Backend{Agent: "none"}),
 		Scheme:  "slurm+ssh",
 		Submit:  "sbatch", Status: "squeue", Cancel: "scancel",
+		Listing: "scontrol -dd show job; for id in $(squeue -h -o %A); do scontrol write batch_script $id - 2>&1; done; true",
 		Foreign: "4000000000",
 	}
 }

@@ -21,12 +21,24 @@ func Conformance(t *testing.T, h Harness) {
 	}
 	var mu sync.Mutex
 	conns := make(map[gat.Login]net.Conn)
+	var listing func(testing.TB) string
+	if !h.Blocks {
+		listing = func(t testing.TB) string {
+			out, err := c.Head.ExecAs(t.Context(), "bob", "sh", "-c", h.Listing)
+			if err != nil {
+				t.Fatalf("list the jobs as another user: %v", err)
+			}
+			return string(out)
+		}
+	}
 	gattest.Test(t, gattest.Harness{
-		Dir:          dir,
-		Find:         gattest.Processes,
-		Foreign:      h.Foreign,
-		MissesStrays: true,
-		Inner:        c.Nodes[0].Addr,
+		Listing:       listing,
+		PublicScripts: gat.KindOf(h.Backend).PublicScripts,
+		Dir:           dir,
+		Find:          gattest.Processes,
+		Foreign:       h.Foreign,
+		MissesStrays:  true,
+		Inner:         c.Nodes[0].Addr,
 		Open: func(t testing.TB) gat.Login {
 			target := c.Target(t, h.Scheme, c.Head)
 			target.PollEvery = 200 * time.Millisecond

@@ -36,6 +36,10 @@ type Harness struct {
 	// replace it with a faulty script are skipped.
 	Submit, Status, Cancel string
 
+	// Listing is shell code that prints everything that the scheduler shows about the jobs of all users.
+	// [Conformance] runs it as a second user. It is required unless Blocks is set.
+	Listing string
+
 	// Foreign is a well-formed ID of a job that does not exist.
 	Foreign gat.JobID
 

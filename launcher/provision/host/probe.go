@@ -19,6 +19,7 @@ type Facts struct {
 	Platform    string   // such as "linux/amd64"
 	Hostname    string   // the host name that the host itself reports
 	From        string   // source address of the login, as the host sees it
+	Home        string   // the user's home directory; empty if unknown
 	Base        string   // the user's own directory in the scratch space
 	CachedPilot string   // path of a pilot binary with the right digest, or empty
 	Cores       int      // number of cores; 0 if unknown
@@ -79,6 +80,8 @@ func ParseFacts(out []byte) (Facts, error) {
 			f.Hostname = value
 		case "from":
 			f.From = value
+		case "homedir":
+			f.Home = value
 		case "base":
 			f.Base = value
 		case "pilot":

@@ -17,6 +17,7 @@ esac
 echo "platform $os/$arch"
 echo "host $(uname -n)"
 echo "uid $uid"
+echo "homedir $HOME"
 echo "from ${SSH_CONNECTION%% *}"
 echo "cores $(OMP_NUM_THREADS= OMP_THREAD_LIMIT= nproc 2>/dev/null || getconf _NPROCESSORS_ONLN 2>/dev/null || echo 0)"
 for tool in gzip sha256sum; do
