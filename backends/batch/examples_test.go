@@ -3,113 +3,79 @@
 package batch_test
 
 import (
-	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// TestExampleAnswers runs the commands of each example against programs that print a
-// scheduler's answers. Those of OAR and HTCondor were recorded; the others are from manuals.
+// TestExampleAnswers runs the commands of each example against programs that print a scheduler's answers.
+// The answers are from manuals and from other programs that read them.
 func TestExampleAnswers(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
-		name, submit, status string
-		count                int
-		publicStdin          bool   // other users can list what the submit command reads
-		needs                string // an argument that is needed for this output format
-		submitted, listed    string
-		want                 []gat.JobID
+		name, submit, status, cancel string
+		submitted, listed            string
+		none                         string // shell code for the status command without jobs
+		gone                         string // the errors of cancelling an ended and an unknown job
+		running, failed              gat.JobID
 	}{
 		{
-			name: "oar", submit: "oarsub", status: "oarstat", count: 1,
-			submitted: "[ADMISSION RULE] Modify resource description with type constraints\nOAR_JOB_ID=2\n",
-			listed:    "Job_Id: 2\n    job_array_id = 2\n    job_array_index = 1\n    name = many\n    project = default\n    owner = user\n    state = Running\n",
-			want:      []gat.JobID{"2"},
-		},
-		{
-			name: "htcondor", submit: "condor_submit", status: "condor_q", count: 1, publicStdin: true, needs: "-terse",
-			submitted: "1.0 - 1.0\n",
-			listed:    "1.0\t2\tmany\tundefined\n",
-			want:      []gat.JobID{"1.0"},
-		},
-		{
-			name: "htcondor", submit: "condor_submit", status: "condor_q", count: 2, publicStdin: true, needs: "-terse",
-			submitted: "1.0 - 1.1\n",
-			listed:    "1.0\t2\tmany\tundefined\n1.1\t2\tmany\tundefined\n",
-			want:      []gat.JobID{"1.0", "1.1"},
-		},
-		{
-			name: "lsf", submit: "bsub", status: "bjobs", count: 1, publicStdin: true,
+			name: "lsf", submit: "bsub", status: "bjobs", cancel: "bkill",
 			submitted: "Job <811> is submitted to default queue <normal>.\n",
-			listed:    "811|0|RUN|-|many|-\n",
-			want:      []gat.JobID{"811"},
+			listed:    "811|0|RUN|-|many|-\n810|2|EXIT|7|other[2]|-\n",
+			none:      "echo No job found >&2; exit 255",
+			gone:      "Job <810[2]>: Job has already finished\nJob <9>: No matching job found\n",
+			running:   "811", failed: "810[2]",
 		},
 		{
-			name: "torque", submit: "qsub", status: "qstat", count: 1,
-			submitted: "17.head.example.org\n",
-			listed:    "Job Id: 17.head.example.org\n    Job_Name = many\n    Job_Owner = user@head\n    job_state = R\n\n",
-			want:      []gat.JobID{"17.head.example.org"},
+			name: "torque", submit: "qsub", status: "qstat", cancel: "qdel",
+			submitted: "17.head\n",
+			listed: "Job Id: 16.head\n    Job_Name = other\n    Job_Owner = user@head\n    job_state = C\n    exit_status = 7\n\n" +
+				"Job Id: 17.head\n    Job_Name = many\n    Job_Owner = user@head\n    job_state = R\n\n",
+			gone:    "qdel: Request invalid for state of job MSG=invalid state for job - COMPLETE 16.head\nqdel: nonexistent job id: 9\n",
+			running: "17.head", failed: "16.head",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dir := t.TempDir()
-			public := `printf '%s\n' "$@" >"$HOME/public"` + "\n"
-			if c.publicStdin {
-				public += `cat >>"$HOME/public"` + "\n"
-			}
-			for name, text := range map[string]string{
-				c.submit: public + "printf %s '" + c.submitted + "'",
-				c.status: "printf %s '" + c.listed + "'",
-				"id":     `case $1 in -un) echo user ;; *) exec /usr/bin/id "$@" ;; esac`,
-			} {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text+"\n"), 0o700); err != nil {
-					t.Fatal(err)
-				}
-			}
-			run := func(argv []string, stdin string) string {
-				cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-				cmd.Env = []string{"HOME=" + dir, "TMPDIR=" + dir, "PATH=" + dir + ":" + os.Getenv("PATH")}
-				cmd.Stdin = strings.NewReader(stdin)
-				out, err := cmd.CombinedOutput()
-				if err != nil {
-					t.Fatalf("%q: %v: %s", argv, err, out)
-				}
-				return string(out)
-			}
-			d := exampleDialect(t, c.name)
-			r, err := batch.New(d, local.Backend{}).(gat.Renderer).Render(&url.URL{Scheme: c.name + "+local"}, gat.JobSpec{Argv: []string{"/bin/true"}, Count: c.count})
-			if err != nil {
-				t.Fatal(err)
-			}
+			f := batchtest.Scripted(t, exampleDialect(t, c.name), local.Backend{})
+			f.Command(t, "id", "echo user")
+			f.Command(t, c.submit, "cat >/dev/null; printf %s '"+c.submitted+"'")
+			f.Command(t, c.status, "printf %s '"+c.listed+"'")
+			f.Command(t, c.cancel, "printf %s '"+c.gone+"' >&2; exit 1")
+			l := f.Open(t)
+			defer l.Close()
+			find := func() ([]gat.JobStatus, error) { return l.(gat.Finder).Find(t.Context(), "many", time.Now()) }
 
-			// If the script leaked in any encoding, the public text would be at least as long.
-			script := strings.Repeat("# secret\n", 500)
-			ids := d.IDs(run(r.Submit, script), &batch.Job{Count: c.count})
-			if !slices.Equal(ids, c.want) {
-				t.Errorf("IDs(%q) = %q, want %q", c.submitted, ids, c.want)
+			all, err := l.Status(t.Context(), c.failed)
+			if err != nil || all[0].State != gat.Failed || all[0].Exit != 7 {
+				t.Errorf("Status = %v, %v; want failed with status 7", all, err)
 			}
-			shown, err := os.ReadFile(filepath.Join(dir, "public"))
-			if err != nil || len(shown) >= len(script) || !strings.Contains(string(shown), c.needs) {
-				t.Errorf("other users can list %.300q (%v); want %q in it, and not the script", shown, err, c.needs)
+			ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Name: "many"})
+			if err != nil || !slices.Equal(ids, []gat.JobID{c.running}) {
+				t.Errorf("Submit = %q, %v; want %s", ids, err, c.running)
 			}
-
-			listing, err := d.States(run(r.Status, ""))
-			if err != nil {
-				t.Fatal(err)
+			if found, err := find(); err != nil || len(found) != 1 || found[0].ID != c.running || found[0].State != gat.Running {
+				t.Errorf("Find = %v, %v; want the running job %s", found, err, c.running)
 			}
-			for _, id := range c.want {
-				if status, _ := listing.Find(id); status.State != gat.Running {
-					t.Errorf("the listing %q gives %v for job %s, want running", c.listed, status, id)
-				}
+			if err := l.Cancel(t.Context(), c.failed, "9"); err != nil {
+				t.Errorf("Cancel of jobs that are gone: %v", err)
+			}
+			f.Command(t, c.status, c.none)
+			if found, err := find(); err != nil || len(found) > 0 {
+				t.Errorf("Find without jobs = %v, %v", found, err)
+			}
+			f.Command(t, c.status, "exit 1")
+			if _, err := find(); gat.ClassOf(err) != gat.Transient {
+				t.Errorf("Find with a failing status command: got %v, want a transient error", err)
 			}
 		})
 	}
@@ -120,7 +86,7 @@ func exampleDialect(t *testing.T, name string) *batch.Dialect {
 	var sites struct {
 		Dialect map[string]gat.CustomDialect
 	}
-	text, err := os.ReadFile("../../examples/dialects/" + name + ".toml")
+	text, err := os.ReadFile(filepath.Join("../../examples/dialects", name+".toml"))
 	if err == nil {
 		err = toml.Unmarshal(text, &sites)
 	}

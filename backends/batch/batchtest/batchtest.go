@@ -66,6 +66,19 @@ func PRun(t testing.TB, d *batch.Dialect, shell gat.Backend) *Fake {
 	return fake(t, d, shell, "prun")
 }
 
+// Scripted returns a fake scheduler that has only the commands that [Fake.Command] adds.
+func Scripted(t testing.TB, d *batch.Dialect, shell gat.Backend) *Fake {
+	return fake(t, d, shell, "scripted")
+}
+
+// Command adds or replaces a command of the fake. The script is shell code.
+func (f *Fake) Command(t testing.TB, name, script string) {
+	t.Helper()
+	if err := gattest.WriteProgram(filepath.Join(filepath.Dir(f.Dir), "bin", name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Install writes the commands of a fake scheduler ("slurm", "sge", "pbs" or "prun") to the directory bin,
 // and creates the directory queue. The caller must put bin first in PATH and set GAT_QUEUE to queue in the
 // commands' environment.
@@ -75,6 +88,8 @@ func Install(system, bin, queue string) error {
 		"sge":   {sge, "qsub qstat qacct qdel qconf qrsh"},
 		"pbs":   {pbs, "qsub qselect qstat qdel pbsnodes pbsdsh ssh"},
 		"prun":  {prun, "prun"},
+
+		"scripted": {},
 	}
 	s, ok := systems[system]
 	if !ok {
