@@ -26,7 +26,7 @@ const detectTimeout = 30 * time.Second
 
 // detectUnsupported is a script that prints the submit commands of schedulers that need a [CustomDialect]. See
 // [Site.FindQueue].
-const detectUnsupported = "for c in bsub oarsub; do command -v $c; done\n" +
+const detectUnsupported = "command -v bsub\n" +
 	`case $(qstat --version 2>&1) in Version:*|*"ersion: "[0-9]*) command -v qsub;; esac` + "\n"
 
 // FindQueue detects the scheduler of the login host. It returns the system's name as used in URL

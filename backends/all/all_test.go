@@ -45,7 +45,7 @@ func TestSchemes(t *testing.T) {
 			if !queued {
 				queue = ""
 			}
-			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, MakesHosts: s == "ec2"}); got != want {
+			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, PublicScripts: queue == "oar", MakesHosts: s == "ec2"}); got != want {
 				t.Errorf("KindOf(%s) = %+v, want %+v", s, got, want)
 			}
 			_, renders := b.(gat.Renderer)
@@ -56,7 +56,7 @@ func TestSchemes(t *testing.T) {
 	}
 	slices.Sort(schemes)
 	want := []string{"ec2", "gram", "local", "openssh"}
-	for _, dialect := range []string{"pbs", "prun", "sge", "slurm"} {
+	for _, dialect := range []string{"oar", "pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}
 	want = append(want, "ssh")

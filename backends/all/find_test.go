@@ -32,6 +32,7 @@ func TestFindQueue(t *testing.T) {
 		{name: "controller down", want: "slurm", tools: map[string]string{"sinfo": "echo 'Unable to contact slurm controller (connect failure)' >&2; exit 1"}},
 		{name: "both", want: "slurm", tools: map[string]string{"sinfo": "echo debug", "qconf": "echo host"}},
 		{name: "grid engine", want: "sge", tools: map[string]string{"qconf": "echo host"}},
+		{name: "oar", want: "oar", tools: map[string]string{"oarsub": "echo 'OAR version : 2.5.9 (Canicule)'"}},
 		{name: "torque", wrong: "qsub", tools: map[string]string{"qstat": "echo 'Version: 6.1.3'"}},
 		{name: "lsf", wrong: "bsub", tools: map[string]string{"bsub": "exit 0"}},
 	} {
@@ -64,7 +65,7 @@ func TestFindQueue(t *testing.T) {
 				return
 			}
 			urls, kind, err := s.UseQueue(got)
-			if want := (gat.Kind{Here: true, Queue: got}); err != nil || kind != want || kind != s.Kind() || urls[0].Scheme != got+"+local" {
+			if want := (gat.Kind{Here: true, Queue: got, PublicScripts: got == "oar"}); err != nil || kind != want || kind != s.Kind() || urls[0].Scheme != got+"+local" {
 				t.Errorf("UseQueue returned %+v at %v, %v; want %+v", kind, urls, err, want)
 			}
 			if _, err := s.Find(t.Context(), "none", time.Time{}); errors.Is(err, gat.ErrCannot) {

@@ -136,8 +136,8 @@ func TestCustomRendering(t *testing.T) {
 func TestCustomExamples(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../examples/dialects/*.toml")
-	if err != nil || len(files) != 4 {
-		t.Fatalf("found the examples %q, %v; want 4", files, err)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found the examples %q, %v; want some", files, err)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)

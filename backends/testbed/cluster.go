@@ -92,6 +92,7 @@ func Clusters(t testing.TB, specs ...Spec) *Grid {
 	}
 	requirePBS(t, specs...)
 	require(t, g.packages()...)
+	g.requireOAR(t)
 	return startForTest(t, func(ctx context.Context) (*Grid, error) { return g, g.start(ctx) })
 }
 
@@ -149,6 +150,8 @@ func (c *Cluster) configureHosts() {
 	switch c.Spec.System {
 	case Slurm:
 		c.system = &slurm{Cluster: c}
+	case OAR:
+		c.system = &oar{Cluster: c}
 	case SGE:
 		c.system = &sge{Cluster: c}
 	case PBS:

@@ -19,6 +19,10 @@ const (
 	//   - "members", for the account "physics", which no user has;
 	//   - "down", which starts no jobs.
 	Slurm System = "slurm"
+	// OAR is OAR 2.5.9 with PostgreSQL, or OAR 2.6.1 if ZORILLA_OAR_DEBIAN is "trixie". Its hosts boot from a
+	// [Root], and tests are skipped unless ZORILLA_LONG is set. Each node has 16 cores and no GPUs. The
+	// database does not survive a reboot. A [WAN] does not support it.
+	OAR System = "oar"
 	// SGE is Son of Grid Engine 8.1.9. Each node has two slots in the queue "all.q", and two in "short.q"
 	// that are used when the first are taken. Jobs in "short.q" get SIGUSR1 after 50 s and are killed
 	// after a minute. A job that requests more than the cluster has stays pending forever. Commands on a
@@ -66,7 +70,7 @@ func (s Spec) check() error {
 		return fmt.Errorf("%d nodes, want 1 to 16", s.Nodes)
 	case s.Shared != "" && (!path.IsAbs(s.Shared) || path.Clean(s.Shared) != s.Shared):
 		return fmt.Errorf("the shared directory %q is not a clean absolute path", s.Shared)
-	case s.System != Slurm && s.System != SGE && s.System != PBS:
+	case s.System != Slurm && s.System != SGE && s.System != PBS && s.System != OAR:
 		return fmt.Errorf("unknown scheduler %q", s.System)
 	case s.Firewalled && s.System != Slurm && s.System != SGE:
 		return fmt.Errorf("a firewall is not supported for %s, because its nodes use arbitrary ports", s.System)

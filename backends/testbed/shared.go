@@ -62,6 +62,7 @@ func SharedCluster(t testing.TB, spec Spec) *Cluster {
 	}
 	requirePBS(t, spec)
 	require(t, g.packages()...)
+	g.requireOAR(t)
 	c, err := takeCluster(spec, g)
 	if err != nil {
 		t.Fatalf("start shared cluster: %v", err)

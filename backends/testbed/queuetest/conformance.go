@@ -1,6 +1,7 @@
 package queuetest
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"path"
@@ -41,7 +42,7 @@ func Conformance(t *testing.T, h Harness) {
 		Inner:         c.Nodes[0].Addr,
 		Open: func(t testing.TB) gat.Login {
 			target := c.Target(t, h.Scheme, c.Head)
-			target.PollEvery = 200 * time.Millisecond
+			target.PollEvery = cmp.Or(h.PollEvery, 200*time.Millisecond)
 			var conn net.Conn
 			target.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				var err error

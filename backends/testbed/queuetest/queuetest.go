@@ -1,6 +1,7 @@
 package queuetest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"path"
@@ -36,6 +37,9 @@ type Harness struct {
 	// replace it with a faulty script are skipped.
 	Submit, Status, Cancel string
 
+	// PollEvery replaces the suite's short poll interval, for a scheduler whose status command is expensive.
+	PollEvery time.Duration
+
 	// Listing is shell code that prints everything that the scheduler shows about the jobs of all users.
 	// [Conformance] runs it as a second user. It is required unless Blocks is set.
 	Listing string
@@ -62,6 +66,9 @@ type Harness struct {
 
 	// NoMulti, NoInside and NoFiles mark features that the dialect lacks.
 	NoMulti, NoInside, NoFiles bool
+	// Database means that the scheduler's commands use its database directly, so they work without the
+	// controller. The tests that stop the controller or the head node are skipped.
+	Database bool
 	// FilesOnFirstNode means that a job's files reach only its first node on this cluster.
 	FilesOnFirstNode bool
 	// Blocks means that the submit command runs as long as the job, needs the home directory, and gives no
@@ -99,8 +106,8 @@ func Test(t *testing.T, h Harness) {
 		{"quota", testQuota, h.Blocks},
 		{"many", testMany, h.Blocks},
 		{"description", testDescription, false},
-		{"no controller", testController, h.Blocks},
-		{"head reboots", testReboot, h.Blocks},
+		{"no controller", testController, h.Blocks || h.Database},
+		{"head reboots", testReboot, h.Blocks || h.Database},
 		{"node dies", testDeadNode, h.Blocks || h.SlowDeath},
 	}
 	tests = slices.DeleteFunc(tests, func(c test) bool { return c.skip })
@@ -155,7 +162,7 @@ func (h Harness) site(t *testing.T) *site {
 func (s *site) open() gat.Login {
 	s.Helper()
 	target := s.Cluster.Target(s.T, s.Scheme, s.Cluster.Head)
-	target.PollEvery = pollInterval
+	target.PollEvery = cmp.Or(s.PollEvery, pollInterval)
 	l, err := s.Backend.Open(s.ctx, target)
 	if err != nil {
 		s.Fatal(err)
