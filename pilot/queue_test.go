@@ -193,10 +193,12 @@ func TestGroupKilled(t *testing.T) {
 				t.Error("the pilot has no reaper")
 			}
 			for _, pid := range ran {
-				comm, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
-				if name := strings.TrimSpace(string(comm)); err == nil && name != "pilot" && name != "sleep" && !strings.HasSuffix(name, "sh") { // the pilot runs a login shell to read the environment
-					t.Errorf("process %d is listed as %q", pid, name)
-				}
+				// A process sets its name a moment after it has started.
+				until(t, "process "+strconv.Itoa(pid)+" has a recognizable name", func() bool {
+					comm, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
+					name := strings.TrimSpace(string(comm))
+					return err != nil || name == "pilot" || name == "sleep" || strings.HasSuffix(name, "sh") // the pilot runs a login shell to read the environment
+				})
 			}
 			if err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL); err != nil {
 				t.Fatal(err)
