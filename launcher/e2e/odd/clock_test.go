@@ -105,6 +105,9 @@ func skewedPilot(t *testing.T) string {
 // single host. All of them join, serve the input to each other, run for longer than their lease, and
 // return their output.
 func TestWrongClocks(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("compiles another pilot and the standard library: set ZORILLA_LONG=1")
+	}
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	const lease = 15 * time.Second
 	plain := c.Grid().Plain

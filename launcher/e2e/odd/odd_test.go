@@ -83,6 +83,9 @@ chmod 777 /dev/shm`},
 // with the same. The first has no hub, because a hub runs at low priority, and an emulated hub would get
 // too little CPU time on a busy machine.
 func TestOtherArchitecture(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("compiles another pilot and the standard library: set ZORILLA_LONG=1")
+	}
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.AArch64(t, "arm"), testbed.Oddity{Name: "same"})
 	b := e2e.NewBenchIn(t, net.Net)
