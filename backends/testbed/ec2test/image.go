@@ -1,14 +1,11 @@
 package ec2test
 
 import (
-	"crypto/sha256"
 	_ "embed"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"strings"
@@ -57,19 +54,7 @@ type Image struct{ root string }
 func Debian(t testing.TB, release string) Image {
 	t.Helper()
 	testbed.Require(t, testbed.DHCPPackage, "mmdebstrap", "dpkg-dev")
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	version := sha256.Sum256([]byte(imageScript + Repository))
-	root := filepath.Join(cache, "zorilla-testbed", fmt.Sprintf("debian-%s-%x", release, version[:4]))
-	if _, err := os.Stat(root); err != nil && os.Getenv(testbed.Env) != "install" {
-		t.Fatalf("%s is missing; set %s=install to create it", root, testbed.Env)
-	}
-	if out, err := exec.Command("sh", "-c", imageScript, "image", root, release, Repository).CombinedOutput(); err != nil {
-		t.Fatalf("create %s: %v\n%s", root, err, out)
-	}
-	return Image{root}
+	return Image{filepath.Join(testbed.Cached(t, "ec2-"+release, imageScript, release, Repository), "root")}
 }
 
 // Root returns the directory with the image's files. The caller must not change them.
