@@ -1,0 +1,22 @@
+package clusters_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
+)
+
+// TestSlurmRealRun has a second site, which must run no worker.
+func TestSlurmRealRun(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("slow; set ZORILLA_LONG=1 to run it")
+	}
+	c, b := e2e.Cluster(t, e2e.Tulip())
+	c.Configure(t, "KillWait=30") // Slurm's default
+	b.WantRealRun(e2e.RealRun{
+		Sites: e2e.SiteOf(c, "") + fmt.Sprintf("[site.lab]\nurl = %q\n", b.URL(c.Grid().Plain)),
+		Site:  c.Spec.Name,
+		Jobs:  func(testing.TB) []string { return queued(b, c) },
+	})
+}
