@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/backends/unicore"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
@@ -40,7 +41,7 @@ func Registry() []gat.Backend {
 // RegistryWith is like [Registry], with the path of another program that calls [Role]. If that is
 // empty, the openssh backend has no helper: it cannot ask the user, or log in through another host.
 func RegistryWith(helper string) []gat.Backend {
-	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New()}
+	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), unicore.New()}
 	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
 	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect(), oar.Dialect()} {
 		for _, shell := range shells {

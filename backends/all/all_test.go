@@ -22,9 +22,9 @@ func TestSchemes(t *testing.T) {
 				t.Errorf("two backends serve %s", s)
 			}
 			schemes = append(schemes, s)
-			if s == "gram" { // gram is a scheduler without a shell
+			if s == "gram" || s == "unicore" { // schedulers without a shell
 				if !gat.KindOf(b).NoShell {
-					t.Error("gram: NoShell = false, want true")
+					t.Errorf("%s: NoShell = false, want true", s)
 				}
 				continue
 			}
@@ -59,7 +59,7 @@ func TestSchemes(t *testing.T) {
 	for _, dialect := range []string{"oar", "pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}
-	want = append(want, "ssh")
+	want = append(want, "ssh", "unicore")
 	if !slices.Equal(schemes, want) {
 		t.Errorf("schemes are %q, want %q", schemes, want)
 	}

@@ -1,0 +1,333 @@
+package unicore_test
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/pem"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/rogpeppe/go-internal/txtar"
+
+	"github.com/zorilla-grid/zorilla/backends/unicore"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/golden"
+)
+
+// The job in the recorded responses, and the requests that concern it.
+const (
+	jobID = "6dZTN7DRtT5"
+
+	identify = "GET "
+	create   = "POST /jobs"
+	list     = "GET /jobs"
+	query    = "GET /jobs/" + jobID
+	upload   = "PUT /storages/" + jobID + "-uspace/files/job.sh"
+	start    = "POST /jobs/" + jobID + "/actions/start"
+	remove   = "DELETE /jobs/" + jobID
+)
+
+var noTime time.Time
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A replay is a server that answers with recorded responses.
+type replay struct {
+	t      *testing.T
+	target gat.Target
+
+	mu        sync.Mutex
+	responses map[string][]http.HandlerFunc // by request; the last response is repeated
+	bodies    map[string][]string           // the bodies of the received requests
+}
+
+// newReplay returns a server that accepts one job.
+func newReplay(t *testing.T) *replay {
+	r := &replay{t: t, responses: make(map[string][]http.HandlerFunc), bodies: make(map[string][]string)}
+	server := httptest.NewUnstartedServer(r)
+	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	r.target = gat.Target{
+		URL:  &url.URL{Scheme: "unicore", User: url.User("me"), Host: server.Listener.Addr().String(), Path: "/SITE", RawQuery: "ca=~/ca"},
+		Home: t.TempDir(),
+		Ask:  func(context.Context, string, string, bool) (string, error) { return "secret", nil },
+	}
+	r.write("ca", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	r.on(identify, r.recorded("user"))
+	r.on("GET /factories/default_target_system_factory", r.recorded("factory"))
+	r.on(create, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Location", "https://ux.test:8443/rest/core/jobs/"+jobID)
+		w.WriteHeader(http.StatusCreated)
+	})
+	r.on(list, r.recorded("no jobs"))
+	r.on(query, r.recorded("ready"), r.recorded("running"))
+	for _, request := range []string{upload, start, remove} {
+		r.on(request, respond(http.StatusNoContent, ""))
+	}
+	return r
+}
+
+func (r *replay) write(name, content string) {
+	check(r.t, os.WriteFile(filepath.Join(r.target.Home, name), []byte(content), 0o600))
+}
+
+func (r *replay) on(request string, responses ...http.HandlerFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.responses[request] = responses
+}
+
+func (r *replay) received(request string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.bodies[request]
+}
+
+func (r *replay) ServeHTTP(w http.ResponseWriter, request *http.Request) {
+	key := request.Method + " " + strings.TrimPrefix(request.URL.Path, "/SITE/rest/core")
+	body, _ := io.ReadAll(request.Body)
+	r.mu.Lock()
+	r.bodies[key] = append(r.bodies[key], string(body))
+	responses := r.responses[key]
+	if len(responses) > 1 {
+		r.responses[key] = responses[1:]
+	}
+	r.mu.Unlock()
+	if len(responses) == 0 {
+		w.WriteHeader(http.StatusNotFound)
+		return
+	}
+	responses[0](w, request)
+}
+
+func (r *replay) recorded(name string) http.HandlerFunc {
+	archive, err := txtar.ParseFile("testdata/responses.txtar")
+	check(r.t, err)
+	for _, f := range archive.Files {
+		if f.Name == name {
+			return respond(http.StatusOK, string(f.Data))
+		}
+	}
+	r.t.Fatalf("no recorded response %q", name)
+	return nil
+}
+
+func respond(status int, body string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, body)
+	}
+}
+
+func lose(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+
+func (r *replay) open() gat.Login {
+	l, err := unicore.New().Open(r.t.Context(), r.target)
+	check(r.t, err)
+	r.t.Cleanup(func() { l.Close() })
+	return l
+}
+
+// wantError checks the class and the message of an error.
+func (r *replay) wantError(err error, class gat.Class) {
+	r.t.Helper()
+	if err == nil || gat.ClassOf(err) != class {
+		r.t.Fatalf("error %v, want class %v", err, class)
+	}
+	golden.Check(r.t, "", err, r.target.URL.Host, "HOST", r.target.Home+string(filepath.Separator), "~/")
+}
+
+func TestInvalidURLs(t *testing.T) {
+	for _, text := range []string{
+		"unicore://host/SITE",
+		"unicore://me@/SITE",
+		"unicore://me@host/A/B",
+		"unicore://me:secret@host/SITE",
+		"unicore://host/SITE?token=abc",
+		"unicore://host/SITE?token_file=relative",
+		"unicore://host/SITE?ssh_key=~/key",
+		"unicore://me@host/SITE?key=~/key",
+		"unicore://me@host/SITE?token_file=~/a&cert=~/b",
+	} {
+		u, err := url.Parse(text)
+		check(t, err)
+		golden.Check(t, text, unicore.New().Check(u))
+	}
+}
+
+func TestLoginFails(t *testing.T) {
+	token := func(content string) func(*replay) {
+		return func(r *replay) {
+			r.write("token", content)
+			r.target.URL.RawQuery += "&token_file=~/token"
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*replay)
+		class  gat.Class
+	}{
+		"wrong password": {func(r *replay) { r.on(identify, respond(http.StatusForbidden, "")) }, gat.Denied},
+		"anonymous":      {func(r *replay) { r.on(identify, r.recorded("anonymous")) }, gat.Denied},
+		"no terminal":    {func(r *replay) { r.target.Ask = nil }, gat.Denied},
+		"expired token":  {token("e30." + base64.RawURLEncoding.EncodeToString([]byte(`{"exp":2000}`)) + ".c2ln\n"), gat.Denied},
+		"empty token":    {token(""), gat.Denied},
+		"unknown site":   {func(r *replay) { r.target.URL.Path = "/OTHER" }, gat.NotFound},
+		"other server":   {func(r *replay) { r.on(identify, respond(http.StatusOK, "{}")) }, gat.Permanent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newReplay(t)
+			c.change(r)
+			_, err := unicore.New().Open(t.Context(), r.target)
+			r.wantError(err, c.class)
+		})
+	}
+}
+
+// A password is cached only after the server has accepted it.
+func TestPasswordIsAskedOnce(t *testing.T) {
+	t.Parallel()
+	r, backend, prompts := newReplay(t), unicore.New(), 0
+	r.on(identify, respond(http.StatusForbidden, ""), r.recorded("user"))
+	r.target.Ask = func(context.Context, string, string, bool) (string, error) {
+		prompts++
+		return "secret", nil
+	}
+	for range 3 {
+		if l, err := backend.Open(t.Context(), r.target); err == nil {
+			l.Close()
+		}
+	}
+	if prompts != 2 {
+		t.Errorf("%d prompts for a rejected login and two accepted ones, want 2", prompts)
+	}
+}
+
+// The job's description has its resources, but none of the text that the server would pass to a shell.
+func TestDescription(t *testing.T) {
+	t.Parallel()
+	r := newReplay(t)
+	_, err := r.open().Submit(t.Context(), gat.JobSpec{
+		Name:  "name",
+		Argv:  []string{"/bin/echo", "a b", "$(id)"},
+		Env:   []string{"V=$(id)"},
+		Stdin: []byte("secret"),
+		Resources: gat.Resources{Cores: 2, GPUs: 1, Memory: 1 << 30, Walltime: time.Hour, Queue: "batch", Account: "physics",
+			Constraint: "fast", Exclusive: true, Native: []string{"QoS=long"}},
+	})
+	check(t, err)
+	body := r.received(create)[0]
+	_, unique, _ := strings.Cut(body, `"gat-`)
+	unique, _, _ = strings.Cut(unique, `"`)
+	golden.Check(t, "", body, unique, "RANDOM")
+}
+
+func TestSubmissionFails(t *testing.T) {
+	fails := func(name string) func(*replay) {
+		return func(r *replay) { r.on(query, r.recorded("ready"), r.recorded(name)) }
+	}
+	for name, c := range map[string]struct {
+		change func(*replay)
+		class  gat.Class
+	}{
+		"unknown queue":  {fails("unknown queue"), gat.Invalid},
+		"too many nodes": {fails("too many nodes"), gat.Invalid},
+		"disk quota": {func(r *replay) {
+			r.on(upload, respond(http.StatusInternalServerError, `{"errorMessage":"Disk quota exceeded\u001b","status":500}`))
+		}, gat.Permanent},
+		"hostile link": {func(r *replay) {
+			r.on(query, respond(http.StatusOK, `{"status":"READY","_links":{"workingDirectory":{"href":"https://other/.."}}}`))
+		}, gat.Permanent},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newReplay(t)
+			c.change(r)
+			ids, err := r.open().Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+			r.wantError(err, c.class)
+			if removals := len(r.received(remove)); len(ids) > 0 || removals != 1 {
+				t.Errorf("got the jobs %q and %d removals, want no job and 1 removal", ids, removals)
+			}
+		})
+	}
+}
+
+func TestLostResponses(t *testing.T) {
+	t.Parallel()
+	r := newReplay(t)
+	l, spec := r.open(), gat.JobSpec{Argv: []string{"/bin/true"}}
+	r.on(create, lose)
+	ids, err := l.Submit(t.Context(), spec)
+	if len(ids) > 0 || gat.ClassOf(err) != gat.Transient || len(r.received(start)) > 0 {
+		t.Errorf("Submit = %q, %v when the server has no job; want a transient error", ids, err)
+	}
+
+	r.on(list, r.recorded("one job"))
+	r.on(start, lose, respond(http.StatusNoContent, ""))
+	ids, err = l.Submit(t.Context(), spec)
+	if err != nil || len(ids) != 1 || ids[0] != jobID {
+		t.Errorf("Submit = %q, %v when the server has the job; want that job", ids, err)
+	}
+	if n := len(r.received(create)); n != 2 {
+		t.Errorf("two submissions sent %d requests to create a job", n)
+	}
+}
+
+// An ended job is deleted, and its status remains available.
+func TestStatus(t *testing.T) {
+	t.Parallel()
+	r := newReplay(t)
+	l := r.open()
+	for name, want := range map[string]gat.JobStatus{
+		"ready":      {ID: jobID, State: gat.Queued, Exit: -1},
+		"running":    {ID: jobID, State: gat.Running, Exit: -1},
+		"successful": {ID: jobID, State: gat.Done},
+		"exit 7":     {ID: jobID, State: gat.Failed, Exit: 7},
+		"aborted":    {ID: jobID, State: gat.Cancelled, Exit: -1},
+	} {
+		before := len(r.received(remove))
+		r.on(query, r.recorded(name))
+		got, err := l.Status(t.Context(), jobID)
+		check(t, err)
+		deleted := len(r.received(remove)) > before
+		if got[0] != want || deleted != want.State.Final() {
+			t.Errorf("%s: status %+v, deleted = %v; want %+v", name, got[0], deleted, want)
+		}
+		if deleted {
+			r.on(query)
+			if got, err := l.Status(t.Context(), jobID); err != nil || got[0] != want {
+				t.Errorf("%s: status after the deletion %+v, %v; want %+v", name, got, err, want)
+			}
+		}
+	}
+}
+
+func TestDescribe(t *testing.T) {
+	t.Parallel()
+	got, err := newReplay(t).open().(gat.Describer).Describe(t.Context())
+	check(t, err)
+	want := gat.QueueInfo{
+		Scheduler: "UNICORE",
+		Version:   "11.0.0",
+		Queues:    []gat.QueueState{{Name: "batch", Default: true, Usable: true, MaxWalltime: time.Hour, NodeCores: 2}},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("Describe (-want +got):\n%s", diff)
+	}
+}
