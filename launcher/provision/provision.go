@@ -39,6 +39,9 @@ type Provisioner struct {
 	work context.Context // when this context ends, all operations that create remote resources are cancelled
 	halt context.CancelFunc
 
+	hurried chan struct{} // closed by Hurry
+	hurry   sync.Once
+
 	deploys       sync.WaitGroup // goroutines that create remote resources
 	rediscoveries sync.WaitGroup // goroutines that set up the sites that a previous launcher of the session has used
 
@@ -51,7 +54,7 @@ type Provisioner struct {
 // New returns a provisioner without sites. Its connections to hubs and pilots last until ctx ends, so ctx
 // must outlive the cleanup.
 func New(ctx context.Context, cfg Config, deps Deps) *Provisioner {
-	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx}
+	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx, hurried: make(chan struct{})}
 	p.work, p.halt = context.WithCancel(ctx)
 	return p
 }
@@ -305,6 +308,9 @@ func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 	}
 	wg.Wait()
 }
+
+// Hurry makes [Provisioner.Clean] stop waiting for slow schedulers. Their jobs remain in the ledger.
+func (p *Provisioner) Hurry() { p.hurry.Do(func() { close(p.hurried) }) }
 
 // Close closes all logins and waits for the sites' goroutines. The context passed to [New] must have
 // ended. Without a call to Clean, hubs and pilots keep running until their lease expires.

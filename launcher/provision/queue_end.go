@@ -2,31 +2,39 @@ package provision
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// Timeouts for the session's jobs to leave the queue. They are separate from the timeout for removing
-// files, so that an unresponsive scheduler cannot use up that time.
+// How long a scheduler may be unresponsive during the cleanup. These timeouts are separate from those for
+// removing files, so that the scheduler cannot use up that time.
 const (
-	drainTimeout        = 10 * time.Second
-	drainTimeoutNoShell = time.Minute // longer timeout for a site without a shell, whose middleware itself polls the scheduler
+	drainSilence        = 30 * time.Second
+	drainSilenceNoShell = time.Minute // longer, because the middleware itself polls the scheduler
 )
+
+// minDrain is the time that the cleanup has for cancelling jobs, even after [Provisioner.Hurry].
+const minDrain = 10 * time.Second
+
+var errHurried = errors.New("the wait for the scheduler was interrupted")
 
 func (d *queueDriver) finish(ctx context.Context, failed bool) { d.cleaner.run(ctx, failed, d.drain) }
 
 // drain ends the site's running and waiting pilots, and waits until the queue holds no job of the session.
+// It ignores the deadline of ctx, because some schedulers need minutes.
 func (d *queueDriver) drain(ctx context.Context) error {
-	timeout := drainTimeout
-	if !d.traits.Shell {
-		timeout = drainTimeoutNoShell
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	silence := d.drainSilence()
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	d.wg.Go(func() { d.superviseDrain(ctx, cancel) })
 	var waiting []gat.JobID
 	deployed, left := false, make(chan struct{})
 	d.call(func(l *queueLoop) { waiting, deployed, l.noPilots = l.queue.Idle(), l.phase != preparing, left })
@@ -37,17 +45,20 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	go func() {
 		var err error
 		if len(waiting) > 0 {
+			ctx, cancel := context.WithTimeoutCause(ctx, silence, fmt.Errorf("no response for %v", silence))
+			defer cancel()
 			err = d.login.Cancel(ctx, waiting...)
 		}
 		cancelled <- err
 	}()
 	// Ask the running pilots to exit, and do not cancel their jobs yet, so that they can remove their own
 	// files.
-	d.retire(ctx)
+	leaving, stop := context.WithTimeout(ctx, leaveTimeout)
+	defer stop()
+	d.retire(leaving)
 	select {
 	case <-left:
-	case <-time.After(leaveTimeout):
-	case <-ctx.Done():
+	case <-leaving.Done():
 	}
 	var hours float64
 	d.call(func(l *queueLoop) { hours = l.coreHours(time.Now()) })
@@ -62,8 +73,37 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	var up, idle []gat.JobID
 	d.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
-	if err := cleanup.CancelQueued(ctx, d.login.Site, d.deps.Polls, open, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
+	if err := cleanup.CancelQueued(ctx, d.login.Site, d.deps.Polls, open, silence, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
 		return err
 	}
 	return d.ledger.removeAll(open, "no longer in the queue")
+}
+
+// drainSilence returns how long the scheduler may be unresponsive during the cleanup.
+func (d *queueDriver) drainSilence() time.Duration {
+	switch {
+	case !d.traits.Shell:
+		return drainSilenceNoShell
+	case isClosed(d.login.Broken()):
+		return cleanSilence // the head node is unreachable, so the scheduler's speed does not matter
+	}
+	return drainSilence
+}
+
+// superviseDrain tells the user about a slow scheduler, and calls cancel if the user stops waiting. It
+// returns when ctx ends.
+func (d *queueDriver) superviseDrain(ctx context.Context, cancel context.CancelCauseFunc) {
+	slow := time.AfterFunc(cleanup.SlowQueue, func() {
+		advice := fmt.Sprintf("to stop waiting, press Ctrl-C twice, and run zorilla gc %s later", d.cfg.Session)
+		d.status.note(hint.Add(cleanup.SlowQueueText(d.login.Site), advice))
+	})
+	defer slow.Stop()
+	if !backoff.Sleep(ctx, minDrain) {
+		return
+	}
+	select {
+	case <-d.owner.hurried:
+		cancel(errHurried)
+	case <-ctx.Done():
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
@@ -219,6 +220,66 @@ func TestSilentSchedulerLeavesTimeForFiles(t *testing.T) {
 			t.Errorf("the ledger lists %v and the head node has %q; want only the job", left, q.head.Sessions())
 		}
 	})
+}
+
+// The cleanup lasts as long as the scheduler needs, within a limit. A long wait is announced.
+func TestCleanupWaitsForTheScheduler(t *testing.T) {
+	t.Parallel()
+	const s = time.Second
+	for _, c := range []struct {
+		name      string
+		answer    time.Duration // the duration of each request
+		kill      time.Duration
+		refuse    bool          // cancellations fail
+		hurry     time.Duration // when the user stops waiting
+		want      record.SiteState
+		within    time.Duration
+		wantNotes int
+	}{
+		{name: "fast", want: record.SiteClean, within: s},
+		{name: "slow to answer", answer: 12 * s, want: record.SiteClean, within: 40 * s, wantNotes: 1},
+		{name: "slow to kill", kill: 80 * s, want: record.SiteClean, within: 90 * s, wantNotes: 1},
+		{name: "never kills", kill: time.Hour, want: record.SiteUnclean, within: 301 * s, wantNotes: 1},
+		{name: "refuses to kill", refuse: true, want: record.SiteUnclean, within: 35 * s, wantNotes: 1},
+		{name: "interrupted", kill: 80 * s, hurry: 20 * s, want: record.SiteUnclean, within: 21 * s, wantNotes: 1},
+		{name: "interrupted early", kill: 5 * s, hurry: s, want: record.SiteClean, within: 10 * s},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.queueSite("das", 1)
+				if c.refuse {
+					q.lose = 1 // the job is found by its name, and only then cancelled
+				}
+				w.start(site)
+				pass(time.Second)
+				q.locked(func() {
+					q.killDelay = c.kill
+					q.before = func(ctx context.Context, op gat.Op) error {
+						if c.refuse && op == gat.OpCancel {
+							return &gat.Error{Class: gat.Denied, Err: errors.New("not allowed")}
+						}
+						backoff.Sleep(ctx, c.answer)
+						return ctx.Err()
+					}
+				})
+				if c.hurry > 0 {
+					time.AfterFunc(c.hurry, w.p.Hurry)
+				}
+				began, notes := time.Now(), len(eventsOf[record.Noted](w))
+				w.end()
+				w.want("das", c.want, 0)
+				if took := time.Since(began); took > c.within {
+					t.Errorf("the cleanup took %v, want at most %v", took, c.within)
+				}
+				if got := eventsOf[record.Noted](w)[notes:]; len(got) != c.wantNotes {
+					t.Errorf("got the notes %q, want %d", got, c.wantNotes)
+				}
+				if dirs := q.head.Sessions(); len(dirs) > 0 {
+					t.Errorf("the head node still has %q", dirs)
+				}
+			})
+		})
+	}
 }
 
 // Running pilots do not depend on the scheduler, and the cleanup waits until the scheduler recovers.

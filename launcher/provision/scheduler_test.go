@@ -38,6 +38,8 @@ type scheduler struct {
 	before func(ctx context.Context, op gat.Op) error
 	// lose is the number of submissions that succeed but return an error.
 	lose int
+	// killDelay is the time from the cancellation of a job until it ends.
+	killDelay time.Duration
 }
 
 type queuedJob struct {
@@ -236,11 +238,20 @@ func (l queueLogin) Cancel(ctx context.Context, ids ...gat.JobID) error {
 			if !slices.Contains(ids, j.ID) || j.State.Final() {
 				continue
 			}
-			j.State = gat.Cancelled
-			if j.kill != nil {
-				j.kill()
+			if l.q.killDelay == 0 {
+				j.end()
+			} else {
+				time.AfterFunc(l.q.killDelay, func() { l.q.locked(j.end) })
 			}
 		}
 	})
 	return nil
+}
+
+// end marks the job as cancelled, and kills its pilot. The caller holds the scheduler's lock.
+func (j *queuedJob) end() {
+	j.State = gat.Cancelled
+	if j.kill != nil {
+		j.kill()
+	}
 }

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -32,7 +33,8 @@ type Result struct {
 type Stopper struct {
 	// Graceful is closed to stop the workers, collect their results, and clean up.
 	Graceful <-chan struct{}
-	// Now is closed to clean up without waiting for results.
+	// Now is closed to clean up without waiting for results. If the cleanup has already begun, it stops
+	// waiting for slow schedulers.
 	Now <-chan struct{}
 }
 
@@ -81,7 +83,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		return j.conclude(core.JobEnded{}, err, nil)
 	}
 	end, err := r.executeLast(ctx, j, stop)
-	return r.downAfter(j, end, err)
+	return r.downAfter(j, end, err, stop)
 }
 
 // dedicatedPilots describes the pilots of a session that is opened for this job only. They do not wait for
@@ -110,8 +112,21 @@ func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core
 
 // downAfter shuts the session down after its last job. It concludes the job afterwards, so that the job's
 // report lists the resources that remain at the sites.
-func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error) Result {
+func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error, stop Stopper) Result {
+	cleaned := make(chan struct{})
+	var wg sync.WaitGroup
+	if !closed(stop.Now) {
+		wg.Go(func() {
+			select {
+			case <-stop.Now:
+				r.session.Hurry()
+			case <-cleaned:
+			}
+		})
+	}
 	r.down()
+	close(cleaned)
+	wg.Wait()
 	j.removeUnfinishedImage()
 	j.resumable = r.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
 	if !j.resumable {

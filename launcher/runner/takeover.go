@@ -122,7 +122,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	case len(rec.keys.Sweeps) > 1:
 		return r.leaveAfter(j, end, err)
 	}
-	result := r.downAfter(j, end, err)
+	result := r.downAfter(j, end, err, stop)
 	if !j.sharesRecord() && !result.Resumable {
 		rec.emitEnd(nil)
 	}

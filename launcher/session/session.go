@@ -22,7 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// cleanTimeout bounds the final clean-up, which runs at all sites in parallel.
+// cleanTimeout bounds the final clean-up, which runs at all sites in parallel. Schedulers and hosts that
+// still respond get more time.
 const cleanTimeout = time.Minute
 
 // A Session is an overlay network with one certificate authority, and the sites that provide its
@@ -204,6 +205,9 @@ func (s *Session) Close() {
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())
 	s.stopNode()
 }
+
+// Hurry makes a call of [Session.Close] stop waiting for slow schedulers.
+func (s *Session) Hurry() { s.provisioner.Hurry() }
 
 // Leave disconnects from the sites without cleaning up. Hubs and pilots keep running as if the
 // launcher had been killed, so that another launcher can take over.

@@ -29,7 +29,7 @@ import (
 
 // Limits of the cleanup.
 const (
-	timeout           = time.Minute // timeout for cleaning one host or one scheduler queue, excluding the login
+	timeout           = time.Minute // timeout for cleaning one host, excluding the login, and for the response of a scheduler
 	maxConcurrentRuns = 8           // number of runs cleaned concurrently
 )
 
@@ -281,11 +281,13 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, r, site, h, p, made)
 	}
-	// Cancel the batch jobs with a separate timeout, so that an unresponsive scheduler does not use up the
-	// time for removing files.
-	queue, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	err := CancelQueued(queue, site, r.polls, made, nil)
+	slow := time.AfterFunc(SlowQueue, func() {
+		if r.Notify != nil {
+			r.Notify("site " + p.site + ": " + SlowQueueText(site))
+		}
+	})
+	err := CancelQueued(ctx, site, r.polls, made, timeout, nil)
+	slow.Stop()
 	if site.Kind().NoShell && p.host == "" {
 		return err // a site without a shell has only batch jobs, and no files to remove
 	}

@@ -11,16 +11,34 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // queuePollBackoff paces the checks whether cancelled jobs have left the queue.
-var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 4 * time.Second}
+var queuePollBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 8 * time.Second}
+
+const (
+	// QueueTimeout is how long a scheduler that responds may take to end cancelled jobs. ARC needs more
+	// than a minute.
+	QueueTimeout = 5 * time.Minute
+
+	// SlowQueue is the time after which the user is told that the cleanup waits for a scheduler.
+	SlowQueue = 10 * time.Second
+)
+
+// SlowQueueText returns the message for a cleanup that has waited [SlowQueue] for the scheduler of a site.
+func SlowQueueText(site *gat.Site) string {
+	return fmt.Sprintf("waiting up to %s for %s to end the run's batch jobs", format.FormatDuration(QueueTimeout), site.Kind().Queue)
+}
 
 // CancelQueued cancels the batch jobs among the recorded resources in made, and repeats that until the
-// queue has none of them or ctx ends. The function exiting, if not nil, reports whether a job is about to
-// exit by itself. Such jobs are not cancelled in the first round.
-func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, exiting func(gat.JobID) bool) error {
+// queue has none of them. It gives up when ctx ends, after [QueueTimeout], or when the scheduler has
+// failed or not responded for the duration silence.
+//
+// The function exiting, if not nil, reports whether a job is about to exit by itself. Such jobs are not
+// cancelled in the first round.
+func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, silence time.Duration, exiting func(gat.JobID) bool) error {
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {
@@ -37,11 +55,19 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	if len(ids) == 0 && len(names) == 0 {
 		return nil
 	}
+	ctx, cancel := context.WithTimeoutCause(ctx, QueueTimeout, fmt.Errorf("the jobs did not end within %s", format.FormatDuration(QueueTimeout)))
+	defer cancel()
+	ctx, watchdog := host.WithWatchdog(ctx, silence, silence)
+	defer watchdog.Stop()
+	failing := false // the previous round has failed
 	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
 		polls.Refresh()
 		live, err := inQueue(ctx, site, ids, names)
 		if err == nil && len(live) == 0 {
 			return nil
+		}
+		if err == nil && !failing { // a scheduler that lists jobs but cannot cancel them makes no progress
+			watchdog.Answered()
 		}
 		var left []gat.JobID
 		for _, st := range live {
@@ -52,6 +78,10 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		exiting = nil
 		if err == nil && len(left) > 0 {
 			err = site.Cancel(ctx, left...)
+		}
+		failing = err != nil
+		if !failing {
+			watchdog.Answered()
 		}
 		if backoff.Sleep(ctx, wait) {
 			continue
