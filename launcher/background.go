@@ -76,6 +76,8 @@ func sessionSetting(m *Machines) string {
 		return "--max-cost"
 	case m.UploadLimit != 0:
 		return "--upload-limit"
+	case m.Listen != "":
+		return "--listen"
 	case m.Lease != 0:
 		return "--lease"
 	case m.Pilot != "":

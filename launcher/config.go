@@ -126,6 +126,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 		MaxCost:     m.MaxCost,
 		Lease:       m.Lease,
 		UploadLimit: m.UploadLimit,
+		Listen:      m.Listen,
 		Pilot:       format.PathIn(cfg.Dir, m.Pilot),
 		SelfPilot:   cfg.Self,
 		Version:     cfg.Version,

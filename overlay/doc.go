@@ -25,7 +25,8 @@
 //	node, peer      any member of the overlay: launcher, hub or pilot
 //	launcher        the node on the user's machine; it has the user's logins
 //	hub             a node that relays for others, usually on a site's login node
-//	public hub      a hub that pilots of other sites may connect to, at an address in the sites file
+//	public hub      a hub that pilots of other sites may connect to, at an address in the sites file;
+//	                with --listen, the launcher is one
 //	pilot           our agent on a remote machine; it offers slots
 //	slot            room for one worker on a pilot
 //	command         the program to run: one of the user's files, or a program that each site has

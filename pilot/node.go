@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"os"
@@ -187,7 +188,7 @@ func (n *node) newHub(ctx context.Context) *hub.Hub {
 		Name:     n.self,
 		Log:      n.log,
 		Serve:    n.serve,
-		SendFile: func(conn net.Conn, f *os.File) error { return n.ep.SendFile(conn, f) },
+		SendFile: func(conn net.Conn, f io.Reader) error { return n.ep.SendFile(conn, f) },
 	})
 }
 

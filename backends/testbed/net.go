@@ -244,6 +244,26 @@ func (n *Net) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	return conn, err
 }
 
+// Listen is [net.Listen] in the client's network namespace. The address must not contain a host name.
+func (n *Net) Listen(network, addr string) (l net.Listener, err error) {
+	err = inNetwork(n.client, func() error {
+		l, err = net.Listen(network, addr)
+		return err
+	})
+	return l, err
+}
+
+// AddressFor returns the address at which a host that the client can reach sees the client.
+func (n *Net) AddressFor(t testing.TB, h *Host) string {
+	t.Helper()
+	conn, err := n.Dial(t.Context(), "udp", net.JoinHostPort(h.Addr, "9"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	return conn.LocalAddr().(*net.UDPAddr).IP.String()
+}
+
 // Command returns a command that runs argv in the client's network namespace, with the machine's files,
 // users and processes. It has the test's environment unless the caller sets cmd.Env. Host names do not
 // resolve, except in OpenSSH with -F and [Net.SSHConfig]. The command is killed when the network is

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 const checkHelp = `Logs in to all sites at once, and prints each site's platform, cores, memory, free scratch
@@ -51,6 +52,7 @@ func checkCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.BoolFlag{Name: "deep", DisableDefaultText: true, Usage: "also run a small job, to check a compute node"},
 			&cli.StringFlag{Name: "wait", Usage: "let that job wait at most `TIME` in a queue", DefaultText: "5m"},
 			&cli.StringFlag{Name: "max-cost", Usage: "let that job cost up to `DOLLARS` at each cloud, without asking"},
+			&cli.StringFlag{Name: "listen", Usage: "let pilots connect to this machine at `HOST:PORT`"},
 			&cli.StringFlag{Name: "pilot", Usage: "use `FILE` as the pilot binary"},
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "also show logins, scratch space, clocks and networks"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print all results as one line of JSON"},
@@ -68,7 +70,10 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return &usageError{err, ""}
 	}
-	o := check.Options{Access: sites.Access{Backends: catalog.Backends()}}
+	o := check.Options{Access: sites.Access{Backends: catalog.Backends()}, Listen: c.String("listen")}
+	if err := workload.CheckListen(o.Listen); err != nil {
+		return &usageError{err, ""}
+	}
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
 	o.Ask, o.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
@@ -101,6 +106,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			Version:   version(),
 			Command:   commandLine(),
 			MaxCost:   maxCost,
+			Listen:    o.Listen,
 		}
 		o.Probe = func(ctx context.Context, site *sites.Site) check.ProbeCheck {
 			return check.ProbeSite(ctx, site, wait, opts)

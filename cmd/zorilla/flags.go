@@ -40,6 +40,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		notEmpty(bindParsed(&m.MaxCost, iaas.ParseMoney, &cli.StringFlag{Name: "max-cost", Category: groupSites, Usage: "allow spending up to `DOLLARS` at clouds"})),
 		bindParsed(&m.Lease, atLeast(sites.MinLease), &cli.StringFlag{Name: "lease", Category: groupSites, Usage: "continue for `TIME` while offline", DefaultText: "16h"}),
 		bindParsed(&m.UploadLimit, policy.ParseRate, &cli.StringFlag{Name: "upload-limit", Category: groupSites, Usage: "upload files at no more than `RATE`, such as 5MB/s"}),
+		bindString(&m.Listen, &cli.StringFlag{Name: "listen", Category: groupSites, Usage: "let pilots connect to this machine at `HOST:PORT`"}),
 		bindName(&m.Pilot, &cli.StringFlag{Name: "pilot", Category: groupSites, Usage: "use `FILE` as the pilot binary"}),
 
 		bindList(&s.Array, &cli.StringSliceFlag{Name: "array", Category: groupSweep, Usage: "one task for each number in `RANGE`, such as 1-100"}),
@@ -114,7 +115,7 @@ func viewFlags(r *workload.Request) boundFlags {
 func machineFlags(r *workload.Request) boundFlags {
 	m, size := &r.Machines, &r.Machines.Size
 	ofJobs := jobFlags(r)
-	return slices.Concat(ofJobs.only("site", "sites", "set", "max-cost", "lease", "upload-limit", "pilot"), boundFlags{
+	return slices.Concat(ofJobs.only("site", "sites", "set", "max-cost", "lease", "upload-limit", "listen", "pilot"), boundFlags{
 		bindInt(&size.Workers, workload.CheckWorkers, &cli.IntFlag{Name: "workers", Aliases: []string{"n"}, Value: 1, Category: groupResources, Usage: "request slots for `N` workers"}),
 		bindParsed(&size.Memory, parseSize, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request `SIZE` of memory, such as 4GB"}),
 		bindParsed(&size.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "request batch jobs of `TIME`", DefaultText: "1h"}),

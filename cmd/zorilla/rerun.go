@@ -141,6 +141,7 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 	m.Pilot = format.PathIn(killed.Dir, killed.Pilot)
 	m.Lease = killed.Lease
 	m.UploadLimit = killed.UploadLimit
+	m.Listen = killed.Listen
 	return nil
 }
 

@@ -166,6 +166,7 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 		screen.Printf("checking %s", site.URLs[0].Redacted())
 		found := check.Sites(ctx, []*sites.Site{site}, check.Options{
 			Access:   sites.Access{Backends: catalog.Backends(), Ask: asker.Ask, Notify: func(text string) { screen.Printf("%s", text) }},
+			Partial:  true,
 			Complete: func(site *sites.Site, q *check.QueueCheck) (*sites.Site, error) { return v.complete(ctx, site, q) },
 		})[0]
 		if ctx.Err() != nil {

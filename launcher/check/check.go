@@ -161,6 +161,13 @@ type QueueLimit struct {
 type Options struct {
 	sites.Access
 
+	// Listen is the HOST:PORT at which the launcher would be a public hub. It may be empty.
+	Listen string
+
+	// Partial is set if a run may have more sites than those that are checked. A missing public hub is
+	// then only a warning.
+	Partial bool
+
 	// Found, if set, is called with each site's result as soon as it is complete. Calls do not overlap.
 	Found func(SiteCheck)
 
@@ -186,23 +193,36 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	o.config = o.Config()
 	var wg sync.WaitGroup
 	var foundMu sync.Mutex
+	var portMu sync.Mutex // held by the test job that uses the port of o.Listen
+	listenErr := o.tryListen()
 	semaphore, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
 	for i, site := range sites {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			checks[i] = checkSite(ctx, site, o)
 			<-semaphore
-			if err := provision.CheckPublicHub(sites, site); err != nil {
-				checks[i].fail("%v", err)
-			}
 			traits := provision.TraitsOf(site)
+			switch err := provision.CheckPublicHub(o.Listen, sites, site); {
+			case err != nil && o.Partial:
+				checks[i].warn("%v", err)
+			case err != nil:
+				checks[i].fail("%v", err)
+			case traits.NeedsPublicHub && listenErr != nil:
+				checks[i].fail("%v", listenErr)
+			case traits.NeedsPublicHub && o.Listen != "" && o.Probe == nil:
+				checks[i].warn("%s", hint.Add("it was not tested whether the site's nodes can reach "+o.Listen, "to submit a test job, add --deep"))
+			}
 			if o.Binaries != nil && traits.Remote {
 				checks[i].findPilots(ctx, o.Binaries)
 			}
 			checks[i].resolveWith(ctx, site)
-			if o.Probe != nil && traits.NeedsPublicHub {
-				checks[i].warn("no test job was submitted, because the site needs the public hub of another site")
+			if o.Probe != nil && traits.NeedsPublicHub && o.Listen == "" {
+				checks[i].warn("%s", hint.Add("no test job was submitted, because the site needs a public hub", "if its nodes can reach this machine, add --listen HOST:PORT"))
 			} else if checks[i].Usable && o.Probe != nil {
+				if traits.NeedsPublicHub {
+					portMu.Lock()
+					defer portMu.Unlock()
+				}
 				probes <- struct{}{}
 				defer func() { <-probes }()
 				p := o.Probe(ctx, site)
@@ -220,6 +240,18 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	}
 	wg.Wait()
 	return checks
+}
+
+// tryListen returns an error if the port of o.Listen cannot be opened.
+func (o *Options) tryListen() error {
+	if o.Listen == "" {
+		return nil
+	}
+	l, err := provision.Listen(o.Access, o.Listen)
+	if err != nil {
+		return err
+	}
+	return l.Close()
 }
 
 // fail marks the site as unusable and records the reason.
@@ -249,9 +281,6 @@ func flatten(message string) string {
 	return text
 }
 
-// pilotPlatforms are the platforms of remote hosts on which pilots run.
-var pilotPlatforms = []string{"linux/amd64", "linux/arm64"}
-
 // maxPilotError limits the length of the message about a missing pilot, which may quote a failed build.
 const maxPilotError = 300
 
@@ -264,7 +293,7 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 	for _, h := range c.InnerHosts {
 		needed = append(needed, h.Platform)
 	}
-	for _, platform := range pilotPlatforms {
+	for _, platform := range host.Platforms() {
 		if !slices.Contains(needed, platform) {
 			continue
 		}
@@ -432,9 +461,6 @@ const closedAddress = "127.0.0.1:1"
 // maxClockOffset is the clock offset above which the check adds a note.
 const maxClockOffset = time.Minute
 
-// inspectOnly is the session name that makes the host probe create nothing.
-const inspectOnly = "-"
-
 // facts records the facts about the site's login host, or the error from collecting them.
 func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 	traits := provision.TraitsOf(site)
@@ -460,7 +486,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		return
 	}
 	c.Scratch, c.Free, c.Kind = f.Base, f.Free, f.FS
-	if traits.Remote && !slices.Contains(pilotPlatforms, f.Platform) {
+	if traits.Remote && !slices.Contains(host.Platforms(), f.Platform) {
 		c.fail("%s", hint.Add(fmt.Sprintf("the host's platform is %s, but pilots run only on linux/amd64 and linux/arm64", f.Platform),
 			fmt.Sprintf("name supported hosts with --set %s.hosts=HOST,HOST", site.Name)))
 	}
@@ -498,7 +524,7 @@ func checkInnerHost(ctx context.Context, g *gat.Site, site *sites.Site, name str
 	}
 	defer inner.Close()
 	h := &host.Host{Name: inner.Name(), Gat: inner, Scratch: site.Scratch}
-	if err := h.Probe(ctx, inspectOnly, 0, nil); err != nil {
+	if err := h.Probe(ctx, host.InspectOnly, 0, nil); err != nil {
 		c.Error = err.Error()
 	}
 	c.Platform, c.Cores, c.Scratch, c.Free = h.Platform, h.Cores, h.Base, h.Free

@@ -69,6 +69,7 @@ type ProbeOptions struct {
 	Version   string
 	Command   []string
 	MaxCost   iaas.Money
+	Listen    string // used only for a site that needs a public hub
 }
 
 // ProbeSite runs one worker on one pilot of a site and returns the worker's report. The argument wait is
@@ -97,6 +98,9 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		Command:   o.Command,
 		MaxCost:   o.MaxCost,
 		Events:    p.event,
+	}
+	if provision.TraitsOf(site).NeedsPublicHub {
+		cfg.Listen = o.Listen
 	}
 	if provision.TraitsOf(site).Paid {
 		p.trial, p.notify = &cloud.Trial{Concluded: p.trialConcluded}, o.Notify

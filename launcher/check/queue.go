@@ -121,6 +121,8 @@ func queueNames(info gat.QueueInfo) (names []string) {
 func (c *SiteCheck) shared(site *sites.Site, f host.Facts, about hostProperties) {
 	dir, why := sharedDir(site, f)
 	switch {
+	case provision.TraitsOf(site).OnlySubmits:
+		c.note("%s", provision.DescribeUpload(site, "the pilot"))
 	case site.Shared == dir && about.missing:
 		c.fail("the shared directory %s does not exist", dir)
 	case site.Shared == dir && about.readOnly:

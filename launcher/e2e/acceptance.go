@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -25,6 +26,8 @@ type RealRun struct {
 	// Site names the site that runs all workers. It must have room for two pilots with one slot each. Other sites
 	// can only provide a public hub.
 	Site string
+	// Listen, if not empty, is the HOST:PORT at which the launcher is a public hub.
+	Listen string
 	// Jobs returns the jobs that the site's server has for the user, in any form. It must bypass the backend.
 	Jobs func(t testing.TB) []string
 	// Timeout limits each wait: for workers to start, for a run to end, and for the jobs to disappear. Zero means
@@ -68,7 +71,10 @@ const endless = "echo started\nexec sleep 3000\n"
 
 func (r RealRun) start(b *Bench, job workload.Job) *Live {
 	job.Sites = []string{r.Site}
-	return b.Start(job, r.Sites, PollOften)
+	return b.Start(job, r.Sites, func(o *runner.Config) {
+		PollOften(o)
+		o.Listen = r.Listen
+	})
 }
 
 func (r RealRun) sweep(b *Bench) string {
@@ -120,7 +126,7 @@ func (r RealRun) cancel(b *Bench) string {
 // gc uses the default lease, which is too long for the pilots to end by themselves.
 func (r RealRun) gc(b *Bench) string {
 	buildPilot(b.Sites(r.Sites))
-	x := b.StartChild(Child{App: b.Script(endless), Workers: 2, Sites: r.Sites, Only: []string{r.Site}, Poll: time.Second, StartTimeout: r.Timeout})
+	x := b.StartChild(Child{App: b.Script(endless), Workers: 2, Sites: r.Sites, Only: []string{r.Site}, Poll: time.Second, StartTimeout: r.Timeout, Listen: r.Listen})
 	if err := x.Cmd.Process.Kill(); err != nil {
 		b.T.Fatal(err)
 	}

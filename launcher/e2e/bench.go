@@ -145,7 +145,7 @@ func useAllCores(list []*sites.Site, text string) []*sites.Site {
 func (b *Bench) Access() sites.Access {
 	a := sites.Access{Log: b.Log, Backends: all.Registry(), Home: b.Home}
 	if b.Net != nil {
-		a.Dial = b.Net.Dial
+		a.Dial, a.OpenPort = b.Net.Dial, b.Net.Listen
 	}
 	return a
 }

@@ -38,6 +38,7 @@ type Child struct {
 	Lease      time.Duration
 	AgentLease time.Duration
 	Poll       time.Duration // scheduler poll interval; a nonzero value also enables all backends
+	Listen     string        // see [runner.Config].Listen
 	Quiet      bool          // omit the data from output events
 
 	Checkpoint   []string
@@ -69,6 +70,7 @@ func childMain(text string) int {
 	}
 	o.AgentLease = c.AgentLease
 	o.Poll = c.Poll
+	o.Listen = c.Listen
 	if c.Poll > 0 {
 		o.Backends = all.Registry()
 	}

@@ -51,6 +51,7 @@ type Config struct {
 	// lacks one of them that another host has.
 	Paths []string
 
+	Listen     string // the HOST:PORT at which the launcher is a public hub; empty if it is none
 	Socket     string // the launcher's Unix socket, which pilots on this machine dial
 	BinaryName string // the secret name under which hubs serve the pilot binary
 	PackageDir string // where installed packages are cached on this machine; empty disables caching

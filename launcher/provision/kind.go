@@ -37,8 +37,8 @@ func kindOf(site *sites.Site) kind {
 		return localKind{}
 	case declared.MakesHosts:
 		return cloudKind{}
-	case declared.Queue != "" && declared.NoShell:
-		return noShellKind{}
+	case declared.Queue != "" && (declared.NoShell || site.UsesPublicHub):
+		return hublessKind{}
 	case declared.Queue != "":
 		return queueKind{}
 	}
@@ -80,8 +80,13 @@ type Traits struct {
 	// Deferred is set if the launcher does not contact the site until a job has too few workers.
 	Deferred bool
 
-	// NeedsPublicHub is set if the site's pilots can join only at the public hub of another site.
+	// NeedsPublicHub is set if the site's pilots can join only at a public hub: the launcher, or the hub
+	// of another site.
 	NeedsPublicHub bool
+
+	// OnlySubmits is set if the launcher stores no files and starts no processes at the site, except for
+	// batch jobs. It implies NeedsPublicHub.
+	OnlySubmits bool
 
 	// pollEvery is the interval between queries for the states of jobs. pollGrace is the number of
 	// consecutive answers that must omit a job before it counts as lost. Zero selects the backend's

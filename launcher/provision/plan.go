@@ -138,7 +138,7 @@ func Describe(cfg Config, list []*sites.Site, opts PlanOptions) ([]SitePlan, []S
 		if err := p.describe(requests); err != nil {
 			return nil, nil, gat.AtSite(site.Name, err)
 		}
-		if len(paths) > 0 && p.traits.Shell {
+		if len(paths) > 0 && p.traits.Shell && !p.traits.OnlySubmits {
 			p.runs(pathsScriptName)
 		}
 		plans = append(plans, p.SitePlan)
@@ -172,7 +172,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 	if err := kindOf(site).describe(p); err != nil {
 		return err
 	}
-	if err := checkPublicHub(all, site); err != nil {
+	if err := checkPublicHub(p.cfg.Listen, all, site); err != nil {
 		return err
 	}
 	if r.Note != "" {
@@ -203,7 +203,7 @@ func (p *sitePlanner) publicHubs(all []sites.PilotRequest) {
 	if port := p.request.PublicPort; port != 0 {
 		p.port("TCP port %d of the hub, on all addresses of its host, for authenticated pilots of other sites", port)
 	}
-	list := fixedPublicHubs(all, p.site)
+	list := fixedPublicHubs(p.cfg.Listen, all, p.site)
 	for _, other := range all {
 		if other.PublicPort != 0 && other.Site.Public == "" && !p.traits.Paid {
 			list = append(list, "the first instance of site "+other.Site.Name)

@@ -10,49 +10,55 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// CheckPublicHub returns an error if a site needs the public hub of another site and none of
-// the given sites has one.
-func CheckPublicHub(all []*sites.Site, site *sites.Site) error {
-	return checkPublicHub(Requests(all, sites.Needs{}), site)
+// CheckPublicHub returns an error if a site needs a public hub, and neither the launcher nor one of the
+// given sites is one. For listen, see [Config].Listen.
+func CheckPublicHub(listen string, all []*sites.Site, site *sites.Site) error {
+	return checkPublicHub(listen, Requests(all, sites.Needs{}), site)
 }
 
-func checkPublicHub(all []sites.PilotRequest, site *sites.Site) error {
-	if TraitsOf(site).NeedsPublicHub && !hasPublicHub(all, site) {
+func checkPublicHub(listen string, all []sites.PilotRequest, site *sites.Site) error {
+	if TraitsOf(site).NeedsPublicHub && !hasPublicHub(listen, all, site) {
 		return errNoPublicHub
 	}
 	return nil
 }
 
 var errNoPublicHub = hint.Errorf(
-	errors.New("the site has no head node, so its pilots need a public hub at another site"),
-	"add a site that the pilots can reach, with --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud",
+	errors.New("the site has no hub of its own, so its pilots need a public hub"),
+	"if the pilots can reach this machine, add --listen HOST:PORT; otherwise add a site that they can reach, with --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud",
 )
 
-// hasPublicHub reports whether a site other than the given one has a public hub.
-func hasPublicHub(all []sites.PilotRequest, site *sites.Site) bool {
-	return slices.ContainsFunc(all, func(r sites.PilotRequest) bool { return r.Site.Name != site.Name && r.PublicPort != 0 })
+// hasPublicHub reports whether the launcher or a site other than the given one is a public hub.
+func hasPublicHub(listen string, all []sites.PilotRequest, site *sites.Site) bool {
+	return listen != "" || slices.ContainsFunc(all, func(r sites.PilotRequest) bool { return r.Site.Name != site.Name && r.PublicPort != 0 })
 }
 
 // fixedPublicHubs returns the addresses, HOST:PORT, that the sites file gives for the public hubs
-// of the other sites. A hub on a rented host has no address before it runs.
-func fixedPublicHubs(all []sites.PilotRequest, site *sites.Site) []string {
+// of the other sites, and then the launcher's. A hub on a rented host has no address before it runs.
+func fixedPublicHubs(listen string, all []sites.PilotRequest, site *sites.Site) []string {
 	var list []string
 	for _, r := range all {
 		if other := r.Site; other.Name != site.Name && other.Public != "" {
 			list = append(list, other.Public)
 		}
 	}
+	if listen != "" {
+		list = append(list, listen)
+	}
 	return list
 }
 
 // mayUseRentedHub reports whether the site's pilots may need the public hub of a cloud. Rented
 // hosts always reach their own hub.
-func (s *Site) mayUseRentedHub() bool { return !s.traits.Paid && !s.config.NoHub }
+func (s *Site) mayUseRentedHub() bool {
+	return s.traits.NeedsPublicHub || !s.traits.Paid && !s.config.NoHub
+}
 
-// publicHubs returns the addresses of the other sites' public hubs. If platform is not empty, it returns
-// only hubs that can serve the pilot binary for it. Each hub has only the binary for its own platform.
+// publicHubs returns the addresses of the public hubs outside the site. If platform is not empty, it returns
+// only hubs that can serve the pilot binary for it. Only the launcher has binaries for other platforms than
+// its own.
 func (s *Site) publicHubs(platform string) []string {
-	list := fixedPublicHubs(s.owner.Requests(), s.config)
+	list := fixedPublicHubs(s.cfg.Listen, s.owner.Requests(), s.config)
 	for _, other := range s.owner.Sites() {
 		has := other.status.get().Platform
 		if platform != "" && has != "" && has != platform {
@@ -69,13 +75,13 @@ func (s *Site) publicHubs(platform string) []string {
 // pilot receives the addresses of hubs only when it is started.
 func (s *Site) awaitRentedHub(ctx context.Context) {
 	if s.mayUseRentedHub() {
-		onlyHub := s.traits.NeedsPublicHub && len(fixedPublicHubs(s.owner.Requests(), s.config)) == 0
+		onlyHub := s.traits.NeedsPublicHub && len(fixedPublicHubs(s.cfg.Listen, s.owner.Requests(), s.config)) == 0
 		s.deps.Cloud.AwaitPublicHub(ctx, onlyHub)
 	}
 }
 
 // withPublicHubs returns the hub addresses for a pilot's startup settings: those of its own site, then
-// those of the other sites' public hubs.
+// those of the public hubs.
 func (s *Site) withPublicHubs(own []string) []string {
 	list := slices.Clone(own)
 	for _, address := range s.publicHubs("") {
@@ -84,10 +90,10 @@ func (s *Site) withPublicHubs(own []string) []string {
 	return list
 }
 
-// admitViaPublicHubs lets pilots with a token join through the public hub of another site, if there
-// is one. The launcher admits these pilots itself.
+// admitViaPublicHubs lets pilots with a token join through a public hub, if there is one.
+// The launcher admits these pilots itself.
 func (s *Site) admitViaPublicHubs(t wire.Token) error {
-	if !hasPublicHub(s.owner.Requests(), s.config) {
+	if !hasPublicHub(s.cfg.Listen, s.owner.Requests(), s.config) {
 		return nil
 	}
 	return s.tokens.atLauncherOnce(t)

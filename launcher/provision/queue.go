@@ -79,7 +79,7 @@ type queueDriver struct {
 	wake  chan struct{} // makes the loop check for work; has a buffer of one
 
 	// deploy sets the following fields before the first submission. They do not change afterwards.
-	head      *siteHost  // the head node; nil if the site has no shell
+	head      *siteHost  // the head node; nil if the launcher only submits jobs
 	platform  string     // the platform of the compute nodes
 	shared    *host.Host // the directory that nodes share with the head node, or nil
 	addresses []string   // where the hub listens for pilots, as HOST:PORT
@@ -116,21 +116,26 @@ func newQueueDriver(s *Site) *queueDriver {
 // until ctx ends.
 func (d *queueDriver) deploy(ctx context.Context) error {
 	d.deps.Binaries.Prefetch(host.UsualPlatform)
-	if err := checkPublicHub(d.owner.Requests(), d.config); err != nil {
+	if err := checkPublicHub(d.cfg.Listen, d.owner.Requests(), d.config); err != nil {
 		return gat.AtSite(d.Name(), err)
 	}
-	if d.config.NoHub {
+	if reachedInside(d.config) {
 		d.status.warn(hint.Add(noHubWarning, enableHubHint(d.Name())))
+	} else if d.traits.NeedsPublicHub {
+		d.status.warn(noHubWarning)
 	}
 	d.status.set(record.SiteConnecting)
 	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
 	info := d.describeInBackground(ctx) // query the scheduler while the head node is being prepared
-	if !d.traits.Shell {
-		d.status.warn(noHubWarning)
-		d.status.set(record.SiteStarting)
-	} else if err := d.deployHead(ctx, info); err != nil {
+	var err error
+	if d.traits.OnlySubmits {
+		err = d.inspectHead(ctx)
+	} else {
+		err = d.deployHead(ctx, info)
+	}
+	if err != nil {
 		return err
 	}
 	if err := d.addNames(ctx); err != nil {
@@ -157,7 +162,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 
 // hubText names the hubs that pilots try first, for messages.
 func (d *queueDriver) hubText() string {
-	if d.head == nil {
+	if d.traits.NeedsPublicHub {
 		return strings.Join(d.publicHubs(d.platform), ", ")
 	}
 	return strings.Join(d.addresses, ", ")

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
@@ -30,6 +31,10 @@ const insideConnectDelay = time.Second
 // deliverTimeout limits the transfer of the pilot binary to a node through the scheduler.
 const deliverTimeout = 2 * time.Minute
 
+// reachedInside reports whether a site's configuration makes the launcher connect to pilots by running
+// commands inside their batch jobs.
+func reachedInside(site *sites.Site) bool { return site.NoHub && !site.UsesPublicHub }
+
 // handleSlow handles running jobs whose pilots have not joined yet, possibly because of their setup commands.
 func (d *queueDriver) handleSlow(ctx context.Context, ids []gat.JobID, reached bool) {
 	if reached || !d.tryInside(ctx, ids, "! "+loginenv.SetupRuns) {
@@ -37,11 +42,13 @@ func (d *queueDriver) handleSlow(ctx context.Context, ids []gat.JobID, reached b
 	}
 }
 
+var errNotConnected = errors.New("did not connect to the hub")
+
 // handleLate handles running jobs whose pilots have not joined in time.
 func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID, reached bool) {
 	if reached || !d.tryInside(ctx, ids, "exit 0") {
 		d.handleFailed(ctx, ids, func(id gat.JobID) error {
-			return fmt.Errorf("job %s is running, but its pilot did not connect to the hub (%s) within %v", id, d.hubText(), joinTimeout+setupTimeout(d.config))
+			return fmt.Errorf("job %s is running, but its pilot %w (%s) within %v", id, errNotConnected, d.hubText(), joinTimeout+setupTimeout(d.config))
 		})
 	}
 }
@@ -50,7 +57,7 @@ func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID, reached b
 // script inside the first of the batch jobs. If that succeeds, the launcher from then on connects to
 // pilots by running commands inside their jobs.
 func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script string) (switched bool) {
-	if d.head == nil {
+	if d.traits.NeedsPublicHub {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)

@@ -70,10 +70,10 @@ func newQueueLoop(d *queueDriver) *queueLoop {
 		Cores:    pilotResources(&d.request).Cores,
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
-	if site.NoHub {
+	if reachedInside(site) {
 		limits.Join, limits.Setup = insideConnectDelay, 0
 	}
-	return &queueLoop{d: d, queue: queue.New(limits), inside: site.NoHub, ownTokens: make(map[gat.JobID]string)}
+	return &queueLoop{d: d, queue: queue.New(limits), inside: reachedInside(site), ownTokens: make(map[gat.JobID]string)}
 }
 
 type loopCall struct {

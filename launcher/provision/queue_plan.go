@@ -35,12 +35,17 @@ type QueuePlan struct {
 func (queueKind) describe(p *sitePlanner) error {
 	site := p.site
 	p.step("log in to the head node with %s", p.logins())
-	if site.NoHub {
+	switch {
+	case p.traits.NeedsPublicHub:
+		p.step("start no hub on the head node; use %s there, and remove the run's files at the end", p.scratch())
+		p.step("%s", noHubWarning)
+		p.port("none on the head node")
+	case site.NoHub:
 		p.step("upload the pilot to %s on the head node; remove the run's files at the end%s", p.scratch(), p.keptText())
 		p.step("start no hub on the head node; connect to the pilots through the scheduler's commands")
 		p.step("%s", hint.Add(noHubWarning, enableHubHint(site.Name)))
 		p.port("none on the head node")
-	} else {
+	default:
 		p.step("start a hub on the head node at the lowest priority, with files in %s; remove them at the end", p.scratch())
 		p.step("store results at the hub if a pilot exits before they are downloaded, using at most half of the free disk space")
 		p.port("up to %d TCP ports of the hub, one on each address of the head node that faces compute nodes, for their pilots", maxListen)
@@ -60,7 +65,9 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.step("if the head node's scratch directory is on a network file system, start the pilots from there instead")
 	}
 	p.runs(loginScripts...)
-	p.runs(insideScriptName)
+	if !p.traits.NeedsPublicHub {
+		p.runs(insideScriptName)
+	}
 	return describeSubmission(p)
 }
 
@@ -69,6 +76,8 @@ func (queueKind) describe(p *sitePlanner) error {
 func DescribeUpload(site *sites.Site, binary string) string {
 	token, from := "the job script contains a join token", "downloads "+binary+" from the hub"
 	switch traits := TraitsOf(site); {
+	case traits.NeedsPublicHub && traits.Shell:
+		from = "downloads " + binary + " from a public hub"
 	case traits.NeedsPublicHub:
 		token, from = "the job description contains a single-use join token", "downloads "+binary+" from a public hub"
 	case !traits.Hub:
@@ -191,8 +200,8 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 		return err
 	}
 	program := host.Program{Digest: strings.Repeat("0", 64), Wait: p.cfg.agentLeaseAt(site)}
-	if !site.NoHub {
-		program.Hubs, program.Name = []string{address}, strings.Repeat("A", 26)
+	if !reachedInside(site) {
+		program.Hubs, program.Name = []string{address}, path.Join(strings.Repeat("A", 26), host.UsualPlatform)
 	}
 	startFromFiles(spec, placeholderSession, program, data)
 	return nil

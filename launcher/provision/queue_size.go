@@ -200,7 +200,7 @@ func pilotResources(r *sites.PilotRequest) gat.Resources {
 		Account:    site.Account,
 		Constraint: site.Constraint,
 		Exclusive:  r.Exclusive,
-		Inside:     site.NoHub,
+		Inside:     reachedInside(site),
 		Native:     r.Native,
 		Warning:    warningTime(r.StopBefore, site.Walltime),
 	}

@@ -38,7 +38,7 @@ func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmed
 		unconfirmed = unconfirmedSubmission{}
 	}
 	if err == nil && len(ids) == 0 && ctx.Err() == nil {
-		if d.head == nil {
+		if !d.traits.Shell {
 			ids, each, err = d.submitSeparately(ctx, sctx, n)
 		} else {
 			ids, each, err = d.trySubmit(ctx, sctx, n, newToken(wire.RolePilot, joinsPerPilot*n))
@@ -104,7 +104,7 @@ func (d *queueDriver) admit(ctx context.Context, t wire.Token, inside bool) erro
 	if inside {
 		return d.tokens.atLauncher(t)
 	}
-	if err := d.admitViaPublicHubs(t); err != nil || d.head == nil {
+	if err := d.admitViaPublicHubs(t); err != nil || d.traits.NeedsPublicHub {
 		return err
 	}
 	return d.tokens.atHub(ctx, func() (list []wire.Token) {
@@ -152,10 +152,10 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 		}
 		program := host.Program{Digest: binary.Digest, Wait: d.cfg.agentLeaseAt(d.config)}
 		if !inside {
-			program.Hubs, program.Name = slices.Concat(d.addresses, d.publicHubs(d.platform)), d.cfg.BinaryName
+			program.Hubs, program.Name = slices.Concat(d.addresses, d.publicHubs(d.platform)), path.Join(d.cfg.BinaryName, d.platform)
 			if len(program.Hubs) == 0 {
 				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: d.Name(), Err: fmt.Errorf("no public hub has the pilot binary for %s", d.platform),
-					Hint: "add --set SITE.public=HOST:PORT for a site of that platform; a cloud with public_hub needs --max-cost and an instance type of that platform"}
+					Hint: "add --listen HOST:PORT, or --set SITE.public=HOST:PORT for a site of that platform; a cloud with public_hub needs --max-cost and an instance type of that platform"}
 			}
 		}
 		data, err := d.tokens.encodeBoot(rec, t)
@@ -166,7 +166,7 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 		return nil
 	}
 	rec.Keep = true
-	if rec.Socket == "" {
+	if !inside && d.traits.Hub {
 		rec.HubsFile = d.hubsFile()
 	}
 	if d.shared == d.head.Host {

@@ -414,6 +414,33 @@ func TestNoShellJobsHaveOwnTokens(t *testing.T) {
 	})
 }
 
+// With hub = "public", nothing runs on the head node, and the launcher admits the pilots at its own port.
+func TestQueueUsesPublicHub(t *testing.T) {
+	t.Parallel()
+	for name, shared := range map[string]string{"download": "", "shared directory": hosttest.Base} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.cfg.Listen = "192.0.2.1:7420"
+				site, q := w.queueSite("osg", 2)
+				site.NoHub, site.UsesPublicHub, site.Shared = true, true, shared
+				w.start(site)
+				pass(time.Second)
+				q.wantSubmissions(2)
+				rec := q.boot(0)
+				if !w.admits(rec) || !slices.Equal(rec.Hubs, []string{"public:" + w.cfg.Listen}) || rec.HubsFile != "" || q.submitted()[0].Resources.Inside {
+					t.Errorf("got the boot record %+v, want a valid token and only the launcher as hub", rec)
+				}
+				if dirs, hubs := q.head.Sessions(), w.started(wire.RoleHub); len(hubs) > 0 || (len(dirs) > 0) != (shared != "") {
+					t.Errorf("the head node has %d hubs and the directories %q", len(hubs), dirs)
+				}
+				q.start(0)
+				w.want("osg", record.SiteUp, 1)
+				w.endClean()
+			})
+		})
+	}
+}
+
 // The plan describes the submission and the hub that a run with the same configuration makes.
 func TestPlanAgreesWithRun(t *testing.T) {
 	t.Parallel()
@@ -423,12 +450,16 @@ func TestPlanAgreesWithRun(t *testing.T) {
 		"fixed wall time":  func(s *sites.Site) { s.Walltime, s.StopBefore, s.HubCPU = 2*time.Hour, time.Minute, 100 },
 		"shared directory": func(s *sites.Site) { s.Shared = hosttest.Base },
 		"no hub":           func(s *sites.Site) { s.NoHub = true },
+		"public hub":       func(s *sites.Site) { s.NoHub, s.UsesPublicHub = true, true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				w.cfg.Needs, w.workload.Walltime = sites.Needs{Workers: 20}, time.Hour
 				site, q := w.queueSite("das", 3)
 				change(site)
+				if site.UsesPublicHub {
+					w.cfg.Listen = "192.0.2.1:7420"
+				}
 				plans, _, err := provision.Describe(w.cfg, []*sites.Site{site}, provision.PlanOptions{Backends: w.backends(), Walltime: time.Hour})
 				must(t, err)
 				if n := q.head.Calls(gat.OpLogIn); n > 0 {

@@ -3,11 +3,13 @@ package provision
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -106,6 +108,10 @@ func (d *queueDriver) explain(err error, st gat.JobStatus, output string) error 
 	}
 	if output != "" {
 		err = fmt.Errorf("%w: %s", err, output)
+	}
+	unreachable := st.Exit == host.ExitNoProgram || errors.Is(err, errNotConnected)
+	if unreachable && d.traits.NeedsPublicHub && d.cfg.Listen != "" {
+		err = hint.Errorf(err, "check that the firewalls of this machine and of its router let the site's nodes connect to %s", d.cfg.Listen)
 	}
 	return d.request.Located(err)
 }

@@ -105,6 +105,7 @@ func (o *operations) Observe(op gat.Operation) {
 }
 
 // Listen records a port that a hub opened.
+// The site is empty if the launcher is the hub.
 func (o *operations) Listen(site, host, address string) {
 	o.take(operationKey{site: site, host: host, op: OpListen, detail: address}, gat.Operation{At: time.Now()})
 }

@@ -51,6 +51,9 @@ type Config struct {
 	// Zero means no limit.
 	UploadLimit int64
 
+	// Listen is the HOST:PORT at which the launcher is a public hub. Empty means that it opens no port.
+	Listen string
+
 	// Poll is the minimum interval between two status queries to a queueing system. Zero means the
 	// backend's default, which is once a minute for all runs of the user together.
 	Poll time.Duration

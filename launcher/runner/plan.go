@@ -89,7 +89,12 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 	planOpts := provision.PlanOptions{Backends: cfg.Backends, Cloud: pilots.Cloud, BinarySize: p.Pilot, Walltime: j.job.Walltime}
 	planOpts.Packages = func(site *sites.Site) []provision.PackagesPlan { return layers[site.Name] }
-	p.Sites, p.Scripts, err = provision.Describe(pilots.Settings(id, cfg.leases()), cfg.Sites, planOpts)
+	settings := pilots.Settings(id, cfg.leases())
+	settings.Listen = cfg.Listen
+	if cfg.Listen != "" {
+		p.Notes = append(p.Notes, provision.DescribeListen(cfg.Listen))
+	}
+	p.Sites, p.Scripts, err = provision.Describe(settings, cfg.Sites, planOpts)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ package runner_test
 import (
 	"encoding/json"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,6 +42,29 @@ func TestQueueWithoutShellNeedsPublicHub(t *testing.T) {
 	e2e.WantError(t, r.Err, "fake", want)
 	if r.Exit != record.ExitSites || q.submits != 0 {
 		t.Errorf("exit %d after %d submissions, want %d after none", r.Exit, q.submits, record.ExitSites)
+	}
+}
+
+// A launcher that is a public hub serves the pilot binary, and admits the pilot.
+func TestQueueWithoutShellJoinsLauncher(t *testing.T) {
+	b := localBench(t)
+	q := newFakeQueue(t, "fake")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	r, _ := b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, e2e.BadURL("local:"), func(o *runner.Config) {
+		noShell(q)(o)
+		o.Listen = l.Addr().String()
+		o.OpenPort = func(_, _ string) (net.Listener, error) { return l, nil }
+	})
+	e2e.WantOK(t, r)
+	if got := e2e.Receipt(t, r).Listen; !slices.Equal(got, []string{l.Addr().String()}) {
+		t.Errorf("the receipt lists the ports %q, want %s", got, l.Addr())
+	}
+	if err := l.Close(); !errors.Is(err, net.ErrClosed) {
+		t.Error("the port is still open after the run")
 	}
 }
 

@@ -94,6 +94,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		Pilots:      pilots,
 		Poll:        cfg.Poll,
 		UploadLimit: cfg.UploadLimit,
+		Listen:      cfg.Listen,
 		Verbose:     cfg.Verbose,
 	}, jobs, r.streams())
 	if err != nil {

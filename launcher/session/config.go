@@ -39,6 +39,7 @@ type Config struct {
 
 	Poll        time.Duration // minimum interval between queries to a scheduler; 0 means the backend's default
 	UploadLimit int64         // limit on the bytes per second that the launcher sends; 0 means no limit
+	Listen      string        // the HOST:PORT at which the launcher is a public hub; empty means that it opens no port
 	Verbose     bool          // pilots and hubs log more, and their logs are copied to this machine after a failure
 }
 

@@ -31,6 +31,7 @@ func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Stre
 		Handlers: handlers,
 		Network:  transport.NewHostNetwork(),
 		NoListen: true,
+		Request:  s.programServer(),
 
 		CountTraffic: true,
 	})
@@ -43,6 +44,7 @@ func (s *Session) runNode(identity *ca.Identity) {
 	node.Name, _ = os.Hostname()
 	node.Lease = s.cfg.Leases.Agent
 	node.Alone = s.cfg.Leases.Worker
+	node.PublicHub = s.cfg.Listen != ""
 	node.TakeTurns = s.cfg.Pilots.Idle > 0
 	if err := s.Agent.Run(s.life, s.Endpoint, node); err != nil && s.life.Err() == nil {
 		s.log.Error("the launcher's node has stopped", "error", err)

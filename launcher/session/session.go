@@ -47,7 +47,7 @@ type Session struct {
 	life       context.Context // lifetime of the network; ends last, because the clean-up needs it
 	disconnect context.CancelFunc
 	unwatch    func() bool    // stops watching the context of Open
-	wg         sync.WaitGroup // waits for the node, the listener, the ticker and saveOnRequest
+	wg         sync.WaitGroup // waits for the node, the listeners, the ticker and saveOnRequest
 
 	// adding serializes AddSite with the start of Close. The node's loop never takes it.
 	adding    sync.Mutex
@@ -89,6 +89,11 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	if err := s.newNode(identity, signer, streams); err != nil {
 		return nil, err
 	}
+	public, err := s.openPublicPort()
+	if err != nil {
+		s.Endpoint.Close()
+		return nil, err
+	}
 
 	s.life, s.disconnect = context.WithCancel(context.WithoutCancel(ctx))
 	s.Agent.Swarms().SetSites(s.life, nil, cfg.UploadLimit, "")
@@ -104,6 +109,9 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	s.provisioner = s.newProvisioner(authority, signer)
 	s.unwatch = context.AfterFunc(ctx, s.provisioner.Halt)
 	s.wg.Go(func() { s.runNode(identity) })
+	if public != nil {
+		s.wg.Go(func() { s.servePublic(public) })
+	}
 	s.wg.Go(s.tick)
 	s.wg.Go(s.saveOnRequest)
 	return s, nil
@@ -121,6 +129,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	settings.Verbose = cfg.Verbose
 	settings.Boot.Pin = authority.Pin().String()
 	settings.Socket = s.socketPath()
+	settings.Listen = cfg.Listen
 	settings.BinaryName = s.binaryName
 	return provision.New(s.life, settings, provision.Deps{
 		Demand:   s.Supply,

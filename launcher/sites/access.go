@@ -2,6 +2,7 @@ package sites
 
 import (
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -20,6 +21,9 @@ type Access struct {
 	Ask        gat.Asker     // prompts the user; nil if no user is present
 	Notify     func(string)  // shows the user that a slow step is starting; may be nil
 	AskTimeout time.Duration // timeout for each answer to Ask; 0 means 5 minutes
+
+	// OpenPort opens the port at which pilots connect to this machine. Nil means [net.Listen].
+	OpenPort func(network, address string) (net.Listener, error)
 }
 
 // Config returns a site configuration without the site's name and URLs. All sites created from copies of

@@ -208,13 +208,13 @@ func (f *siteField) dataStaysAtSite() bool {
 	return s == "here"
 }
 
-func (f *siteField) hub() bool {
+func (f *siteField) hub() (none, public bool) {
 	s, ok := f.text("none")
-	if ok && s != "none" && s != "auto" {
+	if ok && s != "none" && s != "public" && s != "auto" {
 		f.errorf("unknown value %q", s)
-		f.hintf("write %s (the default) or %s", f.assignment("auto"), f.assignment("none"))
+		f.hintf("write %s (the default), %s or %s", f.assignment("auto"), f.assignment("none"), f.assignment("public"))
 	}
-	return s == "none"
+	return s == "none" || s == "public", s == "public"
 }
 
 // address reads a publicly reachable address in the form HOST:PORT.
@@ -223,20 +223,31 @@ func (f *siteField) address() string {
 	if !ok {
 		return ""
 	}
-	host, port, err := net.SplitHostPort(s)
+	if err := CheckPublicAddress(s, f.assignment("head.example.org:7420")); err != nil {
+		text, hints := hint.Split(err.Error())
+		f.errorf("%s", text)
+		for _, h := range hints {
+			f.hintf("%s", h)
+		}
+	}
+	return s
+}
+
+// CheckPublicAddress returns an error if address is not a HOST:PORT at which other sites could reach a
+// public hub. A hint may quote the example.
+func CheckPublicAddress(address, example string) error {
+	host, port, err := net.SplitHostPort(address)
 	n, perr := strconv.ParseUint(port, 10, 16)
 	ip, ierr := netip.ParseAddr(host)
 	switch {
 	case err != nil || perr != nil || n == 0:
-		f.errorf("%q is not of the form HOST:PORT", s)
-		f.hintf("write, for example, %s", f.assignment("head.example.org:7420"))
+		return hint.Errorf(fmt.Errorf("%q is not of the form HOST:PORT", address), "write, for example, %s", example)
 	case n < 1024:
-		f.errorf("only root can listen on port %d", n)
-		f.hintf("choose a port from 1024 to 65535")
-	case host == "" || len(host) > 255 || ierr == nil && ip.IsUnspecified() || ierr != nil && strings.ContainsFunc(host, notInName):
-		f.errorf("%q is not a host that other sites can connect to", host)
+		return hint.Errorf(fmt.Errorf("only root can listen on port %d", n), "choose a port from 1024 to 65535")
+	case host == "" || len(host) > 255 || ierr == nil && (ip.IsUnspecified() || ip.Zone() != "") || ierr != nil && strings.ContainsFunc(host, notInName):
+		return hint.Errorf(fmt.Errorf("%q is not a host that other sites can connect to", host), "write, for example, %s", example)
 	}
-	return s
+	return nil
 }
 
 // notInName reports whether c is invalid in a host name.

@@ -299,7 +299,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 
 	for _, key := range hubKeys {
 		if d, _ := tree["defaults"].(map[string]any); d != nil && d[key] != nil && defaults.NoHub {
-			r.errorf([]string{"defaults", key}, "", `%q configures a hub, but hub = "none" disables the hub`, key)
+			r.errorf([]string{"defaults", key}, "", `%q configures a hub, but hub = %q disables the hub`, key, defaults.hubValue())
 			r.hintf("remove one of the two keys")
 		}
 	}
@@ -403,6 +403,9 @@ func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site)
 	}
 	r.cloud(path, t, s)
 	r.hub(path, t, s)
+	if s.UsesPublicHub {
+		r.usesPublicHub(path, t, s)
+	}
 	if s.hasQueue() {
 		r.batch(path, s)
 	} else {
@@ -443,14 +446,39 @@ func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
 		case s.isLocal():
 			r.misplacedf(at, s.Name, `%q configures a hub, but a "local:" site has no hub`, key)
 		case none:
-			r.misplacedf(at, s.Name, `%q configures a hub, but hub = "none" disables the hub`, key)
+			r.misplacedf(at, s.Name, `%q configures a hub, but hub = %q disables the hub`, key, s.hubValue())
 			r.hintf("remove one of the two keys")
 		default:
-			r.misplacedf(at, s.Name, `%q configures a hub, but hub = "none" in [defaults] disables the hub`, key)
+			r.misplacedf(at, s.Name, `%q configures a hub, but hub = %q in [defaults] disables the hub`, key, s.hubValue())
 			r.hintf(`add hub = "auto" to this site`)
 		}
 	}
 	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
+}
+
+// hubValue returns the value of the key "hub" for a site without a hub.
+func (s *Site) hubValue() string {
+	if s.UsesPublicHub {
+		return "public"
+	}
+	return "none"
+}
+
+// usesPublicHub checks a site with hub = "public". At a site without a scheduler, that value acts like
+// "none" if it comes from [defaults].
+func (r *sitesReader) usesPublicHub(path []string, t map[string]any, s *Site) {
+	if !s.hasQueue() {
+		if _, here := t["hub"]; here {
+			r.misplacedf(append(path, "hub"), s.Name, `hub = "public" applies only to sites with a scheduler`)
+			r.hintf(`write hub = "none", or add the scheduler to the URL`)
+		}
+		s.UsesPublicHub = false
+		return
+	}
+	if _, here := t["keep"]; here && (s.Shared == "" || s.Shared == "none") {
+		r.misplacedf(append(path, "keep"), s.Name, `with hub = "public", "keep" applies only to the directory that "shared" names`)
+		r.hintf("remove the key")
+	}
 }
 
 // noShell rejects the keys that need a head node, for a site that has none. It clears the values of these
@@ -463,6 +491,7 @@ func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 		}
 	}
 	s.NoHub, s.Keep, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, false, "", 0, 0, ""
+	s.UsesPublicHub = false
 }
 
 // batch checks a site that has a queueing system.

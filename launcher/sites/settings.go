@@ -273,6 +273,8 @@ func (s *setting) notApplicable(names ...string) error {
 	switch {
 	case slices.Contains(hubKeys, s.key.Name):
 		kinds += " (with a hub)"
+	case s.key.Name == "hub" && s.value == "public":
+		kinds = ForCluster.String() + " (with the value public)"
 	case s.key.Name == "cache":
 		kinds += " (if scratch and shared are the same directory)"
 	}

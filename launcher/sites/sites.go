@@ -77,6 +77,10 @@ type Site struct {
 
 	DataStaysAtSite bool // the workers' files go only to the launcher, never to another site
 
+	// UsesPublicHub is set if the site has a login, but its scheduler's pilots join only at a public hub. It
+	// implies NoHub.
+	UsesPublicHub bool
+
 	NoHub   bool          // start no hub on the site's host
 	HubCPU  int           // the hub's CPU limit in thousandths of a core; 0 means no limit
 	After   time.Duration // use the site only after the job has lacked slots for this long

@@ -42,6 +42,9 @@ type Machines struct {
 	Lease time.Duration `json:"lease,omitempty"`
 	// UploadLimit limits the bytes per second of files and packages that this machine sends.
 	UploadLimit int64 `json:"upload_limit,omitempty"`
+	// Listen makes this machine a public hub. It is the HOST:PORT at which pilots can reach the machine.
+	// Empty means that no port is opened.
+	Listen string `json:"listen,omitempty"`
 
 	// Pilot is the path of the pilot binary. Empty means $ZORILLA_PILOT, else one is found or built.
 	Pilot string `json:"pilot,omitempty"`
@@ -82,5 +85,19 @@ func (m *Machines) Check() error {
 	if m.Lease != 0 && m.Lease < sites.MinLease {
 		return fmt.Errorf("--lease %v is too short: the minimum is %v", m.Lease, sites.MinLease)
 	}
+	if err := CheckListen(m.Listen); err != nil {
+		return err
+	}
 	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), CheckGPUs(m.Size.GPUs))
+}
+
+// CheckListen returns an error if address is not valid for [Machines].Listen.
+func CheckListen(address string) error {
+	if address == "" {
+		return nil
+	}
+	if err := sites.CheckPublicAddress(address, "--listen me.example.org:7420"); err != nil {
+		return fmt.Errorf("--listen: %w", err)
+	}
+	return nil
 }

@@ -53,6 +53,8 @@ type Config struct {
 	// Near lists the sites whose pilots run on this launcher's own machine. The launcher monitors those
 	// pilots for failure, as a hub monitors its own.
 	Near []string
+	// PublicHub is set on a launcher that accepts pilots on a TCP port. It monitors those pilots too.
+	PublicHub bool
 
 	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is the
 	// node's proof of membership in the session; it is sent with the node's signatures, so that others can

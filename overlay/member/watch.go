@@ -38,10 +38,11 @@ func (x *noticeSigner) Verify(from wire.NodeID, m *wire.Notice) bool {
 }
 
 // watched reports whether this node monitors the pilot at the other end of a link for failure. A launcher
-// monitors only pilots on its own machine, because the link to any other pilot also closes when the
-// launcher's login to that site ends.
+// monitors only pilots on its own machine or at its public port, because the link to any other pilot also
+// closes when the launcher's login to that site ends.
 func (w *watch) watched(l *Link) bool {
-	return w.routing.serves(l) && (w.Config.Role == wire.RoleHub || slices.Contains(w.Config.Near, l.Peer.Site))
+	public := w.Config.PublicHub && l.Peer.Path != wire.PathSSH
+	return w.routing.serves(l) && (w.Config.Role == wire.RoleHub || public || slices.Contains(w.Config.Near, l.Peer.Site))
 }
 
 // linkUp handles a new link.

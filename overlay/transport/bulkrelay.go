@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -112,7 +111,7 @@ func copyGrowing(to io.Writer, from io.Reader) error {
 // SendFile writes a file to a connection as fast as the endpoint's limits allow. The connection must be
 // one that was passed to [Config].Request, and the caller must have checked that the request is
 // legitimate.
-func (e *Endpoint) SendFile(conn net.Conn, file *os.File) error {
+func (e *Endpoint) SendFile(conn net.Conn, file io.Reader) error {
 	if first, ok := conn.(*firstConn); ok {
 		first.protect()
 		conn = first.Conn // unwrap, so that the kernel can do the copy

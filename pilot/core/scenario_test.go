@@ -109,7 +109,7 @@ func (s *stage) command(line string) {
 		s.t.Fatalf("%q: no node %q", line, arg(0))
 	}
 	switch fields[0] {
-	case "node": // NAME ROLE SITE [slots=] [idle=] [lease=] [alone=] [near=SITE] [job=] [part=] [left=]
+	case "node": // NAME ROLE SITE [slots=] [idle=] [lease=] [alone=] [near=SITE] [public=yes] [job=] [part=] [left=]
 		role, err := wire.ParseRole(arg(1))
 		if err != nil {
 			s.t.Fatal(err)
@@ -122,7 +122,7 @@ func (s *stage) command(line string) {
 		if opt["left"] != "" {
 			until = s.now + span(opt["left"])
 		}
-		s.nodes[arg(0)] = core.New(core.Config{Config: member.Config{Job: opt["job"], Part: uint32(number(opt["part"])), Near: strings.Fields(opt["near"]), ID: p.ID, Role: role, Site: p.Site, Name: p.Name, Platform: cmp.Or(opt["platform"], "linux/amd64"), Offer: wire.Offer{Slots: slots, Cores: slots, Memory: int64(slots) << 30}, Lease: span(opt["lease"]), Alone: span(opt["alone"])}, Until: until, Idle: cmp.Or(span(opt["idle"]), core.Forever)}, s.now)
+		s.nodes[arg(0)] = core.New(core.Config{Config: member.Config{Job: opt["job"], Part: uint32(number(opt["part"])), Near: strings.Fields(opt["near"]), PublicHub: opt["public"] != "", ID: p.ID, Role: role, Site: p.Site, Name: p.Name, Platform: cmp.Or(opt["platform"], "linux/amd64"), Offer: wire.Offer{Slots: slots, Cores: slots, Memory: int64(slots) << 30}, Lease: span(opt["lease"]), Alone: span(opt["alone"])}, Until: until, Idle: cmp.Or(span(opt["idle"]), core.Forever)}, s.now)
 	case "link": // NAME NAME
 		delete(s.cut, pair(arg(0), arg(1)))
 		s.link(arg(0), arg(1))

@@ -14,9 +14,9 @@ package hub
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
-	"os"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -39,7 +39,7 @@ type Config struct {
 	// Serve accepts connections of other nodes in the background, until ctx ends.
 	Serve func(ctx context.Context, l net.Listener, kind transport.CarrierKind)
 	// SendFile copies a file to a connection, within the node's bandwidth limit.
-	SendFile func(net.Conn, *os.File) error
+	SendFile func(net.Conn, io.Reader) error
 }
 
 // A Hub is the set of services that only a hub provides.
@@ -48,7 +48,7 @@ type Hub struct {
 	stop  context.CancelFunc // ends the background work of all services
 
 	listeners *listeners
-	program   *programServer
+	program   *ProgramServer
 	tokens    *tokens
 	grower    *grower
 	holder    *holder
@@ -64,7 +64,7 @@ func New(ctx context.Context, cfg Config) *Hub {
 		agent:     cfg.Agent,
 		stop:      stop,
 		listeners: newListeners(ctx, cfg),
-		program:   newProgramServer(cfg),
+		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
 		grower:    newGrower(ctx, cfg, caches),
 		holder:    newHolder(ctx, cfg),
@@ -102,7 +102,7 @@ func (h *Hub) serveTraffic(ctx context.Context, _ transport.Peer, _ *struct{}) *
 }
 
 // ServeProgram answers an HTTP request for the pilot's binary. See [transport.Config.Request].
-func (h *Hub) ServeProgram(conn net.Conn) error { return h.program.serve(conn) }
+func (h *Hub) ServeProgram(conn net.Conn) error { return h.program.Serve(conn) }
 
 // Start is called when the node has been admitted, before the agent runs. If an earlier hub of the session
 // has crashed, Start takes over its addresses and its instructions for submitting pilots.

@@ -20,35 +20,57 @@ const (
 	downloadTimeout = 10 * time.Minute
 )
 
-// A programServer sends the pilot's binary to compute nodes that do not have it. Schedulers limit
+// A ProgramServer sends the pilot's binary to compute nodes that do not have it. Schedulers limit
 // the size of job scripts, so the script cannot contain the binary.
 //
 // A compute node sends an HTTP/1.0 request, for which every host has a client, to the port on which
 // the hub accepts pilots. The binary is not secret; the name in the request only keeps strangers
 // from loading the host. The job script verifies the binary's digest, so the connection need not
 // be trusted.
-type programServer struct {
-	path      string // path of the binary
-	name      string // the URL path that a download request must have; if it is empty, all requests fail
-	sendFile  func(net.Conn, *os.File) error
+//
+// The path of a request is /NAME/PLATFORM.
+type ProgramServer struct {
+	name      string
+	open      OpenProgram
+	sendFile  func(net.Conn, io.Reader) error
 	downloads chan struct{} // a semaphore that enforces maxDownloads
 }
 
-func newProgramServer(cfg Config) *programServer {
-	return &programServer{
-		path:      cfg.Program,
-		name:      cfg.Boot.Program,
-		sendFile:  cfg.SendFile,
+// OpenProgram opens the pilot's binary for a platform such as "linux/amd64". The platform comes from the
+// network and is not validated.
+type OpenProgram func(platform string) (content io.ReadCloser, size int64, err error)
+
+// openFile returns an [OpenProgram] that opens the file at path for every platform.
+func openFile(path string) OpenProgram {
+	return func(string) (io.ReadCloser, int64, error) {
+		info, err := os.Stat(path)
+		if err != nil {
+			return nil, 0, err
+		}
+		file, err := os.Open(path)
+		return file, info.Size(), err
+	}
+}
+
+// NewProgramServer returns a server that answers only requests with the given name. If the name is empty,
+// all requests fail. For sendFile, see [Config].SendFile.
+func NewProgramServer(name string, open OpenProgram, sendFile func(net.Conn, io.Reader) error) *ProgramServer {
+	return &ProgramServer{
+		name:      name,
+		open:      open,
+		sendFile:  sendFile,
 		downloads: make(chan struct{}, maxDownloads),
 	}
 }
 
-func (p *programServer) serve(conn net.Conn) error {
+// Serve answers one request.
+func (p *ProgramServer) Serve(conn net.Conn) error {
 	_ = conn.SetDeadline(time.Now().Add(requestTimeout)) // if this fails, so does the read
-	name, err := readRequest(conn)
+	path, err := readRequest(conn)
 	if err != nil {
 		return err
 	}
+	name, platform, _ := strings.Cut(path, "/")
 	if p.name == "" || subtle.ConstantTimeCompare([]byte(name), []byte(p.name)) == 0 {
 		_, err := io.WriteString(conn, "HTTP/1.0 404 Not Found\r\n\r\n")
 		return errors.Join(errors.New("the download request for the pilot's binary has the wrong name"), err)
@@ -60,17 +82,13 @@ func (p *programServer) serve(conn net.Conn) error {
 		_, err := io.WriteString(conn, "HTTP/1.0 503 Service Unavailable\r\n\r\n")
 		return err
 	}
-	file, err := os.Open(p.path)
+	file, size, err := p.open(platform)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return err
-	}
 	_ = conn.SetDeadline(time.Now().Add(downloadTimeout)) // if this fails, so does the write
-	if _, err := fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", info.Size()); err != nil {
+	if _, err := fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", size); err != nil {
 		return err
 	}
 	return p.sendFile(conn, file)

@@ -112,6 +112,9 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 // UsualPlatform is the platform that is assumed for a host until it has been probed.
 const UsualPlatform = "linux/amd64"
 
+// Platforms returns the platforms of remote hosts on which pilots run.
+func Platforms() []string { return []string{UsualPlatform, "linux/arm64"} }
+
 // Upload copies the pilot binary to a host, unless an earlier run has left it there.
 func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	if h.CachedPilot != "" {

@@ -40,21 +40,38 @@ func (h *Host) Probe(ctx context.Context, session wire.SessionID, lease time.Dur
 	for platform, digest := range digests {
 		args = append(args, platform+"="+digest)
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	out, err := h.Script(ctx, ProbeScript, nil, args...)
+	f, err := h.runProbe(ctx, args...)
 	if err != nil {
-		return gat.SiteErrorf(h.Name, "probe the host: %w", err)
-	}
-	f, err := ParseFacts(out)
-	if err != nil {
-		return gat.SiteErrorf(h.Name, "probe the host: %w", err)
+		return err
 	}
 	if err := f.ScratchError(h.Name); err != nil {
 		return err
 	}
 	h.Facts = f
 	return nil
+}
+
+// InspectOnly is the session name that makes a probe create nothing.
+const InspectOnly = "-"
+
+// Inspect returns the facts about a host that needs no scratch directory. It creates nothing there.
+func (h *Host) Inspect(ctx context.Context) (Facts, error) {
+	return h.runProbe(ctx, InspectOnly, "", "0", "")
+}
+
+// runProbe runs [ProbeScript] with the given arguments.
+func (h *Host) runProbe(ctx context.Context, args ...string) (Facts, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	out, err := h.Script(ctx, ProbeScript, nil, args...)
+	if err != nil {
+		return Facts{}, gat.SiteErrorf(h.Name, "probe the host: %w", err)
+	}
+	f, err := ParseFacts(out)
+	if err != nil {
+		return Facts{}, gat.SiteErrorf(h.Name, "probe the host: %w", err)
+	}
+	return f, nil
 }
 
 // ScratchError returns an error if the probe found no usable scratch directory on the named host.

@@ -33,7 +33,7 @@ const ExitNoProgram = 69
 // A Program describes the binary that a start script fetches, and where it is served.
 type Program struct {
 	Hubs   []string      // addresses of hubs as HOST:PORT, tried in order; if empty, the script waits for the file [ProgramName]
-	Name   string        // URL path under which a hub serves the binary; letters and digits
+	Name   string        // URL path under which a hub serves the binary; letters, digits and slashes
 	Digest string        // SHA-256 of the program, hexadecimal
 	Wait   time.Duration // how long the script tries to reach a hub; a pilot waits equally long
 }

@@ -17,7 +17,7 @@ from ._scheduler import FIRST_WORKERS, Scheduler
 
 # Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
 OPTIONS = frozenset(
-    "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit lease pilot "
+    "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit listen lease pilot "
     "dir input env packages with with_ build image sandbox allow_network bind quiet verbose".split()
 )
 

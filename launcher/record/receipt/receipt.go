@@ -30,6 +30,9 @@ type Receipt struct {
 	Exit    int             `json:"exit"`
 	Error   string          `json:"error,omitempty"`
 
+	// Listen lists the addresses, HOST:PORT, at which the user's machine accepted pilots.
+	Listen []string `json:"listen,omitempty"`
+
 	Sites []Site `json:"sites"`
 	Total Usage  `json:"total"`
 
@@ -85,7 +88,7 @@ type Site struct {
 	Check   Verdict   `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last resource was confirmed to be gone
 
-	// Unchecked describes what could not be checked for leftovers, because the site has no shell login.
+	// Unchecked describes what could not be checked for leftovers, because the site has no hub or no login.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
@@ -226,6 +229,10 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		r.Unread = append(r.Unread, fmt.Sprintf("%d %s of the ledger, so unlisted resources may remain", unknown, format.Plural(unknown, "lost line")))
 	}
 	for _, op := range done {
+		if op.Site == "" && op.Op == record.OpListen {
+			r.Listen = append(r.Listen, op.Detail)
+			continue
+		}
 		s := at(op.Site)
 		s.Operations = append(s.Operations, op)
 		s.count(op)
@@ -301,14 +308,14 @@ func (s *Site) setVerdict(running, unknown bool) {
 	}
 }
 
-// unchecked lists the resources that cannot be checked at a site without a login. Such a site is recognized
-// by having only jobs, because with a login a run creates a directory first.
+// unchecked lists the resources that cannot be checked at a site whose pilots join at a public hub. Such
+// a site is recognized by having only jobs, because at other sites a run creates a directory first.
 func unchecked(resources []Resource) []string {
 	if len(resources) == 0 || slices.ContainsFunc(resources, func(t Resource) bool { return t.Kind != record.KindJob && t.Host == "" }) {
 		return nil
 	}
 	list := []string{
-		"files and processes on the site's nodes, because the site has no login (each pilot removes its own, and reports any failure)",
+		"files and processes on the site's nodes, because the run only submitted jobs there (each pilot removes its own, and reports any failure)",
 		"files of the site's middleware, such as logs and directories in the account's home directory",
 	}
 	if slices.ContainsFunc(resources, func(t Resource) bool { return !t.Confirmed }) {

@@ -91,6 +91,9 @@ func (w *receiptWriter) head(r Receipt) {
 	if r.User != "" || r.Machine != "" {
 		w.row(0, "Who", "%s on the machine %s%s", cmp.Or(printable(r.User), "an unknown user"), cmp.Or(printable(r.Machine), "(unknown)"), dirText(r.Dir))
 	}
+	for i, address := range r.Listen {
+		w.row(0, label(i, "Port"), "that machine accepted the run's pilots at %s (--listen)", printable(address))
+	}
 	w.row(0, "When", "%s", w.period(r))
 	w.row(0, "Outcome", "%s", outcomeText(r))
 	w.row(0, "Written", "%s, by zorilla%s", w.moment(r.Written), versionText(r.Version))

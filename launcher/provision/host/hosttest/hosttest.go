@@ -96,7 +96,9 @@ func (h *Host) shell(_ context.Context, p *gatmem.Proc) int {
 	}
 	switch text {
 	case host.ProbeScript:
-		h.MakeSession(wire.SessionID(args[0]))
+		if args[0] != host.InspectOnly {
+			h.MakeSession(wire.SessionID(args[0]))
+		}
 		fmt.Fprintf(p.Stdout, "platform %s\nhost %s\nfrom 10.0.0.1\ncores %d\nbase %s\n", host.UsualPlatform, h.Name, h.Cores, Base)
 	case host.UploadScript:
 		if _, err := io.Copy(io.Discard, p.Stdin); err != nil || !h.upload(args[4], path.Join(args[0], args[1])) {

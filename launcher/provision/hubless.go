@@ -8,32 +8,68 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// noShellKind is a scheduler that accepts only jobs, not shell commands, such as GRAM. It has no head node
-// and therefore no hub.
-type noShellKind struct{ queueKind }
+// hublessKind is a scheduler whose pilots join at a public hub. Either the site has no shell, as with GRAM,
+// or its rules forbid processes and ports on the head node. The pilots also download their binary from that
+// hub, unless they start from a shared directory.
+type hublessKind struct{ queueKind }
 
-func (noShellKind) traits(site *sites.Site) Traits {
-	return Traits{
+func (hublessKind) traits(site *sites.Site) Traits {
+	t := Traits{
 		Remote:         true,
+		Shell:          !site.Kind.NoShell,
 		Scheduler:      site.Kind.Queue,
 		MayQueue:       true,
 		Managed:        true,
 		Deferred:       site.After > 0,
 		NeedsPublicHub: true,
-		pollEvery:      time.Minute,
+		OnlySubmits:    sharedDir(site) == "" && !StartsFromHome(site),
 	}
+	if !t.Shell {
+		t.pollEvery = time.Minute
+	}
+	return t
 }
 
-func (noShellKind) describe(p *sitePlanner) error {
-	p.step("connect to the scheduler with %s; the site has no head node", p.logins())
+func (hublessKind) describe(p *sitePlanner) error {
+	if !p.traits.OnlySubmits {
+		return queueKind{}.describe(p)
+	}
+	if p.traits.Shell {
+		p.step("log in to the head node with %s, only to find its platform and to run the scheduler's commands", p.logins())
+		p.port("none on the head node")
+		p.runs(probeScriptName)
+	} else {
+		p.step("connect to the scheduler with %s; the site has no head node", p.logins())
+	}
 	p.step("%s", DescribeUpload(p.site, p.binaryText()))
 	p.step("%s", noHubWarning)
 	p.port("%s", directPort)
 	return describeSubmission(p)
+}
+
+// inspectHead takes the place of [queueDriver.deployHead] at a site with [Traits].OnlySubmits. It
+// assumes that the compute nodes have the platform of the head node, if there is one.
+func (d *queueDriver) inspectHead(ctx context.Context) error {
+	if d.traits.Shell {
+		head := &host.Host{Name: d.Name(), Gat: d.login.Head()}
+		var facts host.Facts
+		err := d.login.retry(ctx, head, "probing "+head.Name, func() (err error) {
+			facts, err = head.Inspect(ctx)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		d.platform = facts.Platform
+	}
+	d.status.set(record.SiteStarting)
+	return nil
 }
 
 // parallelSubmits limits the concurrent submissions to a site without a shell.
@@ -80,7 +116,7 @@ func (l *queueLoop) withdraw(ids []gat.JobID) {
 func (l *queueLoop) checkHubs() {
 	d := l.d
 	hubs := d.withPublicHubs(nil)
-	if d.head == nil && len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) }) {
+	if d.traits.NeedsPublicHub && len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) }) {
 		l.queue.Outdate()
 	}
 	l.hubs = hubs
