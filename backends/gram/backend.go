@@ -23,15 +23,12 @@ type Backend struct {
 	getenv  func(string) string
 	now     func() time.Time
 	timeout time.Duration // timeout of one request
-
-	lock  chan struct{} // guards users; held during a passphrase prompt
-	users map[gsi.Paths]*gsi.User
+	keys    *gsi.Keyring
 }
 
 // New returns a Backend. It reads the user's key at the first login.
 func New() *Backend {
-	return &Backend{getenv: os.Getenv, now: time.Now, timeout: time.Minute,
-		lock: make(chan struct{}, 1), users: make(map[gsi.Paths]*gsi.User)}
+	return &Backend{getenv: os.Getenv, now: time.Now, timeout: time.Minute, keys: gsi.NewKeyring()}
 }
 
 // Schemes implements [gat.Backend].
@@ -90,7 +87,7 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if l.dial == nil {
 		l.dial = new(net.Dialer).DialContext
 	}
-	if l.user, err = b.user(ctx, t, paths); err != nil {
+	if l.user, err = b.keys.User(ctx, t, paths, b.now()); err != nil {
 		return nil, err
 	}
 	proxy, err := l.user.Proxy(b.now())
@@ -116,33 +113,6 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		return nil, err
 	}
 	return l, nil
-}
-
-// user returns the credential at paths. It loads each credential once, so that the user types the
-// passphrase once for all sites.
-func (b *Backend) user(ctx context.Context, t gat.Target, paths gsi.Paths) (_ *gsi.User, err error) {
-	wait := func() { err = acquire(ctx, b.lock) }
-	if t.Pause != nil && len(b.lock) > 0 {
-		t.Pause(ctx, wait)
-	} else {
-		wait()
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer func() { <-b.lock }()
-	if u := b.users[paths]; u != nil {
-		return u, nil
-	}
-	var ask gsi.Prompt
-	if t.Ask != nil {
-		ask = func(question string) (string, error) { return t.Ask(ctx, t.Site, question, true) }
-	}
-	u, err := gsi.Load(paths, ask, b.now())
-	if err == nil {
-		b.users[paths] = u
-	}
-	return u, err
 }
 
 // acquire takes a slot of semaphore, or returns an error when ctx is done.

@@ -45,7 +45,7 @@ func parseChain(path string, data []byte) (chain []*x509.Certificate, err error)
 func readPrivate(path string) (data []byte, err error) {
 	info, err := os.Stat(path)
 	if err == nil {
-		if err := checkPrivate(path, info); err != nil {
+		if err := CheckPrivate(path, info); err != nil {
 			return nil, err
 		}
 		data, err = os.ReadFile(path)

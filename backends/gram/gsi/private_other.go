@@ -4,5 +4,5 @@ package gsi
 
 import "io/fs"
 
-// checkPrivate accepts every file, because on these systems the mode does not show who can read it.
-func checkPrivate(string, fs.FileInfo) error { return nil }
+// CheckPrivate accepts every file, because on these systems the mode does not show who can read it.
+func CheckPrivate(string, fs.FileInfo) error { return nil }

@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-func checkPrivate(path string, info fs.FileInfo) error {
+// CheckPrivate returns an error unless only the user has access to a file that holds a secret.
+func CheckPrivate(path string, info fs.FileInfo) error {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok && int(s.Uid) != os.Getuid() {
 		return denied(fmt.Errorf("the key file %s belongs to another user", path), "")
 	}

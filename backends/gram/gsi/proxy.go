@@ -60,6 +60,16 @@ func (c *Credential) Expires() time.Time {
 	return slices.MinFunc(c.Chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 
+// Owner returns the certificate that the proxies act for. It does not verify the chain.
+func (c *Credential) Owner() *x509.Certificate {
+	for _, cert := range c.Chain {
+		if _, isProxy := proxyInfoOf(cert); !isProxy {
+			return cert
+		}
+	}
+	return c.Chain[len(c.Chain)-1]
+}
+
 // Limited reports whether a chain holds a limited proxy.
 func Limited(chain []*x509.Certificate) bool {
 	return slices.ContainsFunc(chain, func(c *x509.Certificate) bool {
