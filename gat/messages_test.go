@@ -17,6 +17,7 @@ import (
 // foreignText lists the functions that may match the text of an error. That text comes from another
 // program or library, which offers no type or code for it.
 var foreignText = []string{
+	"backends/arc.create",                   // ARC has one status code for all rejected jobs
 	"backends/batch/sge.Dialect",            // the letters of Grid Engine's job states
 	"backends/ec2/sdk.classify",             // Amazon's client library
 	"backends/shell.fileError",              // SFTP servers and remote shells

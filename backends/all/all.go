@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/backends/arc"
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/oar"
 	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
@@ -41,7 +42,7 @@ func Registry() []gat.Backend {
 // RegistryWith is like [Registry], with the path of another program that calls [Role]. If that is
 // empty, the openssh backend has no helper: it cannot ask the user, or log in through another host.
 func RegistryWith(helper string) []gat.Backend {
-	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), unicore.New()}
+	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), arc.New(), unicore.New()}
 	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
 	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect(), oar.Dialect()} {
 		for _, shell := range shells {

@@ -22,7 +22,7 @@ func TestSchemes(t *testing.T) {
 				t.Errorf("two backends serve %s", s)
 			}
 			schemes = append(schemes, s)
-			if s == "gram" || s == "unicore" { // schedulers without a shell
+			if s == "arc" || s == "gram" || s == "unicore" { // schedulers without a shell
 				if !gat.KindOf(b).NoShell {
 					t.Errorf("%s: NoShell = false, want true", s)
 				}
@@ -55,11 +55,12 @@ func TestSchemes(t *testing.T) {
 		}
 	}
 	slices.Sort(schemes)
-	want := []string{"ec2", "gram", "local", "openssh"}
+	want := []string{"arc", "ec2", "gram", "local", "openssh"}
 	for _, dialect := range []string{"oar", "pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}
 	want = append(want, "ssh", "unicore")
+	slices.Sort(want)
 	if !slices.Equal(schemes, want) {
 		t.Errorf("schemes are %q, want %q", schemes, want)
 	}

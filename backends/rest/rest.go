@@ -102,6 +102,7 @@ type Request struct {
 // A Response is a complete HTTP response.
 type Response struct {
 	Status int
+	Reason string // the text that follows the status code
 	Header http.Header
 	Body   []byte
 }
@@ -144,7 +145,8 @@ func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 	if len(body) > maxBody {
 		return nil, &gat.Error{Class: gat.Permanent, Err: fmt.Errorf("%w: it is larger than %d MiB", ErrLost, maxBody>>20)}
 	}
-	return &Response{Status: response.StatusCode, Header: response.Header, Body: body}, nil
+	_, reason, _ := strings.Cut(response.Status, " ")
+	return &Response{Status: response.StatusCode, Reason: reason, Header: response.Header, Body: body}, nil
 }
 
 // classify adds a class and a hint to the error of a request that got no response.

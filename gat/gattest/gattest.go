@@ -61,6 +61,9 @@ type Harness struct {
 	// NoExit is set if the middleware cannot distinguish a failed job from a successful one.
 	NoExit bool
 
+	// Timeout replaces the constant [Timeout] for middleware that is slow to report a job's state.
+	Timeout time.Duration
+
 	// MaxStdin is how many bytes of input a job can have. 0 means [gat.MaxStdin].
 	MaxStdin int
 
@@ -73,6 +76,9 @@ type Harness struct {
 func Test(t *testing.T, h Harness) {
 	if h.Tool == nil {
 		h.Tool = Shell
+	}
+	if h.Timeout == 0 {
+		h.Timeout = Timeout
 	}
 	if h.Foreign == "" {
 		h.Foreign = "no-such-job"
@@ -112,7 +118,7 @@ type site struct {
 }
 
 func (h Harness) site(t *testing.T) *site {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*Timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*h.Timeout)
 	t.Cleanup(cancel)
 	l := h.Open(t)
 	t.Cleanup(func() { l.Close() })
@@ -136,12 +142,12 @@ func (s *site) eventually(what string, holds func() bool) {
 	s.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(Timeout); ; {
+	for deadline := time.Now().Add(s.Timeout); ; {
 		if holds() {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.Fatalf("timed out waiting until %s (%v)", what, Timeout)
+			s.Fatalf("timed out waiting until %s (%v)", what, s.Timeout)
 		}
 		select {
 		case <-tick.C:

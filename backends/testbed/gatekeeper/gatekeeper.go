@@ -47,21 +47,28 @@ func Require(t testing.TB, specs ...testbed.Spec) {
 // Start starts a gatekeeper on port 2119 of a host. The gatekeeper runs until the host stops.
 func Start(t testing.TB, h *testbed.Host, ca *CA) {
 	t.Helper()
-	const dir = "/etc/grid-security/"
-	_, err := h.Exec(t.Context(), "mkdir", "-p", dir+"certificates")
+	ca.InstallHost(t, h, ca.Issue(t, "host/"+h.Name))
+	check(t, h.WriteFile(securityDir+"grid-mapfile", []byte(`"/O=Testbed/CN=`+User+"\" alice\n"), 0o644))
+	_, err := h.Exec(t.Context(), "sh", "-c", startScript)
 	check(t, err)
-	host, files := ca.Issue(t, "host/"+h.Name), ca.files()
+}
+
+const securityDir = "/etc/grid-security/"
+
+// InstallHost writes the authority's files, and a host's certificate and key, to /etc/grid-security on h.
+func (ca *CA) InstallHost(t testing.TB, h *testbed.Host, host Identity) {
+	t.Helper()
+	_, err := h.Exec(t.Context(), "mkdir", "-p", securityDir+"certificates")
+	check(t, err)
+	files := ca.files()
 	files["hostcert.pem"], files["hostkey.pem"] = host.CertPEM(), host.KeyPEM()
-	files["grid-mapfile"] = []byte(`"/O=Testbed/CN=` + User + "\" alice\n")
 	for name, data := range files {
 		mode := fs.FileMode(0o644)
 		if name == "hostkey.pem" {
 			mode = 0o600
 		}
-		check(t, h.WriteFile(dir+name, data, mode))
+		check(t, h.WriteFile(securityDir+name, data, mode))
 	}
-	_, err = h.Exec(t.Context(), "sh", "-c", startScript)
-	check(t, err)
 }
 
 // Jobs lists the state files and directories that job managers have created for jobs.
