@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/arc"
 	"github.com/zorilla-grid/zorilla/backends/batch"
+	"github.com/zorilla-grid/zorilla/backends/batch/condor"
 	"github.com/zorilla-grid/zorilla/backends/batch/oar"
 	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
 	"github.com/zorilla-grid/zorilla/backends/batch/prun"
@@ -44,7 +45,7 @@ func Registry() []gat.Backend {
 func RegistryWith(helper string) []gat.Backend {
 	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), arc.New(), unicore.New()}
 	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
-	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect(), oar.Dialect()} {
+	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect(), oar.Dialect(), condor.Dialect()} {
 		for _, shell := range shells {
 			all = append(all, batch.New(d, shell))
 		}

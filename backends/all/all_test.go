@@ -56,7 +56,7 @@ func TestSchemes(t *testing.T) {
 	}
 	slices.Sort(schemes)
 	want := []string{"arc", "ec2", "gram", "local", "openssh"}
-	for _, dialect := range []string{"oar", "pbs", "prun", "sge", "slurm"} {
+	for _, dialect := range []string{"condor", "oar", "pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}
 	want = append(want, "ssh", "unicore")

@@ -33,6 +33,8 @@ func TestFindQueue(t *testing.T) {
 		{name: "both", want: "slurm", tools: map[string]string{"sinfo": "echo debug", "qconf": "echo host"}},
 		{name: "grid engine", want: "sge", tools: map[string]string{"qconf": "echo host"}},
 		{name: "oar", want: "oar", tools: map[string]string{"oarsub": "echo 'OAR version : 2.5.9 (Canicule)'"}},
+		{name: "condor", want: "condor", tools: map[string]string{"condor_submit": "exit 1", "condor_config_val": "echo MASTER SCHEDD"}},
+		{name: "condor execute host", tools: map[string]string{"condor_submit": "exit 1", "condor_config_val": `[ $1 = DAEMON_LIST ] && echo MASTER STARTD`}},
 		{name: "torque", wrong: "qsub", tools: map[string]string{"qstat": "echo 'Version: 6.1.3'"}},
 		{name: "lsf", wrong: "bsub", tools: map[string]string{"bsub": "exit 0"}},
 	} {

@@ -17,6 +17,9 @@ type Growing struct {
 	Refuse func(spec gat.JobSpec) error
 }
 
+// newlineVariable is shell code that sets the variable with which [Quote] writes a line break.
+const newlineVariable = "gat_nl='\n'\n"
+
 // submitLoop is the format of shell code that submits "$1" jobs. Its operands are the submit command line, the
 // script's path and the ID filter.
 const submitLoop = `gat_n=$1
@@ -66,7 +69,7 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 	begin := d.tools() + cLocale
 	return gat.SubmitScripts{
 		Script: []byte(body),
-		Submit: d.tools() + fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID),
+		Submit: d.tools() + newlineVariable + fmt.Sprintf(submitLoop, quoteAll(argv), Quote(script), d.Growing.ID),
 		Status: begin + d.Growing.Status,
 		Cancel: begin + d.Growing.Cancel,
 	}, nil

@@ -91,6 +91,7 @@ func Clusters(t testing.TB, specs ...Spec) *Grid {
 		t.Fatalf("start testbed: %v", err)
 	}
 	requirePBS(t, specs...)
+	g.requireCondor(t)
 	require(t, g.packages()...)
 	g.requireOAR(t)
 	return startForTest(t, func(ctx context.Context) (*Grid, error) { return g, g.start(ctx) })
@@ -156,6 +157,8 @@ func (c *Cluster) configureHosts() {
 		c.system = &sge{Cluster: c}
 	case PBS:
 		c.system = &pbs{Cluster: c}
+	case Condor:
+		c.system = &condor{Cluster: c}
 	}
 	for _, h := range c.Hosts() {
 		h.files = func() []hostFile {

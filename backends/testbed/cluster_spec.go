@@ -41,6 +41,10 @@ const (
 	//   - "down", which starts no jobs;
 	//   - "closed", which accepts no jobs.
 	PBS System = "pbs"
+	// Condor is HTCondor 23.9. Its hosts boot Debian 13 from a [Root], and tests are skipped unless
+	// ZORILLA_LONG is set. Each node has eight cores. A job that uses more disk than it has requested is
+	// held. A user may have 300 jobs. A [WAN] does not support it.
+	Condor System = "condor"
 )
 
 // Spec describes a cluster to start.
@@ -70,7 +74,7 @@ func (s Spec) check() error {
 		return fmt.Errorf("%d nodes, want 1 to 16", s.Nodes)
 	case s.Shared != "" && (!path.IsAbs(s.Shared) || path.Clean(s.Shared) != s.Shared):
 		return fmt.Errorf("the shared directory %q is not a clean absolute path", s.Shared)
-	case s.System != Slurm && s.System != SGE && s.System != PBS && s.System != OAR:
+	case s.System != Slurm && s.System != SGE && s.System != PBS && s.System != OAR && s.System != Condor:
 		return fmt.Errorf("unknown scheduler %q", s.System)
 	case s.Firewalled && s.System != Slurm && s.System != SGE:
 		return fmt.Errorf("a firewall is not supported for %s, because its nodes use arbitrary ports", s.System)

@@ -61,6 +61,7 @@ func SharedCluster(t testing.TB, spec Spec) *Cluster {
 		t.Fatalf("start shared cluster: %v", err)
 	}
 	requirePBS(t, spec)
+	g.requireCondor(t)
 	require(t, g.packages()...)
 	g.requireOAR(t)
 	c, err := takeCluster(spec, g)
