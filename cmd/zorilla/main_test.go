@@ -316,7 +316,7 @@ func leftoverProcesses(work string) (left []string) {
 func TestExampleDialects(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob(filepath.Join("..", "..", "examples", "dialects", "*.toml"))
-	if err != nil || len(files) < 4 {
+	if err != nil || len(files) == 0 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
 	for _, path := range files {

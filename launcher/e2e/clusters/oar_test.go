@@ -74,7 +74,7 @@ func testOARSecret(t *testing.T, c *testbed.Cluster, b *e2e.Bench) {
 	if !gattest.Reveals(listing, boot) || gattest.Reveals(listing, secret) {
 		t.Errorf("want the path %s in another user's listing, and not the secret in that file:\n%s", boot, listing)
 	}
-	close(x.Now)
+	close(x.Graceful)
 	if r := x.End(3 * time.Minute); r.Outcome != record.OutcomeInterrupted || len(r.Report.Leftovers) > 0 {
 		t.Errorf("outcome %q, leftovers %+v; want interrupted without leftovers", r.Outcome, r.Report.Leftovers)
 	}
