@@ -19,6 +19,10 @@ type Kind struct {
 	// rejects jobs with Stdin or Files, so a secret must reach a job through a shared directory.
 	PublicScripts bool
 
+	// Containers is set if each job is a container of Resources.Image, which the caller reaches only as an
+	// [Insider]. It implies NoShell.
+	Containers bool
+
 	// MakesHosts is set if the site starts paid instances instead of accepting jobs. See package iaas.
 	MakesHosts bool
 }

@@ -20,6 +20,9 @@ var foreignText = []string{
 	"backends/arc.create",                   // ARC has one status code for all rejected jobs
 	"backends/batch/sge.Dialect",            // the letters of Grid Engine's job states
 	"backends/ec2/sdk.classify",             // Amazon's client library
+	"backends/k8s.exitStatus",               // the reason codes of Kubernetes
+	"backends/k8s.podStatus",                // the reason codes of Kubernetes
+	"backends/k8s.podlessStatus",            // the events of Kubernetes
 	"backends/shell.fileError",              // SFTP servers and remote shells
 	"backends/ssh.checkCertificate",         // x/crypto/ssh
 	"backends/ssh.failure",                  // x/crypto/ssh

@@ -77,6 +77,7 @@ type Resources struct {
 	Queue      string // queue, partition or pool
 	Account    string // account or project that is charged
 	Constraint string // required node property, in the scheduler's syntax
+	Image      string // container image, at a site of kind Containers
 	Exclusive  bool   // request whole nodes
 	Inside     bool   // commands will be run in the job: see [Insider]
 

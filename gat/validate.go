@@ -99,7 +99,7 @@ func (r Resources) validate() error {
 	case r.Nodes > 1 && r.Shape != Multi:
 		return fmt.Errorf("a job with %d nodes requires the shape multi", r.Nodes)
 	}
-	for _, text := range append([]string{r.Queue, r.Account, r.Constraint}, r.Native...) {
+	for _, text := range append([]string{r.Queue, r.Account, r.Constraint, r.Image}, r.Native...) {
 		if i := strings.IndexFunc(text, func(c rune) bool { return c < ' ' || c == 0x7f }); i >= 0 {
 			return fmt.Errorf("the scheduler setting %q contains a control character", text)
 		}

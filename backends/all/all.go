@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/gram"
+	"github.com/zorilla-grid/zorilla/backends/k8s"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/backends/openssh"
 	"github.com/zorilla-grid/zorilla/backends/plugin"
@@ -43,7 +44,7 @@ func Registry() []gat.Backend {
 // RegistryWith is like [Registry], with the path of another program that calls [Role]. If that is
 // empty, the openssh backend has no helper: it cannot ask the user, or log in through another host.
 func RegistryWith(helper string) []gat.Backend {
-	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), arc.New(), unicore.New()}
+	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), k8s.Backend{}, arc.New(), unicore.New()}
 	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
 	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect(), oar.Dialect(), condor.Dialect()} {
 		for _, shell := range shells {

@@ -22,7 +22,7 @@ func TestSchemes(t *testing.T) {
 				t.Errorf("two backends serve %s", s)
 			}
 			schemes = append(schemes, s)
-			if s == "arc" || s == "gram" || s == "unicore" { // schedulers without a shell
+			if s == "arc" || s == "gram" || s == "k8s" || s == "unicore" { // schedulers without a shell
 				if !gat.KindOf(b).NoShell {
 					t.Errorf("%s: NoShell = false, want true", s)
 				}
@@ -55,7 +55,7 @@ func TestSchemes(t *testing.T) {
 		}
 	}
 	slices.Sort(schemes)
-	want := []string{"arc", "ec2", "gram", "local", "openssh"}
+	want := []string{"arc", "ec2", "gram", "k8s", "local", "openssh"}
 	for _, dialect := range []string{"condor", "oar", "pbs", "prun", "sge", "slurm"} {
 		want = append(want, dialect+"+local", dialect+"+openssh", dialect+"+ssh")
 	}

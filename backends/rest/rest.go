@@ -87,6 +87,10 @@ func (c *Client) Close() {
 	c.http.CloseIdleConnections()
 }
 
+// HTTP returns the underlying client, for requests that [Client.Do] cannot make, such as a WebSocket
+// handshake. It has no timeout.
+func (c *Client) HTTP() *http.Client { return c.http }
+
 // A Request is one HTTP request.
 type Request struct {
 	Method string

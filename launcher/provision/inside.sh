@@ -1,7 +1,8 @@
 # Runs on a compute node. It finds the pilot that a batch job has started, and connects
 # standard input and output to the pilot's socket.
 # Arguments: session, the job ID in the pilot's environment, socket. If the socket is "bring",
-# it instead delivers the pilot binary from standard input to the waiting start script.
+# it instead delivers the pilot binary from standard input to the waiting start script, through
+# the filter in an optional fourth argument.
 tries=0
 while [ $tries -lt 20 ]; do
 	for dir in /proc/[0-9]*; do
@@ -14,7 +15,7 @@ while [ $tries -lt 20 ]; do
 		if [ "$3" = bring ]; then
 			[ -e "$dir/cwd/start" ] || exit 0
 			umask 077
-			cat >"$dir/cwd/part" && exec mv "$dir/cwd/part" "$dir/cwd/pilot"
+			${4:-cat} >"$dir/cwd/part" && exec mv "$dir/cwd/part" "$dir/cwd/pilot"
 			exit 1
 		fi
 		socket=$dir/cwd/$3-${dir#/proc/}

@@ -37,6 +37,8 @@ func kindOf(site *sites.Site) kind {
 		return localKind{}
 	case declared.MakesHosts:
 		return cloudKind{}
+	case declared.Containers:
+		return containerKind{}
 	case declared.Queue != "" && (declared.NoShell || site.UsesPublicHub):
 		return hublessKind{}
 	case declared.Queue != "":
@@ -85,7 +87,7 @@ type Traits struct {
 	NeedsPublicHub bool
 
 	// OnlySubmits is set if the launcher stores no files and starts no processes at the site, except for
-	// batch jobs. It implies NeedsPublicHub.
+	// batch jobs.
 	OnlySubmits bool
 
 	// pollEvery is the interval between queries for the states of jobs. pollGrace is the number of

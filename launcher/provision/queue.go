@@ -119,9 +119,9 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if err := checkPublicHub(d.cfg.Listen, d.owner.Requests(), d.config); err != nil {
 		return gat.AtSite(d.Name(), err)
 	}
-	if reachedInside(d.config) {
+	if reachedInside(d.config) && d.traits.Shell {
 		d.status.warn(hint.Add(noHubWarning, enableHubHint(d.Name())))
-	} else if d.traits.NeedsPublicHub {
+	} else if !d.traits.Hub {
 		d.status.warn(noHubWarning)
 	}
 	d.status.set(record.SiteConnecting)

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"bytes"
 	"context"
 	_ "embed"
 	"errors"
@@ -62,7 +63,7 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script str
 	}
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	if err := d.runInside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}); err != nil {
+	if err := d.runInside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}, nil); err != nil {
 		d.log.Info("cannot run commands inside a job", "error", err)
 		return false
 	}
@@ -75,8 +76,9 @@ func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script str
 	return switched
 }
 
-// deliverPilotInside sends the pilot binary from the head node to the start script that waits for it on
-// a node of a job. It has no effect if the pilot already runs.
+// deliverPilotInside sends the pilot binary to the start script that waits for it on a node of a job. The
+// binary comes from the head node, or from this machine if there is none. It has no effect if the pilot
+// already runs.
 func (d *queueDriver) deliverPilotInside(ctx context.Context, id gat.JobID, node int) error {
 	if d.shared != nil {
 		return nil
@@ -84,18 +86,33 @@ func (d *queueDriver) deliverPilotInside(ctx context.Context, id gat.JobID, node
 	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()
 	command := d.insideCommand(id, "bring")
-	command.Input = d.head.Binary
-	return d.runInside(ctx, id, node, command)
+	if d.head != nil {
+		command.Input = d.head.Binary
+		return d.runInside(ctx, id, node, command, nil)
+	}
+	binary, err := d.deps.Binaries.Find(ctx, d.platform)
+	if err != nil {
+		return err
+	}
+	packed, err := binary.Gzip()
+	if err != nil {
+		return err
+	}
+	command.Argv = append(command.Argv, "gzip -d")
+	return d.runInside(ctx, id, node, command, packed)
 }
 
-// runInside runs a command on a node of a job, and waits for it to exit.
-func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c gat.Command) error {
+// runInside runs a command with the given input on a node of a job, and waits for it to exit.
+func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c gat.Command, input []byte) error {
 	p, err := d.login.Inside(ctx, id, node, c)
 	if err != nil {
 		return err
 	}
 	defer p.Close()
-	p.Stdin().Close()
+	go func() { // ends with p
+		_, _ = io.Copy(p.Stdin(), bytes.NewReader(input)) // the command need not read its input
+		p.Stdin().Close()
+	}()
 	go io.Copy(io.Discard, p.Stdout()) //nolint:errcheck // it only drains the stream
 	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream
 	status, err := p.Wait()
@@ -131,7 +148,10 @@ func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID
 	for ctx.Err() == nil {
 		closed := make(chan error, 4)
 		var peer transport.Peer
-		err := d.deliverPilotInside(ctx, id, node)
+		var err error
+		if linked.IsZero() {
+			err = d.deliverPilotInside(ctx, id, node)
+		}
 		if err == nil {
 			peer, err = d.attachInside(ctx, id, node, closed)
 		}
@@ -144,15 +164,20 @@ func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID
 			d.log.Info("connection through the scheduler lost", "job", id, "node", node, "error", err)
 			began = time.Now()
 		}
+		// Only containers are known to be gone when the scheduler cannot find them.
+		gone := d.config.Kind.Containers && gat.ClassOf(err) == gat.NotFound
 		switch {
 		case d.ending():
 			return
-		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && time.Since(began) > joinTimeout+setupTimeout(d.config):
+		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && (gone || time.Since(began) > joinTimeout+setupTimeout(d.config)):
+			if gone {
+				d.refreshStatus(ctx, id)
+			}
 			d.handleFailed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
 				return fmt.Errorf("cannot reach the pilot of job %s through the scheduler: %w", id, err)
 			})
 			return
-		case errors.Is(err, errNoAgent) && !linked.IsZero():
+		case (gone || errors.Is(err, errNoAgent)) && !linked.IsZero():
 			d.reportKilled(linked)
 			return
 		case !linked.IsZero() && time.Since(began) > d.login.lease:
@@ -160,6 +185,13 @@ func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID
 		}
 		backoff.Sleep(ctx, wait)
 		wait = redialBackoff.Next(wait)
+	}
+}
+
+// refreshStatus queries a job without waiting for the next poll, so that an error can say how it ended.
+func (d *queueDriver) refreshStatus(ctx context.Context, id gat.JobID) {
+	if all, err := d.login.Status(ctx, id); err == nil {
+		d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), all[0]) })
 	}
 }
 

@@ -177,7 +177,10 @@ func (l *queueLoop) do(next queue.Actions) {
 	for _, st := range next.Stopped {
 		d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", st.ID, st.Reason))
 	}
-	l.withdraw(slices.Concat(next.Cancel, next.Late, next.Ended))
+	l.withdraw(slices.Concat(next.Cancel, next.Ended))
+	if !l.inside { // otherwise a job is late as soon as it is time to connect to its pilot
+		l.withdraw(next.Late)
+	}
 	l.unwanted = append(l.unwanted, next.Cancel...)
 	if len(l.unwanted) > 0 && !l.cancelling {
 		ids := l.unwanted

@@ -80,6 +80,8 @@ func DescribeUpload(site *sites.Site, binary string) string {
 		from = "downloads " + binary + " from a public hub"
 	case traits.NeedsPublicHub:
 		token, from = "the job description contains a single-use join token", "downloads "+binary+" from a public hub"
+	case site.Kind.Containers:
+		token, from = "a Secret contains a single-use join token", "receives "+binary+" from this machine"
 	case !traits.Hub:
 		from = "receives " + binary + " from the head node through the scheduler's commands"
 	}
@@ -99,13 +101,16 @@ func describeSubmission(p *sitePlanner) error {
 	}
 	p.Queue = q
 	p.step("submit %s; cancel queued pilots once the job has all its workers", submissionText(spec, p.traits.Shell))
-	if r := spec.Resources; r.Walltime > 0 && r.Queue == "" && p.traits.Scheduler != wire.GridEngine {
+	if r := spec.Resources; r.Walltime > 0 && r.Queue == "" && p.traits.Scheduler != wire.GridEngine && !site.Kind.Containers {
 		p.step("if the default queue does not allow %s, use a queue that does, or name the queues that fit", format.FormatDuration(r.Walltime))
 	}
 	p.step("use a scratch directory on each compute node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
-	if p.traits.Shell {
+	switch {
+	case p.traits.Shell:
 		p.step("poll the scheduler at most once a minute, for all your runs together")
-	} else {
+	case site.Kind.Containers:
+		p.step("poll the scheduler every few seconds")
+	default:
 		p.step("poll the scheduler at most once a minute")
 	}
 	p.step("give up on the site if the scheduler holds or rejects pilots for %s", format.FormatDuration(holdTimeout(site)))
@@ -145,6 +150,7 @@ func submissionText(spec gat.JobSpec, arrays bool) string {
 		{r.Queue != "", "queue " + r.Queue},
 		{r.Account != "", "account " + r.Account},
 		{r.Constraint != "", "constraint " + r.Constraint},
+		{r.Image != "", "image " + r.Image},
 	} {
 		if part.set {
 			text += separator + part.text

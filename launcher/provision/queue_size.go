@@ -199,6 +199,7 @@ func pilotResources(r *sites.PilotRequest) gat.Resources {
 		Queue:      site.Queue,
 		Account:    site.Account,
 		Constraint: site.Constraint,
+		Image:      r.Image,
 		Exclusive:  r.Exclusive,
 		Inside:     reachedInside(site),
 		Native:     r.Native,
@@ -235,6 +236,7 @@ func pilotJob(session wire.SessionID, each gat.Resources, n int) gat.JobSpec {
 // does nothing. A backend can render it to check the site's settings.
 func SampleJob(site *sites.Site) gat.JobSpec {
 	r := site.Request()
+	r.Image = site.Image
 	spec := pilotJob(placeholderSession, pilotResources(&r), r.Count())
 	spec.Argv = []string{"/bin/true"}
 	return spec

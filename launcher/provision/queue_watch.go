@@ -34,7 +34,7 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 
 // watch passes the states that the scheduler reports for jobs to the loop.
 func (d *queueDriver) watch(ctx context.Context, ids []gat.JobID) {
-	if d.cfg.Poll == 0 {
+	if d.cfg.Poll == 0 && !d.config.Kind.Containers {
 		// Delay the first query until the job has probably started, because the second may come only a
 		// minute later.
 		if !backoff.Sleep(ctx, firstQueryDelay) {
@@ -98,7 +98,7 @@ func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom
 
 // explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
 func (d *queueDriver) explain(err error, st gat.JobStatus, output string) error {
-	if st.Exit == host.ExitNoProgram && d.shared == nil {
+	if st.Exit == host.ExitNoProgram && d.shared == nil && !d.config.Kind.Containers {
 		err = fmt.Errorf("%w: the job could not download the pilot from the hub (%s)", err, d.hubText())
 	} else if st.Exit > 0 {
 		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)

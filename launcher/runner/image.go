@@ -3,15 +3,40 @@ package runner
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/image"
 )
+
+// moveImageToPilots excludes the sites whose pilots are containers from the job's image layer, and returns the
+// reference of the image in which those pilots must then run. A restricted container cannot start another one.
+//
+// It changes nothing and returns "" unless the image is in a registry and the job has its own session. The same
+// holds if the job needs the entry point or --bind, which only work in an image that the pilot has unpacked.
+func (j *jobRun) moveImageToPilots() string {
+	job := &j.job
+	reference, inRegistry := strings.CutPrefix(job.Request.Spec.Image, "docker://")
+	if !inRegistry || job.Packages.Image() == nil || !j.sharesRecord() || job.App == wire.EntryPoint || len(job.Binds) > 0 {
+		return ""
+	}
+	layer := *job.Packages.Image()
+	layer.Sites = nil
+	for _, site := range j.cfg.Sites {
+		if site.Kind.Containers {
+			layer.Sites = append(layer.Sites, site.Name)
+		}
+	}
+	job.Packages = slices.Concat(packages.List{&layer}, job.Packages[1:])
+	return reference
+}
 
 // stepEvent returns the event for a step in the preparation of a layer, or in its installation at a site. The site
 // may be empty.

@@ -74,7 +74,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	for _, text := range append(j.job.Warnings, j.inputWarnings(set)...) {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
-	layers, warnings := planPackages(ctx, job.Packages, cfg.Sites)
+	layers, warnings := planPackages(ctx, j.job.Packages, cfg.Sites)
 	for _, text := range warnings {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}

@@ -97,6 +97,7 @@ func (j *jobRun) dedicatedPilots() session.Pilots {
 		JobNetwork: mayHaveNetwork(&j.job, j.cfg.Sites),
 		Cloud:      j.account(),
 	}
+	pilots.Needs.Image = j.moveImageToPilots()
 	if j.sweep != nil {
 		pilots.Needs.Remaining = j.sweep.remaining
 	}

@@ -231,6 +231,8 @@ func (s *Site) kinds() Kinds {
 	switch {
 	case s.Kind.MakesHosts:
 		return ForCloud
+	case s.Kind.Containers:
+		return ForKubernetes
 	case s.Kind.NoShell:
 		return ForGrid
 	case s.hasQueue():

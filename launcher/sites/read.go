@@ -401,6 +401,7 @@ func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site)
 	if s.Kind.NoShell {
 		r.noShell(path, t, s)
 	}
+	r.containers(path, t, s)
 	r.cloud(path, t, s)
 	r.hub(path, t, s)
 	if s.UsesPublicHub {
@@ -492,6 +493,27 @@ func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 	}
 	s.NoHub, s.Keep, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, false, "", 0, 0, ""
 	s.UsesPublicHub = false
+}
+
+// containers checks a site whose pilots run in containers, and rejects the key "image" at sites that
+// have no image. Values from [defaults] that do not apply are cleared.
+func (r *sitesReader) containers(path []string, t map[string]any, s *Site) {
+	if !s.Kind.Containers {
+		if _, ok := t["image"]; ok && !s.Kind.MakesHosts {
+			r.misplacedf(append(path, "image"), s.Name, `"image" applies only to clouds and to Kubernetes`)
+			r.hintf("to run a job in a container, use --image")
+		}
+		s.Image = ""
+		return
+	}
+	for _, key := range []string{"account", "exclusive", "native", "shape"} {
+		if _, ok := t[key]; ok {
+			r.misplacedf(append(path, key), s.Name, "%q does not apply to Kubernetes", key)
+			r.hintf("remove the key")
+		}
+	}
+	s.Account, s.Exclusive, s.Native, s.Shape = "", false, nil, gat.Array
+	s.NoHub = true
 }
 
 // batch checks a site that has a queueing system.

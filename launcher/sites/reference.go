@@ -49,14 +49,15 @@ type Kinds uint8
 
 // The kinds of site.
 const (
-	ForLocal   Kinds = 1 << iota // this machine
-	ForHost                      // a host that runs workers without a scheduler
-	ForCluster                   // a cluster with a scheduler, reached through a login host
-	ForGrid                      // a scheduler without a login, such as Globus GRAM
-	ForCloud                     // rented instances
+	ForLocal      Kinds = 1 << iota // this machine
+	ForHost                         // a host that runs workers without a scheduler
+	ForCluster                      // a cluster with a scheduler, reached through a login host
+	ForGrid                         // a scheduler without a login, such as Globus GRAM
+	ForCloud                        // rented instances
+	ForKubernetes                   // a scheduler that runs pilots in containers
 
 	forQueues = ForCluster | ForGrid
-	forAll    = ForLocal | ForHost | forQueues | ForCloud
+	forAll    = ForLocal | ForHost | forQueues | ForCloud | ForKubernetes
 )
 
 // String returns the names of the kinds, separated by commas, or "all".
@@ -65,7 +66,7 @@ func (k Kinds) String() string {
 		return "all"
 	}
 	var names []string
-	for i, name := range []string{"local", "ssh host", "cluster", "grid", "cloud"} {
+	for i, name := range []string{"local", "ssh host", "cluster", "grid", "cloud", "Kubernetes"} {
 		if k&(1<<i) != 0 {
 			names = append(names, name)
 		}
@@ -345,7 +346,7 @@ var keys = []Key{
 		Type:    Text,
 		Example: "short",
 		Default: "the scheduler's default queue",
-		For:     forQueues,
+		For:     forQueues | ForKubernetes,
 		Doc:     "The queue (in Slurm, the partition) to which pilots are submitted.",
 		read:    func(f *siteField, s *Site) { s.Queue = f.name("short") },
 	},
@@ -363,7 +364,7 @@ var keys = []Key{
 		Type:    Text,
 		Example: "haswell",
 		Default: "any node",
-		For:     forQueues,
+		For:     forQueues | ForKubernetes,
 		Doc:     "The features that nodes must have, in the scheduler's syntax.",
 		read:    func(f *siteField, s *Site) { s.Constraint = f.name("haswell") },
 	},
@@ -409,7 +410,7 @@ var keys = []Key{
 		Type:    Duration,
 		Example: "30m",
 		Default: "10m",
-		For:     forQueues,
+		For:     forQueues | ForKubernetes,
 		Doc:     "Zorilla stops using the site when the scheduler has held or rejected its jobs for this long. Ordinary waiting in the queue does not count.",
 		read:    func(f *siteField, s *Site) { s.QueueTimeout = f.time(10 * time.Second) },
 	},
@@ -418,7 +419,7 @@ var keys = []Key{
 		Type:    Number,
 		Example: "500",
 		Default: "no limit",
-		For:     forQueues,
+		For:     forQueues | ForKubernetes,
 		Doc:     "The most core hours that all pilots of a run or session may use together.",
 		read:    func(f *siteField, s *Site) { s.MaxCoreHours = f.amount() },
 	},
@@ -489,10 +490,13 @@ var keys = []Key{
 		Name:    "image",
 		Type:    Text,
 		Example: "ami-0123456789abcdef0",
-		Default: "the newest Debian image, or Amazon's Deep Learning Base image for GPUs",
-		For:     ForCloud,
-		Doc:     "The machine image. It must be Linux with cloud-init, and free of charge.",
-		read:    func(f *siteField, s *Site) { s.Cloud.Image = f.name("ami-0123456789abcdef0") },
+		Default: "the newest Debian image, or Amazon's Deep Learning Base image for GPUs; debian:stable-slim on Kubernetes",
+		For:     ForCloud | ForKubernetes,
+		Doc:     "At a cloud, the machine image, which must be Linux with cloud-init and free of charge. On Kubernetes, the container image of the pilots.",
+		read: func(f *siteField, s *Site) {
+			s.Image = f.name("ami-0123456789abcdef0")
+			s.Cloud.Image = s.Image
+		},
 	},
 	{
 		Name:    "subnet",

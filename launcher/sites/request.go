@@ -27,6 +27,9 @@ type Needs struct {
 	// get no more pilots than these tasks can use, even if the site sets a larger number.
 	Remaining int
 
+	// Image is the reference of the job's image in a registry, if pilots in containers are to run in it.
+	Image string
+
 	Script *jobscript.Script // the job script that the workers run, or nil
 }
 
@@ -42,6 +45,7 @@ type PilotRequest struct {
 	Memory     int64
 	Disk       int64
 	GPUs       int
+	Image      string
 	Exclusive  bool
 	Native     []string
 	StopBefore time.Duration

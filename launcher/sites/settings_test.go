@@ -23,6 +23,7 @@ var kindRules = Rules{
 			"local":     {Here: true},
 			"slurm+ssh": {Queue: "slurm"},
 			"gram":      {Queue: "gram", NoShell: true},
+			"k8s":       {Queue: "k8s", NoShell: true, Containers: true},
 			"ec2":       {MakesHosts: true},
 		}[u.Scheme]
 	},
@@ -57,11 +58,12 @@ func chooseWith(t *testing.T, selected []string, settings ...string) ([]*Site, e
 func TestKeysMatchParser(t *testing.T) {
 	t.Parallel()
 	urls := map[Kinds]string{
-		ForLocal:   "local:",
-		ForHost:    "ssh://h",
-		ForCluster: "slurm+ssh://h",
-		ForGrid:    "gram://h",
-		ForCloud:   "ec2://eu-west-1",
+		ForLocal:      "local:",
+		ForHost:       "ssh://h",
+		ForCluster:    "slurm+ssh://h",
+		ForGrid:       "gram://h",
+		ForKubernetes: "k8s://c/n",
+		ForCloud:      "ec2://eu-west-1",
 	}
 	required := map[string][]string{
 		"cache":    {"scratch=/s", "shared=/s"},

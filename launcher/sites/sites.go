@@ -118,6 +118,10 @@ type Site struct {
 	// limit.
 	MaxCoreHours float64
 
+	// Image is the container image of the pilots at a site of kind Containers. Empty means the backend's
+	// default.
+	Image string
+
 	Cloud Cloud
 
 	File string // path of the sites file; empty if the site is not from a file

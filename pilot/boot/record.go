@@ -127,6 +127,8 @@ type Record struct {
 
 	// Programs lists the commands that workers need on their PATH. A pilot whose host lacks one exits.
 	Programs []string `json:"programs,omitempty"`
+	// Container means that the pilot runs in a container. Workers get its environment, not that of a login shell.
+	Container bool `json:"container,omitempty"`
 	// Sandbox means that the workers of all jobs run in a sandbox.
 	Sandbox bool `json:"sandbox,omitempty"`
 

@@ -56,7 +56,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	find := func() {
 		defer close(s.ready)
 		s.env = base
-		if s.desktop {
+		if s.desktop || rec.Container {
 			return
 		}
 		env, err := s.shells.Environment(ctx, base)

@@ -27,7 +27,7 @@ type jobImage struct {
 // wait. The image remains until the job is dropped.
 func installImage(ctx context.Context, l *launch) (func(), error) {
 	t, layers := l.attempt, l.program.Packages
-	if len(layers) == 0 || layers[0].Image == "" {
+	if l.imageKind() == "" {
 		return nil, nil
 	}
 	i := t.x.installs.of(t.start.Key.Job)

@@ -22,9 +22,10 @@ const (
 	readOnly  = true
 )
 
-// imageKind returns the kind of the job's image, or "" if it has none.
+// imageKind returns the kind of the job's image, or "" if it has none. It also returns "" at a site whose pilots
+// already run in the image.
 func (l *launch) imageKind() wire.ImageKind {
-	if layers := l.program.Packages; len(layers) > 0 {
+	if layers := l.program.Packages; len(layers) > 0 && layers[0].UsedAt(l.x.Site) {
 		return layers[0].Image
 	}
 	return ""
