@@ -136,7 +136,7 @@ func TestListenGRAM(t *testing.T) {
 	g := newGramGrid(t, testbed.Slurm)
 	address := net.JoinHostPort(g.Net.AddressFor(t, g.cluster.Head), "7420")
 	const site = "[site.grid]\nurl = \"gram://aster/jobmanager-slurm\"\nslots = 1\n"
-	r, _ := g.Run(workload.Job{App: g.Script("echo $ZORILLA_HOSTNAME"), Workers: 1}, site, listenAt(address))
+	r, _ := g.Run(workload.Job{App: g.Script("hostname"), Workers: 1}, site, listenAt(address))
 	e2e.WantOK(t, r)
 	if got := strings.TrimSpace(g.Stdout(r, 0)); got != "aster1" {
 		t.Errorf("the worker ran on %q, want aster1", got)
