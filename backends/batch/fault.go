@@ -94,6 +94,9 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 	if message == "" {
 		message = d.summarize(out)
 	}
+	if message == "" {
+		message = fmt.Sprintf("exit status %d without a message", status)
+	}
 	if status == 127 && strings.Contains(stderr, "not found") {
 		return &gat.Error{Class: gat.Permanent, Op: op, Err: errors.New(message),
 			Hint: fmt.Sprintf("check that this host submits %[2]s jobs, and that %[1]s is on the PATH of a non-interactive login", d.Tool, d.Title)}
@@ -107,9 +110,6 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 			return rejection(f.About, spec, d.Title+" reports: "+message)
 		}
 		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: f.Hint, Key: f.Key}
-	}
-	if message == "" {
-		message = fmt.Sprintf("exit status %d without a message", status)
 	}
 	class := gat.Permanent
 	if op == gat.OpStatus { // a failed listing is always worth a retry

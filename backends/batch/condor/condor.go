@@ -187,7 +187,7 @@ func cancel(ids []gat.JobID) []string {
 
 var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)parse error in expression:\s+requirements`), About: batch.Constraint},
-	{Match: lazyregexp.New(`(?i)parse error in expression|unknown option|unrecognized argument|failed to open command file|invalid attribute name`), About: batch.NativeFlags},
+	{Match: lazyregexp.New(`(?i)parse error in expression|usage: condor_submit|failed to open command file|invalid attribute name`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_SUBMISSION`), Class: gat.Invalid, Hint: batch.HintArraySize},
 	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_OWNER|MAX_JOBS_SUBMITTED`), Class: gat.Transient, Hint: batch.HintJobLimit},
 	{Match: lazyregexp.New(`(?i)authentication failed|failed to authenticate`), Class: gat.Denied, Hint: "check that condor_q works when you log in to the host yourself"},
