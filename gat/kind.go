@@ -23,6 +23,10 @@ type Kind struct {
 	// [Insider]. It implies NoShell.
 	Containers bool
 
+	// ShellByJob is set if commands run on the head node through a job, which the site may refuse. They then
+	// fail with [ErrForwarding], and the site can still be used like one with NoShell.
+	ShellByJob bool
+
 	// MakesHosts is set if the site starts paid instances instead of accepting jobs. See package iaas.
 	MakesHosts bool
 }

@@ -22,7 +22,13 @@ func TestSchemes(t *testing.T) {
 				t.Errorf("two backends serve %s", s)
 			}
 			schemes = append(schemes, s)
-			if s == "arc" || s == "gram" || s == "k8s" || s == "unicore" { // schedulers without a shell
+			if s == "unicore" {
+				if !gat.KindOf(b).ShellByJob {
+					t.Error("unicore: ShellByJob = false, want true")
+				}
+				continue
+			}
+			if s == "arc" || s == "gram" || s == "k8s" { // schedulers without a shell
 				if !gat.KindOf(b).NoShell {
 					t.Errorf("%s: NoShell = false, want true", s)
 				}

@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
@@ -34,7 +35,7 @@ func New() *Backend { return new(Backend) }
 func (*Backend) Schemes() []string { return []string{"unicore"} }
 
 // Kind implements [gat.Kinded].
-func (*Backend) Kind() gat.Kind { return gat.Kind{Queue: "unicore", NoShell: true} }
+func (*Backend) Kind() gat.Kind { return gat.Kind{Queue: "unicore", ShellByJob: true} }
 
 // Check implements [gat.Backend].
 func (*Backend) Check(u *url.URL) error {
@@ -155,12 +156,14 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	} else if err != nil {
 		return nil, &gat.Error{Class: gat.Denied, Err: err}
 	}
-	l := &login{endpoint: e, credential: c, done: make(chan struct{}), ended: make(map[gat.JobID]gat.JobStatus)}
+	l := &login{endpoint: e, credential: c, ended: make(map[gat.JobID]gat.JobStatus)}
 	l.client = rest.New(rest.Options{
 		Dial:      t.Dial,
 		TLS:       c.tls,
 		TrustHint: "add ca=FILE to the URL's options, with the certificate of the site's authority",
 	})
+	l.line = newLine(l, t.Dial)
+	l.Login = shell.New(l.line, shell.Config{URL: t.URL.Redacted(), Host: t.URL.Hostname(), Sessions: maxCommands, Signals: true})
 	if err := l.identify(ctx); err != nil {
 		l.Close()
 		return nil, err

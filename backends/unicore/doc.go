@@ -13,4 +13,9 @@
 //
 // The server keeps an ended job and its directory. The backend deletes both when it sees that the job has
 // ended.
+//
+// A login can also run commands on the site's login node. The first command starts a job of the type
+// on_login_node, the relay, and the server's forward-port carries each command's streams to it. Package shell
+// builds the rest on that. A site may refuse either feature; commands then fail with [gat.ErrForwarding],
+// and jobs still work.
 package unicore

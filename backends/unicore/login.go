@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
@@ -22,29 +23,31 @@ const maxQueues = 256
 
 const urlHint = "check the host, the port and the site's name in the URL"
 
-// A login is a user's access to one UNICORE site.
+// maxCommands is the number of commands that a login runs at a time on the login node.
+const maxCommands = 16
+
+// A login is a user's access to one UNICORE site. It runs commands and transfers files on the login node, and
+// submits jobs to the scheduler. It ends when the connection to its [relay] breaks.
 type login struct {
+	*shell.Login
+	line *line
+
 	endpoint   endpoint
 	credential credential
 	client     *rest.Client
 	version    string // the server's version
 
-	done  chan struct{}
-	close sync.Once
-
 	mu    sync.Mutex
 	ended map[gat.JobID]gat.JobStatus // the final status of jobs that this login has deleted
 }
 
-func (l *login) Done() <-chan struct{}    { return l.done }
-func (l *login) Err() error               { return nil }
+func (l *login) Head() gat.Login          { return l.Login }
 func (l *login) How() string              { return strings.TrimPrefix(l.credential.name, "the ") }
 func (l *login) PollEvery() time.Duration { return time.Minute }
 
 func (l *login) Close() error {
-	l.close.Do(func() { close(l.done) })
-	l.client.Close()
-	return nil
+	defer l.client.Close()
+	return errors.Join(l.Login.Close(), l.line.remove())
 }
 
 // header returns the header of a request, with the user's credential.
@@ -75,13 +78,19 @@ func (l *login) do(ctx context.Context, r rest.Request) (*rest.Response, error) 
 
 // statusError returns the error that a response reports, or nil.
 func (l *login) statusError(r *rest.Response) error {
-	var body struct{ ErrorMessage string }
-	_ = json.Unmarshal(r.Body, &body) // many errors have no body
-	err := r.Err(body.ErrorMessage)
-	if gat.ClassOf(err) == gat.Denied && body.ErrorMessage == "" {
+	message := errorMessage(r)
+	err := r.Err(message)
+	if gat.ClassOf(err) == gat.Denied && message == "" {
 		return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("the server rejected %s (HTTP status %d)", l.credential.name, r.Status), Hint: l.credential.hint}
 	}
 	return err
+}
+
+// errorMessage returns the server's explanation of an error, or "".
+func errorMessage(r *rest.Response) string {
+	var body struct{ ErrorMessage string }
+	_ = json.Unmarshal(r.Body, &body) // many errors have no body
+	return body.ErrorMessage
 }
 
 // get decodes the JSON resource at path into v.
@@ -163,5 +172,6 @@ var (
 	_ gat.Described = (*login)(nil)
 	_ gat.Describer = (*login)(nil)
 	_ gat.Finder    = (*login)(nil)
+	_ gat.Headed    = (*login)(nil)
 	_ gat.Paced     = (*login)(nil)
 )

@@ -41,6 +41,7 @@ var startBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 2 * time.Se
 type description struct {
 	Name          string   `json:",omitempty"`
 	Tags          []string `json:",omitempty"`
+	Type          string   `json:"Job type,omitempty"`
 	Executable    string
 	Umask         string
 	Project       string            `json:",omitempty"`

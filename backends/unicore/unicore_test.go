@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/pem"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -329,5 +330,45 @@ func TestDescribe(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("Describe (-want +got):\n%s", diff)
+	}
+}
+
+// A site that allows no relay is asked only once, and its job is removed.
+func TestRelayIsRefused(t *testing.T) {
+	forward := query + "/forward-port"
+	for name, change := range map[string]func(*replay){
+		"job fails":     func(r *replay) { r.on(query, r.recorded("ready"), r.recorded("exit 7")) },
+		"no forwarding": func(r *replay) { r.on(forward, respond(http.StatusForbidden, "")) },
+		"other program": func(r *replay) {
+			r.on(forward, func(w http.ResponseWriter, _ *http.Request) {
+				conn, stream, err := http.NewResponseController(w).Hijack()
+				if err != nil {
+					return
+				}
+				defer conn.Close()
+				_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\n\r\n")
+				_, _ = stream.ReadByte()
+				_, _ = io.WriteString(conn, "a\x00\x05guess")
+				_, _ = io.Copy(io.Discard, stream)
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newReplay(t)
+			r.on("GET /storages/"+jobID+"-uspace/files/port", respond(http.StatusOK, "7001"))
+			change(r)
+			l := r.open().(gat.Runner)
+			for range 2 {
+				_, err := l.Run(t.Context(), gat.Command{Argv: []string{"/bin/true"}})
+				if !errors.Is(err, gat.ErrForwarding) {
+					t.Fatalf("error %v, want ErrForwarding", err)
+				}
+				r.wantError(err, gat.Permanent)
+			}
+			if created, removed := len(r.received(create)), len(r.received(remove)); created != 1 || removed != 1 {
+				t.Errorf("%d jobs were created and %d removed, want 1 each", created, removed)
+			}
+		})
 	}
 }

@@ -186,7 +186,7 @@ type Options struct {
 }
 
 // Sites checks the sites concurrently and returns the results in the order of sites. It leaves nothing
-// behind and submits no job, unless o.Probe does. It normally takes a few seconds, and timeouts bound its
+// behind and submits no batch job, unless o.Probe does. It normally takes a few seconds, and timeouts bound its
 // duration if a site hangs.
 func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	checks := make([]SiteCheck, len(sites))
@@ -359,6 +359,17 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 		defer c.warnIfSchedulerUnused(ctx, g, site)
 	}
 	c.Scheduler = traits.Scheduler
+	if site.MayRefuseShell() {
+		usable, refusal, err := site.TryShell(ctx, g)
+		if err != nil {
+			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
+			return c
+		}
+		if refusal != nil {
+			c.warn("%s", provision.RefusedShellText(site, refusal))
+		}
+		site, traits = usable, provision.TraitsOf(usable)
+	}
 
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

@@ -167,27 +167,58 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 
 // announce reports a site to the observer, and returns the function that deploys it.
 func (p *Provisioner) announce(pending *pendingSite) (start func()) {
-	if !pending.request.Site.MayHaveScheduler {
+	var detect func(context.Context, sites.Needs) error
+	switch site := pending.request.Site; {
+	case site.MayHaveScheduler:
+		detect = pending.detect
+	case site.MayRefuseShell() && site.After == 0: // a deferred site must not be contacted yet
+		detect = pending.tryShell
+	default:
 		s := p.publish(pending)
 		return func() { s.run(p.work, nil) }
 	}
 	added := p.deps.Observer.Expect()
 	return func() {
-		err := pending.detect(p.work, p.cfg.Needs)
+		err := detect(p.work, p.cfg.Needs)
 		s := p.publish(pending)
 		added()
 		s.run(p.work, err)
 	}
 }
 
-// detect logs in to find out whether the site's host has a scheduler, and sizes the request again.
-func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
-	status := s.login.status
-	status.set(record.SiteConnecting)
+// connect records the site's login in the ledger, and logs in.
+func (s *pendingSite) connect(ctx context.Context) error {
+	s.login.status.set(record.SiteConnecting)
 	if err := s.ledger.addLogin(s.request.Site); err != nil {
 		return err
 	}
-	if err := s.login.Login(ctx); err != nil {
+	return s.login.Login(ctx)
+}
+
+// tryShell logs in to find out whether the site allows commands on its head node. If not, the site's pilots
+// use a public hub.
+func (s *pendingSite) tryShell(ctx context.Context, _ sites.Needs) error {
+	if err := s.connect(ctx); err != nil {
+		return err
+	}
+	site, refusal, err := s.request.Site.TryShell(ctx, s.login.Site)
+	if refusal != nil {
+		s.request.Site = site
+		s.login.status.warn(RefusedShellText(site, refusal))
+	}
+	return err
+}
+
+// RefusedShellText returns the warning for a site that has refused commands on its head node.
+func RefusedShellText(site *sites.Site, refusal error) string {
+	return hint.Add(fmt.Sprintf("no hub can run on the login node, so pilots need a public hub: %v", refusal),
+		fmt.Sprintf("to skip this attempt, add --set %s.hub=public", site.Name))
+}
+
+// detect logs in to find out whether the site's host has a scheduler, and sizes the request again.
+func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
+	status := s.login.status
+	if err := s.connect(ctx); err != nil {
 		return err
 	}
 	site, err := s.request.Site.DetectScheduler(ctx, s.login.Site)

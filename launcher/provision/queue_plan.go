@@ -35,6 +35,10 @@ type QueuePlan struct {
 func (queueKind) describe(p *sitePlanner) error {
 	site := p.site
 	p.step("log in to the head node with %s", p.logins())
+	if site.MayRefuseShell() {
+		p.step("run commands there through one job on the head node; if the site refuses that, only submit pilots, which need a public hub")
+		p.port("one TCP port of that job on the head node's loopback address, for connections that know a secret")
+	}
 	switch {
 	case p.traits.NeedsPublicHub:
 		p.step("start no hub on the head node; use %s there, and remove the run's files at the end", p.scratch())

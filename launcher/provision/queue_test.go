@@ -389,6 +389,22 @@ func TestNoShellNeedsAPublicHub(t *testing.T) {
 	})
 }
 
+func TestRefusedShellFallsBackToPublicHub(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("unicore", 1)
+		site.Kind.ShellByJob, q.refusesCommands = true, true
+		public, _ := w.hostSite("public")
+		public.Public, public.After = "192.0.2.1:7420", 24*time.Hour
+		w.start(site, public)
+		pass(time.Second)
+		q.wantSubmissions(1)
+		if hubs := q.boot(0).Hubs; !slices.Equal(hubs, []string{"public:" + public.Public}) {
+			t.Errorf("the pilot joins at %q, want only the public hub", hubs)
+		}
+		w.endClean()
+	})
+}
+
 func TestNoShellJobsHaveOwnTokens(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.noShellSite("gram", 2)

@@ -29,6 +29,8 @@ type scheduler struct {
 	head *hosttest.Host
 	info gat.QueueInfo
 
+	refusesCommands bool
+
 	mu          sync.Mutex
 	jobs        []*queuedJob
 	submissions []gat.JobSpec
@@ -181,6 +183,13 @@ type queueLogin struct {
 }
 
 func (l queueLogin) Head() gat.Login { return l.Login }
+
+func (l queueLogin) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
+	if l.q.refusesCommands {
+		return nil, &gat.Error{Err: gat.ErrForwarding}
+	}
+	return l.Runner.Run(ctx, c)
+}
 
 func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	return l.q.info, l.q.begin(ctx, gat.OpDescribe)

@@ -404,6 +404,9 @@ func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site)
 	r.containers(path, t, s)
 	r.cloud(path, t, s)
 	r.hub(path, t, s)
+	if s.Kind.ShellByJob && s.NoHub {
+		s.dropHead() // the job on the head node is needed only for a hub
+	}
 	if s.UsesPublicHub {
 		r.usesPublicHub(path, t, s)
 	}
@@ -491,8 +494,7 @@ func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
 			r.hintf("remove the key")
 		}
 	}
-	s.NoHub, s.Keep, s.Shared, s.HubCPU, s.HubBandwidth, s.Public = false, false, "", 0, 0, ""
-	s.UsesPublicHub = false
+	s.dropHead()
 }
 
 // containers checks a site whose pilots run in containers, and rejects the key "image" at sites that

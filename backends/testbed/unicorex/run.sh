@@ -3,7 +3,10 @@
 # The TSI itself signals only this process, and not even that in a job's first seconds, so the removal of
 # the job's directory counts as a cancellation too.
 launcher='LAUNCHER'
-! grep -qx '#TSI_JOBNAME gat-shell' "$1" || launcher= # the TSI ignores the job type on_login_node
+if grep -qx '#TSI_JOBNAME gat-shell' "$1"; then # the TSI ignores the job type on_login_node
+	[ ! -e "${0%/*}/no-login-jobs" ] || exit 1
+	launcher=
+fi
 setsid $launcher bash "$1" &
 job=$!
 trap 'kill -TERM -$job; exit 143' TERM

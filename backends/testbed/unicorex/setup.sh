@@ -3,7 +3,7 @@
 dir=$1 address=$2 jobs=$3 password=$4 passphrase=$5
 dn=CN=alice,O=Testbed
 cd "$dir"
-mkdir -p -m 1777 "$jobs" # the server would set this mode at the first job
+mkdir -p -m 777 "$jobs" # the server would set this mode at the first job
 
 openssl pkcs12 -export -in host.pem -inkey host.key -certfile user/ca.pem -passout pass:secret -out host.p12
 openssl pkcs8 -topk8 -in user/alice.key -passout "pass:$passphrase" -out user/alice.locked

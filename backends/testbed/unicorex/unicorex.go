@@ -103,6 +103,7 @@ func start(t testing.TB, h *testbed.Host, jobs, launcher string) *Server {
 		check(t, os.WriteFile(filepath.Join(s.Files, name), data, 0o600))
 	}
 	s.run(t)
+	h.Baseline(t)
 	return s
 }
 
@@ -119,7 +120,6 @@ func (s *Server) run(t testing.TB) {
 	s.stop = s.Host.Daemon(t, "alice", "sh", "-c", `cd "$0" && exec java -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData \
 -Djava.io.tmpdir="$0" -cp "$1/*" eu.unicore.uas.UAS main.config`, dir, s.jars)
 	s.Host.Await(t, 5*time.Minute, request, s.request("factories/default_target_system_factory", "application/json")...)
-	s.Host.Baseline(t)
 }
 
 // Restart kills the server and starts it again. The processes of its jobs continue to run.
@@ -127,6 +127,12 @@ func (s *Server) Restart(t testing.TB) {
 	t.Helper()
 	s.stop()
 	s.run(t)
+}
+
+// RefuseLoginJobs makes all later jobs on the login node fail.
+func (s *Server) RefuseLoginJobs(t testing.TB) {
+	t.Helper()
+	check(t, s.Host.WriteFile(dir+"/no-login-jobs", nil, 0o644))
 }
 
 // request is a script that sends a request as alice.

@@ -291,6 +291,9 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	if site.Kind().NoShell && p.host == "" {
 		return err // a site without a shell has only batch jobs, and no files to remove
 	}
+	if site.Kind().ShellByJob && !slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind != record.KindJob }) {
+		return err // the run did not use the head node, which may refuse commands
+	}
 	h.Gat = site.Head()
 	defer h.Gat.Close()
 	filesErr := cleanFiles(ctx, r, site, h, p, made)
