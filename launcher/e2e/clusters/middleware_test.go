@@ -17,7 +17,8 @@ import (
 )
 
 // TestOneJobOnFourSystems runs one worker each on Slurm, HTCondor, Kubernetes and UNICORE. No worker starts before
-// all four have a slot. The site "lab" provides only the public hub for UNICORE's pilot.
+// all four have a slot. The site "lab" provides only a public hub, in case UNICORE refuses a job on
+// its login node.
 func TestOneJobOnFourSystems(t *testing.T) {
 	if !e2e.Long() {
 		t.Skip("slow; set ZORILLA_LONG=1 to run it")
