@@ -84,6 +84,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 	r.Spec.Earlier.Same = c.Bool("same")
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
+	r.Spec.View.UI = false // a rerun from the page must not start another server
 	if err := rerunFlags(&r).apply(c); err != nil {
 		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
 	}

@@ -125,7 +125,7 @@ type View struct {
 	Prefix  bool `json:"prefix,omitempty"`
 	Quiet   bool `json:"quiet,omitempty"`
 	Verbose bool `json:"verbose,omitempty"`
-	UI      bool `json:"-"` // not saved, because a rerun from the page must not start another server
+	UI      bool `json:"ui,omitempty"`
 }
 
 // Earlier describes the sweep of an earlier run.
