@@ -58,6 +58,9 @@ func TestSilentPilotBehindFirewall(t *testing.T) {
 }
 
 func TestSilentPilotWithSlowSetup(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("takes about a minute: set ZORILLA_LONG=1")
+	}
 	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", 0, 1)
 }
 

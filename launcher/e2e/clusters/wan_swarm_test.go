@@ -109,6 +109,9 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 // TestWANInputAtSite sends a directory that is at one site to workers at that site, at another site, and
 // on this machine.
 func TestWANInputAtSite(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("takes about a minute: set ZORILLA_LONG=1")
+	}
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 2})
 	east, west := w.Sites[0], w.Sites[1]
