@@ -347,7 +347,7 @@ function confirmDialog() {
 
 // onKey handles the shortcuts: a digit opens a view, "/" searches, and j and k move through the rows of a table.
 function onKey(event) {
-  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, select, dialog")) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, select, dialog[open]")) return;
   const view = page.overview && visibleViews()[Number(event.key) - 1];
   if (view) {
     location.hash = link(view[0]);

@@ -115,7 +115,8 @@ function tasksTable(tasks, o) {
 // taskDialog draws the panel with one task, which any view can open.
 function taskDialog() {
   const number = page.overview && page.route.query.get("task");
-  const close = () => page.route.query.has("task") && location.replace(here({ task: null }));
+  // The dialog reports its closing late, when the reader may have opened another view.
+  const close = () => parseRoute().query.has("task") && location.replace(here({ task: null }));
   const attributes = {
     key: "task",
     "aria-labelledby": "task-title",
