@@ -112,7 +112,7 @@ func (s Status) Advice() []Advice {
 	return append(list, u.cpuAdvice(subject, s.isTypical()))
 }
 
-// isTypical reports whether the measured tasks or workers show what the job needs. Those that failed may have
+// isTypical reports whether the measured tasks or workers are representative of the job. Those that failed may have
 // stopped early, and those that were not measured may need more.
 func (s Status) isTypical() bool {
 	total, done, failed := s.Workers, s.Done, s.Failed

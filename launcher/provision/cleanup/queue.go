@@ -23,7 +23,7 @@ const (
 	// than a minute.
 	QueueTimeout = 5 * time.Minute
 
-	// SlowQueue is the time after which the user is told that the cleanup waits for a scheduler.
+	// SlowQueue is the time after which the cleanup reports that it is waiting for a scheduler.
 	SlowQueue = 10 * time.Second
 )
 
