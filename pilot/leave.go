@@ -36,6 +36,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 			// signal without changing its deadline.
 			n.abandon(wire.Reason{Code: wire.ReasonSecondSignal, Name: signal})
 		}
+		n.agent.Do(func(now time.Duration, c *core.Node) { c.Terminate(now) })
 	}
 	warned := func(signal string) {
 		n.log.Info("the scheduler warned that the wall time ends soon", "signal", signal)

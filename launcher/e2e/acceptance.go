@@ -46,8 +46,8 @@ type RealRun struct {
 // its leftovers would fail the other subtests. b.T must be a *testing.T. The backend's credentials must be in b.Home
 // or in the environment.
 //
-// A pilot without a launcher waits 25 s after SIGTERM for its results to be collected, and then removes its files.
-// The server must therefore allow 30 s before SIGKILL, or remove the job's directory itself.
+// A pilot without a launcher removes its files about a second after SIGTERM. The server must allow that time before
+// SIGKILL, or remove the job's directory itself.
 func (b *Bench) WantRealRun(r RealRun) {
 	b.T.Helper()
 	r.Timeout = cmp.Or(r.Timeout, 3*time.Minute)

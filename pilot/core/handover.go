@@ -18,17 +18,29 @@ var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of th
 func (x *leaving) handOver(now time.Duration) {
 	x.handOverAt = 0
 	hub := x.jobs.resultsHub()
-	if x.pause == 0 || hub.IsZero() || now >= x.until {
+	if hub.IsZero() || now >= x.until {
 		return
 	}
 	for _, c := range slices.Clone(x.jobs.hosted) {
-		if !c.Closing() {
-			if at := c.HandOver(now, x.pause, hub, x.jobs.jobEffects()); at != 0 && (x.handOverAt == 0 || at < x.handOverAt) {
+		pause := x.pause
+		if x.orphaned(c) {
+			pause = 1 // the launcher will not collect the results itself
+		}
+		if pause != 0 && !c.Closing() {
+			if at := c.HandOver(now, pause, hub, x.jobs.jobEffects()); at != 0 && (x.handOverAt == 0 || at < x.handOverAt) {
 				x.handOverAt = at
 			}
 			x.jobs.absorb(now)
 		}
 	}
+}
+
+// WorkerHanded reports that the hub has stored a worker's results after a [Handover].
+func (n *Node) WorkerHanded(now time.Duration, key wire.Key) {
+	if c := n.jobs.hostedJob(key.Job); c != nil {
+		c.WorkerHanded(key)
+	}
+	n.settle(now)
 }
 
 // MayHold returns an error if this hub does not accept the results that a pilot wants to hand over.

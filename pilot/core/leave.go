@@ -15,6 +15,7 @@ const (
 	killTimeout    = 10 * time.Second // timeout for killed processes to exit
 	retireTimeout  = 10 * time.Second // how long a leaving hub waits for the nodes of its site to leave first
 	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
+	reconnectTime  = time.Second      // how long a terminated pilot waits for a lost link to return
 )
 
 // leaving decides when a node leaves, and tracks its progress.
@@ -46,6 +47,9 @@ type departure struct {
 
 	pause      time.Duration // delay from a worker's end until its results are transferred to the hub; 0 means no transfer
 	handOverAt time.Duration // time of the next transfer of results to the hub; 0 if none is pending
+
+	terminated bool          // see [Node.Terminate]
+	giveUpAt   time.Duration // when a terminated pilot closes its stranded jobs; 0 if it has none
 }
 
 // Drain makes this node refuse new work and leave. Its workers have the duration grace to finish before
@@ -61,6 +65,16 @@ func (n *Node) Drain(now time.Duration, reason wire.Reason, grace time.Duration)
 // now+until. Results that are not collected soon are handed to the site's hub, if there is one.
 func (n *Node) DrainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
 	n.exit.drainBy(now, reason, grace, until)
+	n.settle(now)
+}
+
+// Terminate reports that this node may be killed at any moment, possibly before the deadline of its
+// departure. A pilot that has lost its link to a job's launcher then does not wait for the launcher to
+// return. It hands the job's results to the site's hub, if there is one, and removes its files.
+// Terminate must follow [Node.Drain] or [Node.DrainBy].
+func (n *Node) Terminate(now time.Duration) {
+	n.exit.begin()
+	n.exit.terminated = n.overlay.Config.Role == wire.RolePilot
 	n.settle(now)
 }
 
@@ -168,11 +182,17 @@ func (x *leaving) tick(now time.Duration) {
 		return
 	}
 	over := now >= x.until
+	switch {
+	case !slices.ContainsFunc(x.jobs.hosted, x.stranded):
+		x.giveUpAt = 0
+	case x.giveUpAt == 0:
+		x.giveUpAt = now + reconnectTime
+	}
 	for _, c := range slices.Clone(x.jobs.hosted) {
 		idle := !c.Closing() && c.Recall(x.jobs.jobEffects())
 		switch {
 		case c.Closing():
-		case over:
+		case over, x.stranded(c) && now >= x.giveUpAt:
 			c.Close(now, wire.ExitDrained, x.jobs.jobEffects())
 		case c.Empty():
 			c.Close(now, wire.ExitDrained, x.jobs.jobEffects())
@@ -202,6 +222,23 @@ func (x *leaving) tick(now time.Duration) {
 	}
 	x.done = true
 	x.jobs.effects().Leave = &Leave{x.reason}
+}
+
+// orphaned reports whether this pilot was terminated and has no link to the launcher of a job.
+func (x *leaving) orphaned(c *hostedJob) bool {
+	return x.terminated && c.Launcher() != x.overlay.Config.ID && x.overlay.Link(c.Launcher()) == nil
+}
+
+// stranded reports whether an orphaned job has nothing left that a reachable node would accept. Only the
+// site's hub accepts results, but any hub may accept the checkpoints of running workers.
+func (x *leaving) stranded(c *hostedJob) bool {
+	switch {
+	case !x.orphaned(c):
+		return false
+	case !x.jobs.resultsHub().IsZero():
+		return c.Stopped() && c.HandedOver()
+	}
+	return c.Stopped() || len(x.overlay.Hubs()) == 0
 }
 
 // clean asks the agent, once, to remove the jobs' files. It reports whether that has finished or timed
@@ -237,7 +274,7 @@ func (x *leaving) next(now time.Duration) time.Duration {
 		return now + x.overlay.Config.Lease // the node is still needed; only an input can change that
 	}
 	next := now + time.Hour
-	for _, t := range []time.Duration{x.killAt, x.until, x.waitUntil, x.until + killTimeout, x.handOverAt, x.cleanBy} {
+	for _, t := range []time.Duration{x.killAt, x.until, x.waitUntil, x.until + killTimeout, x.handOverAt, x.giveUpAt, x.cleanBy} {
 		if t > now {
 			next = min(next, t)
 		}

@@ -123,7 +123,7 @@ type Effects struct {
 	Discards []Discard
 
 	// Handovers are the results to give to the site's hub. The shell retries until the hub has
-	// them or they are discarded. A bundle is answered with [Node.TasksHanded].
+	// them or they are discarded. Each is answered with [Node.WorkerHanded] or [Node.TasksHanded].
 	// Roles: pilot.
 	Handovers []Handover
 

@@ -218,6 +218,11 @@ func (s *stage) command(line string) {
 		n.Drain(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)))
 	case "drainby": // NAME GRACE UNTIL
 		n.DrainBy(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)), span(arg(2)))
+	case "terminate": // NAME: SIGTERM in a batch job
+		n.DrainBy(s.now, wire.Reason{Code: wire.ReasonSignal}, 15*time.Second, 25*time.Second)
+		n.Terminate(s.now)
+	case "handed": // NAME JOB RANK.ATTEMPT
+		n.WorkerHanded(s.now, key(arg(1), arg(2)))
 	case "expect": // NAME SITE WITHIN
 		n.Expect(s.now, arg(1), span(arg(2)))
 	case "remains": // NAME TEXT: the node's cleanup will fail to remove TEXT

@@ -167,6 +167,7 @@ func (t *attempt) handOver(h core.Handover) {
 	m := &wire.Handover{Worker: wire.Attempt{Rank: h.Key.Rank, Attempt: h.Key.Attempt}, Result: h.Result}
 	if t.results.handOver(h, m, t.outputs) {
 		t.log.Info("worker results handed over to the hub", "handed_to", h.Hub.Short())
+		t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.WorkerHanded(now, h.Key) })
 	}
 }
 

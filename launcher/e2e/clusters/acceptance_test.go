@@ -13,7 +13,6 @@ func TestSlurmRealRun(t *testing.T) {
 		t.Skip("slow; set ZORILLA_LONG=1 to run it")
 	}
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	c.Configure(t, "KillWait=30") // Slurm's default
 	b.WantRealRun(e2e.RealRun{
 		Sites: e2e.SiteOf(c, "") + fmt.Sprintf("[site.lab]\nurl = %q\n", b.URL(c.Grid().Plain)),
 		Site:  c.Spec.Name,

@@ -41,8 +41,6 @@ nft 'add chain ip nat out { type nat hook postrouting priority 100; }'`)
 		e2e.OnHost(t, c.Head, `nft add rule ip nat out ip saddr "$1" masquerade`, node.Addr)
 		e2e.OnHost(t, node, `ip route add default via "$1"`, c.Head.InnerAddr)
 	}
-	// Slurm's default. A cancelled pilot without a launcher waits for one before it removes its files.
-	c.Configure(t, "KillWait=30")
 	address := net.JoinHostPort(c.Net.AddressFor(t, c.Head), "7420")
 	site := fmt.Sprintf("[site.iris]\nurl = %q\nhub = \"public\"\nslots = 1\npilots = 2\nexclusive = true\n", e2e.QueueURL(c))
 	step := func(name string, test func(t *testing.T, b *e2e.Bench)) {

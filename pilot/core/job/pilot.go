@@ -69,6 +69,7 @@ type worker struct {
 
 	ended  time.Duration // when the worker exited
 	handed bool          // the worker's results are being transferred to the hub
+	stored bool          // the hub has stored the worker's results
 	of     wire.NodeID   // on a hub: the pilot that transferred the worker's results to the hub
 }
 

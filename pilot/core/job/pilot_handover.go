@@ -69,6 +69,24 @@ func (c *Pilot) handOver(w *worker, hub wire.NodeID, fx *Effects) {
 	fx.Handovers = append(fx.Handovers, Handover{Key: c.key(w), Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease, Result: *w.result})
 }
 
+// WorkerHanded records that the hub has stored the results of a worker.
+func (c *Pilot) WorkerHanded(key wire.Key) {
+	if w := c.worker(key); w != nil {
+		w.stored = true
+	}
+}
+
+// Stopped reports whether all workers of the job on this pilot have exited.
+func (c *Pilot) Stopped() bool {
+	return !slices.ContainsFunc(c.workers, func(w *worker) bool { return w.state < wire.WorkerExited })
+}
+
+// HandedOver reports whether the hub has stored all results that the launcher has not collected.
+func (c *Pilot) HandedOver() bool {
+	pending := func(w *worker) bool { return w.state == wire.WorkerExited && collected(w.result) && !w.stored }
+	return !slices.ContainsFunc(c.workers, pending) && (c.queue == nil || c.queue.Safe())
+}
+
 // collected reports whether the job's managing node downloads the files of a worker that ended with result
 // r.
 func collected(r *wire.Result) bool {
