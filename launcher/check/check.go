@@ -199,7 +199,8 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	for i, site := range sites {
 		wg.Go(func() {
 			semaphore <- struct{}{}
-			checks[i] = checkSite(ctx, site, o)
+			checks[i] = SiteCheck{Site: site.Name, Usable: true}
+			site := checks[i].check(ctx, site, o)
 			<-semaphore
 			traits := provision.TraitsOf(site)
 			switch err := provision.CheckPublicHub(o.Listen, sites, site); {
@@ -209,7 +210,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 				checks[i].fail("%v", err)
 			case traits.NeedsPublicHub && listenErr != nil:
 				checks[i].fail("%v", listenErr)
-			case traits.NeedsPublicHub && o.Listen != "" && o.Probe == nil:
+			case traits.NeedsPublicHub && checks[i].Usable && o.Listen != "" && o.Probe == nil:
 				checks[i].warn("%s", hint.Add("it was not tested whether the site's nodes can reach "+o.Listen, "to submit a test job, add --deep"))
 			}
 			if o.Binaries != nil && traits.Remote {
@@ -318,35 +319,38 @@ func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error
 	return gat.NewSite(cfg)
 }
 
-func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
-	c = SiteCheck{Site: site.Name, Usable: true}
+// check logs in to a site and inspects it. It returns the site as a run would use it after the login, which may
+// detect a scheduler, or show that the site refuses a hub.
+func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sites.Site {
 	traits := provision.TraitsOf(site)
 	if !traits.Remote && runtime.GOOS == "windows" { // skip the inspection scripts, because Windows has no shell to run them
 		c.URL, c.Platform, c.Cores = site.URLs[0].String(), runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU()
-		return c
+		return site
 	}
 	if traits.Paid {
 		c.cloud(ctx, site, o)
-		return c
+		return site
 	}
 	var took atomic.Int64
 	g, err := o.siteOf(site, &took)
 	if err != nil {
 		c.fail("%v", err)
-		return c
+		return site
 	}
 	defer g.Close()
 	if err := g.Login(ctx); err != nil {
 		c.fail("%s", gat.TrimSite(site.Name, err.Error()))
-		return c
+		return site
 	}
 	c.URL, c.By = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
 	if site.MayHaveScheduler {
-		if site, err = site.DetectScheduler(ctx, g); err != nil {
+		detected, err := site.DetectScheduler(ctx, g)
+		if err != nil {
 			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
-			return c
+			return site
 		}
+		site = detected
 		c.URL, traits = site.URLs[0].Redacted(), provision.TraitsOf(site)
 		for _, text := range site.Skipped {
 			c.warn("%s", text)
@@ -363,7 +367,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 		usable, refusal, err := site.TryShell(ctx, g)
 		if err != nil {
 			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
-			return c
+			return site
 		}
 		if refusal != nil {
 			c.warn("%s", provision.RefusedShellText(site, refusal))
@@ -376,7 +380,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 	if !traits.Shell {
 		info, err := g.Describe(ctx)
 		c.queue(site, o, info, err, host.Facts{}, hostProperties{})
-		return c
+		return site
 	}
 	ctx, watchdog := host.WithWatchdog(ctx, silenceTimeout, scriptTimeout)
 	defer watchdog.Stop()
@@ -430,7 +434,7 @@ func checkSite(ctx context.Context, site *sites.Site, o Options) (c SiteCheck) {
 			c.fail("%v", err)
 		}
 	}
-	return c
+	return site
 }
 
 // warnIfSchedulerUnused adds a note if a host that is configured to run workers directly has a queueing system. It runs
