@@ -278,6 +278,8 @@ func (l *queueLoop) publish(now time.Time) {
 			s.Error = format.OneLine(err)
 		case c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "") && (s.State == record.SiteStarting || s.State == record.SiteUp):
 			s.State = record.SiteQueued
+		case s.Up > 0 && s.State == record.SiteStarting: // after a takeover, pilots can join a public hub before the login
+			s.State = record.SiteUp
 		}
 	})
 	// Notify the observer last, so that the reason is available to a job that fails for lack of pilots.
