@@ -4,6 +4,7 @@ import hmac, os, queue, signal, socket, struct, subprocess, threading, time
 
 SILENCE = 60  # seconds without the client after which the relay exits
 HEARTBEAT = 10  # seconds between heartbeats
+MAX_STRANGERS = 128  # connections that have not yet sent the secret
 KILL_DELAY = 2  # seconds from SIGTERM to SIGKILL
 MAX_FRAME, WINDOW, CREDIT = 32 << 10, 2 << 20, 256 << 10  # bytes, as in session.go
 
@@ -111,7 +112,9 @@ def serve(conn):
         conn.settimeout(SILENCE)
         conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         stream = Stream(conn)
-        if not hmac.compare_digest(stream.receive()[1], CLIENT):
+        secret = stream.receive()[1]
+        strangers.pop(conn, None)
+        if not hmac.compare_digest(secret, CLIENT):
             return
         stream.send(b"a", SERVER)
         kind, data = stream.receive()
@@ -126,10 +129,20 @@ def serve(conn):
 
 
 def accept(listener):
+    """Any user of the host can connect. The oldest silent connection is ended to make room for a new one."""
     while True:
-        spawn(serve, listener.accept()[0])
+        try:
+            conn = listener.accept()[0]
+            strangers[conn] = True
+            spawn(serve, conn)
+            for oldest in list(strangers)[:-MAX_STRANGERS]:
+                if strangers.pop(oldest, None):
+                    oldest.shutdown(socket.SHUT_RDWR)
+        except (OSError, RuntimeError):  # out of descriptors or threads, or the oldest has just closed
+            time.sleep(0.1)
 
 
+strangers = {}  # in the order of arrival
 controlled, finished = threading.Event(), threading.Event()
 listener = socket.socket()
 listener.bind(("127.0.0.1", 0))
