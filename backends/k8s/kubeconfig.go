@@ -59,7 +59,10 @@ type user struct {
 // KUBECONFIG. As in kubectl, missing files are skipped, and the first definition of a name counts.
 func readKubeconfig(list, home, name string) (cluster, user, error) {
 	if list == "" {
-		userHome, _ := os.UserHomeDir() // without a home directory, the context is reported as missing
+		userHome, err := os.UserHomeDir()
+		if home == "" && err != nil { // a relative path would run the credential plugins of an untrusted directory
+			return cluster{}, user{}, hint.Errorf(fmt.Errorf("find the kubeconfig: %w", err), "set KUBECONFIG to the path of the file")
+		}
 		list = filepath.Join(cmp.Or(home, userHome), ".kube", "config")
 	}
 	clusters, users, contexts := map[string]cluster{}, map[string]user{}, map[string]kubeconfigEntry{}
