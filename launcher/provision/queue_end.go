@@ -73,7 +73,8 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	var up, idle []gat.JobID
 	d.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
-	if err := cleanup.CancelQueued(ctx, d.login.Site, d.deps.Polls, open, silence, func(id gat.JobID) bool { return !slices.Contains(up, id) }); err != nil {
+	options := cleanup.CancelOptions{Silence: silence, Exiting: func(id gat.JobID) bool { return !slices.Contains(up, id) }}
+	if err := cleanup.CancelQueued(ctx, d.login.Site, d.deps.Polls, open, options); err != nil {
 		return err
 	}
 	return d.ledger.removeAll(open, "no longer in the queue")

@@ -260,6 +260,9 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 		if err != nil {
 			return nil, fmt.Errorf("invalid URL of site %s in the run's ledger: %w", name, err)
 		}
+		if !slices.ContainsFunc(o.config.Backends, func(b gat.Backend) bool { return slices.Contains(b.Schemes(), u.Scheme) }) {
+			return nil, hint.Errorf(fmt.Errorf("unknown scheme %q", u.Scheme), "add --sites FILE, with the file that defines this dialect")
+		}
 		urls = append(urls, u)
 	}
 	cfg := o.config
@@ -281,12 +284,18 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, r, site, h, p, made)
 	}
-	slow := time.AfterFunc(SlowQueue, func() {
+	notify := func(text string) {
 		if r.Notify != nil {
-			r.Notify("site " + p.site + ": " + SlowQueueText(site))
+			r.Notify("site " + p.site + ": " + text)
 		}
+	}
+	slow := time.AfterFunc(SlowQueue, func() { notify(SlowQueueText(site)) })
+	err := CancelQueued(ctx, site, r.polls, made, CancelOptions{
+		Silence: timeout,
+		Reused: func(id gat.JobID) {
+			notify(fmt.Sprintf("job %s was not cancelled: it has the ID of one of the run's pilots, but another name", id))
+		},
 	})
-	err := CancelQueued(ctx, site, r.polls, made, timeout, nil)
 	slow.Stop()
 	if site.Kind().NoShell && p.host == "" {
 		return err // a site without a shell has only batch jobs, and no files to remove

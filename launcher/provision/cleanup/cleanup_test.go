@@ -193,6 +193,21 @@ func TestQueuedJobs(t *testing.T) {
 	})
 }
 
+func TestReusedJobIDIsNotCancelled(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		h := r.site("queue", "das")
+		ours, theirs := r.submit(h, "ours"), r.submit(h, "thesis")
+		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours", Jobs: []string{string(ours), string(theirs)}}})
+		var notes []string
+		r.opts.Notify = func(text string) { notes = append(notes, text) }
+		r.wantGC(1, 0)
+		got := []gat.State{r.state(h, ours), r.state(h, theirs)}
+		if want := []gat.State{gat.Cancelled, gat.Queued}; !slices.Equal(got, want) || len(notes) != 1 {
+			t.Errorf("got the states %v and the notes %q, want %v and one note", got, notes, want)
+		}
+	})
+}
+
 func TestSiteWithoutShell(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("noshell", "gram")

@@ -32,13 +32,25 @@ func SlowQueueText(site *gat.Site) string {
 	return fmt.Sprintf("waiting up to %s for %s to end the run's batch jobs", format.FormatDuration(QueueTimeout), site.Kind().Queue)
 }
 
+// CancelOptions configure [CancelQueued].
+type CancelOptions struct {
+	// Silence is how long the scheduler may fail or not respond.
+	Silence time.Duration
+
+	// Exiting, if not nil, reports whether a job is about to exit by itself. Such jobs are not cancelled
+	// in the first round.
+	Exiting func(gat.JobID) bool
+
+	// Reused, if not nil, is called once for each job that has a recorded ID but not the recorded name.
+	// Such a job is not cancelled. The scheduler may have reused the ID since the run, or the login may
+	// now lead to another scheduler.
+	Reused func(gat.JobID)
+}
+
 // CancelQueued cancels the batch jobs among the recorded resources in made, and repeats that until the
 // queue has none of them. It gives up when ctx ends, after [QueueTimeout], or when the scheduler has
-// failed or not responded for the duration silence.
-//
-// The function exiting, if not nil, reports whether a job is about to exit by itself. Such jobs are not
-// cancelled in the first round.
-func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, silence time.Duration, exiting func(gat.JobID) bool) error {
+// been silent for too long.
+func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, o CancelOptions) error {
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {
@@ -57,12 +69,20 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, QueueTimeout, fmt.Errorf("the jobs did not end within %s", format.FormatDuration(QueueTimeout)))
 	defer cancel()
-	ctx, watchdog := host.WithWatchdog(ctx, silence, silence)
+	ctx, watchdog := host.WithWatchdog(ctx, o.Silence, o.Silence)
 	defer watchdog.Stop()
 	failing := false // the previous round has failed
 	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
 		polls.Refresh()
-		live, err := inQueue(ctx, site, ids, names)
+		live, renamed, err := inQueue(ctx, site, ids, names)
+		if o.Reused == nil {
+			live = append(live, renamed...)
+		} else {
+			for _, st := range renamed {
+				o.Reused(st.ID)
+				ids = slices.DeleteFunc(ids, func(id gat.JobID) bool { return id == st.ID })
+			}
+		}
 		if err == nil && len(live) == 0 {
 			return nil
 		}
@@ -71,11 +91,11 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		}
 		var left []gat.JobID
 		for _, st := range live {
-			if exiting == nil || !exiting(st.ID) {
+			if o.Exiting == nil || !o.Exiting(st.ID) {
 				left = append(left, st.ID)
 			}
 		}
-		exiting = nil
+		o.Exiting = nil
 		if err == nil && len(left) > 0 {
 			err = site.Cancel(ctx, left...)
 		}
@@ -93,32 +113,40 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	}
 }
 
-// inQueue returns the queued or running jobs that have one of the IDs or names. Searching by name finds
-// jobs for which the reply to the submission was lost.
-func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []string) ([]gat.JobStatus, error) {
-	var live []gat.JobStatus
-	if len(ids) > 0 {
-		list, err := site.Status(ctx, ids...)
-		if err != nil {
-			return nil, err
-		}
-		live = slices.DeleteFunc(list, func(st gat.JobStatus) bool { return st.State == gat.Unknown || st.State.Final() })
-	}
+// inQueue returns the queued or running jobs that have one of the names or IDs. Searching by name finds
+// jobs for which the reply to the submission was lost. Jobs that are known to have another name are
+// returned separately.
+func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []string) (live, renamed []gat.JobStatus, err error) {
+	searched := false
 	for _, name := range names {
 		found, err := site.Find(ctx, name, time.Time{})
 		if errors.Is(err, gat.ErrCannot) {
-			continue
+			break
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		for _, st := range found {
-			if !slices.ContainsFunc(live, func(l gat.JobStatus) bool { return l.ID == st.ID }) {
-				live = append(live, st)
-			}
+		live, searched = append(live, found...), true
+	}
+	if len(ids) == 0 {
+		return live, nil, nil
+	}
+	// Ask for the IDs last, so that a job that ends meanwhile does not seem to have another name.
+	list, err := site.Status(ctx, ids...)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, st := range list {
+		switch {
+		case st.State == gat.Unknown || st.State.Final():
+		case slices.ContainsFunc(live, func(l gat.JobStatus) bool { return l.ID == st.ID }):
+		case searched:
+			renamed = append(renamed, st)
+		default:
+			live = append(live, st)
 		}
 	}
-	return live, nil
+	return live, renamed, nil
 }
 
 // jobNames formats the first three jobs of list for a message.
