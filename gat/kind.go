@@ -19,6 +19,10 @@ type Kind struct {
 	// rejects jobs with Stdin or Files, so a secret must reach a job through a shared directory.
 	PublicScripts bool
 
+	// ReadableSpool is set if the scheduler lists no scripts, but stores the script of a running job in a
+	// file that other users of the node can read.
+	ReadableSpool bool
+
 	// Containers is set if each job is a container of Resources.Image, which the caller reaches only as an
 	// [Insider]. It implies NoShell.
 	Containers bool

@@ -51,7 +51,7 @@ func TestSchemes(t *testing.T) {
 			if !queued {
 				queue = ""
 			}
-			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, PublicScripts: queue == "oar", MakesHosts: s == "ec2"}); got != want {
+			if got, want := gat.KindOf(b), (gat.Kind{Here: strings.HasSuffix(s, "local"), Queue: queue, PublicScripts: queue == "oar", ReadableSpool: queue == "sge", MakesHosts: s == "ec2"}); got != want {
 				t.Errorf("KindOf(%s) = %+v, want %+v", s, got, want)
 			}
 			_, renders := b.(gat.Renderer)

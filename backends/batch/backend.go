@@ -56,7 +56,7 @@ func (b backend) Check(u *url.URL) error { return b.shell.Check(b.shellURL(u)) }
 // Kind reports the name of the scheduler, whether its commands run on this machine, and whether other
 // users may see its job scripts.
 func (b backend) Kind() gat.Kind {
-	return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name, PublicScripts: !b.d.PrivateScript}
+	return gat.Kind{Here: gat.KindOf(b.shell).Here, Queue: b.d.Name, PublicScripts: !b.d.PrivateScript, ReadableSpool: b.d.ReadableSpool}
 }
 
 // Open logs in to the scheduler's login host. It does not contact the scheduler, so that the host can be

@@ -41,10 +41,11 @@ type Dialect struct {
 	Refuse  func(spec gat.JobSpec) error   // rejects unsupported jobs; nil accepts all
 	Submit  func(j *Job) ([]string, error) // returns the command line, which reads the script from stdin
 
-	// PrivateScript declares that Submit and the scheduler show the script to no other user. Without it the
-	// engine rejects jobs with input or files, so the dialect never receives a secret. Set it only if the
-	// conformance suite passes against the real scheduler with a second user's listing.
+	// PrivateScript declares that Submit and the scheduler's commands show the script to no other user.
+	// Without it the engine rejects jobs with input or files, so the dialect never receives a secret. Set it
+	// only if the conformance suite passes against the real scheduler with a second user's listing.
 	PrivateScript bool
+	ReadableSpool bool // see [gat.Kind]
 
 	// Unsure matches errors of the submit command after which the jobs may nevertheless be in the queue.
 	// The timeout messages common to all schedulers are always treated this way.

@@ -60,6 +60,12 @@ func sharedDir(site *sites.Site) string {
 // no shared directory, because the join token must then be in a private file.
 func StartsFromHome(site *sites.Site) bool { return site.Kind.PublicScripts && site.Shared == "" }
 
+// readableSpoolWarning returns the warning for a site whose nodes show the pilots' join token to other users.
+func readableSpoolWarning(site string) string {
+	return hint.Add("other users of a compute node can read the token in a pilot's job script, and join the run with it",
+		"if the nodes share a directory with the head node, such as your home directory, add "+sites.SetFlag(site, "shared", "DIR"))
+}
+
 // holdTimeout returns how long the scheduler may hold or reject pilots before the site fails.
 func holdTimeout(site *sites.Site) time.Duration {
 	return cmp.Or(site.QueueTimeout, sites.DefaultQueueTimeout)

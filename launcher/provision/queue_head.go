@@ -88,6 +88,9 @@ func (d *queueDriver) prepare(ctx context.Context) error {
 	case head.Networked():
 		d.shared = head.Host
 	}
+	if d.shared == nil && d.config.Kind.ReadableSpool {
+		d.status.warn(readableSpoolWarning(d.Name()))
+	}
 	if d.shared != nil && !d.config.NoHub {
 		head.publish = []string{d.hubsFile()}
 	}

@@ -68,6 +68,9 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.step("%s", DescribeUpload(site, p.binaryText()))
 		p.step("if the head node's scratch directory is on a network file system, start the pilots from there instead")
 	}
+	if sharedDir(site) == "" && site.Kind.ReadableSpool {
+		p.step("%s", readableSpoolWarning(site.Name))
+	}
 	p.runs(loginScripts...)
 	if !p.traits.NeedsPublicHub {
 		p.runs(insideScriptName)

@@ -218,7 +218,16 @@ func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmi
 		settled = min(settled, d.cfg.Poll)
 	}
 	found, err := d.login.Find(ctx, jobName(d.cfg.Session), unconfirmed.since.Add(settled))
-	if err != nil && !errors.Is(err, gat.ErrCannot) {
+	switch {
+	case errors.Is(err, gat.ErrCannot) && d.traits.Shell:
+		// Without a shell each job has its own token, so a duplicate cannot join. Here it could.
+		return nil, &gat.Error{
+			Class: gat.Invalid,
+			Site:  d.Name(),
+			Err:   errors.New("the answer to a submission was lost, and the dialect cannot search the queue by name"),
+			Hint:  fmt.Sprintf("cancel any job named %s by hand, and add the group (?P<name>...) to the dialect's job", jobName(d.cfg.Session)),
+		}
+	case err != nil && !errors.Is(err, gat.ErrCannot):
 		return nil, fmt.Errorf("search the queue for the jobs of an unconfirmed submission: %w", err)
 	}
 	d.call(func(l *queueLoop) {

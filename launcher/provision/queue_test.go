@@ -193,6 +193,24 @@ func TestLostAnswerOfSubmission(t *testing.T) {
 			w.endClean()
 		})
 	})
+	t.Run("no second submission without a search", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world) {
+			site, q := w.queueSite("das", 2)
+			q.lose = 1
+			q.before = func(_ context.Context, op gat.Op) error {
+				if op == gat.OpFindJobs {
+					return &gat.Error{Class: gat.Permanent, Err: gat.ErrCannot}
+				}
+				return nil
+			}
+			w.start(site)
+			pass(10 * time.Minute)
+			if s := w.status("das"); s.State != record.SiteFailed {
+				t.Errorf("got %+v, want a failed site", s)
+			}
+			q.wantSubmissions(2)
+		})
+	})
 	t.Run("jobs are cancelled by name", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			site, q := w.queueSite("das", 2)
@@ -202,6 +220,19 @@ func TestLostAnswerOfSubmission(t *testing.T) {
 			q.wantSubmissions(2)
 			w.endClean()
 		})
+	})
+}
+
+func TestReadableSpoolWarns(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, _ := w.queueSite("das", 1)
+		site.Kind.ReadableSpool = true
+		w.start(site)
+		pass(time.Second)
+		if list := eventsOf[record.Warned](w); len(list) != 1 || !strings.Contains(list[0].Text, "--set das.shared=") {
+			t.Errorf("got the warnings %v, want one that names the key shared", list)
+		}
+		w.endClean()
 	})
 }
 

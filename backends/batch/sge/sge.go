@@ -69,6 +69,7 @@ func Dialect() *batch.Dialect {
 		Faults:      faults,
 
 		PrivateScript: true,
+		ReadableSpool: true, // sge_execd writes each script with mode 0755
 	}
 }
 

@@ -29,6 +29,13 @@ func Conformance(t *testing.T, h Harness) {
 			if err != nil {
 				t.Fatalf("list the jobs as another user: %v", err)
 			}
+			if gat.KindOf(h.Backend).ReadableSpool {
+				return string(out)
+			}
+			for _, node := range c.Nodes {
+				spooled, _ := node.ExecAs(t.Context(), "bob", "sh", "-c", readSpools) // fails for unreadable directories
+				out = append(out, spooled...)
+			}
 			return string(out)
 		}
 	}
@@ -69,3 +76,6 @@ func Conformance(t *testing.T, h Harness) {
 	}
 	c.NoLeftovers(t)
 }
+
+// readSpools prints the readable job scripts in a node's spool directories.
+const readSpools = "find /var/spool /var/lib/slurm /var/lib/condor -type f -readable -size -64k -exec cat {} + 2>/dev/null"
