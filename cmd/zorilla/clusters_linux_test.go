@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/arcce"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
@@ -51,6 +52,39 @@ func TestSweepsWithoutLauncher(t *testing.T) {
 	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.LockedProject(t))...)
 }
 
+// TestListen gives its scripts the address LISTEN, at which the compute node can reach the launcher, and the
+// login HEAD of the head node.
+func TestListen(t *testing.T) {
+	if !e2e.Long() {
+		t.Skip("takes minutes: set ZORILLA_LONG=1")
+	}
+	t.Parallel()
+	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
+	c := grid.Clusters[0]
+	e2e.Masquerade(t, c)
+	atGrid(t, grid, "public", "LISTEN="+grid.AddressFor(t, c.Head)+":7420", "HEAD="+c.Head.User+"@"+c.Head.Addr)
+}
+
+// TestARC gives its scripts the site grid, a real CE that can reach the launcher at LISTEN. The directory CE
+// has the authority's certificate, and the user's credentials: token, proxy, and expired versions of both.
+// The scripts have these additional commands:
+//
+//	manager SIGNAL   sends a signal to the CE's job manager
+//	nojobs           waits until the CE has removed all jobs
+func TestARC(t *testing.T) {
+	arcce.Each(t, func(t *testing.T, grid *testbed.Grid, ce *arcce.CE) {
+		dir := t.TempDir()
+		ce.WriteCredentials(t, dir)
+		p := params(t, filepath.Join("testdata", "arc"))
+		p.Cmds["manager"] = func(_ *testscript.TestScript, _ bool, args []string) { ce.SignalManager(t, args[0]) }
+		p.Cmds["nojobs"] = func(ts *testscript.TestScript, _ bool, _ []string) {
+			poll(ts, func() bool { return len(ce.Jobs(t)) == 0 })
+		}
+		sites := fmt.Sprintf("[site.grid]\nurl = 'arc://%s'\n", ce.Addr)
+		runIn(t, grid.Net, p, sites, []string{"CE=" + dir, "URL=arc://" + ce.Addr, "LISTEN=" + grid.AddressFor(t, ce.Host) + ":7420"})
+	})
+}
+
 // atCluster runs the scripts in testdata/dir, one at a time. Their sites file has the SSH host lab and the
 // cluster das. The scripts have these additional commands:
 //
@@ -67,7 +101,11 @@ func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
 // atNodes is like atCluster, with the given number of compute nodes.
 func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...string) {
 	t.Parallel()
-	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: nodes, Shared: "/shared"})
+	atGrid(t, testbed.Clusters(t, testbed.Spec{Name: "das", System: system, Nodes: nodes, Shared: "/shared"}), dir, env...)
+}
+
+// atGrid is like atCluster, in a grid whose first cluster is das.
+func atGrid(t *testing.T, grid *testbed.Grid, dir string, env ...string) {
 	cluster := grid.Clusters[0]
 	on := func(ts *testscript.TestScript, h *testbed.Host, args ...string) {
 		out, err := h.ExecAs(t.Context(), h.User, append([]string{"sh", "-c"}, args...)...)

@@ -53,3 +53,14 @@ func QueueURL(c *testbed.Cluster) string {
 func (b *Bench) Cluster(s *testbed.Site, more string) string {
 	return fmt.Sprintf("[site.%s]\nurl = %q\nhosts = [\"%s[1-%d]\"]\nslots = 1\n%s", s.Name, b.URL(s.Head), s.Name, len(s.Inner), more)
 }
+
+// Masquerade lets the compute nodes of a cluster connect to other networks, through NAT on the head node.
+func Masquerade(t testing.TB, c *testbed.Cluster) {
+	t.Helper()
+	OnHost(t, c.Head, `echo 1 >/proc/sys/net/ipv4/ip_forward && nft add table ip nat &&
+nft 'add chain ip nat out { type nat hook postrouting priority 100; }'`)
+	for _, node := range c.Nodes {
+		OnHost(t, c.Head, `nft add rule ip nat out ip saddr "$1" masquerade`, node.Addr)
+		OnHost(t, node, `ip route add default via "$1"`, c.Head.InnerAddr)
+	}
+}

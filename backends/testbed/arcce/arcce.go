@@ -16,11 +16,15 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 )
@@ -59,7 +63,10 @@ func Start(t testing.TB, g *testbed.Grid, release string) *CE {
 	t.Helper()
 	root := testbed.Root{Release: release, Packages: []string{"nordugrid-arc-arex"}}
 	ce := &CE{Host: g.Boot(t, testbed.Server{Name: "ce", Root: root})[0], CA: gatekeeper.NewCA(t, "testbed")}
-	host := ce.CA.Issue(t, Name, func(c *x509.Certificate) { c.DNSNames = []string{Name} })
+	host := ce.CA.Issue(t, Name, func(c *x509.Certificate) {
+		c.DNSNames = []string{Name}
+		c.IPAddresses = []net.IP{net.ParseIP(ce.Addr)} // for clients that cannot resolve the name
+	})
 	ce.CA.InstallHost(t, ce.Host, host)
 	ce.serveIssuer(t, host)
 	ce.Run(t, configureScript, Name, gatekeeper.User, issuer)
@@ -93,6 +100,21 @@ func (ce *CE) RestartAPI(t testing.TB, meanwhile func()) {
 	meanwhile()
 	ce.start(t, "arex-ws")
 	ce.awaitQueue(t)
+}
+
+// LimitJobsPerUser restarts the daemon that runs jobs, with a limit on the active jobs of each user.
+func (ce *CE) LimitJobsPerUser(t testing.TB, n int) {
+	t.Helper()
+	ce.Run(t, `sed -i "/^wakeupperiod/a maxjobs = -1 -1 $1 -1 -1" /etc/arc.conf
+file=$(/usr/share/arc/arc-arex-start --getpidfile); kill -KILL $(cat $file); rm $file`, strconv.Itoa(n))
+	ce.start(t, "arex")
+	ce.Baseline(t)
+}
+
+// SignalManager sends a signal such as STOP to the daemon that starts and kills jobs. The API is not affected.
+func (ce *CE) SignalManager(t testing.TB, signal string) {
+	t.Helper()
+	ce.Run(t, `kill -$1 $(cat $(/usr/share/arc/arc-arex-start --getpidfile))`, signal)
 }
 
 // Jobs lists the status files and the session directories of the CE's jobs.
@@ -144,4 +166,28 @@ func (ce *CE) Token(t testing.TB, expires time.Time) string {
 		t.Fatal(err)
 	}
 	return text + "." + encode(signature)
+}
+
+// WriteCredentials writes the files token, proxy, expired-token and expired-proxy to dir. It also installs the
+// authority and the user's certificate in dir/.globus.
+func (ce *CE) WriteCredentials(t testing.TB, dir string) {
+	t.Helper()
+	user := ce.CA.Issue(t, gatekeeper.User)
+	ce.CA.Install(t, dir, user)
+	owner := gsi.Credential{Chain: []*x509.Certificate{user.Cert}, Key: user.Key}
+	for prefix, end := range map[string]time.Time{"": time.Now().Add(2 * time.Hour), "expired-": time.Now().Add(-time.Hour)} {
+		signed, err := owner.Proxy(user.Key, end.Add(-12*time.Hour), end)
+		if err != nil {
+			t.Fatal(err)
+		}
+		proxy := gatekeeper.Identity{Cert: signed.Chain[0], Key: signed.Key}
+		for name, data := range map[string][]byte{
+			"token": []byte(ce.Token(t, end)),
+			"proxy": slices.Concat(proxy.CertPEM(), proxy.KeyPEM(), user.CertPEM()),
+		} {
+			if err := os.WriteFile(filepath.Join(dir, prefix+name), data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 }

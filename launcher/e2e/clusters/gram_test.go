@@ -32,9 +32,7 @@ func newGramGrid(t testing.TB, system testbed.System, others ...testbed.Spec) gr
 	b, ca := e2e.NewBenchIn(t, c.Net), gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, c.Head, ca)
 	ca.Install(t, b.Home, ca.Issue(t, gatekeeper.User))
-	e2e.OnHost(t, c.Head, `echo 1 >/proc/sys/net/ipv4/ip_forward && nft add table ip nat &&
-nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft add rule ip nat out ip saddr "$1" masquerade`, c.Nodes[0].Addr)
-	e2e.OnHost(t, c.Nodes[0], `ip route add default via "$1"`, c.Head.InnerAddr)
+	e2e.Masquerade(t, c)
 	return gramGrid{b, c}
 }
 

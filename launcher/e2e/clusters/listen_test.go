@@ -35,12 +35,7 @@ func TestListenSlurm(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
 	c := testbed.Clusters(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2}).Clusters[0]
-	e2e.OnHost(t, c.Head, `echo 1 >/proc/sys/net/ipv4/ip_forward && nft add table ip nat &&
-nft 'add chain ip nat out { type nat hook postrouting priority 100; }'`)
-	for _, node := range c.Nodes {
-		e2e.OnHost(t, c.Head, `nft add rule ip nat out ip saddr "$1" masquerade`, node.Addr)
-		e2e.OnHost(t, node, `ip route add default via "$1"`, c.Head.InnerAddr)
-	}
+	e2e.Masquerade(t, c)
 	address := net.JoinHostPort(c.Net.AddressFor(t, c.Head), "7420")
 	site := fmt.Sprintf("[site.iris]\nurl = %q\nhub = \"public\"\nslots = 1\npilots = 2\nexclusive = true\n", e2e.QueueURL(c))
 	step := func(name string, test func(t *testing.T, b *e2e.Bench)) {
