@@ -17,7 +17,10 @@ import (
 const scriptName = "job.sh"
 
 // fixedAttributes are the same for every job. An input file without a source makes the CE wait for its
-// upload. The attribute "lifetime" is not set, because the CE ignores it.
+// upload.
+//
+// The attribute "lifetime" is not set. The CE stores its lowest byte as a character instead of the number.
+// It then uses the site's default, or a few seconds if that character is a digit.
 const fixedAttributes = `&(executable="/bin/sh")(arguments="` + scriptName + `")(inputfiles=("` + scriptName + `" ""))`
 
 var attributeName = lazyregexp.New(`^[A-Za-z]\w*$`)
