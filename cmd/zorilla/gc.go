@@ -207,6 +207,9 @@ func (r gcResult) print(screen *terminal.Screen) {
 			screen.Printf("  %s", leftoverText(l, last))
 			last = l.Reason
 		}
+		for _, site := range run.Unchecked {
+			screen.Printf("  site %s: the compute nodes were not checked; if a pilot was killed without a warning, a later run on that node removes its files", site)
+		}
 	}
 	for _, run := range r.Alone {
 		for _, text := range waitingSweepTexts(run) {

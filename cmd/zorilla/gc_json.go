@@ -20,11 +20,12 @@ type gcJSON struct {
 
 // gcRun describes the cleanup of one run.
 type gcRun struct {
-	Run     string            `json:"run"`
-	Removed []gcResource      `json:"removed"`
-	Left    []record.Leftover `json:"left"`            // resources that could not be removed
-	Results []cleanup.Results `json:"results"`         // results that existed only at a site
-	Error   string            `json:"error,omitempty"` // why the run could not be examined; the lists are then empty
+	Run       string            `json:"run"`
+	Removed   []gcResource      `json:"removed"`
+	Left      []record.Leftover `json:"left"`                // resources that could not be removed
+	Results   []cleanup.Results `json:"results"`             // results that existed only at a site
+	Unchecked []string          `json:"unchecked,omitempty"` // sites whose compute nodes could not be inspected
+	Error     string            `json:"error,omitempty"`     // why the run could not be examined; the lists are then empty
 }
 
 // gcResource describes a resource that was removed.
@@ -101,7 +102,7 @@ func (r gcResult) json() gcJSON {
 }
 
 func gcRunOf(r cleanup.RunReport) gcRun {
-	run := gcRun{Run: r.Run, Removed: []gcResource{}, Left: notNull(r.Left), Results: notNull(r.Results)}
+	run := gcRun{Run: r.Run, Removed: []gcResource{}, Left: notNull(r.Left), Results: notNull(r.Results), Unchecked: r.Unchecked}
 	for _, m := range r.Removed {
 		run.Removed = append(run.Removed, gcResource{Site: m.Site, Host: m.Host, Kind: m.Kind, Name: m.Name()})
 	}

@@ -70,6 +70,10 @@ type RunReport struct {
 	Removed []record.Resource // resources that are confirmed to be gone
 	Left    []record.Leftover // resources that may still exist, with the reason
 	Results []Results         // results of which a host had the only copy; those that remain on the host are not listed in Left
+
+	// Unchecked names the sites at which the run had batch jobs on nodes that cannot be inspected. A pilot that
+	// was killed without a warning has left its directory there.
+	Unchecked []string
 }
 
 // Run cleans up after runs whose launcher has ended. It logs in to each site for which a run's ledger (its
@@ -219,6 +223,9 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 					err := cleanHost(ctx, r, site, p, logins[name], made[p])
 					mu.Lock()
 					report.Results = append(report.Results, r.done...)
+					if usedNodes(site, made[p]) {
+						report.Unchecked = append(report.Unchecked, name)
+					}
 					maps.Copy(kept, r.kept)
 					mu.Unlock()
 					done(p, err)
@@ -240,7 +247,15 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Resource) bool { return kept[m.Seq] })
 	report.Left = record.LeftoversOf(left, func(m record.Resource) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b record.Resource) int { return a.Seq - b.Seq })
+	slices.Sort(report.Unchecked)
 	return report, nil
+}
+
+// usedNodes reports whether the resources in made include batch jobs whose files can outlive them. The files of
+// a container are removed with it.
+func usedNodes(site *gat.Site, made []record.Resource) bool {
+	kind := site.Kind()
+	return kind.Queue != "" && !kind.Containers && slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind == record.KindJob })
 }
 
 // removeCheckpoints removes the checkpoints that workers saved for their next start.

@@ -184,7 +184,9 @@ func TestQueuedJobs(t *testing.T) {
 		h.Start(known)
 		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(known)}}})
 		r.planned(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours"}}) // the reply to the submission was lost
-		r.wantGC(3, 0)
+		if got := r.wantGC(3, 0).Unchecked; !slices.Equal(got, []string{"das"}) {
+			t.Errorf("got the unchecked sites %q, want das", got)
+		}
 		wantEmpty(t, h)
 		got := []gat.State{r.state(h, known), r.state(h, unknown), r.state(h, foreign)}
 		if want := []gat.State{gat.Cancelled, gat.Cancelled, gat.Queued}; !slices.Equal(got, want) {

@@ -88,7 +88,8 @@ type Site struct {
 	Check   Verdict   `json:"check"`
 	Checked time.Time `json:"checked,omitzero"` // when the last resource was confirmed to be gone
 
-	// Unchecked describes what could not be checked for leftovers, because the site has no hub or no login.
+	// Unchecked describes what could not be checked for leftovers, because the site has no hub or no login, or
+	// because the launcher died before the site's batch jobs ended.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
@@ -294,6 +295,10 @@ func (s *Site) setVerdict(running, unknown bool) {
 		s.Checked = later(s.Checked, t.Removed)
 	}
 	s.Unchecked = unchecked(s.Resources)
+	byGC := func(t Resource) bool { return t.Kind == record.KindJob && t.How == record.RemovedByGC }
+	if len(s.Unchecked) == 0 && slices.ContainsFunc(s.Resources, byGC) {
+		s.Unchecked = []string{"files on the site's nodes, because no launcher saw the pilots end (each pilot removes its own, unless it is killed without a warning)"}
+	}
 	switch {
 	case running:
 		s.Check = Running

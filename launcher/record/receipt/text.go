@@ -300,7 +300,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 			how = "queried the scheduler for the run's jobs, and searched for the run's directory and processes"
 		}
 	}
-	if len(s.Unchecked) > 0 {
+	if len(unchecked(s.Resources)) > 0 {
 		how = "queried the scheduler for the run's jobs, but could not inspect any host of the site"
 	}
 	if slices.ContainsFunc(s.Resources, func(t Resource) bool { return t.Kind == record.KindOrder }) {
