@@ -26,6 +26,8 @@ type RealRun struct {
 	// Site names the site that runs all workers. It must have room for two pilots with one slot each. Other sites
 	// can only provide a public hub.
 	Site string
+	// TwoHosts means that the site's pilots cannot share a host, so the jar must run on two hosts.
+	TwoHosts bool
 	// Listen, if not empty, is the HOST:PORT at which the launcher is a public hub.
 	Listen string
 	// Jobs returns the jobs that the site's server has for the user, in any form. It must bypass the backend.
@@ -105,6 +107,8 @@ func (r RealRun) jar(b *Bench) string {
 	}
 	if w := result.Report.Workers; len(w) != 2 || w[0].Node == w[1].Node || w[0].Site != r.Site || w[1].Site != r.Site {
 		b.T.Errorf("got workers %+v, want two on different pilots of %s", w, r.Site)
+	} else if r.TwoHosts && w[0].Host == w[1].Host {
+		b.T.Errorf("both workers ran on the host %q, want two hosts", w[0].Host)
 	}
 	return result.Run
 }

@@ -11,5 +11,8 @@
 // The commands read and write OAR's database directly. While the server is down, oarsub and oardel fail,
 // but their requests take effect when it returns. The tasks of an array have ordinary job IDs.
 //
+// OAR ends a job with SIGKILL. A job that requests a warning gets SIGTERM first, both when this dialect cancels
+// it and shortly before its wall time ends. That signal reaches only the job's first process.
+//
 // Multi-node jobs and commands inside a job are not supported.
 package oar

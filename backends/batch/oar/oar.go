@@ -4,16 +4,19 @@ import (
 	_ "embed"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// Shell code that submits a job script, and that sets a job's environment variables.
+// Shell code that submits a job script, cancels jobs, and sets a job's environment variables.
 var (
 	//go:embed submit.sh
 	submitText string
+	//go:embed cancel.sh
+	cancelText string
 	//go:embed env.sh
 	envText string
 )
@@ -21,6 +24,10 @@ var (
 const (
 	maxTasks  = 1000
 	maxScript = 40 << 10 // the encoded script must fit in a column of 64 KiB, even if it does not compress
+
+	// maxWarning limits how long before the end of its wall time a job gets SIGTERM. OAR checks wall times every
+	// 10 s. A pilot starts to leave earlier by its own timer, which does not know how long OAR took to start it.
+	maxWarning = 15 * time.Second
 )
 
 // idForm excludes 0, which oarstat reads as "the job that I am running in".
@@ -59,6 +66,11 @@ func submit(j *batch.Job) ([]string, error) {
 	argv := []string{"/bin/sh", "-c", submitText, "sh", "oarsub", "--name=" + j.Name, "-d", "/", "-O", "/dev/null", "-E", "/dev/null", "-l", resources(r)}
 	if j.Count > 1 {
 		argv = append(argv, fmt.Sprintf("--array=%d", j.Count))
+	}
+	if r.Warning > 0 {
+		// A job has only one checkpoint signal. It is SIGTERM, because cancel.sh also sends it.
+		// It comes after half of the warning time, so that a command with a timer of its own ends first.
+		argv = append(argv, "--signal=15", fmt.Sprintf("--checkpoint=%d", batch.Seconds(min(r.Warning/2, maxWarning))))
 	}
 	if r.Queue != "" {
 		argv = append(argv, "--queue="+r.Queue)
@@ -111,7 +123,7 @@ func account(ids []gat.JobID) string {
 }
 
 func cancel(ids []gat.JobID) []string {
-	argv := []string{"oardel"}
+	argv := []string{"/bin/sh", "-c", cancelText, "sh"}
 	for _, id := range ids {
 		argv = append(argv, string(id))
 	}
@@ -124,5 +136,8 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)bad resource request`), About: batch.Constraint},
 	{Match: lazyregexp.New(`(?i)not enough resources`), About: batch.Size},
 	{Match: lazyregexp.New(`(?i)unknown option|cannot recognize`), About: batch.NativeFlags},
+	// Each site words its own admission rules. submit.sh prints the ID -2 if one of them rejects the job.
+	{Match: lazyregexp.New(`(?is)(too many|quota|more than \d+[^\n]* jobs).*OAR_JOB_ID=-2\b`), Class: gat.Transient, Hint: batch.HintJobLimit},
+	{Match: lazyregexp.New(`OAR_JOB_ID=-2\b`), Class: gat.Invalid, Hint: "follow the site's rule, for example with --set walltime=DURATION or --set queue=NAME"},
 	{Match: lazyregexp.New(`(?i)DB connection error|cannot connect|to connect to`), Class: gat.Transient, Hint: batch.HintUnavailable},
 }

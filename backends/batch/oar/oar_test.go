@@ -1,7 +1,9 @@
 package oar_test
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -96,6 +98,13 @@ func TestCommands(t *testing.T) {
 				t.Errorf("Submit with %+v = %q, %v; want an error of class invalid about the key %s", r, ids, err, key)
 			}
 		}
+		for message, want := range map[string]gat.Class{"Only at night.": gat.Invalid, "You have too many jobs.": gat.Transient} {
+			f.Command(t, "oarsub", "echo '[ADMISSION RULE] "+message+"' >&2; exit 254")
+			_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+			if gat.ClassOf(err) != want || errors.Is(err, gat.ErrUnsure) || !strings.Contains(err.Error(), message) {
+				t.Errorf("Submit = %v, want a definite error of class %v with the message %q", err, want, message)
+			}
+		}
 
 		// This oarsub runs the job's command, which is its last argument, on two cores of one node.
 		f.Write(t, "nodes", "n1\nn1\n")
@@ -114,12 +123,35 @@ OAR_JOB_ID=5 OAR_NODE_FILE=$GAT_QUEUE/nodes OAR_JOB_WALLTIME_SECONDS=600 sh -c "
 	})
 }
 
+// Cancel deletes the waiting jobs, signals the running jobs until they have ended, and then deletes all jobs.
+func TestCancelSignalsFirst(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("timeout"); err != nil {
+		t.Skip(err)
+	}
+	f := batchtest.Scripted(t, oar.Dialect(), local.Backend{})
+	f.Command(t, "oarsub", "")
+	f.Command(t, "sleep", "")
+	f.Command(t, "oardel", `echo "$1" >>"$GAT_QUEUE/calls"
+[ "$(grep -c . "$GAT_QUEUE/calls")" != 2 ] || echo "The job 5 was notified to checkpoint itself on n1."`)
+	l := f.Open(t)
+	defer l.Close()
+	if err := l.Cancel(t.Context(), "5", "6"); err != nil {
+		t.Fatal(err)
+	}
+	const want = "--sql\n-c\n-c\n5\n"
+	if got, err := os.ReadFile(filepath.Join(f.Dir, "calls")); string(got) != want {
+		t.Errorf("oardel got the first arguments %q (%v), want %q", got, err, want)
+	}
+}
+
 func TestRequest(t *testing.T) {
 	t.Parallel()
 	for want, r := range map[string]gat.Resources{
 		"-l nodes=1/core=1":                   {},
 		"-l nodes=1/core=8,walltime=26:00:00": {Cores: 8, Walltime: 26 * time.Hour},
 		"-l nodes=1/gpu=2":                    {Cores: 8, GPUs: 2},
+		"--signal=15 --checkpoint=15":         {Warning: time.Minute},
 		"-l nodes=1":                          {Cores: 8, Exclusive: true},
 		"--queue=q --project=a --property=mem > 1 -t besteffort": {Queue: "q", Account: "a", Constraint: "mem > 1", Native: []string{"-t besteffort"}},
 	} {
