@@ -307,17 +307,26 @@ func (f *siteField) shape() gat.Shape {
 
 // name reads a name without white space, such as that of a scheduler's queue.
 func (f *siteField) name(example string) string {
+	s := f.expression(example)
+	if strings.Contains(s, " ") {
+		f.errorf("%q must not contain spaces", s)
+	}
+	return s
+}
+
+// expression reads one line of text in a scheduler's syntax.
+func (f *siteField) expression(example string) string {
 	s, ok := f.text(example)
 	switch {
 	case !ok:
-	case s == "":
+	case strings.TrimSpace(s) == "":
 		f.errorf("the value is empty")
 		f.hintf("write, for example, %s = %q, or remove the key", f.key, example)
 	case s[0] == '-':
 		f.errorf(`%q begins with "-"`, s)
 		f.hintf(`write only the name, and put flags in "native"`)
-	case len(s) > 255 || strings.ContainsFunc(s, func(c rune) bool { return unicode.IsSpace(c) || !unicode.IsPrint(c) }):
-		f.errorf("%q must have at most 255 characters and no white space", s)
+	case len(s) > 255 || strings.ContainsFunc(s, func(c rune) bool { return !unicode.IsPrint(c) }):
+		f.errorf("%q must be one line of at most 255 printable characters", s)
 	}
 	return s
 }

@@ -366,7 +366,7 @@ var keys = []Key{
 		Default: "any node",
 		For:     forQueues | ForKubernetes,
 		Doc:     "The features that nodes must have, in the scheduler's syntax.",
-		read:    func(f *siteField, s *Site) { s.Constraint = f.name("haswell") },
+		read:    func(f *siteField, s *Site) { s.Constraint = f.expression("haswell") },
 	},
 	{
 		Name:    "shape",

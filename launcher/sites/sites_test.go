@@ -267,7 +267,7 @@ GAT_JOB = "$LSB_JOBID"
 urls = ["slurm+ssh://me@a", "slurm+ssh://me@b"]
 pilots = 40
 queue = "short,long"
-constraint = "intel&gpu"
+constraint = "intel && gpu"
 shape = "multi"
 exclusive = true
 native = ["-l a=b", "--comment='two words'"]
@@ -296,7 +296,7 @@ url = "ssh://me@d"
 	want := &sites.File{
 		List: []*sites.Site{{
 			Name: "big", URLs: []*url.URL{u("slurm+ssh://me@a"), u("slurm+ssh://me@b")}, Kind: gat.Kind{Queue: "slurm"}, Pilots: 40, GPUs: 2, Account: "physics",
-			Queue: "short,long", Constraint: "intel&gpu", Shape: gat.Multi, Exclusive: true,
+			Queue: "short,long", Constraint: "intel && gpu", Shape: gat.Multi, Exclusive: true,
 			Native: []string{"-l a=b", "--comment='two words'"}, Shared: "/home/me", QueueTimeout: 20 * time.Minute, MaxCoreHours: 12.5,
 			File: "sites.toml", Line: 20,
 		}, {
