@@ -187,7 +187,7 @@ type Rendering struct {
 }
 
 // Paced is the ability of a [Login] to report its minimum poll interval. The interval applies if
-// SiteConfig.PollEvery is not set.
+// SiteConfig.PollEvery is not set. It is read again after each poll, and when a watch begins.
 type Paced interface {
 	PollEvery() time.Duration
 }

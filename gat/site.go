@@ -164,6 +164,7 @@ func newSite(cfg SiteConfig) *Site {
 	s.log = cfg.Logger.With("site", cfg.Name)
 	s.life, s.end = context.WithCancel(context.Background())
 	s.poll.known = make(map[JobID]*record)
+	s.poll.added = make(chan struct{}, 1)
 	return s
 }
 

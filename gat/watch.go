@@ -6,8 +6,6 @@ import (
 	"iter"
 	"slices"
 	"time"
-
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // pollTimeout is the timeout of one poll, including any login.
@@ -19,7 +17,8 @@ type poller struct {
 	known    map[JobID]*record
 	watchers []*watcher
 	running  bool
-	last     time.Time // start of the last poll
+	last     time.Time     // start of the last poll
+	added    chan struct{} // signals a new watcher; capacity 1
 }
 
 // watcher is the state of one iteration over a Watch sequence.
@@ -102,6 +101,10 @@ func (s *Site) watch(ids []JobID) (*watcher, error) {
 		}
 	}
 	s.poll.watchers = append(s.poll.watchers, w)
+	select {
+	case s.poll.added <- struct{}{}:
+	default:
+	}
 	if !s.poll.running {
 		s.poll.running = true
 		s.wg.Go(s.pollLoop)
@@ -147,10 +150,12 @@ func (s *Site) pollLoop() {
 		}
 		wait := s.pollEveryLocked() - time.Since(s.poll.last)
 		s.mu.Unlock()
-		if !backoff.Sleep(s.life, wait) {
-			continue
+		select {
+		case <-time.After(wait):
+			s.pollOnce()
+		case <-s.poll.added: // a login may request a shorter interval after a submission
+		case <-s.life.Done():
 		}
-		s.pollOnce()
 	}
 }
 

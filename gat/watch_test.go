@@ -240,3 +240,24 @@ func TestCancelContinuesAfterError(t *testing.T) {
 		}
 	})
 }
+
+// A new watcher does not wait for the end of a long interval that the login no longer requests.
+func TestShortenedInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := gatmem.New()
+		m.Queue, m.PollEvery = &gat.QueueInfo{}, time.Minute
+		s := site(t, gat.SiteConfig{}, gatmem.Backend{"": m}, "mem:")
+		m.Report("old", gat.Running, gat.Done)
+		m.Report("new", gat.Done)
+		var wg sync.WaitGroup
+		wg.Go(func() { follow(t, s, "old") })
+		synctest.Wait()
+		m.PollEvery = 2 * time.Second
+		began := time.Now()
+		follow(t, s, "new")
+		if got := time.Since(began); got != m.PollEvery {
+			t.Errorf("the new job was polled after %v, want %v", got, m.PollEvery)
+		}
+		wg.Wait()
+	})
+}
