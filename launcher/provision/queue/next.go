@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Actions lists the actions that the caller of [Queue.Next] must perform now.
@@ -59,7 +60,8 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 			d.Stopped = append(d.Stopped, q.Status(j.id))
 		case j.pending() == 0 || j.late || len(j.up) > 0:
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
-			q.close(fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason)))
+			err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason))
+			q.close(hint.Errorf(err, "correct the request, which zorilla plan shows, or wait longer with --set queue_timeout=DURATION"))
 		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join+q.lim.Setup)):
 			j.late = true
 			d.Late = append(d.Late, j.id)
