@@ -17,6 +17,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -97,6 +98,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		server:      strings.TrimSuffix(cluster.Server, "/"),
 		credentials: newCredentials(cluster, user),
 		seen:        make(map[gat.JobID]gat.JobStatus),
+		waiting:     make(map[gat.JobID]time.Time),
 	}
 	config.GetClientCertificate = l.credentials.certificate
 	l.client = rest.New(rest.Options{

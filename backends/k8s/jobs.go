@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
@@ -45,7 +46,6 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if len(script) > maxScript {
 		return nil, &gat.Error{Class: gat.Invalid, Err: fmt.Errorf("the job and its files have %d bytes, but a Secret holds at most %d", len(script), maxScript)}
 	}
-	l.waiting.Store(true)
 	var ids []gat.JobID
 	for range max(1, spec.Count) {
 		id := gat.JobID(groupOf(spec.Name) + "-" + strings.ToLower(rand.Text()[:suffixLength]))
@@ -53,6 +53,9 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 			return ids, err
 		}
 		ids = append(ids, id)
+		l.mu.Lock()
+		l.waiting[id] = time.Now()
+		l.mu.Unlock()
 	}
 	return ids, nil
 }

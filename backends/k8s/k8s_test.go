@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
@@ -317,6 +318,41 @@ func TestStatus(t *testing.T) {
 		if all, err := l.Status(t.Context(), id); err != nil || all[0].State != want {
 			t.Errorf("%s: after the Job is gone, got %+v and error %v, want %v", name, all, err, want)
 		}
+	}
+}
+
+func TestPollInterval(t *testing.T) {
+	a := newAPI(t)
+	l := a.open(t)
+	ids, err := l.Submit(t.Context(), job)
+	if err != nil {
+		t.Fatal(err)
+	}
+	submitted := time.Now()
+	every := l.(gat.Paced).PollEvery
+	// after returns the interval after a poll that finds the job's pod with the given status.
+	after := func(podStatus string) time.Duration {
+		items := listing(podStatus, "")
+		for name, text := range items {
+			items[name] = strings.ReplaceAll(text, id, string(ids[0]))
+		}
+		a.change(func() { a.items = items })
+		if _, err := l.Status(t.Context(), ids...); err != nil {
+			t.Fatal(err)
+		}
+		return every()
+	}
+	if got := after(""); got < 2*time.Second || got >= time.Minute {
+		t.Errorf("a new job is polled every %v, want a few seconds", got)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		<-time.After(time.Until(submitted.Add(2 * time.Minute)))
+		if got := every(); got != time.Minute {
+			t.Errorf("a job that has waited for two minutes is polled every %v, want a minute", got)
+		}
+	})
+	if got := after(container(`{"running":{}}`)); got != time.Minute {
+		t.Errorf("a running job is polled every %v, want a minute", got)
 	}
 }
 

@@ -11,18 +11,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// The intervals between polls. The first applies while a job waits, because the caller can connect to a job
-// only after it has seen it run.
+// The range of the interval between polls; see [login.PollEvery].
 const (
-	pollWaiting = 2 * time.Second
-	pollRunning = 15 * time.Second
+	minPoll = 2 * time.Second
+	maxPoll = time.Minute
 )
 
 // Limits of a listing.
@@ -41,10 +39,9 @@ type login struct {
 	life   context.Context // cancelled by Close
 	cancel context.CancelFunc
 
-	waiting atomic.Bool // the last submission or status query had a job that was not running yet
-
 	mu        sync.Mutex
 	seen      map[gat.JobID]gat.JobStatus // the last result of Status for each job
+	waiting   map[gat.JobID]time.Time     // when each job that has not started yet was submitted
 	abandoned []gat.JobID                 // Jobs that may exist without their Secret, and so cannot start
 }
 
@@ -54,11 +51,17 @@ func (l *login) How() string {
 	return fmt.Sprintf("user %q of the kubeconfig", l.credentials.user.name)
 }
 
+// PollEvery returns a minute, unless a job that was submitted in the last two minutes has not started yet.
+// Then it returns half the age of that job, because the caller can connect to a job only after it has seen
+// it run.
 func (l *login) PollEvery() time.Duration {
-	if l.waiting.Load() {
-		return pollWaiting
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	every := maxPoll
+	for _, submitted := range l.waiting {
+		every = min(every, time.Since(submitted)/2)
 	}
-	return pollRunning
+	return max(every, minPoll)
 }
 
 func (l *login) Close() error {
@@ -166,7 +169,7 @@ func list[T any](ctx context.Context, l *login, collection string, query url.Val
 	return nil, &gat.Error{Class: gat.Permanent, Err: fmt.Errorf("the namespace has more than %d %s", maxPages*pageSize, collection)}
 }
 
-// checkAccess returns an error unless the user may create everything that a job needs.
+// checkAccess returns an error unless the namespace exists, and the user may create everything that a job needs.
 func (l *login) checkAccess(ctx context.Context) error {
 	for _, need := range []struct{ group, resource string }{{"batch", "jobs"}, {"", "secrets"}, {"", "pods/exec"}} {
 		resource, subresource, _ := strings.Cut(need.resource, "/")
@@ -188,6 +191,14 @@ func (l *login) checkAccess(ctx context.Context) error {
 				Err:   fmt.Errorf("you may not create %s in the namespace %s", need.resource, l.namespace),
 				Hint:  "check the namespace in the URL, or ask the administrator for the role edit in it",
 			}
+		}
+	}
+	// An administrator has every permission even in a missing namespace. Other users may be unable to read theirs.
+	if err := l.call(ctx, http.MethodGet, "/api/v1/namespaces/"+l.namespace, nil, nil); gat.ClassOf(err) == gat.NotFound {
+		return &gat.Error{
+			Class: gat.Permanent,
+			Err:   fmt.Errorf("the namespace %s does not exist", l.namespace),
+			Hint:  "check the namespace in the URL; kubectl get namespaces lists them",
 		}
 	}
 	return nil

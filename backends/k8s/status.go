@@ -91,7 +91,6 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 			}
 		}
 	}
-	l.waiting.Store(slices.ContainsFunc(all, func(st gat.JobStatus) bool { return st.State == gat.Queued }))
 	return all, nil
 }
 
@@ -100,6 +99,9 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 func (l *login) remember(id gat.JobID, listed gat.JobStatus) gat.JobStatus {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if listed.State != gat.Queued && listed.State != gat.Held {
+		delete(l.waiting, id)
+	}
 	earlier, seen := l.seen[id]
 	switch {
 	case earlier.State.Final():

@@ -1,9 +1,14 @@
 package k8s_test
 
 import (
+	"crypto/tls"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -42,6 +47,34 @@ func TestKubernetes(t *testing.T) {
 		}
 		gattest.Refused(t, k8s.Backend{}, target("k8s://expired/lab"), gat.Denied)
 		gattest.Refused(t, k8s.Backend{}, target("k8s://test/kube-system"), gat.Denied, "kube-system")
+	})
+
+	t.Run("lost responses", func(t *testing.T) {
+		var posted sync.Map
+		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: c.Node.Addr + ":6443"})
+		proxy.Transport = &http.Transport{DialContext: g.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+		proxy.ModifyResponse = func(r *http.Response) error {
+			if path := r.Request.URL.Path; r.Request.Method == http.MethodPost && strings.Contains(path, "/namespaces/") {
+				if _, again := posted.LoadOrStore(path, true); !again {
+					panic(http.ErrAbortHandler)
+				}
+			}
+			return nil
+		}
+		lossy := &api{server: httptest.NewTLSServer(proxy)}
+		defer lossy.server.Close()
+		l := openWith(t, lossy.backend(t, t.TempDir(), "{token: secret}"))
+		ids, err := l.Submit(t.Context(), gat.JobSpec{Argv: gattest.Shell(gattest.ToolSleep)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Node.Await(t, time.Minute, "kubectl wait pods --all --for condition=Ready --timeout 1s")
+		if objects := c.Objects(t); len(objects) != 3 {
+			t.Errorf("the cluster has %q, want one Job with its pod and its Secret", objects)
+		}
+		if err := l.Cancel(t.Context(), ids...); err != nil {
+			t.Error(err)
+		}
 	})
 
 	t.Run("reasons", func(t *testing.T) {

@@ -116,7 +116,7 @@ func describeSubmission(p *sitePlanner) error {
 	case p.traits.Shell:
 		p.step("poll the scheduler at most once a minute, for all your runs together")
 	case site.Kind.Containers:
-		p.step("poll the scheduler every few seconds")
+		p.step("poll the scheduler once a minute, and more often for up to two minutes while a new pod has not started")
 	default:
 		p.step("poll the scheduler at most once a minute")
 	}

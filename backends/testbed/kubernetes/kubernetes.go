@@ -107,8 +107,8 @@ func (c *Cluster) RestartAPIServer(t testing.TB) {
 }
 
 // Install writes alice's kubeconfig to .kube/config in a home directory. Its contexts log in with a token
-// ("test"), a client certificate ("certificate"), a credential plugin ("plugin") and an invalid token
-// ("expired").
+// ("test"), a client certificate ("certificate"), a credential plugin ("plugin"), an invalid token
+// ("expired"), no credential ("anonymous") and the administrator's token ("admin").
 func (c *Cluster) Install(t testing.TB, home string) {
 	t.Helper()
 	t.Setenv("KUBECONFIG", "")

@@ -12,7 +12,7 @@ certificate ca /CN=ca
 certificate node /CN=node "${leaf[@]}" -addext "subjectAltName=DNS:kube.test,IP:$2"
 certificate admin /O=system:masters/CN=admin "${leaf[@]}"
 certificate alice /CN=alice "${leaf[@]}"
-echo secret,alice,2000 >tokens.csv
+printf '%s\n' secret,alice,2000 admin,admin,1,system:masters >tokens.csv
 
 cat >admin.conf <<END
 clusters: [{name: test, cluster: {server: "https://kube.test:6443", certificate-authority: $PWD/ca.pem}}]
@@ -22,11 +22,13 @@ current-context: test
 END
 cp admin.conf /root/.kube/config
 
-cat >config <<'END'
-clusters: [{name: test, cluster: {server: "https://kube.test:6443", certificate-authority: ca.pem}}]
+cat >config <<END
+clusters: [{name: test, cluster: {server: "https://$2:6443", certificate-authority: ca.pem}}]
 users:
 - {name: token, user: {token: secret}}
 - {name: expired, user: {token: old}}
+- {name: anonymous, user: {}}
+- {name: admin, user: {token: admin}}
 - {name: certificate, user: {client-certificate: alice.pem, client-key: alice.key}}
 - name: plugin
   user:
@@ -37,6 +39,8 @@ users:
 contexts:
 - {name: test, context: {cluster: test, user: token}}
 - {name: expired, context: {cluster: test, user: expired}}
+- {name: anonymous, context: {cluster: test, user: anonymous}}
+- {name: admin, context: {cluster: test, user: admin}}
 - {name: certificate, context: {cluster: test, user: certificate}}
 - {name: plugin, context: {cluster: test, user: plugin}}
 END

@@ -1,6 +1,7 @@
 package clusters_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,10 +10,12 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/kubernetes"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // kubernetesSite returns a site with two pilots of one slot each.
@@ -47,6 +50,27 @@ func TestKubernetes(t *testing.T) {
 			t.Errorf("got %+v, want a usable site with its version and quota", got)
 		}
 	})
+	run("commands", func(_ *testing.T, b *e2e.Bench) {
+		b.WantCommands(e2e.Commands{Address: kubernetes.URL, URL: kubernetes.URL, Title: "Kubernetes", Plan: "runAsNonRoot"})
+	})
+	for name, bad := range map[string]e2e.BadSite{
+		"expired token":     {Site: e2e.BadURL("k8s://expired/lab"), Class: gat.Denied, Mentions: []string{"k8s://expired/lab", "kubectl"}},
+		"no credential":     {Site: e2e.BadURL("k8s://anonymous/lab"), Class: gat.Denied, Mentions: []string{"anonymous", "kubectl"}},
+		"foreign namespace": {Site: e2e.BadURL("k8s://test/nope"), Class: gat.Denied, Mentions: []string{"nope"}},
+		"unknown namespace": {Site: e2e.BadURL("k8s://admin/nope"), Class: gat.Permanent, Mentions: []string{"nope", "kubectl get namespaces"}},
+		"unknown queue":     {Site: e2e.BadURL(kubernetes.URL) + "queue = \"nope\"\nqueue_timeout = \"10s\"\n", Mentions: []string{"no PriorityClass"}},
+		"unknown image":     {Site: e2e.BadURL(kubernetes.URL) + "image = \"image.invalid/nope\"\nqueue_timeout = \"10s\"\n", Mentions: []string{"image.invalid/nope"}},
+	} {
+		run(name, func(_ *testing.T, b *e2e.Bench) { b.WantFailure(bad) })
+	}
+	run("two sites", func(t *testing.T, b *e2e.Bench) {
+		two := strings.Replace(sites, "pilots = 2", "pilots = 1", 1) + fmt.Sprintf("[site.lab]\nurl = %q\nslots = 1\n", b.URL(g.Plain))
+		job := workload.Job{App: b.Script("true"), Workers: 2}
+		r := b.Start(job, two, nil).End(time.Minute)
+		e2e.WantError(t, r.Err, "site kube", "--network host")
+		job.Network = wire.NetworkHost
+		e2e.WantOK(t, b.Start(job, two, nil).End(timeout))
+	})
 	run("image", func(t *testing.T, b *e2e.Bench) {
 		spec := workload.Spec{Dir: b.Dir, Command: []string{"greet", "hello"}, Image: "docker://" + c.Image(t)}
 		job, err := workload.Resolve(spec, workload.Target{Remote: true})
@@ -70,11 +94,11 @@ func TestKubernetes(t *testing.T) {
 			t.Errorf("leftovers: %+v", r.Report.Leftovers)
 		}
 	})
-	run("server restart and deleted pod", func(t *testing.T, b *e2e.Bench) {
+	run("eviction and server restart", func(t *testing.T, b *e2e.Bench) {
 		const script = "echo started\nuntil [ -e " + kubernetes.Shared + "/end ]; do sleep 0.2; done\n"
 		x := b.Start(workload.Job{App: b.Script(script), Workers: 1}, strings.Replace(sites, "pilots = 2", "pilots = 1", 1), nil)
 		x.Worker(0, 1, record.WorkerRunning, timeout)
-		c.Node.Run(t, "kubectl delete pods --all")
+		c.Node.Run(t, "kubectl drain kube --delete-emptydir-data; kubectl uncordon kube")
 		x.Worker(0, 2, record.WorkerRunning, timeout)
 		c.RestartAPIServer(t)
 		c.Node.Run(t, `touch "$1/end"`, kubernetes.Shared)

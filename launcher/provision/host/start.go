@@ -30,6 +30,10 @@ const (
 // time. It is EX_UNAVAILABLE of sysexits(3).
 const ExitNoProgram = 69
 
+// minDeliveryWait is the shortest time that a start script without a hub waits for the binary. The launcher
+// delivers it only after a poll has shown that the job runs, and polls can be a minute apart.
+const minDeliveryWait = 2 * time.Minute
+
 // A Program describes the binary that a start script fetches, and where it is served.
 type Program struct {
 	Hubs   []string      // addresses of hubs as HOST:PORT, tried in order; if empty, the script waits for the file [ProgramName]
@@ -40,6 +44,9 @@ type Program struct {
 
 // File returns the start script as a file of a job. The script passes its arguments to the program.
 func (p Program) File() gat.JobFile {
+	if len(p.Hubs) == 0 {
+		p.Wait = max(p.Wait, minDeliveryWait)
+	}
 	head := fmt.Sprintf("#!/bin/sh\nzorilla_hubs='%s' zorilla_name='%s' zorilla_lease=%d\nzorilla_digest=%s\n",
 		strings.Join(p.Hubs, " "), p.Name, int(p.Wait.Seconds()), p.Digest)
 	return gat.JobFile{Name: StartName, Mode: 0o700, Data: []byte(head + text)}
