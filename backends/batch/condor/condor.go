@@ -190,6 +190,9 @@ var faults = []batch.Fault{
 	{Match: lazyregexp.New(`(?i)parse error in expression|usage: condor_submit|failed to open command file|invalid attribute name`), About: batch.NativeFlags},
 	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_SUBMISSION`), Class: gat.Invalid, Hint: batch.HintArraySize},
 	{Match: lazyregexp.New(`(?i)MAX_JOBS_PER_OWNER|MAX_JOBS_SUBMITTED`), Class: gat.Transient, Hint: batch.HintJobLimit},
-	{Match: lazyregexp.New(`(?i)authentication failed|failed to authenticate`), Class: gat.Denied, Hint: "check that condor_q works when you log in to the host yourself"},
+	// A job fails one of the schedd's SUBMIT_REQUIREMENT_NAMES. The second line is the administrator's text.
+	{Match: lazyregexp.New(`(?i)failed to commit job submission into the queue\.\s+ERROR: `), Class: gat.Invalid, Hint: "meet the pool's rule with --set cores=N, --set memory=SIZE or --set native=COMMAND=VALUE"},
+	// HTCondor prints the same text for a missing token and for an expired one.
+	{Match: lazyregexp.New(`(?i)authentication failed|failed to authenticate`), Class: gat.Denied, Hint: "your token or ticket may be missing or expired; renew it on the access point, and test it there with condor_q"},
 	{Match: lazyregexp.New(`(?i)can't find address|failed to connect|failed to fetch ads`), Class: gat.Transient, Hint: batch.HintUnavailable},
 }

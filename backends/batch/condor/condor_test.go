@@ -1,6 +1,7 @@
 package condor_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/condor"
+	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/golden"
 )
@@ -82,6 +84,28 @@ func TestRequests(t *testing.T) {
 		if !strings.Contains(line, want) {
 			t.Errorf("the arguments %q lack %q", argv[3:], want)
 		}
+	}
+}
+
+func TestRejections(t *testing.T) {
+	f := batchtest.Scripted(t, condor.Dialect(), local.Backend{})
+	f.Command(t, "condor_submit", `cat "$GAT_QUEUE/rejection" >&2; exit 1`)
+	f.Command(t, "condor_version", "exit 1")
+	l := f.Open(t)
+	defer l.Close()
+	for name, class := range map[string]gat.Class{
+		"over the limit of the user":          gat.Transient,
+		"over the limit of a submission":      gat.Invalid,
+		"against a requirement":               gat.Invalid,
+		"against a requirement with a reason": gat.Invalid,
+		"with an expired token":               gat.Denied,
+	} {
+		f.Write(t, "rejection", recorded(t, "condor_submit "+name))
+		_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+		if gat.ClassOf(err) != class || errors.Is(err, gat.ErrUnsure) {
+			t.Errorf("%s: got %v, want a definite error of class %v", name, err, class)
+		}
+		golden.Check(t, name, err)
 	}
 }
 

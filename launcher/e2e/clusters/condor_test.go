@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -66,6 +67,76 @@ func TestHTCondorIsDetected(t *testing.T) {
 	if s := e2e.Receipt(t, r).Sites; len(s) != 1 || len(s[0].Unchecked) > 0 {
 		t.Errorf("the receipt has the sites %+v, want one that was checked", s)
 	}
+	c.NoLeftovers(t)
+}
+
+// TestHTCondorCommands adds the access point by its name, with a constraint that has spaces and quotes.
+func TestHTCondorCommands(t *testing.T) {
+	c, b := condorPool(t)
+	const constraint = `OpSys == "LINUX" && TotalCpus > 1`
+	b.WantCommands(e2e.Commands{
+		Address:  c.Head.User + "@" + c.Head.Addr,
+		Settings: []string{"constraint=" + constraint},
+		URL:      e2e.QueueURL(c),
+		Title:    "HTCondor",
+		Plan:     constraint,
+	})
+	c.NoLeftovers(t)
+}
+
+func TestHTCondorRejections(t *testing.T) {
+	c, b := condorPool(t)
+	site := e2e.BadURL(e2e.QueueURL(c))
+	b.WantFailure(e2e.BadSite{Site: site + `queue = "nope"`, Class: gat.Invalid, Mentions: []string{"nope", "constraint="}})
+	b.WantFailure(e2e.BadSite{Site: site + `account = "closed"`, Class: gat.Invalid, Mentions: []string{"the project has ended"}})
+	c.NoLeftovers(t)
+}
+
+// TestHTCondorTokens lets the user's tools authenticate only with a token, which is missing, valid and expired
+// in turn.
+func TestHTCondorTokens(t *testing.T) {
+	c, b := condorPool(t)
+	asUser := func(script string, args ...string) string {
+		return e2e.OnHostAs(t, c.Head, c.Head.User, script, args...)
+	}
+	issue := func(seconds string) {
+		token := b.Exec(c.Head, "condor_token_create", "-identity", c.Head.User+"@test", "-lifetime", seconds)
+		asUser(`umask 077; echo "$1" >~/.condor/tokens.d/pool`, strings.TrimSpace(token))
+	}
+	denied := e2e.BadSite{Site: e2e.BadURL(e2e.QueueURL(c)), Class: gat.Denied, Mentions: []string{"IDTOKENS", "condor_q"}}
+	asUser("mkdir -p ~/.condor/tokens.d; echo SEC_CLIENT_AUTHENTICATION_METHODS=IDTOKENS >~/.condor/user_config")
+	b.WantFailure(denied)
+
+	issue("3600")
+	r, _ := b.Run(workload.Job{App: b.Script("true"), Workers: 1}, e2e.SiteOf(c, ""), e2e.PollOften)
+	e2e.WantOK(t, r)
+
+	issue("1")
+	e2e.Eventually(t, "the token has expired", time.Minute, func() bool { return asUser("condor_q >/dev/null 2>&1 || echo failed") != "" })
+	b.WantFailure(denied)
+	asUser("rm -r ~/.condor")
+	c.NoLeftovers(t)
+}
+
+// TestHTCondorQuota starts a run while the user has the maximum number of jobs. The run continues when there is
+// room for one of its two pilots.
+func TestHTCondorQuota(t *testing.T) {
+	c, b := condorPool(t)
+	const fill = `condor_submit -terse -file /dev/null executable=/bin/true hold=true -queue "$(condor_config_val MAX_JOBS_PER_OWNER)" || true`
+	var others string // their cluster
+	// Jobs of earlier tests count towards the limit for a few seconds after they have ended.
+	e2e.Eventually(t, "the user has the maximum number of jobs", time.Minute, func() bool {
+		others, _, _ = strings.Cut(e2e.OnHostAs(t, c.Head, c.Head.User, fill), ".")
+		return others != ""
+	})
+	x := b.Start(workload.Job{App: b.Script("true"), Workers: 1}, e2e.SiteOf(c, ""), e2e.PollOften)
+	x.Await("the reason", time.Minute, func(e record.Event) bool {
+		s, ok := e.Data.(record.SiteChanged)
+		return ok && strings.Contains(s.Reason, "MAX_JOBS_PER_OWNER")
+	})
+	b.Exec(c.Head, "condor_rm", others+".0")
+	e2e.WantOK(t, x.End(3*time.Minute))
+	b.Exec(c.Head, "condor_rm", others)
 	c.NoLeftovers(t)
 }
 
