@@ -53,8 +53,6 @@ const (
 	optionCA       = "ca"
 )
 
-const credentialHint = "write USER@ before the host to log in with a password, or add ?token_file=FILE, ?ssh_key=FILE or ?cert=FILE&key=FILE to the URL"
-
 // An endpoint is a parsed URL.
 type endpoint struct {
 	address string // HOST:PORT
@@ -96,7 +94,8 @@ func parseURL(u *url.URL) (endpoint, error) {
 	return e, e.checkCredential()
 }
 
-// checkCredential returns an error unless the URL selects exactly one way to log in.
+// checkCredential returns an error if the URL's options for logging in are contradictory or incomplete. A URL
+// without any credential is valid, because only a login needs one.
 func (e endpoint) checkCredential() error {
 	chosen := slices.DeleteFunc([]string{optionPassword, optionToken, optionSSHKey, optionCert}, func(name string) bool { return e.files[name] == "" })
 	switch {
@@ -104,12 +103,10 @@ func (e endpoint) checkCredential() error {
 		return hint.Errorf(fmt.Errorf("the URL has several credentials: %s", strings.Join(chosen, ", ")), "remove all but one")
 	case e.files[optionKey] != "" && e.files[optionCert] == "":
 		return hint.Errorf(errors.New("the option key needs a certificate"), "add cert=FILE, or write ssh_key=FILE for an SSH key")
-	case e.user != "" || e.files[optionToken] != "" || e.files[optionCert] != "":
-		return nil
-	case len(chosen) == 1:
+	case e.user == "" && (e.files[optionPassword] != "" || e.files[optionSSHKey] != ""):
 		return hint.Errorf(fmt.Errorf("the option %s needs a user name", chosen[0]), "write USER@ before the host")
 	}
-	return hint.Errorf(errors.New("the UNICORE URL names no credential"), credentialHint)
+	return nil
 }
 
 // expandHome replaces ~/ in the paths of the endpoint's files. An empty home means the user's home directory.

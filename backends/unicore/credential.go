@@ -33,6 +33,8 @@ import (
 // clocks.
 const signedLifetime = 5 * time.Minute
 
+const credentialHint = "write USER@ before the host to log in with a password, or add ?token_file=FILE, ?ssh_key=FILE or ?cert=FILE&key=FILE to the URL"
+
 var errNoPrompt = errors.New("there is no terminal to prompt on")
 
 // A prompt asks the user for a secret.
@@ -57,8 +59,10 @@ func loadCredential(e endpoint, ask prompt) (c credential, err error) {
 		c, err = sshKeyCredential(e.user, e.files[optionSSHKey], ask)
 	case e.files[optionCert] != "":
 		c, err = certificateCredential(e.files[optionCert], cmp.Or(e.files[optionKey], e.files[optionCert]), ask)
-	default:
+	case e.user != "":
 		c, err = passwordCredential(e, ask)
+	default:
+		err = hint.Errorf(errors.New("the UNICORE URL names no credential"), credentialHint)
 	}
 	c.tls = cmp.Or(c.tls, new(tls.Config))
 	if err != nil || e.files[optionCA] == "" {

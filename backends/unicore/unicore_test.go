@@ -156,7 +156,6 @@ func (r *replay) wantError(err error, class gat.Class) {
 
 func TestInvalidURLs(t *testing.T) {
 	for _, text := range []string{
-		"unicore://host/SITE",
 		"unicore://me@/SITE",
 		"unicore://me@host/A/B",
 		"unicore://me:secret@host/SITE",
@@ -185,6 +184,7 @@ func TestLoginFails(t *testing.T) {
 	}{
 		"wrong password": {func(r *replay) { r.on(identify, respond(http.StatusForbidden, "")) }, gat.Denied},
 		"anonymous":      {func(r *replay) { r.on(identify, r.recorded("anonymous")) }, gat.Denied},
+		"no credential":  {func(r *replay) { r.target.URL.User = nil }, gat.Denied},
 		"no terminal":    {func(r *replay) { r.target.Ask = nil }, gat.Denied},
 		"expired token":  {token("e30." + base64.RawURLEncoding.EncodeToString([]byte(`{"exp":2000}`)) + ".c2ln\n"), gat.Denied},
 		"empty token":    {token(""), gat.Denied},
@@ -195,6 +195,7 @@ func TestLoginFails(t *testing.T) {
 			t.Parallel()
 			r := newReplay(t)
 			c.change(r)
+			check(t, unicore.New().Check(r.target.URL))
 			_, err := unicore.New().Open(t.Context(), r.target)
 			r.wantError(err, c.class)
 		})
