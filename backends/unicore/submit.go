@@ -23,6 +23,9 @@ import (
 )
 
 const (
+	// directoryTimeout is how long the server may take to create the directory of a job.
+	directoryTimeout = time.Minute
+
 	// schedulerTimeout is how long a submission waits for the scheduler to accept or reject the job.
 	schedulerTimeout = 20 * time.Second
 
@@ -171,18 +174,11 @@ func (l *login) create(ctx context.Context, d description) (gat.JobID, error) {
 
 // upload writes a job's script, and returns the path of the job's files in the API.
 func (l *login) upload(ctx context.Context, id gat.JobID, script string) (files string, err error) {
-	var p properties
-	if err := l.get(ctx, jobPath(id), &p); err != nil {
-		return "", err
-	}
-	if st := p.status(id); st.State.Final() {
-		return "", l.rejection(ctx, p)
-	}
-	storage, err := lastElement(p.Links.WorkingDirectory.Href)
+	directory, err := l.awaitDirectory(ctx, id)
 	if err != nil {
 		return "", err
 	}
-	files = "/storages/" + storage + "/files/"
+	files = directory + "/files/"
 	_, err = l.do(ctx, rest.Request{
 		Method: http.MethodPut,
 		URL:    files + scriptName,
@@ -194,6 +190,34 @@ func (l *login) upload(ctx context.Context, id gat.JobID, script string) (files 
 		e.Err = fmt.Errorf("upload the job's script: %w", e.Err)
 	}
 	return files, err
+}
+
+// awaitDirectory waits until a new job's directory exists, and returns its path in the API. The server creates the
+// directory in the background, even after it reports the job as READY.
+func (l *login) awaitDirectory(ctx context.Context, id gat.JobID) (string, error) {
+	timeout := &gat.Error{Class: gat.Transient, Err: fmt.Errorf("the server did not create the job's directory within %v", directoryTimeout)}
+	ctx, cancel := context.WithTimeoutCause(ctx, directoryTimeout, timeout)
+	defer cancel()
+	for wait := startBackoff.First; ; wait = startBackoff.Next(wait) {
+		var p properties
+		if err := l.get(ctx, jobPath(id), &p); err != nil {
+			return "", err
+		}
+		if p.status(id).State.Final() {
+			return "", l.rejection(ctx, p)
+		}
+		name, err := lastElement(p.Links.WorkingDirectory.Href)
+		if err != nil {
+			return "", err
+		}
+		var storage struct{ ResourceStatus string }
+		if err := l.get(ctx, "/storages/"+name, &storage); err != nil || storage.ResourceStatus == "READY" {
+			return "/storages/" + name, err
+		}
+		if !backoff.Sleep(ctx, wait) {
+			return "", context.Cause(ctx)
+		}
+	}
 }
 
 // discard removes a job, even if ctx has ended.

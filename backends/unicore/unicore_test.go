@@ -33,6 +33,7 @@ const (
 	create   = "POST /jobs"
 	list     = "GET /jobs"
 	query    = "GET /jobs/" + jobID
+	storage  = "GET /storages/" + jobID + "-uspace"
 	upload   = "PUT /storages/" + jobID + "-uspace/files/job.sh"
 	start    = "POST /jobs/" + jobID + "/actions/start"
 	remove   = "DELETE /jobs/" + jobID
@@ -78,6 +79,7 @@ func newReplay(t *testing.T) *replay {
 	})
 	r.on(list, r.recorded("no jobs"))
 	r.on(query, r.recorded("ready"), r.recorded("running"))
+	r.on(storage, r.recorded("directory"))
 	for _, request := range []string{upload, start, remove} {
 		r.on(request, respond(http.StatusNoContent, ""))
 	}
@@ -268,6 +270,21 @@ func TestSubmissionFails(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The real server fails an upload that arrives before the job's directory exists.
+func TestUploadWaitsForDirectory(t *testing.T) {
+	t.Parallel()
+	r := newReplay(t)
+	r.on(query, r.recorded("ready"), r.recorded("ready"), r.recorded("running"))
+	r.on(storage, r.recorded("no directory"), r.recorded("directory"))
+	r.on(upload, func(http.ResponseWriter, *http.Request) {
+		if n := len(r.received(storage)); n != 2 {
+			t.Errorf("the script was uploaded after %d queries, want 2", n)
+		}
+	})
+	_, err := r.open().Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+	check(t, err)
 }
 
 func TestLostResponses(t *testing.T) {
