@@ -65,6 +65,9 @@ type Target struct {
 	// Observe, if not nil, is called for each command that the backend runs on its own, with Op set to
 	// [OpCommand]. The backend need not fill in Site and URL.
 	Observe func(Operation)
+
+	// Shells, if not nil, records the jobs through which the login runs commands.
+	Shells ShellLedger
 }
 
 // DialFunc opens a network connection as [net.Dialer.DialContext] does.

@@ -35,6 +35,20 @@ type Kind struct {
 	MakesHosts bool
 }
 
+// A ShellLedger records the jobs that logins start on a head node to run commands; see Kind.ShellByJob. It is safe
+// for concurrent use.
+type ShellLedger interface {
+	// Declare records that a job is about to be created. The name is unique, and a [Finder] finds the job by
+	// it. If Declare fails, the login must not create the job.
+	Declare(name string) error
+
+	// Confirm records the ID of a job that was created.
+	Confirm(name string, id JobID)
+
+	// Remove records that a job was deleted.
+	Remove(name string)
+}
+
 // Kinded is the ability of a [Backend] to report the kind of its sites. The sites of other backends are
 // plain remote hosts.
 type Kinded interface {

@@ -176,7 +176,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 	}
 	defer slot.free()
 	t := Target{Site: s.cfg.Name, URL: r.url, Dial: s.cfg.Dial, Home: s.cfg.Home, PollEvery: s.cfg.PollEvery, Polls: s.cfg.Polls,
-		Observe: s.backendObserver(r)}
+		Observe: s.backendObserver(r), Shells: s.cfg.Shells}
 	slot.note = func(answered bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -84,6 +84,9 @@ type SiteConfig struct {
 	// and must not block.
 	Observe func(Operation)
 
+	// Shells, if not nil, records the jobs through which the site's logins run commands.
+	Shells ShellLedger
+
 	// NeverRedial specifies that only an explicit [Site.Login] replaces a broken login. This always
 	// applies to a login that needed the user (see Target.Prompted).
 	NeverRedial bool

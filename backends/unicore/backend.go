@@ -159,7 +159,7 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		TLS:       c.tls,
 		TrustHint: "add ca=FILE to the URL's options, with the certificate of the site's authority",
 	})
-	l.line = newLine(l, t.Dial)
+	l.line = newLine(l, t)
 	l.Login = shell.New(l.line, shell.Config{URL: t.URL.Redacted(), Host: t.URL.Hostname(), Sessions: maxCommands, Signals: true})
 	if err := l.identify(ctx); err != nil {
 		l.Close()

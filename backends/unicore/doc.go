@@ -17,5 +17,6 @@
 // A login can also run commands on the site's login node. The first command starts a job of the type
 // on_login_node, the relay, and the server's forward-port carries each command's streams to it. Package shell
 // builds the rest on that. A site may refuse either feature; commands then fail with [gat.ErrForwarding],
-// and jobs still work.
+// and jobs still work. The login records the relay in the target's [gat.ShellLedger], and deletes it when the
+// login is closed.
 package unicore

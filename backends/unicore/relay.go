@@ -28,7 +28,7 @@ import (
 var relayProgram string
 
 const (
-	relayName         = "gat-shell"      // name and tag of a relay's job
+	relayName         = "gat-shell"      // tag of every relay's job, and the start of its name
 	relayStartTimeout = 2 * time.Minute  // time for a relay's job to start
 	heartbeatEvery    = 10 * time.Second // as HEARTBEAT in relay.py
 	silenceTimeout    = time.Minute      // as SILENCE in relay.py
@@ -42,6 +42,7 @@ const (
 // Each command has its own connection. One more connection carries only heartbeats, and the relay exits when
 // that one ends or falls silent.
 type relay struct {
+	name         string // unique name of the job
 	job          gat.JobID
 	port         uint64
 	clientSecret string
@@ -51,8 +52,9 @@ type relay struct {
 
 // A line is a [shell.Line] to the login node. It starts its relay when the first command is run.
 type line struct {
-	login *login
-	dial  gat.DialFunc
+	login  *login
+	dial   gat.DialFunc
+	ledger gat.ShellLedger // may be nil
 
 	life context.Context // ends with the line
 	cut  context.CancelCauseFunc
@@ -62,9 +64,9 @@ type line struct {
 	relay    atomic.Pointer[relay]
 }
 
-func newLine(l *login, dial gat.DialFunc) *line {
-	n := &line{login: l, dial: dial, starting: make(chan struct{}, 1)}
-	if dial == nil {
+func newLine(l *login, t gat.Target) *line {
+	n := &line{login: l, dial: t.Dial, ledger: t.Shells, starting: make(chan struct{}, 1)}
+	if n.dial == nil {
 		n.dial = new(net.Dialer).DialContext
 	}
 	n.life, n.cut = context.WithCancelCause(context.Background())
@@ -143,10 +145,15 @@ func (r refusal) Is(target error) bool { return target == gat.ErrForwarding }
 // start starts a relay and opens its connection for heartbeats.
 func (n *line) start(ctx context.Context) (_ *relay, err error) {
 	l := n.login
-	r := &relay{clientSecret: rand.Text(), serverSecret: rand.Text()}
+	r := &relay{name: relayName + "-" + rand.Text()[:10], clientSecret: rand.Text(), serverSecret: rand.Text()}
+	if n.ledger != nil {
+		if err := n.ledger.Declare(r.name); err != nil {
+			return nil, err
+		}
+	}
 	script := fmt.Sprintf("rm -f %s\nexec python3 -I - <<'END'\nCLIENT, SERVER = b%q, b%q\n%sEND\n", scriptName, r.clientSecret, r.serverSecret, relayProgram)
-	d := newDescription(relayName)
-	d.Type = "on_login_node"
+	d := newDescription(r.name)
+	d.Type, d.Tags = "on_login_node", append(d.Tags, relayName)
 	var files string
 	r.job, files, err = l.launch(ctx, d, func(gat.JobID) string { return script })
 	if e, ok := errors.AsType[*gat.Error](err); ok && (e.Class == gat.Permanent || e.Class == gat.Invalid) {
@@ -154,9 +161,12 @@ func (n *line) start(ctx context.Context) (_ *relay, err error) {
 	} else if err != nil {
 		return nil, err
 	}
+	if n.ledger != nil {
+		n.ledger.Confirm(r.name, r.job)
+	}
 	defer func() {
 		if err != nil {
-			_ = l.discard(ctx, r.job) // if this fails, the relay exits by itself
+			_ = n.discard(ctx, r) // if this fails, the relay exits by itself
 		}
 	}()
 	if r.port, err = n.awaitPort(ctx, r.job, files); err != nil {
@@ -166,6 +176,15 @@ func (n *line) start(ctx context.Context) (_ *relay, err error) {
 		return nil, err
 	}
 	return r, r.control.send(frameHeartbeat, nil)
+}
+
+// discard deletes the job of a relay, even if ctx has ended.
+func (n *line) discard(ctx context.Context, r *relay) error {
+	err := n.login.discard(ctx, r.job)
+	if err == nil && n.ledger != nil {
+		n.ledger.Remove(r.name)
+	}
+	return err
 }
 
 // awaitPort waits until a relay has written the number of its port to a file.
@@ -280,7 +299,7 @@ func (n *line) remove() error {
 	if r == nil {
 		return nil
 	}
-	if err := n.login.remove(ctx, r.job); err != nil {
+	if err := n.discard(ctx, r); err != nil {
 		return err
 	}
 	_, err := n.login.Find(ctx, relayName, time.Time{})

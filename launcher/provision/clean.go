@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -85,7 +87,7 @@ func (s *Site) retire(ctx context.Context) {
 // the pilots that run elsewhere, such as those in batch jobs.
 func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Context) error) {
 	s := c.site
-	if len(s.allHosts()) == 0 && len(s.ledger.openJobs()) == 0 {
+	if len(s.allHosts()) == 0 && len(s.ledger.openJobs()) == 0 && len(s.ledger.openShells()) == 0 {
 		return
 	}
 	silence := cleanSilence
@@ -104,9 +106,10 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 		silence = min(silence, cleanSilence/2) // shorten the timeout, because the head node itself may be unresponsive
 	}
 	left, hostsErr := c.cleanHosts(ctx, silence)
+	shellsErr := c.endShells(ctx, silence)
 	s.status.emitTransferred()
 	remains, remainsErr := c.recordRemains()
-	c.report(errors.Join(drainErr, hostsErr, remainsErr), append(left, remains...))
+	c.report(errors.Join(drainErr, hostsErr, shellsErr, remainsErr), append(left, remains...))
 }
 
 // cleanHosts cleans all hosts, and returns the leftovers that they report. It ignores the deadline of ctx,
@@ -141,6 +144,30 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 		err = errors.Join(err, errors.Join(errs...))
 	}
 	return left, err
+}
+
+// endShells removes the jobs that run commands on the head node. If there are any, it closes the site's login, so
+// it must be the last step that uses the site. Like cleanHosts, it ignores the deadline of ctx.
+func (c *cleaner) endShells(ctx context.Context, silence time.Duration) error {
+	s := c.site
+	if len(s.ledger.openShells()) == 0 {
+		return nil
+	}
+	s.closeLogins() // a login removes its job when it is closed, but would replace a job that is cancelled
+	open := s.ledger.openShells()
+	if len(open) == 0 {
+		return nil
+	}
+	// The other jobs belong to a broken login or to a previous launcher.
+	conn, err := gat.NewSite(s.login.config)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := cleanup.CancelQueued(context.WithoutCancel(ctx), conn, s.deps.Polls, open, silence, nil); err != nil {
+		return err
+	}
+	return s.ledger.removeAll(open, "no longer at the server")
 }
 
 // recordRemains adds the directories that pilots could not remove to the ledger (the run's list of created

@@ -102,7 +102,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 		}
 	}
 	gone := s.ledger.open(func(m record.Resource) bool {
-		return m.Host == h.Behind && m.Leftover() && m.Kind != record.KindJob && m.Kind != record.KindResults
+		return m.Host == h.Behind && m.Leftover() && !m.Kind.IsJob() && m.Kind != record.KindResults
 	})
 	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
 }

@@ -50,6 +50,11 @@ func (l siteLedger) openJobs() []record.Resource {
 	return l.open(func(m record.Resource) bool { return m.Kind == record.KindJob })
 }
 
+// openShells returns the entries of jobs that may be running commands on the site's head node.
+func (l siteLedger) openShells() []record.Resource {
+	return l.open(func(m record.Resource) bool { return m.Kind == record.KindShell })
+}
+
 // removeAll marks entries as removed.
 func (l siteLedger) removeAll(entries []record.Resource, how string) error {
 	for _, m := range entries {

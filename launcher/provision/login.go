@@ -26,6 +26,7 @@ const recentLoss = 3 * time.Minute
 // is safe for concurrent use.
 type login struct {
 	*gat.Site
+	config  gat.SiteConfig
 	session wire.SessionID
 	lease   time.Duration // how long the site's workers continue without the connection
 	status  *reporter

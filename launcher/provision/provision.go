@@ -142,6 +142,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 	cfg := p.deps.Login
 	cfg.Name, cfg.URLs = site.Name, site.URLs
 	cfg.PollEvery, cfg.Grace = traits.polling(p.cfg.Poll)
+	cfg.Shells = p.deps.Run.Ledger.Shells(site.Name)
 	conn, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err
@@ -155,6 +156,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 		number:  number,
 		login: &login{
 			Site:     conn,
+			config:   cfg,
 			session:  p.cfg.Session,
 			lease:    p.cfg.leaseAt(site),
 			status:   status,

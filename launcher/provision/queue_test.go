@@ -436,6 +436,20 @@ func TestRefusedShellFallsBackToPublicHub(t *testing.T) {
 	})
 }
 
+// The cleanup finds the login node's job of a broken login by its name in the ledger.
+func TestAbandonedShellJobIsCancelled(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		site, q := w.queueSite("unicore", 1)
+		w.start(site)
+		pass(time.Second)
+		must(t, w.run.Ledger.Shells(site.Name).Declare("shell"))
+		q.locked(func() {
+			q.jobs = append(q.jobs, &queuedJob{JobStatus: gat.JobStatus{ID: "99", State: gat.Running}, spec: gat.JobSpec{Name: "shell"}})
+		})
+		w.endClean()
+	})
+}
+
 func TestNoShellJobsHaveOwnTokens(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.noShellSite("gram", 2)

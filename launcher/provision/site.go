@@ -307,13 +307,18 @@ func (s *Site) fileName(pattern string, args ...any) string {
 
 // close closes the site's logins and waits for its goroutines.
 func (s *Site) close() {
+	s.closeLogins()
+	s.wg.Wait()
+}
+
+// closeLogins closes the logins to the site and to its hosts. It may be called more than once.
+func (s *Site) closeLogins() {
 	for _, h := range s.allHosts() {
 		if h.Gat != s.login.Site {
 			h.Gat.Close()
 		}
 	}
 	s.login.Close()
-	s.wg.Wait()
 }
 
 func goneText(p wire.Peer, reason wire.Reason) string {

@@ -25,6 +25,7 @@ const (
 	KindHub      Kind = "hub"      // a hub's process (PID, Start, Path of its socket)
 	KindPilot    Kind = "pilot"    // a pilot's process (PID, Start, Path of its directory)
 	KindJob      Kind = "job"      // jobs of the site's scheduler (Name, and Jobs once they are known)
+	KindShell    Kind = "shell"    // a job that runs commands on the login node (Name, and Jobs once it is known)
 	KindSocket   Kind = "socket"   // a unix socket (Path)
 	KindResults  Kind = "results"  // a directory of undelivered results (Path), removed when its lease expires
 	KindLocalDir Kind = "localdir" // a directory on this machine (Path)
@@ -33,6 +34,9 @@ const (
 	KindOrder    Kind = "order"    // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
 	KindRented   Kind = "rented"   // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
 )
+
+// IsJob reports whether resources of this kind are removed by cancelling them at the site's scheduler.
+func (k Kind) IsJob() bool { return k == KindJob || k == KindShell }
 
 // Details holds everything that is needed to find a resource and remove it. The kind determines which fields
 // are set. No field ever holds a secret.
@@ -365,7 +369,7 @@ func (m Resource) Name() string {
 		s = fmt.Sprintf("jobs %s to %s", m.Details.Jobs[0], m.Details.Jobs[len(m.Details.Jobs)-1])
 	case len(m.Details.Jobs) > 0:
 		s = format.Plural(len(m.Details.Jobs), "job") + " " + strings.Join(m.Details.Jobs, ", ")
-	case m.Kind == KindJob:
+	case m.Kind.IsJob():
 		s = "jobs named " + m.Details.Name
 	default:
 		s = fmt.Sprintf("%s %s", m.Kind, m.Details.Path)

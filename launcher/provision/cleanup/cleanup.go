@@ -282,6 +282,7 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 	}
 	cfg := o.config
 	cfg.Name, cfg.URLs, cfg.Polls, cfg.Observe = name, urls, o.polls, run.Operations.Observe
+	cfg.Shells = run.Ledger.Shells(name)
 	site, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err
@@ -315,7 +316,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	if site.Kind().NoShell && p.host == "" {
 		return err // a site without a shell has only batch jobs, and no files to remove
 	}
-	if site.Kind().ShellByJob && !slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind != record.KindJob }) {
+	if site.Kind().ShellByJob && !slices.ContainsFunc(made, func(m record.Resource) bool { return !m.Kind.IsJob() }) {
 		return err // the run did not use the head node, which may refuse commands
 	}
 	h.Gat = site.Head()

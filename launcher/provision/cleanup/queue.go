@@ -54,7 +54,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	var ids []gat.JobID
 	var names []string
 	for _, m := range made {
-		if m.Kind != record.KindJob {
+		if !m.Kind.IsJob() {
 			continue
 		}
 		for _, id := range m.Details.Jobs {

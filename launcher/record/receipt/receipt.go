@@ -316,7 +316,7 @@ func (s *Site) setVerdict(running, unknown bool) {
 // unchecked lists the resources that cannot be checked at a site whose pilots join at a public hub. Such
 // a site is recognized by having only jobs, because at other sites a run creates a directory first.
 func unchecked(resources []Resource) []string {
-	if len(resources) == 0 || slices.ContainsFunc(resources, func(t Resource) bool { return t.Kind != record.KindJob && t.Host == "" }) {
+	if len(resources) == 0 || slices.ContainsFunc(resources, func(t Resource) bool { return !t.Kind.IsJob() && t.Host == "" }) {
 		return nil
 	}
 	list := []string{

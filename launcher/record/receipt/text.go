@@ -192,7 +192,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	w.row(0, "Bytes", "%s sent to the site, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
 	w.list("Rented", w.resources(s, record.KindRented))
 	w.list("Batch jobs", w.resources(s, record.KindJob))
-	w.list("Processes", w.resources(s, record.KindHub, record.KindPilot))
+	w.list("Processes", w.resources(s, record.KindShell, record.KindHub, record.KindPilot))
 	w.list("Files", append(w.resources(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindFiles, record.KindPackages), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
 	w.list("Ports", w.ports(s))
 	w.list("Commands", w.operations(s, gat.OpRun, gat.OpRunInside, gat.OpCommand))
@@ -355,6 +355,8 @@ func resourceText(t Resource) string {
 	switch t.Kind {
 	case record.KindJob:
 		text = cmp.Or(ids, "ID unknown") + ", named " + t.Name
+	case record.KindShell:
+		text = "a job on the login node for running commands (" + cmp.Or(ids, "ID unknown") + ", named " + t.Name + ")"
 	case record.KindOrder:
 		text = "the cloud request " + t.Name
 	case record.KindRented:
