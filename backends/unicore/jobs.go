@@ -66,7 +66,7 @@ func (p properties) status(id gat.JobID) gat.JobStatus {
 	return st
 }
 
-// reason returns the message of a failed job without the names of Java exceptions.
+// reason returns a message from the server without the names of Java exceptions.
 func reason(message string) string {
 	const marker = "Exception: "
 	if i := strings.LastIndex(message, marker); i >= 0 {

@@ -79,9 +79,12 @@ func (l *login) do(ctx context.Context, r rest.Request) (*rest.Response, error) 
 // statusError returns the error that a response reports, or nil.
 func (l *login) statusError(r *rest.Response) error {
 	message := errorMessage(r)
-	err := r.Err(message)
+	err := r.Err(reason(message))
 	if gat.ClassOf(err) == gat.Denied && message == "" {
 		return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("the server rejected %s (HTTP status %d)", l.credential.name, r.Status), Hint: l.credential.hint}
+	}
+	if e, ok := errors.AsType[*gat.Error](err); ok && strings.Contains(message, "instances of <JobManagement>") {
+		e.Hint = "run zorilla gc, and delete your other old jobs at the server, because ended jobs count too"
 	}
 	return err
 }

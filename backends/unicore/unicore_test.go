@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -119,16 +120,19 @@ func (r *replay) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	responses[0](w, request)
 }
 
-func (r *replay) recorded(name string) http.HandlerFunc {
+func (r *replay) recorded(name string) http.HandlerFunc { return respond(http.StatusOK, r.body(name)) }
+
+// body returns the body of a recorded response.
+func (r *replay) body(name string) string {
 	archive, err := txtar.ParseFile("testdata/responses.txtar")
 	check(r.t, err)
 	for _, f := range archive.Files {
 		if f.Name == name {
-			return respond(http.StatusOK, string(f.Data))
+			return string(f.Data)
 		}
 	}
 	r.t.Fatalf("no recorded response %q", name)
-	return nil
+	return ""
 }
 
 func respond(status int, body string) http.HandlerFunc {
@@ -272,6 +276,14 @@ func TestSubmissionFails(t *testing.T) {
 	}
 }
 
+func TestJobQuota(t *testing.T) {
+	t.Parallel()
+	r := newReplay(t)
+	r.on(create, respond(http.StatusInternalServerError, r.body("job quota")))
+	_, err := r.open().Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}})
+	r.wantError(err, gat.Permanent)
+}
+
 // The real server fails an upload that arrives before the job's directory exists.
 func TestUploadWaitsForDirectory(t *testing.T) {
 	t.Parallel()
@@ -351,7 +363,26 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// A site that allows no relay is asked only once, and its job is removed.
+// A shellLedger is a [gat.ShellLedger] that lists its calls, each with the number of jobs that were created and
+// removed before it.
+type shellLedger struct {
+	server *replay
+	calls  []string
+}
+
+func (s *shellLedger) add(call string) {
+	s.calls = append(s.calls, fmt.Sprint(call, " ", len(s.server.received(create)), len(s.server.received(remove))))
+}
+
+func (s *shellLedger) Confirm(_ string, id gat.JobID) { s.add("confirm " + string(id)) }
+func (s *shellLedger) Remove(string)                  { s.add("remove") }
+
+func (s *shellLedger) Declare(string) error {
+	s.add("declare")
+	return nil
+}
+
+// A site that allows no relay is asked only once. The job is recorded before it is created, and is removed.
 func TestRelayIsRefused(t *testing.T) {
 	forward := query + "/forward-port"
 	for name, change := range map[string]func(*replay){
@@ -376,6 +407,8 @@ func TestRelayIsRefused(t *testing.T) {
 			r := newReplay(t)
 			r.on("GET /storages/"+jobID+"-uspace/files/port", respond(http.StatusOK, "7001"))
 			change(r)
+			ledger := &shellLedger{server: r}
+			r.target.Shells = ledger
 			l := r.open().(gat.Runner)
 			for range 2 {
 				_, err := l.Run(t.Context(), gat.Command{Argv: []string{"/bin/true"}})
@@ -386,6 +419,9 @@ func TestRelayIsRefused(t *testing.T) {
 			}
 			if created, removed := len(r.received(create)), len(r.received(remove)); created != 1 || removed != 1 {
 				t.Errorf("%d jobs were created and %d removed, want 1 each", created, removed)
+			}
+			if diff := cmp.Diff([]string{"declare 0 0", "confirm " + jobID + " 1 0", "remove 1 1"}, ledger.calls); diff != "" {
+				t.Errorf("calls of the ledger (-want +got):\n%s", diff)
 			}
 		})
 	}

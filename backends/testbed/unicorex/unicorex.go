@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -129,6 +130,21 @@ func (s *Server) Restart(t testing.TB) {
 	s.run(t)
 }
 
+// LimitJobs restarts the server with a quota of n jobs for each user. Call it before the first job.
+func (s *Server) LimitJobs(t testing.TB, n int) {
+	t.Helper()
+	s.Host.Run(t, `echo "container.services.maxInstancesPerUser.JobManagement=$2" >>"$1/main.config"`, dir, strconv.Itoa(n))
+	s.Restart(t)
+	s.Host.Baseline(t)
+}
+
+// FillDisk leaves no space for the files of jobs until the test ends.
+func (s *Server) FillDisk(t testing.TB) {
+	t.Helper()
+	s.Host.Scratch(t, s.jobs, 4096, false)
+	s.Host.Run(t, `chown alice: "$1" && head -c 4096 /dev/zero >"$1/.full"`, s.jobs)
+}
+
 // RefuseLoginJobs makes all later jobs on the login node fail.
 func (s *Server) RefuseLoginJobs(t testing.TB) {
 	t.Helper()
@@ -138,14 +154,25 @@ func (s *Server) RefuseLoginJobs(t testing.TB) {
 // request is a script that sends a request as alice.
 const request = `curl -fsS --noproxy '*' --cacert "$1/user/ca.pem" -u "alice:$2" -H "Accept: $4" "$3"`
 
+func (s *Server) base() string { return "https://" + s.Host.Addr + ":8443/rest/core/" }
+
 func (s *Server) request(path, accept string) []string {
-	return []string{dir, Password, "https://" + s.Host.Addr + ":8443/rest/core/" + path, accept}
+	return []string{dir, Password, s.base() + path, accept}
 }
 
 // Token returns a token for alice that the server has issued.
 func (s *Server) Token(t testing.TB) string {
 	t.Helper()
 	return s.Host.Run(t, request, s.request("token?lifetime=3600", "*/*")...)
+}
+
+// ExpiredToken returns a token for alice that the server has issued, and that it now rejects.
+func (s *Server) ExpiredToken(t testing.TB) string {
+	t.Helper()
+	token := s.Host.Run(t, request, s.request("token?lifetime=1", "*/*")...)
+	const rejected = `test "$(curl -s --noproxy '*' --cacert "$1/user/ca.pem" -H "Authorization: Bearer $2" -o /dev/null -w '%{http_code}' "$3")" = 403`
+	s.Host.Await(t, 2*time.Minute, rejected, dir, token, s.base()+"jobs")
+	return token
 }
 
 // URL returns the site's URL for alice. Each option has the form NAME=FILE, where FILE is in s.Files.

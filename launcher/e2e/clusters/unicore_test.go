@@ -1,15 +1,23 @@
 package clusters_test
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/unicorex"
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -60,6 +68,92 @@ func TestUNICOREWithPublicHub(t *testing.T) {
 		t.Errorf("the check returned %+v, want a usable site with a warning", c)
 	}
 	g.WantRealRun(e2e.RealRun{Sites: g.lab() + g.site(), Site: "grid", Jobs: g.server.Jobs})
+}
+
+// TestUNICORECommands uses the zorilla command as a new user would.
+func TestUNICORECommands(t *testing.T) {
+	t.Parallel()
+	g, programs := newUnicoreGrid(t), e2e.BuildPrograms(t)
+	zorilla := func(status int, args ...string) string {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		cmd := g.Net.Command(ctx, append([]string{filepath.Join(programs, "zorilla")}, args...)...)
+		cmd.Dir = g.Dir
+		cmd.Env = []string{"HOME=" + g.Home, "PATH=/usr/bin:/bin", "ZORILLA_PILOT=" + filepath.Join(programs, "zorilla-pilot")}
+		out, err := cmd.CombinedOutput()
+		t.Logf("zorilla %q:\n%s", args, out)
+		if cmd.ProcessState.ExitCode() != status {
+			t.Fatalf("error %v, want exit status %d", err, status)
+		}
+		e2e.Eventually(t, "the server has no jobs", time.Minute, func() bool { return len(g.server.Jobs(t)) == 0 })
+		return string(out)
+	}
+	want := func(out string, parts ...string) {
+		t.Helper()
+		for _, part := range parts {
+			if !strings.Contains(out, part) {
+				t.Errorf("the output lacks %q", part)
+			}
+		}
+	}
+	tokenFile := filepath.Join(g.server.Files, "token")
+	writeToken := func(token string) {
+		if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	writeToken(g.server.Token(t))
+
+	const argument = "a  b $(id -u)"
+	for name, options := range map[string][]string{
+		"password":    {"password_file=password"},
+		"token":       {"token_file=token"},
+		"certificate": {"cert=alice.pem", "key=alice.key"},
+		"key":         {"ssh_key=rsa"},
+	} {
+		want(zorilla(0, "sites", "add", name, g.server.URL(options...).String()), "UNICORE 11.0.0", "batch")
+		want(zorilla(0, "run", "--site", name, "--out", name, "/bin/echo", argument), argument)
+		text, err := os.ReadFile(filepath.Join(g.Dir, name, "receipt.txt"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want(string(text), "unicore://", "gat-shell-")
+		wantShellRemoved(t, e2e.Receipt(t, runner.Result{Out: filepath.Join(g.Dir, name)}).Sites[0])
+	}
+	want(zorilla(0, "sites", "check", "--site", "key"), "UNICORE 11.0.0", "batch")
+	want(zorilla(0, "plan", "--site", "key", "/bin/true"), "/rest/core/jobs")
+
+	want(zorilla(record.ExitSites, "run", "--site", "key", "--set", "key.queue=none", "/bin/true"), "Queue = none", "batch")
+	writeToken(g.server.ExpiredToken(t))
+	want(zorilla(record.ExitSites, "run", "--site", "token", "/bin/true"), tokenFile)
+	anonymous := g.server.URL()
+	anonymous.User = nil
+	want(zorilla(record.ExitSites, "run", "--site", anonymous.String(), "/bin/true"), "token_file=")
+	g.Net.NoLeftovers(t)
+}
+
+// wantShellRemoved checks that a receipt lists one job on the login node, and that nothing is left.
+func wantShellRemoved(t *testing.T, s receipt.Site) {
+	t.Helper()
+	shells := slices.DeleteFunc(s.Resources, func(r receipt.Resource) bool { return r.Kind != record.KindShell })
+	if s.Check != receipt.Clean || len(shells) != 1 || len(shells[0].IDs) != 1 || shells[0].Removed.IsZero() {
+		t.Errorf("the receipt has the verdict %q and the shells %+v, want a clean site and one removed job", s.Check, shells)
+	}
+}
+
+// The job on the login node uses up the quota, so no pilot can be submitted.
+func TestUNICOREQuota(t *testing.T) {
+	t.Parallel()
+	g := newUnicoreGrid(t)
+	g.server.LimitJobs(t, 1)
+	t.Log(g.WantFailure(e2e.BadSite{
+		Site:     e2e.BadURL(g.server.URL("ssh_key=ed25519").String()),
+		Mentions: []string{"Limit of <1>"},
+		Class:    gat.Permanent,
+	}))
+	e2e.Eventually(t, "the server has no jobs", time.Minute, func() bool { return len(g.server.Jobs(t)) == 0 })
+	g.Net.NoLeftovers(t)
 }
 
 func TestUNICOREServerRestarts(t *testing.T) {
