@@ -196,7 +196,11 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 		if !q.Usable {
 			why += format.Because(q.Why)
 		}
-		table.Row(name, limitOf(q), orDash(q.Nodes), fmt.Sprint(q.Free), orDash(q.Slots), why)
+		free := fmt.Sprint(q.Free)
+		if q.Slots == 0 {
+			free = orDash(q.Free) // the scheduler does not count slots, so 0 means unknown
+		}
+		table.Row(name, limitOf(q), orDash(q.Nodes), free, orDash(q.Slots), why)
 	}
 	_ = table.Flush() // a strings.Builder cannot fail
 	for line := range strings.Lines(b.String()) {
