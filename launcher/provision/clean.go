@@ -164,7 +164,7 @@ func (c *cleaner) endShells(ctx context.Context, silence time.Duration) error {
 		return err
 	}
 	defer conn.Close()
-	if err := cleanup.CancelQueued(context.WithoutCancel(ctx), conn, s.deps.Polls, open, silence, nil); err != nil {
+	if err := cleanup.CancelQueued(context.WithoutCancel(ctx), conn, s.deps.Polls, open, cleanup.CancelOptions{Silence: silence}); err != nil {
 		return err
 	}
 	return s.ledger.removeAll(open, "no longer at the server")
