@@ -45,6 +45,7 @@ func TestRealCE(t *testing.T) {
 				"token":         s.testToken,
 				"refusals":      s.testRefusals,
 				"lost response": s.testLostResponse,
+				"abandoned":     s.testAbandoned,
 			} {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
@@ -52,7 +53,10 @@ func TestRealCE(t *testing.T) {
 				})
 			}
 		})
-		eventually(t, "the CE has removed all jobs", func() bool { return len(ce.Jobs(t)) == 0 })
+		empty := func() bool { return len(ce.Jobs(t)) == 0 }
+		eventually(t, "the CE has removed all jobs", empty)
+		t.Run("quota", s.testQuota)
+		eventually(t, "the CE has removed all jobs", empty)
 	})
 }
 
@@ -153,6 +157,32 @@ func (s realSite) testRestart(t *testing.T) {
 	if err := l.Cancel(t.Context(), id); err != nil {
 		t.Error(err)
 	}
+}
+
+// A job that exceeds the user's quota is accepted. It waits, and can be cancelled.
+func (s realSite) testQuota(t *testing.T) {
+	s.LimitJobsPerUser(t, 1)
+	l := open(t, nil, s.target)
+	spec := gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}}
+	first := submit(t, l, spec)
+	eventually(t, "the first job runs", func() bool { return status(t, l, first).State == gat.Running })
+	second := submit(t, l, spec)
+	s.Await(t, stateTimeout, `grep -rq 'per DN limit' /var/spool/arc/jobstatus`)
+	if st := status(t, l, second); st.State != gat.Queued {
+		t.Errorf("the second job is %+v, want it queued", st)
+	}
+	if err := l.Cancel(t.Context(), first, second); err != nil {
+		t.Error(err)
+	}
+}
+
+// The CE removes the files of an ended job, including its script, even if no client cleans the job.
+func (s realSite) testAbandoned(t *testing.T) {
+	l := open(t, nil, s.target)
+	id := submit(t, l, gat.JobSpec{Argv: []string{"/bin/sh", "-c", "echo data >file"}})
+	const filesLeft = `cd /var/spool/arc; grep -qs FINISHED jobstatus/finished/*$1.status || echo running; find sessiondir/$1 -type f`
+	eventually(t, "the job has ended and its files are gone", func() bool { return s.Run(t, filesLeft, string(id)) == "" })
+	awaitEnd(t, l, id)
 }
 
 // lossy is a connection that loses the next response once lose is set.
