@@ -128,9 +128,7 @@ func (s *condor) jobs(ctx context.Context) ([]string, error) {
 
 func (s *condor) fill(ctx context.Context, command string) (int, error) {
 	// A claim can outlive a job that was removed just as it was matched. It would keep a core for many minutes.
-	if _, err := s.Head.Exec(ctx, "condor_vacate", "-all", "-fast"); err != nil {
-		return 0, err
-	}
+	_, _ = s.Head.Exec(ctx, "condor_vacate", "-all", "-fast") // fails if it finds no slot to vacate
 	// In a submit description, $(DOLLAR) is a dollar sign.
 	arguments := `arguments="-c '` + strings.ReplaceAll(command, "$", "$(DOLLAR)") + `'"`
 	_, err := s.Head.ExecAs(ctx, "bob", "condor_submit", "-file", "/dev/null", "executable=/bin/sh", "transfer_executable=false",
