@@ -12,7 +12,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/unicorex"
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -142,16 +141,18 @@ func wantShellRemoved(t *testing.T, s receipt.Site) {
 	}
 }
 
-// The job on the login node uses up the quota, so no pilot can be submitted.
+// The job on the login node uses up the quota, so the run waits until it is interrupted.
 func TestUNICOREQuota(t *testing.T) {
 	t.Parallel()
 	g := newUnicoreGrid(t)
 	g.server.LimitJobs(t, 1)
-	t.Log(g.WantFailure(e2e.BadSite{
-		Site:     e2e.BadURL(g.server.URL("ssh_key=ed25519").String()),
-		Mentions: []string{"Limit of <1>"},
-		Class:    gat.Permanent,
-	}))
+	x := g.Start(workload.Job{App: g.Script("true\n"), Workers: 1}, g.site(), e2e.PollOften)
+	x.Await("the site reports the quota", 3*time.Minute, func(e record.Event) bool {
+		c, ok := e.Data.(record.SiteChanged)
+		return ok && c.State == record.SiteQueued && strings.Contains(c.Reason, "Limit of <1>")
+	})
+	close(x.Graceful)
+	wantShellRemoved(t, e2e.Receipt(t, x.End(time.Minute)).Sites[0])
 	e2e.Eventually(t, "the server has no jobs", time.Minute, func() bool { return len(g.server.Jobs(t)) == 0 })
 	g.Net.NoLeftovers(t)
 }
