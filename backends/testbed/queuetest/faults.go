@@ -158,7 +158,7 @@ func testQuota(s *site) {
 	for _, h := range s.Cluster.Hosts() {
 		s.Cluster.QuotaFull(s.T, h)
 	}
-	spec, out := s.script("echo end")
+	spec, out := s.script("echo end; exec sleep 1009")
 	if !s.NoFiles {
 		spec.Files = []gat.JobFile{{Name: "program", Mode: 0o700, Data: []byte("#!/bin/sh\necho end\nexec sleep 1009\n")}}
 		spec.Argv = []string{"./program"}
