@@ -1,6 +1,7 @@
 package queuetest
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -180,6 +181,7 @@ func testController(s *site) {
 	_, err := s.login.Submit(s.ctx, s.sleeper())
 	s.refused(err, gat.Transient, "", "submit without a controller")
 	s.Logf("submit: %v (%v)", err, time.Since(started))
+	s.wait(cmp.Or(s.PollEvery, pollInterval)) // until the cached listing has expired
 	_, err = s.login.Status(s.ctx, ids...)
 	s.refused(err, gat.Transient, "", "status without a controller")
 	if err := s.login.Cancel(s.ctx, ids...); err != nil {
