@@ -28,6 +28,7 @@
 //	public hub      a hub that pilots of other sites may connect to, at an address in the sites file;
 //	                with --listen, the launcher is one
 //	pilot           our agent on a remote machine; it offers slots
+//	guest           a machine whose owner has joined the session by invitation; it is one pilot, and a site of its own
 //	slot            room for one worker on a pilot
 //	command         the program to run: one of the user's files, or a program that each site has
 //	job             a program with its files and resource request
@@ -226,6 +227,20 @@
 //	pilot TestWrongKinds
 //	launcher/runner TestWrongKinds
 //	overlay/hostile TestEveryReaderIsTested
+//
+// # Guests
+//
+// A guest belongs to another person, so guest and session are protected from each other.
+//
+// An invitation admits its number of guests until it expires or is revoked. Only the launcher admits a
+// guest, and only as a pilot of a new site. Both must have the same version of the protocol.
+//
+//	overlay/ca TestGuestRefused
+//	overlay/ca TestGuestsRaceForOneToken
+//
+// These rules protect the guest's owner from the launcher and from all other nodes.
+//
+// These rules protect the session from a guest, in addition to the rules for any site.
 //
 // # Limits
 //

@@ -58,7 +58,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox,
+		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox || n.boot.Guest != nil,
+		Guest:          n.boot.Guest,
 	}
 	if n.allocation.inJob() {
 		cfg.Preemption = n.preemption

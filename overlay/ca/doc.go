@@ -15,6 +15,9 @@
 // site for one day. A node that joins at a public hub uses [LauncherProtocol], which only the
 // launcher serves.
 //
+// A guest has an [Invitation] instead of a token. The launcher's [GuestList] makes each guest a site
+// of its own.
+//
 // A certificate names a node by two URIs, zorilla://SITE.SESSION/node/ID and
 // zorilla://SITE.SESSION/role/ROLE. The ID is the digest of the node's key. A proof of membership
 // holds the same facts in about 100 bytes, so that it fits in a node's card (see package gossip). A

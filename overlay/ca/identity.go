@@ -44,6 +44,7 @@ type Identity struct {
 	Role    wire.Role
 	Site    string
 	Session wire.SessionID
+	Inviter string // for a guest, the USER@HOST that the launcher claims to be; not safe to print
 
 	key   ed25519.PrivateKey
 	chain [][]byte // leaf first, the CA not included; DER

@@ -33,6 +33,8 @@ type JoinRequest struct {
 	// get a new certificate before the old one expires. A renewal counts against the token's limit on
 	// nodes only at a launcher or hub that has not admitted the node before.
 	Renew *Identity
+	// Guest is set if the token is an [Invitation]. A refusal is then a [GuestError].
+	Guest *wire.GuestJoin
 }
 
 // Join obtains a certificate from the launcher or hub at the other end of raw, which must be a new
@@ -62,7 +64,7 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	if req.Renew != nil {
 		key = req.Renew.key
 	}
-	m := &wire.Join{Token: req.Token}
+	m := &wire.Join{Token: req.Token, Guest: req.Guest}
 	if m.CSR, err = x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key); err != nil {
 		return nil, nil, err
 	}
@@ -103,10 +105,21 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	}
 	_, _ = io.Copy(io.Discard, c) // wait for the node that issued the certificate to close its side first
 	_ = c.CloseWrite()
+	if req.Guest != nil && a.Guest != nil && a.Guest.Refusal != 0 {
+		return nil, nil, &GuestError{*a.Guest}
+	}
 	if a.Error != "" {
 		return nil, nil, fmt.Errorf("%w by the node that issues certificates: %s", ErrRefused, a.Error)
 	}
-	return admitted(a, req.Pin, key, hubKey)
+	id, signer, err := admitted(a, req.Pin, key, hubKey)
+	if err != nil || req.Guest == nil {
+		return id, signer, err
+	}
+	if err := checkGuest(id, a.Guest); err != nil {
+		return nil, nil, err
+	}
+	id.Inviter = a.Guest.Inviter
+	return id, nil, nil
 }
 
 // verifySigner checks that the TLS peer may issue certificates: the CA whose key has the digest pin must

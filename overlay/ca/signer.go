@@ -36,6 +36,7 @@ type Signer struct {
 	mu      sync.Mutex
 	current credentials
 	tokens  map[string]*Token
+	guests  *GuestList // nil if s admits no guests
 }
 
 // credentials are the key and certificates with which a [Signer] issues certificates to new nodes. They
@@ -120,6 +121,9 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 	m, answer, err := s.admit(req, c.ConnectionState())
 	if err != nil {
 		answer = &wire.Admitted{Error: err.Error()}
+		if refused, ok := errors.AsType[*GuestError](err); ok {
+			answer.Guest = &refused.GuestAnswer
+		}
 		err = fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	if werr := wire.WriteFrame(c, answer); err == nil && werr != nil {
@@ -156,10 +160,17 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 		return Member{}, nil, fmt.Errorf("certificate request: %w", err)
 	}
 	id := wire.NodeIDOf(spki)
-	t, err := s.redeem(req.Token, id, func(secret []byte) bool {
+	matches := func(secret []byte) bool {
 		want, err := joinProof(secret, cs)
 		return err == nil && hmac.Equal(want, req.Proof)
-	})
+	}
+	var t Token
+	var guest *wire.GuestAnswer
+	if req.Guest != nil {
+		t, guest, err = s.redeemInvitation(req, id, matches)
+	} else {
+		t, err = s.redeem(req.Token, id, matches)
+	}
 	if err != nil {
 		return Member{}, nil, err
 	}
@@ -171,6 +182,7 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 		return Member{}, nil, err
 	}
 	a := &wire.Admitted{Chain: [][]byte{leaf.Raw}, Time: now.Unix(), Proof: creds.issuer.prove(pub, t.Role, t.Site, creds.id.Session)}
+	a.Guest = guest
 	if creds.intermediate != nil {
 		a.Chain = append(a.Chain, creds.intermediate.Raw)
 	}

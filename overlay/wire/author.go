@@ -96,10 +96,13 @@ func (m *Advert) AppendSigned(b []byte) []byte {
 	for _, p := range m.Needs.Platforms {
 		s = s.text(p)
 	}
-	const exclusive, hasPlacement = 1, 2
+	const exclusive, hasPlacement, guests = 1, 2, 4
 	var flags byte
 	if m.Needs.Exclusive {
 		flags |= exclusive
+	}
+	if m.Needs.Guests {
+		flags |= guests
 	}
 	if m.Needs.Gang > 0 || len(m.Needs.Sites) > 0 {
 		flags |= hasPlacement

@@ -54,6 +54,8 @@ type Requirements struct {
 	Sites []string `cbor:"9,keyasint,omitempty"`
 	// Gang is the number of workers that must all have slots before any of them starts. 0 means 1.
 	Gang uint32 `cbor:"10,keyasint,omitempty"`
+	// Guests lets the workers run at guests too, whatever Sites contains.
+	Guests bool `cbor:"11,keyasint,omitempty"`
 }
 
 // Limits of [Requirements.Sites]. They are small because a [Welcome] message carries the requirements of
@@ -65,6 +67,9 @@ const (
 
 // AllowsSite reports whether workers may run at the named site.
 func (r *Requirements) AllowsSite(name string) bool {
+	if IsGuest(name) {
+		return r.Guests
+	}
 	return len(r.Sites) == 0 || slices.Contains(r.Sites, name)
 }
 

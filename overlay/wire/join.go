@@ -20,6 +20,8 @@ type Join struct {
 	// HubCSR is a second certificate request, with which a hub asks for the right to admit pilots of its
 	// site.
 	HubCSR []byte `cbor:"4,keyasint,omitempty"`
+	// Guest is set if the token is an invitation.
+	Guest *GuestJoin `cbor:"5,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -36,7 +38,7 @@ func (m *Join) Validate() error {
 	if len(m.CSR) == 0 || len(m.CSR) > 2048 || len(m.HubCSR) > 2048 {
 		return invalidf("certificate requests of %d and %d bytes are missing or too large", len(m.CSR), len(m.HubCSR))
 	}
-	return nil
+	return m.Guest.validate()
 }
 
 // Admitted answers a [Join] message with the new node's certificate, or with the reason for a refusal.
@@ -54,6 +56,8 @@ type Admitted struct {
 	// Warrant is the CA's signed permission for a hub to admit pilots, a compact form of the certificate
 	// in the Hub field. The hub appends it to the proof of membership of each node that it admits.
 	Warrant []byte `cbor:"6,keyasint,omitempty"`
+	// Guest is set in the answer to a guest, also if that is refused.
+	Guest *GuestAnswer `cbor:"7,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -75,5 +79,5 @@ func (m *Admitted) Validate() error {
 			return invalidf("certificate of %d bytes is too large", len(c))
 		}
 	}
-	return nil
+	return m.Guest.validate()
 }

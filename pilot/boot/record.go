@@ -132,6 +132,9 @@ type Record struct {
 	// Sandbox means that the workers of all jobs run in a sandbox.
 	Sandbox bool `json:"sandbox,omitempty"`
 
+	// Guest is set if the host's owner has started the pilot with an invitation.
+	Guest *Guest `json:"guest,omitempty"`
+
 	// JobNetwork means that jobs may need a private network. The pilot then tests whether its host allows
 	// one.
 	JobNetwork bool `json:"job_network,omitempty"`
@@ -143,6 +146,14 @@ type Record struct {
 	// transfers, both relayed ones and the hub's own.
 	HubCPU       uint32 `json:"hub_cpu,omitempty"`       // thousandths of a core
 	HubBandwidth uint64 `json:"hub_bandwidth,omitempty"` // bytes per second, both ways together
+}
+
+// Guest holds the settings of a pilot that does not trust its launcher. The fields Cores, Memory, Disk and
+// GPUs of its [Record] are limits that no job can exceed.
+type Guest struct {
+	Trust     bool  `json:"trust,omitempty"`     // the owner accepts a weaker sandbox, or none, if the host has no better one
+	WhenIdle  bool  `json:"when_idle,omitempty"` // workers give way when the owner's programs need the processor
+	Bandwidth int64 `json:"bandwidth,omitempty"` // bytes per second, both ways together; 0 means no limit
 }
 
 // Duration is a time.Duration written as text, such as "10m0s".

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -51,6 +52,8 @@ type Config struct {
 
 	// RequireSandbox confines the workers of all jobs, as the site's key or the host's policy requires.
 	RequireSandbox bool
+	// Guest is set if the host is a guest, whose owner does not trust the launcher.
+	Guest *boot.Guest
 
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.
