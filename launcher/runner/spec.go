@@ -171,6 +171,7 @@ func (j *jobRun) needs() wire.Requirements {
 	}
 	return wire.Requirements{
 		Sites:     j.job.Sites,
+		Guests:    j.job.Guests,
 		Gang:      gang,
 		Cores:     uint32(j.job.Cores),
 		Memory:    j.job.Memory,

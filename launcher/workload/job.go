@@ -63,6 +63,10 @@ type Job struct {
 
 	// Sites restricts the job to these sites of its session. Empty means all sites.
 	Sites []string
+	// Guests lets the job also run at guests, whatever Sites contains.
+	Guests bool
+	// TrustGuests is set if the user trusts guests as much as the user's own sites. It implies Guests.
+	TrustGuests bool
 
 	// GangWait is how long the job keeps pilots reserved while it has fewer than Min slots. Zero means 10
 	// minutes.
@@ -153,7 +157,8 @@ func (j *Job) Needs() sites.Needs {
 
 // AllowsSite reports whether the job may run at the named site of its session.
 func (j *Job) AllowsSite(name string) bool {
-	return len(j.Sites) == 0 || slices.Contains(j.Sites, name)
+	needs := wire.Requirements{Sites: j.Sites, Guests: j.Guests}
+	return needs.AllowsSite(name)
 }
 
 // PackagesMayProvide reports whether the job's packages may contain the named program.

@@ -179,6 +179,8 @@ func splitBinds(values []string) (binds []string) {
 
 // adopt copies to the job the parts of a request that describe the run rather than its program.
 func (j *Job) adopt(spec Spec, machines Machines) (err error) {
+	j.Guests = spec.Guests || spec.TrustGuests
+	j.TrustGuests = spec.TrustGuests
 	j.OnEnd = spec.OnEnd
 	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
 	j.CommandLine = spec.CommandLine

@@ -89,6 +89,13 @@ type Spec struct {
 	// local file, or SITE:/PATH. Empty means the system of each host.
 	Image string `json:"image,omitempty"`
 
+	// Guests lets the job also run at the guests of its session. A guest can read the job's files, arguments
+	// and variables, and can fake its results.
+	Guests bool `json:"guests,omitempty"`
+	// TrustGuests implies Guests. It is required if the job would let a guest run code on this machine or
+	// at the user's own sites.
+	TrustGuests bool `json:"trust_guests,omitempty"`
+
 	// Out is the output directory, which must be new or empty. Empty means zorilla-runs/RUN in Dir. If
 	// Out is Dir itself, result files go where a local run would have put them.
 	Out string `json:"out,omitempty"`
