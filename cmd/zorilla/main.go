@@ -161,6 +161,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		group("Run many jobs on the same machines",
 			upCommand(stdout, stderr),
 			downCommand(stdout, stderr),
+			exitOnQuit(inviteCommand(stdout, stderr)),
 			slurmCommand(stdout, stderr),
 		),
 		group("Clean up",

@@ -56,6 +56,8 @@ type RunActions struct {
 	RunningTasks func(ctx context.Context) ([]RunningTask, error)
 	// Tail fetches the end of a task's output from its host. It is nil if the run is not a sweep.
 	Tail func(ctx context.Context, request TailRequest) (Tail, error)
+	// Guests manages the guests of the session.
+	Guests Inviter
 }
 
 // ServeRun serves the control API of a run on the socket in its directory. The caller closes the server
@@ -79,6 +81,9 @@ func runAPI(dir *record.Dir, actions RunActions) *API {
 	redialRoute.Handle(api, h.redial)
 	runningRoute.Handle(api, h.running)
 	tailRoute.Handle(api, h.tail)
+	guestsRoute.Handle(api, h.guests)
+	inviteRoute.Handle(api, h.invite)
+	revokeRoute.Handle(api, h.revoke)
 	return api
 }
 

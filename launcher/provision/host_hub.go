@@ -180,9 +180,11 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 	port, address := s.request.PublicPort, s.config.Public
 	_, err := h.listen(ctx, wire.Listen{Public: port})
 	if err != nil {
+		s.publicPort.Store(portFailed)
 		err = fmt.Errorf("the hub on %s cannot listen on port %d for other sites: %w", h.Hostname, port, err)
 		err = hint.Errorf(err, "choose another port with --set %s.public=HOST:PORT", s.Name())
 	} else if address != "" { // test the public port; a cloud site has no configured address, and the session opens its firewall itself
+		s.publicPort.Store(portOpen)
 		err = host.DialPublic(ctx, s.deps.Login.Dial, address)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			err = fmt.Errorf("%s refuses connections, although the hub on %s listens on port %d: a firewall rejects them, or the name belongs to another host", address, h.Hostname, port)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -32,6 +34,60 @@ var errNoPublicHub = hint.Errorf(
 func hasPublicHub(listen string, all []sites.PilotRequest, site *sites.Site) bool {
 	return listen != "" || slices.ContainsFunc(all, func(r sites.PilotRequest) bool { return r.Site.Name != site.Name && r.PublicPort != 0 })
 }
+
+// HasPublicHub reports whether the launcher or one of the requested sites is a public hub. For listen, see
+// [Config].Listen.
+func HasPublicHub(listen string, all []sites.PilotRequest) bool {
+	return hasPublicHub(listen, all, new(sites.Site))
+}
+
+// AwaitPublicHubs returns the addresses, HOST:PORT, of the session's public hubs. While none of them accepts
+// connections and one may still start, it waits until ctx ends.
+func (p *Provisioner) AwaitPublicHubs(ctx context.Context) ([]string, error) {
+	if !HasPublicHub(p.cfg.Listen, p.Requests()) {
+		return nil, hint.Errorf(errors.New("no other machine can connect to the session, because it has no public hub"),
+			"if they can reach this machine, start again with --listen HOST:PORT; otherwise with a site that they can reach, and --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud")
+	}
+	for {
+		open, starting, pending := p.publicPorts()
+		switch {
+		case len(open) > 0:
+			return append(open, starting...), nil
+		case !pending:
+			return nil, hint.Errorf(errors.New("the session's public hubs have failed"), "see why with zorilla logs, and start again with another hub or with --listen HOST:PORT")
+		case !backoff.Sleep(ctx, 100*time.Millisecond):
+			return nil, hint.Errorf(errors.New("no public hub of the session is up yet"), "try again when zorilla ps shows that its site is up; a cloud starts its hub only for a job")
+		}
+	}
+}
+
+// publicPorts returns the addresses of the public hubs that accept connections, and of those that have not
+// started yet. A cloud's hub has no address before it starts, so pending reports whether any hub may start.
+func (p *Provisioner) publicPorts() (open, starting []string, pending bool) {
+	if p.cfg.Listen != "" {
+		open = append(open, p.cfg.Listen)
+	}
+	for _, r := range p.Requests() {
+		s, address := p.Site(r.Site.Name), r.Site.Public
+		switch {
+		case r.PublicPort == 0:
+		case s != nil && (s.Failure() != nil || s.publicPort.Load() == portFailed):
+		case address == "":
+			pending = true
+		case s != nil && s.publicPort.Load() == portOpen:
+			open = append(open, address)
+		default:
+			starting, pending = append(starting, address), true
+		}
+	}
+	return append(open, p.deps.Cloud.PublicHubs("")...), starting, pending
+}
+
+// The results of opening a site's public port. Zero means that no hub has tried yet.
+const (
+	portOpen = iota + 1
+	portFailed
+)
 
 // fixedPublicHubs returns the addresses, HOST:PORT, that the sites file gives for the public hubs
 // of the other sites, and then the launcher's. A hub on a rented host has no address before it runs.

@@ -55,6 +55,8 @@ type SiteChanged struct {
 	Platform  string    `json:"platform,omitempty"`  // operating system and architecture, such as "linux/amd64"
 	Leftovers int       `json:"leftovers,omitempty"` // number of resources that the cleanup could not remove
 
+	Guest string `json:"guest,omitempty"` // for a guest: USER@HOST, as the guest claims it
+
 	// The following fields are set for sites with a batch scheduler.
 
 	// Files is the source of the pilot executable for compute nodes: a directory, "fetched from the hub"
@@ -167,6 +169,7 @@ const (
 	WarnPackagesDiffer  WarningCode = "packages-differ"  // workers have other packages than this machine, or than another site
 	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
 	WarnEmulated        WarningCode = "emulated"         // virtual machines run without KVM
+	WarnAwaitsGuests    WarningCode = "awaits-guests"    // a job has no room, and waits for guests
 )
 
 // WorkerWarning returns a warning about one worker.

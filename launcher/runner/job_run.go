@@ -65,6 +65,7 @@ type jobRun struct {
 	started   atomic.Bool        // the program of some worker has started
 	isOver    atomic.Bool        // the job has ended
 	resumable bool               // another launcher can take the job over
+	stalled   bool               // the user knows that the job waits for guests; used only by [jobTable.Tick]
 }
 
 // jobFiles are a job's directories and record on this machine.
@@ -354,6 +355,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	j.demand.Open()
 	standby := sites.NamesOf(j.cfg.Sites, func(s *sites.Site) bool { return provision.TraitsOf(s).Deferred })
 	j.events.Emit(record.JobSubmitted{Standby: standby})
+	j.announceGuests()
 	return nil
 }
 

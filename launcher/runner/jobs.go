@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -48,7 +49,7 @@ func (t *jobTable) add(j *jobRun, list []*sites.Site) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.jobs[j.jobID] = e
-	for _, state := range t.statesOf(list) {
+	for _, state := range append(t.statesOf(list), t.guestsUp()...) {
 		if j.job.AllowsSite(state.Site) {
 			j.events.Emit(state)
 		}
@@ -129,6 +130,19 @@ func (t *jobTable) statesOf(list []*sites.Site) (states []record.SiteChanged) {
 	return states
 }
 
+// guestsUp returns the latest event of each guest that is up. The caller must hold t.mu.
+func (t *jobTable) guestsUp() (states []record.SiteChanged) {
+	for name, state := range t.siteStates {
+		if wire.IsGuest(name) && state.State == record.SiteUp {
+			states = append(states, state)
+		}
+	}
+	slices.SortFunc(states, func(a, b record.SiteChanged) int {
+		return cmp.Or(cmp.Compare(len(a.Site), len(b.Site)), cmp.Compare(a.Site, b.Site)) // by number
+	})
+	return states
+}
+
 // forward copies a session's event about a site or pilot, a warning, a note or the progress of a step to the
 // event streams of the jobs that may use that site. It ignores other events.
 func (t *jobTable) forward(e record.Event) {
@@ -183,6 +197,7 @@ func (t *jobTable) Tick() {
 			j.checkOutDir()
 			j.countTasks()
 			j.reportTransfer(false)
+			j.reportWaitForGuests()
 		})
 	}
 }

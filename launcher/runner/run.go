@@ -7,7 +7,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -56,7 +55,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	}
 	pilots := j.dedicatedPilots()
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
-	if err := sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
+	if err := j.checkCapacity(provision.Requests(cfg.Sites, pilots.Needs)); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
 	var keys *record.Keys

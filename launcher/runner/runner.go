@@ -195,7 +195,7 @@ func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
 // serveControl opens the socket in a run's state directory through which other zorilla commands control
 // the run. The sweep is nil if the run is a session or another kind of job.
 func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), sweep *sweepRun) (*control.Server, error) {
-	actions := control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay}
+	actions := control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay, Guests: r.session.Guests}
 	if sweep != nil {
 		actions.RunningTasks = sweep.runningTasks
 		actions.Tail = sweep.tail

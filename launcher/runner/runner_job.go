@@ -37,8 +37,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	requests := slices.DeleteFunc(slices.Clone(r.session.Requests()), func(r sites.PilotRequest) bool { return !job.AllowsSite(r.Site.Name) })
-	if err := sites.CapacityOf(j.job.Wanted(), requests).Err(); err != nil {
+	if err := j.checkCapacity(r.session.Requests()); err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, r.addHint(err))
 	}
 	if err := j.open(func() error { return r.createJobRecord(j) }); err != nil {

@@ -36,6 +36,9 @@ type Demand struct {
 	ranks    map[uint32]job.Change  // state of the newest attempt of each rank
 	failed   error                  // why the job was ended for lack of pilots
 
+	awaitsGuests bool      // the job has no room, and only guests can provide some
+	noRoomSince  time.Time // when the job first had no room and no site could provide more; zero before that
+
 	tasks, left   int       // a sweep's number of tasks at its start, and now
 	lastSatisfied time.Time // when the job last had all the workers that it wanted
 }
@@ -126,6 +129,16 @@ func (d *Demand) mayUse(site string) bool {
 	return d.needs.AllowsSite(site) && !slices.Contains(d.unfit, site)
 }
 
+// AwaitsGuests returns why the job has no room, if the job is waiting for guests. Otherwise it returns nil.
+func (d *Demand) AwaitsGuests() error {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	if !d.awaitsGuests || d.over {
+		return nil
+	}
+	return d.explain(d.room(), d.job.Min)
+}
+
 // count returns the number of ranks whose newest attempt is in one of the given states.
 func (d *Demand) count(changes ...job.Change) (n int) {
 	for _, c := range d.ranks {
@@ -137,7 +150,7 @@ func (d *Demand) count(changes ...job.Change) (n int) {
 }
 
 // failIfNoRoom ends the job if the running pilots have no room for it. It is called only when no site can start
-// further pilots on which a worker may fit.
+// further pilots on which a worker may fit. A job that may run at guests continues while guests are expected.
 func (d *Demand) failIfNoRoom() {
 	if d.count(job.Exited, job.Done) >= d.job.Workers {
 		return // do not fail the job: all its programs have exited, and their results may still be on a head node
@@ -148,6 +161,12 @@ func (d *Demand) failIfNoRoom() {
 		need = 1 // room for one worker is enough, because lost workers can restart in the slots of workers that end
 	}
 	if room >= need {
+		return
+	}
+	now := time.Now()
+	d.noRoomSince = cmp.Or(d.noRoomSince, now)
+	d.awaitsGuests = d.needs.Guests && d.u.expectsGuests != nil && d.u.expectsGuests(now, d.noRoomSince)
+	if d.awaitsGuests {
 		return
 	}
 	d.failed = d.explain(room, need)

@@ -104,6 +104,7 @@ func (s *Session) peerUp(p wire.Peer) {
 	s.history.Joined(p)
 	s.requestSave()
 	s.Supply.peerUp(p)
+	s.Guests.peerUp(p) // after the supply has counted the pilot, because jobs now stop waiting for it
 	if p.Role == wire.RoleLauncher {
 		return
 	}
@@ -123,6 +124,7 @@ func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
 		s.history.Left(p.ID)
 		s.requestSave()
 	}
+	s.Guests.peerDown(p, reason) // before the supply decides whether jobs wait for the guest
 	s.Supply.peerDown(p, reason)
 	if p.Role == wire.RoleLauncher {
 		return

@@ -30,6 +30,7 @@ const cleanTimeout = time.Minute
 // pilots. Its methods are safe for concurrent use. Its exported fields do not change after [Open].
 type Session struct {
 	Supply   *Supply
+	Guests   *Guests
 	Agent    *agent.Agent // runs the launcher's node
 	Endpoint *transport.Endpoint
 
@@ -86,6 +87,8 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		return nil, err
 	}
 	signer := authority.Signer(identity)
+	s.Guests = newGuests(s, authority.Pin(), signer)
+	s.Supply.expectsGuests = s.Guests.expected
 	if err := s.newNode(identity, signer, streams); err != nil {
 		return nil, err
 	}

@@ -24,6 +24,8 @@ type Supply struct {
 	giveUp   func(wire.JobID)
 	over     atomic.Bool
 
+	expectsGuests func(now, since time.Time) bool // see [Guests.expected]; nil means never
+
 	mu         sync.Mutex
 	sites      []source
 	undetected int                       // the number of sites whose hosts are still being probed for a scheduler
@@ -235,7 +237,8 @@ func (d *Demand) allowsAny(match func(source) bool) bool {
 func (d *Demand) unpaidRoom() (room int) {
 	for id, p := range d.u.peers {
 		r := named(d.u.sites, p.Site)
-		if r != nil && !r.Paid() && d.excluded[id] == "" && p.Offer.Slots > p.Offer.Busy {
+		unpaid := r != nil && !r.Paid() || wire.IsGuest(p.Site)
+		if unpaid && d.excluded[id] == "" && p.Offer.Slots > p.Offer.Busy {
 			room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
 		}
 	}
@@ -347,6 +350,7 @@ func (u *Supply) update(f func()) {
 	}
 	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r source) bool { return !r.MayGrow() })
 	for _, d := range u.demands {
+		d.awaitsGuests = false
 		if waiting(d) && !slices.ContainsFunc(growing, func(r source) bool { return d.mayFit(r.Name()) }) {
 			d.failIfNoRoom()
 		}

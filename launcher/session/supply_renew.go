@@ -32,10 +32,16 @@ type lifetime struct{ end, renew time.Time }
 func (u *Supply) renews() bool { return u.idle > 0 }
 
 // tick makes the sites re-check the demand, because it changes with time: wall times run out, and jobs
-// wait longer than longWait.
+// wait longer than longWait. It also ends the jobs that have waited for guests in vain.
 func (u *Supply) tick() {
 	if u.renews() {
 		u.nudge()
+	}
+	u.mu.Lock()
+	waiting := slices.ContainsFunc(u.demands, func(d *Demand) bool { return d.awaitsGuests })
+	u.mu.Unlock()
+	if waiting {
+		u.Changed()
 	}
 }
 

@@ -106,6 +106,16 @@ func (l *GuestList) List() (invited []Invited, guests []Guest) {
 	return invited, guests
 }
 
+// Invitations returns all invitations, oldest first.
+func (l *GuestList) Invitations() (invited []Invited) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, i := range l.invited {
+		invited = append(invited, *i)
+	}
+	return invited
+}
+
 // invitation returns the invitation with the given ID, or nil. The caller holds l.mu.
 func (l *GuestList) invitation(id string) *Invited {
 	if n := slices.IndexFunc(l.invited, func(i *Invited) bool { return i.ID == id }); n >= 0 {
