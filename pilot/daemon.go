@@ -2,11 +2,13 @@ package pilot
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +38,7 @@ type daemon struct {
 	program string // a path by which this process can execute its own binary
 	started time.Time
 	signals signals
+	owner   *owner // nil unless the host is a guest
 
 	allocation  allocation
 	permit      *permit
@@ -52,8 +55,9 @@ type daemon struct {
 	unresponsive chan struct{} // signals that the current hub has stopped answering
 }
 
-// runDaemon prepares the host, runs the node, and removes the session directory afterwards.
-func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program string) (err error) {
+// runDaemon prepares the host, runs the node, and removes the session directory afterwards. The owner is
+// nil unless the host is a guest.
+func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program string, owner *owner) (err error) {
 	began := time.Now()
 	signals := catchSignals()
 	defer signals.release()
@@ -108,7 +112,12 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		}
 		boot = &here
 	}
-	dir, err := sessiondir.Enter(boot.Base, boot.Session)
+	name := boot.Session
+	if boot.Guest != nil {
+		// The inviter must not choose the directory, which could be that of one of the owner's own sessions.
+		name = wire.SessionID(strings.ToLower(rand.Text()[:len(name)]))
+	}
+	dir, err := sessiondir.Enter(boot.Base, name)
 	if err != nil {
 		return err
 	}
@@ -144,6 +153,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		program:      program,
 		started:      began,
 		signals:      signals,
+		owner:        owner,
 		allocation:   alloc,
 		permit:       permit,
 		env:          env,

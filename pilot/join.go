@@ -103,10 +103,14 @@ func requestOf(b *boot.Record) (ca.JoinRequest, error) {
 		return ca.JoinRequest{}, err
 	}
 	secret, err := hex.DecodeString(b.Secret)
-	return ca.JoinRequest{
+	request := ca.JoinRequest{
 		Pin:        pin,
 		Token:      b.Token,
 		Secret:     secret,
 		WantSigner: b.Role == wire.RoleHub,
-	}, err
+	}
+	if b.Guest != nil {
+		request.Guest = &b.Guest.Join
+	}
+	return request, err
 }

@@ -27,6 +27,8 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		n.preemption.Record(reason)
 		stopJoin(errors.New("received signal " + signal))
 		switch {
+		case n.owner != nil: // Ctrl-C reaches the pilot twice: from the terminal, and from the owner's process
+			n.leaveAsGuest(reason)
 		case earlier == 0 && n.allocation.inJob():
 			n.drainWithin(reason, killAfter)
 		case earlier == 0:

@@ -130,7 +130,12 @@ func agentMain(policy, self, session, bootFile string) error {
 			return err
 		}
 	}
-	return runDaemon(context.Background(), boot, policy, self, program)
+	ctx := context.Background()
+	if boot.Guest == nil {
+		return runDaemon(ctx, boot, policy, self, program, nil)
+	}
+	reportToOwner(ctx, os.Stdout, func(o *owner) error { return runDaemon(ctx, boot, policy, self, program, o) })
+	return nil
 }
 
 // readBootFrom reads the agent's startup configuration (boot record) from standard input ("-") or from a

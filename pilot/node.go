@@ -92,7 +92,11 @@ func (d *daemon) runNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.agent.Run(ctx, n.ep, cfg)
+	err = n.agent.Run(ctx, n.ep, cfg)
+	if n.owner != nil {
+		n.owner.left = n.agent.Left()
+	}
+	return err
 }
 
 // open creates the node's service and its endpoint, and listens on its socket.
@@ -195,6 +199,10 @@ func (n *node) newHub(ctx context.Context) *hub.Hub {
 // joinWithinLease waits until the node is admitted, for at most its lease. cancel must be the cancel
 // function of ctx.
 func (n *node) joinWithinLease(ctx context.Context, cancel context.CancelCauseFunc) (*ca.Identity, *ca.Signer, error) {
+	if n.owner != nil {
+		identity, err := n.joinAsGuest(ctx)
+		return identity, nil, err
+	}
 	lease := time.AfterFunc(time.Duration(n.boot.Lease), func() { cancel(errLeaseExpired) })
 	defer lease.Stop()
 	identity, signer, err := n.join(ctx, n.request)

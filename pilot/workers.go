@@ -61,6 +61,9 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox || n.boot.Guest != nil,
 		Guest:          n.boot.Guest,
 	}
+	if n.owner != nil {
+		cfg.Observer = n.owner
+	}
 	if n.allocation.inJob() {
 		cfg.Preemption = n.preemption
 	}

@@ -162,6 +162,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			upCommand(stdout, stderr),
 			downCommand(stdout, stderr),
 			exitOnQuit(inviteCommand(stdout, stderr)),
+			joinCommand(stdout, stderr),
 			slurmCommand(stdout, stderr),
 		),
 		group("Clean up",

@@ -154,6 +154,9 @@ type Guest struct {
 	Trust     bool  `json:"trust,omitempty"`     // the owner accepts a weaker sandbox, or none, if the host has no better one
 	WhenIdle  bool  `json:"when_idle,omitempty"` // workers give way when the owner's programs need the processor
 	Bandwidth int64 `json:"bandwidth,omitempty"` // bytes per second, both ways together; 0 means no limit
+
+	// Join is sent to the launcher. The [Record] has no Site, because the launcher chooses that.
+	Join wire.GuestJoin `json:"join"`
 }
 
 // Duration is a time.Duration written as text, such as "10m0s".

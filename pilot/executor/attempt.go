@@ -117,6 +117,8 @@ func (t *attempt) startFailure(err error) wire.Result {
 	if t.killer.wasKilled() {
 		reason = wire.ExitKilled
 		err = errors.New("the worker was stopped before it started")
+	} else if t.x.Observer != nil {
+		t.x.Observer.Refused(t.start.Key.Job, err)
 	}
 	t.log.Warn("cannot start worker", "error", err)
 	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}

@@ -54,6 +54,8 @@ type Config struct {
 	RequireSandbox bool
 	// Guest is set if the host is a guest, whose owner does not trust the launcher.
 	Guest *boot.Guest
+	// Observer, if not nil, is told which programs start.
+	Observer Observer
 
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.

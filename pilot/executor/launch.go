@@ -102,6 +102,7 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 // startInside starts a process inside the launch's namespaces, mounts, filters and image. Every process that runs
 // code of the job or of its packages must start this way, and its exit must be awaited with [launch.wait].
 func (l *launch) startInside(ctx context.Context, spec process.Spec) (*process.Process, error) {
+	l.observeStart(spec.Argv)
 	if l.machine != nil {
 		return l.machine.start(ctx, l, spec)
 	}
