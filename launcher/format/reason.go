@@ -65,6 +65,10 @@ func Reason(r wire.Reason) string {
 		return "the traffic quota is nearly used up"
 	case wire.ReasonNotNeeded:
 		return "the instance is no longer needed"
+	case wire.ReasonRevoked:
+		return "the invitation was revoked"
+	case wire.ReasonReplaced:
+		return "the guest has joined again as another node"
 
 	// Reasons why a node is considered dead.
 	case wire.ReasonKilled:

@@ -45,6 +45,7 @@ type Keys struct {
 	Sites     []string // site names in order; the names of the sites' sockets depend on the order
 	Added     [][]byte // the sites that were added while the session ran, in gob encoding; see [Keys.AddSite]
 	Tokens    map[string][]wire.Token
+	Guests    json.RawMessage       `json:",omitempty"` // the session's invitations and guests; see [Keys.SetGuests]
 	Sweeps    map[string]SavedSweep // the sweeps that can be taken over, by the names of their runs
 
 	mu   sync.Mutex
@@ -159,6 +160,23 @@ func (k *Keys) AddToken(site string, t wire.Token) error {
 		k.Tokens = make(map[string][]wire.Token)
 	}
 	k.Tokens[key] = append(list[max(0, len(list)+1-maxTokens):], t)
+	return k.write()
+}
+
+// SetGuests saves the session's invitations and guests, so that the next launcher admits and refuses the same
+// ones. It calls encode while it holds the lock, so that an older list never replaces a newer one. It does
+// nothing on nil Keys.
+func (k *Keys) SetGuests(encode func() ([]byte, error)) error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	data, err := encode()
+	if err != nil || bytes.Equal(data, k.Guests) {
+		return err
+	}
+	k.Guests = data
 	return k.write()
 }
 

@@ -115,7 +115,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Times:         set.Name().Times,
 		Size:          set.Size(),
 		Holders:       []wire.NodeID{j.session.NodeID()},
-		Swarm:         session.SwarmFrom(j.session.Requests(), want.Workers),
+		Swarm:         session.SwarmFrom(j.session.Requests(), want.Workers, j.mayGetGuests(j.session.Requests())),
 		Umask:         uint16(want.Umask),
 
 		Channel: want.Channel != "",

@@ -23,6 +23,7 @@ import (
 const (
 	publicHubTimeout = 30 * time.Second // how long a new invitation waits for a public hub that is starting
 	arrivalTimeout   = 2 * time.Minute  // how long jobs wait for an admitted guest to connect
+	farewellTimeout  = 2 * time.Second  // how long a closing session waits for its guests to confirm their departure
 	maxGuestName     = 64               // bytes of a guest's name that are shown
 )
 
@@ -44,14 +45,81 @@ type guestSite struct {
 	due    time.Time   // until when jobs wait for the guest to connect
 }
 
-// newGuests makes signer admit the guests of s.
-func newGuests(s *Session, pin ca.Pin, signer *ca.Signer) *Guests {
+// newGuests makes signer admit the guests of s, including those of a previous launcher.
+func newGuests(s *Session, pin ca.Pin, signer *ca.Signer) (*Guests, error) {
 	g := &Guests{s: s, pin: pin, sites: make(map[string]*guestSite)}
 	g.list.Inviter = record.UserName() + "@" + record.OnThisMachine().Name
 	g.list.Version = s.cfg.Record.Ledger.Header().Version
 	g.list.Admitted = g.admitted
 	signer.AdmitGuests(&g.list)
-	return g
+	if s.cfg.Resumed != "" && s.cfg.Keys.Guests != nil {
+		return g, g.list.Restore(s.cfg.Keys.Guests)
+	}
+	return g, nil
+}
+
+// resume applies the previous launcher's list of guests to the launcher's node, which has just started.
+func (g *Guests) resume() {
+	_, guests := g.list.List()
+	g.mu.Lock()
+	for _, guest := range guests {
+		if guest.Revoked {
+			g.absent(g.site(guest), record.SiteRevoked, 0)
+		} else {
+			g.absent(g.site(guest), record.SiteAway, arrivalTimeout)
+		}
+	}
+	g.mu.Unlock()
+	_ = g.expel(g.s.life, guests...) // fails only if the session has ended
+}
+
+// expel shuts the invalid nodes of guests out of the session.
+func (g *Guests) expel(ctx context.Context, guests ...ca.Guest) error {
+	var list []wire.Expulsion
+	for _, guest := range guests {
+		if x, ok := guest.Expulsion(); ok {
+			list = append(list, x)
+		}
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	return g.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) { n.Expel(now, list) })
+}
+
+// save stores the list for a launcher that takes the session over.
+func (g *Guests) save() error {
+	if err := g.s.cfg.Keys.SetGuests(g.list.Save); err != nil {
+		return fmt.Errorf("cannot save the list of guests for zorilla attach: %w", err)
+	}
+	return nil
+}
+
+// dismiss tells all guests that the session has ended. It waits briefly for them to leave, because the message
+// may have to pass through a hub that is about to stop.
+func (g *Guests) dismiss(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, farewellTimeout)
+	defer cancel()
+	g.s.Agent.Do(func(now time.Duration, n *core.Node) {
+		n.Retire(now, wire.AllGuests, wire.Reason{Code: wire.ReasonRunOver})
+	})
+	for ctx.Err() == nil {
+		changed := g.s.Supply.NextChange()
+		if !slices.ContainsFunc(g.s.Supply.Pilots(), func(p wire.Peer) bool { return wire.IsGuest(p.Site) }) {
+			break
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, site := range g.sites {
+		if site.status.State == record.SiteUp {
+			g.absent(site, record.SiteLeft, 0)
+		}
+	}
 }
 
 // Invite returns a token that admits count guests within the given time.
@@ -62,6 +130,9 @@ func (g *Guests) Invite(ctx context.Context, count int, valid time.Duration) (re
 	}
 	expires := time.Now().Add(valid)
 	secret, err := g.list.Invite(count, expires)
+	if err == nil {
+		err = g.save()
+	}
 	if err != nil {
 		return record.Token{}, err
 	}
@@ -138,11 +209,7 @@ func (g *Guests) Revoke(ctx context.Context, name string) ([]string, error) {
 		g.absent(g.site(guest), record.SiteRevoked, 0)
 	}
 	g.mu.Unlock()
-	err := g.s.Agent.Call(ctx, func(now time.Duration, n *core.Node) {
-		for _, name := range names {
-			n.Retire(now, name, wire.Reason{Code: wire.ReasonRetired})
-		}
-	})
+	err := errors.Join(g.save(), g.expel(ctx, revoked...))
 	g.s.Supply.Changed()
 	return names, err
 }
@@ -165,8 +232,14 @@ func printableName(name string) string {
 // admitted implements [ca.GuestList.Admitted].
 func (g *Guests) admitted(guest ca.Guest, _ wire.NodeID) {
 	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.site(guest).due = time.Now().Add(arrivalTimeout)
+	if site := g.site(guest); site.status.State != record.SiteRevoked {
+		site.due = time.Now().Add(arrivalTimeout)
+	}
+	g.mu.Unlock()
+	if err := g.save(); err != nil {
+		g.s.cfg.Events.Emit(record.Warned{Site: guest.Site, Text: err.Error()})
+	}
+	_ = g.expel(g.s.life, guest) // fails only if the session has ended
 }
 
 // peerUp records a node that has joined. It ignores nodes that are not guests.
@@ -191,6 +264,8 @@ func (g *Guests) peerDown(p wire.Peer, reason wire.Reason) {
 	defer g.mu.Unlock()
 	switch site := g.sites[p.Site]; {
 	case site == nil || site.up != p.ID:
+	case reason.Code == wire.ReasonReplaced:
+		g.absent(site, record.SiteAway, arrivalTimeout)
 	case mayReturn(reason.Code):
 		g.absent(site, record.SiteAway, g.s.cfg.Leases.Worker)
 	default:

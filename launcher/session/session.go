@@ -87,7 +87,10 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		return nil, err
 	}
 	signer := authority.Signer(identity)
-	s.Guests = newGuests(s, authority.Pin(), signer)
+	s.Guests, err = newGuests(s, authority.Pin(), signer)
+	if err != nil {
+		return nil, err
+	}
 	s.Supply.expectsGuests = s.Guests.expected
 	if err := s.newNode(identity, signer, streams); err != nil {
 		return nil, err
@@ -112,6 +115,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	s.provisioner = s.newProvisioner(authority, signer)
 	s.unwatch = context.AfterFunc(ctx, s.provisioner.Halt)
 	s.wg.Go(func() { s.runNode(identity) })
+	s.Guests.resume() // before any guest can connect
 	if public != nil {
 		s.wg.Go(func() { s.servePublic(public) })
 	}
@@ -214,6 +218,7 @@ func (s *Session) Close() {
 			s.log.Warn("cannot cancel the job", "job", id.Short(), "error", err)
 		}
 	}
+	s.Guests.dismiss(ctx)
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())
 	s.stopNode()
 }

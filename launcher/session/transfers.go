@@ -23,9 +23,12 @@ const (
 )
 
 // SwarmFrom returns the minimum size in bytes of a file set that the pilots of a job fetch from each
-// other. Zero means that they never do.
-func SwarmFrom(requests []sites.PilotRequest, workers int) int64 {
+// other. Zero means that they never do. If guests is set, each worker may run at another guest.
+func SwarmFrom(requests []sites.PilotRequest, workers int, guests bool) int64 {
 	pilots := 0
+	if guests {
+		pilots = workers
+	}
 	for _, r := range requests {
 		traits := provision.TraitsOf(r.Site)
 		switch {

@@ -46,9 +46,18 @@ type Guest struct {
 	Name       string      // USER@HOST, as the guest claims it; not safe to print
 	Invitation string      // the ID of its invitation
 	Node       wire.NodeID // the guest's newest node
+	Returns    uint32      // how often a new node has replaced the previous one
 	Revoked    bool
 
 	key wire.GuestKey
+}
+
+// Expulsion returns the order that shuts out the guest's invalid nodes. It reports false if there are none.
+func (g Guest) Expulsion() (wire.Expulsion, bool) {
+	if g.Revoked {
+		return wire.Revocation(g.Site), true
+	}
+	return wire.Expulsion{Site: g.Site, Except: g.Node, Serial: g.Returns}, g.Returns > 0
 }
 
 // Invite adds an invitation that admits count guests until it expires, and returns its secret. Guests
@@ -145,6 +154,7 @@ func (l *GuestList) redeem(req *wire.Join, node wire.NodeID, matches func(secret
 		g := l.guests[n]
 		if g.Node != node {
 			replaced, g.Node = g.Node, node
+			g.Returns++
 		}
 		return *g, replaced, 0
 	case i.Used >= i.Count:

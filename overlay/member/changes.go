@@ -75,7 +75,7 @@ func (n *Node) mayManage(l *Link) bool {
 // Only launchers store the nodes that have joined.
 func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, down []wire.NodeID, why []wire.Reason) {
 	for _, p := range up {
-		if ps.wasRequeued(p.ID) {
+		if ps.wasRequeued(p.ID) || ps.IsExpelled(&p) {
 			continue
 		}
 		if ps.Config.Role == wire.RoleLauncher && p.Role != wire.RolePilot {

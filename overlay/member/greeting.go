@@ -66,6 +66,8 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		n.peers.down(now, []wire.NodeID{id}, id, m.Reason, true)
 	case *wire.Remains:
 		n.peers.handleRemains(l, m)
+	case *wire.Expel:
+		n.receiveExpel(now, l, m)
 	case *wire.Tokens:
 		if l.Peer.Role == wire.RoleLauncher && n.Config.Role == wire.RoleHub {
 			n.fx.Tokens = append(n.fx.Tokens, m.Tokens)
@@ -100,7 +102,8 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	if l.Peer.Role == wire.RoleHub {
 		n.sendTokens(l.Peer.ID, l.Peer.Site)
 	}
-	if n.isRetired(l.Peer.Site) {
+	n.sendAllExpulsions(l)
+	if _, retired := n.retirement(l.Peer.Site); retired {
 		n.sendRetire(now)
 	}
 }

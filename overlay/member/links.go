@@ -17,6 +17,8 @@ type linkTable struct {
 	list   []*Link               // the open links, sorted by the peer's ID
 	index  map[wire.NodeID]*Link // the links by ID; nil when there are few
 
+	expulsions map[string]wire.Expulsion // the newest expulsion of each guest, by site; see [Node.Expel]
+
 	lastContact         time.Duration // time of the latest sign of life from a launcher or from a node that manages a job; see Config.Lease
 	lastLauncherContact time.Duration // time of the latest message from a launcher over a link
 	lastRemoteContact   time.Duration // on a launcher: time of the latest message from another machine

@@ -94,7 +94,7 @@ type Node struct {
 	pingAt   time.Duration
 	helloAt  time.Duration         // when to resend unanswered Hello messages to neighbours; 0 if all were answered
 	retireAt time.Duration         // when to repeat the request to nodes to leave the session; 0 if no node is being asked to leave
-	orders   map[string]siteOrders // on a launcher: for each site, the tokens with which pilots join and whether its nodes must leave; the key "" stands for all sites
+	orders   map[string]siteOrders // on a launcher: for each site, the tokens with which pilots join and whether its nodes must leave; the key "" stands for all sites, and wire.AllGuests for all guests
 }
 
 // New returns a node that has just started.
@@ -217,6 +217,10 @@ type Effects struct {
 	// Sends are the messages to pass to the transport.
 	// Roles: all.
 	Sends []Send
+
+	// Expulsions name the nodes of guests whose connections and streams the caller must refuse from now on.
+	// Roles: all.
+	Expulsions []wire.Expulsion
 
 	// Tokens are lists of join tokens. Each list replaces the tokens with which a hub admits pilots.
 	// Roles: hub.

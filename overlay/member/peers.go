@@ -132,7 +132,7 @@ func (ps *peers) describe(id wire.NodeID) wire.Peer {
 // up adds or updates a reachable peer. The via argument is the hub through which the peer is reached, or
 // zero if this node has a link to it.
 func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
-	if ps.known == nil || p.ID == ps.Config.ID {
+	if ps.known == nil || p.ID == ps.Config.ID || ps.IsExpelled(p) {
 		return
 	}
 	old := ps.known[p.ID]

@@ -43,7 +43,8 @@ func (n *Node) sendTokens(hub wire.NodeID, site string) {
 	}
 }
 
-// Retire asks all nodes of a site to leave, now and whenever one connects. An empty site means all sites.
+// Retire asks all nodes of a site to leave, now and whenever one connects. An empty site means all sites,
+// and [wire.AllGuests] means all guests.
 // Retire does nothing unless this node is a launcher.
 func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	if n.Config.Role != wire.RoleLauncher {
@@ -53,8 +54,16 @@ func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	n.sendRetire(now)
 }
 
-func (n *Node) isRetired(site string) bool {
-	return n.orders[site].retired || n.orders[""].retired
+// retirement reports whether the nodes of a site must leave, and why.
+func (n *Node) retirement(site string) (wire.Reason, bool) {
+	o := n.orders[site]
+	if !o.retired && wire.IsGuest(site) {
+		o = n.orders[wire.AllGuests]
+	}
+	if !o.retired {
+		o = n.orders[""]
+	}
+	return o.reason, o.retired
 }
 
 // sendRetire asks the nodes of the sites given to [Node.Retire] to leave the session. It sends the request
@@ -62,17 +71,14 @@ func (n *Node) isRetired(site string) bool {
 func (n *Node) sendRetire(now time.Duration) {
 	n.retireAt = 0
 	for _, p := range n.peers.peers() {
-		if !n.isRetired(p.Site) || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedBySiteHub(p) {
+		reason, retired := n.retirement(p.Site)
+		if !retired || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedBySiteHub(p) {
 			continue
-		}
-		o := n.orders[p.Site]
-		if !o.retired {
-			o = n.orders[""]
 		}
 		if l := n.Link(p.ID); l != nil && l.Routed {
 			n.probeRoutedLink(now, l)
 		}
-		n.Send(p.ID, &wire.Retire{Reason: o.reason})
+		n.Send(p.ID, &wire.Retire{Reason: reason})
 		n.retireAt = now + retireInterval
 	}
 }

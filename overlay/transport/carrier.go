@@ -122,6 +122,8 @@ func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 	switch {
 	case e.identity != nil && p.ID == e.identity.ID:
 		return errors.New("the node has connected to itself")
+	case e.isExpelledLocked(p):
+		return errExpelled
 	case !c.peer.ID.IsZero() && c.peer.ID != p.ID:
 		return fmt.Errorf("%w: the connection of node %s was used by node %s", ca.ErrUntrusted, c.peer.ID.Short(), p.ID.Short())
 	}
@@ -311,6 +313,9 @@ func (c *carrier) authenticate(ctx context.Context, p pipe, o *wire.Open, id *ca
 
 // newStream wraps an authenticated byte stream in a [Stream].
 func (c *carrier) newStream(ch channel, o *wire.Open, id *ca.Identity, opener bool) (*Stream, error) {
+	if c.e.isExpelled(ch.peer) {
+		return nil, errExpelled
+	}
 	s := &Stream{raw: ch.pipe, peer: ch.peer, self: id.ID, site: id.Site, kind: o.Stream, spawn: c.e.spawn, log: c.e.once, gone: make(chan struct{})}
 	switch {
 	case isBulk(o.Stream):

@@ -135,6 +135,8 @@ type Endpoint struct {
 	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
 	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
+
+	validNodes map[string]wire.NodeID // by site: the only node that a guest with an expulsion may use; see [Endpoint.Expel]
 }
 
 // New creates an endpoint. The caller must close it.
@@ -180,6 +182,7 @@ func New(c Config) (*Endpoint, error) {
 		carriers:       make(map[*carrier]struct{}),
 		nodes:          make(map[wire.NodeID]*node),
 		meters:         make(map[wire.NodeID]*nodeMeters),
+		validNodes:     make(map[string]wire.NodeID),
 	}
 	e.puncher = newPuncher(e)
 	e.ctx, e.cancel = context.WithCancel(context.Background())

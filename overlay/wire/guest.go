@@ -13,6 +13,9 @@ const Protocol = 1
 
 const guestPrefix = "guest-"
 
+// AllGuests stands for the sites of all guests together. No site has this name.
+const AllGuests = guestPrefix + "*"
+
 // GuestSite returns the site name of a session's n-th guest. A guest is a machine whose owner has joined
 // the session by invitation. Each guest is a site of its own.
 func GuestSite(n int) string { return guestPrefix + strconv.Itoa(n) }

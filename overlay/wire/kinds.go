@@ -37,6 +37,8 @@ func newMessage(k Kind) Message {
 		return new(Retire)
 	case KindRemains:
 		return new(Remains)
+	case KindExpel:
+		return new(Expel)
 	case KindAdvert:
 		return new(Advert)
 	case KindClaim:

@@ -16,6 +16,7 @@ const (
 	KindTokens       Kind = 0x07
 	KindRetire       Kind = 0x08
 	KindRemains      Kind = 0x09
+	KindExpel        Kind = 0x0a
 )
 
 // ProtocolVersion is the version of the messages on links. Nodes of different

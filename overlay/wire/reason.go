@@ -154,6 +154,8 @@ const (
 	ReasonSpotReclaimed ReasonCode = "spot-reclaimed" // the cloud provider reclaims the instance
 	ReasonTrafficUsed   ReasonCode = "traffic-used"   // the instance has nearly used its traffic quota
 	ReasonNotNeeded     ReasonCode = "not-needed"     // the launcher releases the instance
+	ReasonRevoked       ReasonCode = "revoked"        // the user has revoked the guest's invitation
+	ReasonReplaced      ReasonCode = "replaced"       // the guest has joined again as another node
 )
 
 // Reasons why a node is considered dead.

@@ -276,6 +276,9 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 			a.log.Debug("message not sent", "to", s.To.Short(), "kind", s.Msg.Kind(), "error", err)
 		}
 	}
+	if len(fx.Expulsions) > 0 {
+		a.ep.Expel(fx.Expulsions)
+	}
 	for _, f := range a.handlers {
 		f(ctx, fx)
 	}

@@ -315,7 +315,7 @@ func (x *leaving) isSameSite(l *member.Link) bool {
 
 // waitsFor reports whether a retiring hub waits for the peer of l to leave first. It waits for the nodes
 // of its site, for other hubs, and for the pilots that it serves, which may have no other route to the
-// launcher.
+// launcher. It does not wait for guests, which could otherwise delay the session's end.
 func (x *leaving) waitsFor(l *member.Link) bool {
-	return l.Peer.ID != x.by && (x.isSameSite(l) || l.Peer.Role == wire.RoleHub || x.overlay.Serves(l))
+	return l.Peer.ID != x.by && !wire.IsGuest(l.Peer.Site) && (x.isSameSite(l) || l.Peer.Role == wire.RoleHub || x.overlay.Serves(l))
 }

@@ -19,7 +19,7 @@ func (n *Node) LinkRouted(now time.Duration, p wire.Peer) { n.connect(now, p, tr
 func (n *Node) Measured(id wire.NodeID, rtt time.Duration) { n.overlay.Measured(id, rtt) }
 
 func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
-	if n.exit.done || p.ID == n.overlay.Config.ID {
+	if n.exit.done || p.ID == n.overlay.Config.ID || n.overlay.IsExpelled(&p) {
 		return
 	}
 	n.overlay.LinkUp(now, p, routed)
@@ -108,6 +108,13 @@ func (n *Node) AddNear(site string) {
 // means all sites. Only a launcher may call it.
 func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
 	n.overlay.Retire(now, site, reason)
+	n.settle(now)
+}
+
+// Expel removes nodes of guests from the session for good. Their attempts count as lost immediately. Only a
+// launcher may call it.
+func (n *Node) Expel(now time.Duration, list []wire.Expulsion) {
+	n.overlay.Expel(now, list)
 	n.settle(now)
 }
 

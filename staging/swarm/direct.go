@@ -10,7 +10,7 @@ import (
 // ServeFetch is like [staging.Serve], but applies this node's bandwidth limits and counts the traffic.
 func (n *Node) ServeFetch(ctx context.Context, s staging.Stream, from Peer, lookup func(wire.JobID) (staging.Source, error)) error {
 	n.mu.Lock()
-	limit, remote := n.limits[from.Site]
+	limit, remote := n.limits[account(from.Site)]
 	n.mu.Unlock()
 	if !remote {
 		return staging.Serve(ctx, s, lookup)

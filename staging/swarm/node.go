@@ -77,7 +77,7 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 		return n.ServeFetch(ctx, s, from, func(wire.JobID) (staging.Source, error) { return export, nil })
 	}
 	allowed := func() bool { return export != nil || granted(join.Job) }
-	limit, remote := job.sites[from.Site]
+	limit, remote := job.sites[account(from.Site)]
 	if join.Fetch || !remote || !allowed() {
 		return staging.ErrNotHeld
 	}

@@ -28,7 +28,16 @@ func (n *Node) SetSites(ctx context.Context, sites []wire.SiteRate, upload int64
 	n.own = own
 	n.limits = nil
 	n.mu.Unlock()
-	n.AddSites(ctx, sites)
+	n.AddSites(ctx, append(slices.Clip(sites), wire.SiteRate{Site: wire.AllGuests}))
+}
+
+// account returns the name under which a site's traffic is limited and counted. Guests share one, because
+// they arrive at any time and may be thousands.
+func account(site string) string {
+	if wire.IsGuest(site) {
+		return wire.AllGuests
+	}
+	return site
 }
 
 // AddSites adds sites after [Node.SetSites]. Their pilots do not get the files of already offered jobs
@@ -119,7 +128,7 @@ func (j *offeredJob) origin(root wire.Digest) *origin {
 func (j *offeredJob) counter(from, to string) *counter {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	ends := [2]string{from, to}
+	ends := [2]string{account(from), account(to)}
 	if j.links[ends] == nil {
 		j.links[ends] = new(counter)
 	}

@@ -105,7 +105,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 
 func (o *origin) count(to string, from []wire.Traffic) {
 	for _, t := range from {
-		if _, known := o.job.sites[t.Site]; known {
+		if _, known := o.job.sites[account(t.Site)]; known {
 			c := o.job.counter(t.Site, to)
 			c.content.Add(t.Content)
 			c.bytes.Add(t.Bytes)
