@@ -114,8 +114,10 @@ func (v *guestView) end(reason wire.Reason, err error) error {
 		v.printf("left the session")
 	case reason.Code == wire.ReasonRunOver:
 		v.printf("the session has ended")
+	case reason.Code == wire.ReasonRetired:
+		return errors.New("the inviter has removed this machine from the session")
 	default:
-		return hint.Errorf(fmt.Errorf("left the session: %s", singleLine(format.Reason(reason))), askForToken)
+		return fmt.Errorf("left the session: %s", singleLine(format.Reason(reason)))
 	}
 	return nil
 }

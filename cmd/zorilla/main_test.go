@@ -82,6 +82,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			"status":  cmdStatus,
 			"await":   cmdAwait,
 			"clean":   cmdClean,
+			"guest":   cmdGuest,
 			"queue":   cmdQueue,
 			"pilot":   cmdPilot,
 			"running": cmdRunning,
@@ -90,6 +91,8 @@ func params(t *testing.T, dir string) testscript.Params {
 			switch cond {
 			case "root":
 				return os.Getuid() == 0, nil
+			case "guest": // this machine can be a guest
+				return canBeGuest(), nil
 			case "mount": // a file system can be mounted in a new user namespace
 				return exec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "none", os.TempDir()).Run() == nil, nil
 			case "loop": // a file can be mounted as an ext4 file system

@@ -34,10 +34,11 @@ import (
 )
 
 const (
-	lease       = time.Minute     // a pilot that hears nothing of the session for this long is replaced
-	GiveUpAfter = time.Hour       // how long a guest tries to join again; time asleep does not count
-	closedAfter = time.Minute     // replaces GiveUpAfter if the session's ports are closed
-	killAfter   = 5 * time.Second // timeout for a pilot to leave; its reaper then removes the files
+	lease       = time.Minute      // a pilot that hears nothing of the session for this long is replaced
+	alone       = 10 * time.Minute // replaces lease while the pilot has workers or results
+	GiveUpAfter = time.Hour        // how long a guest tries to join again; time asleep does not count
+	closedAfter = time.Minute      // replaces GiveUpAfter if the session's ports are closed
+	killAfter   = 5 * time.Second  // timeout for a pilot to leave; its reaper then removes the files
 )
 
 // rejoinBackoff paces the attempts to join again.
@@ -128,6 +129,7 @@ func (cfg *Config) record() *boot.Record {
 		Disk:       limits.Disk,
 		GPUs:       limits.GPUs,
 		Lease:      boot.Duration(lease),
+		Alone:      boot.Duration(alone),
 		Idle:       boot.Duration(core.Forever),
 		JobNetwork: true,
 		Guest: &boot.Guest{
