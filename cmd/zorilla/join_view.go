@@ -114,7 +114,7 @@ func (v *guestView) end(reason wire.Reason, err error) error {
 		v.printf("left the session")
 	case reason.Code == wire.ReasonRunOver:
 		v.printf("the session has ended")
-	case reason.Code == wire.ReasonRetired:
+	case reason.Code == wire.ReasonRevoked:
 		return errors.New("the inviter has removed this machine from the session")
 	default:
 		return fmt.Errorf("left the session: %s", singleLine(format.Reason(reason)))

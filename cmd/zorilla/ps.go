@@ -47,7 +47,7 @@ LEFTOVERS counts the resources that may still be at the sites; "zorilla gc" remo
 that left nothing is forgotten after 30 days.
 
 Below the table, ps lists the sites that need "zorilla attach", queued pilots with the
-scheduler's reason, the newest checkpoints, and the costs of sessions. With --overlay, it
+scheduler's reason, guests, the newest checkpoints, and the costs of sessions. With --overlay, it
 shows a running run's nodes, their network coordinates, and the links between them.
 SENT and RECEIVED are the bytes of a link's first node; only the launcher's are known.
 
@@ -252,11 +252,31 @@ func (p psRun) notes() (notes []string) {
 			add(text)
 		}
 	}
+	if p.InSession == "" {
+		for _, text := range guestLines(p.Run, p.Status.Sites) {
+			add(text)
+		}
+	}
 	if s := p.Session; s != nil {
 		add(fmt.Sprintf("session %s: %s%s", p.Name, slotsText(s.info), costText(s.Usage)))
 		notes = append(notes, jobLines(s.info)...)
 	}
 	return notes
+}
+
+// guestLines returns a line for each guest of a run that is up, up to a limit.
+func guestLines(run string, sites []record.SiteStatus) (lines []string) {
+	const maxLines = 10
+	for _, site := range sites {
+		if site.Guest != "" && site.State == record.SiteUp {
+			lines = append(lines, terminal.GuestLine(site.SiteChanged))
+		}
+	}
+	if n := len(lines) - maxLines; n > 0 {
+		more := fmt.Sprintf("%d more %s", n, format.Plural(n, "guest"))
+		lines = append(lines[:maxLines], hint.Add(more, "list all with zorilla invite --list "+run))
+	}
+	return lines
 }
 
 // sessionNow returns the current state of r, if r is a running background session.

@@ -55,7 +55,7 @@ func (j *jobRun) prepareEnd() (err error) {
 		r.Each = j.sweep.ownSources()
 	}
 	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // omit the --live globs that checkFollowed appended
-	r.AllLocal = !hasRemoteSite(j.cfg.Sites)
+	r.AllLocal = !j.mayRunElsewhere()
 	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
 	return err
 }

@@ -11,7 +11,7 @@ import (
 
 // mayGetGuests reports whether guests can join a session with the given sites, and run the job.
 func (j *jobRun) mayGetGuests(requests []sites.PilotRequest) bool {
-	return j.needs().Guests && provision.HasPublicHub(j.cfg.Listen, requests)
+	return j.job.Guests && provision.HasPublicHub(j.cfg.Listen, requests)
 }
 
 // checkCapacity returns an error if it is certain that the job cannot start in a session with the given sites.
@@ -26,7 +26,7 @@ func (j *jobRun) checkCapacity(requests []sites.PilotRequest) error {
 // announceGuests tells the user how to get guests for the job, unless the session has had an invitation.
 func (j *jobRun) announceGuests() {
 	switch {
-	case !j.needs().Guests:
+	case !j.job.Guests:
 	case !j.mayGetGuests(j.session.Requests()):
 		j.events.Emit(record.Warned{Text: hint.Add("no guest can join, because the session has no public hub",
 			"start it with --listen HOST:PORT, or with --set SITE.public=HOST:PORT")})

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -28,6 +29,9 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	var peer wire.Peer
 	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(node) }); err != nil {
 		return results.Location{}, err
+	}
+	if wire.IsGuest(peer.Site) {
+		return results.Location{}, errors.New("a guest stores no results after the run")
 	}
 	site := h.session.Site(peer.Site)
 	if site == nil {

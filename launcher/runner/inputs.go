@@ -218,7 +218,7 @@ func (j *jobRun) scanProject() error {
 // reads and that some workers do not get. Workers on this machine inherit the environment of this process,
 // which in a background session comes from another terminal.
 func (j *jobRun) missingVariables() []string {
-	inheritsNothing := hasRemoteSite(j.cfg.Sites) || j.job.Untrusted
+	inheritsNothing := j.mayRunElsewhere() || j.job.Untrusted
 	var names []string
 	for _, kv := range j.job.Unsent {
 		name, value, _ := strings.Cut(kv, "=")
@@ -231,6 +231,9 @@ func (j *jobRun) missingVariables() []string {
 	}
 	return j.job.Project.Variables(names)
 }
+
+// mayRunElsewhere reports whether some worker may run on another machine.
+func (j *jobRun) mayRunElsewhere() bool { return j.job.Guests || hasRemoteSite(j.cfg.Sites) }
 
 // hasRemoteSite reports whether some site is another machine.
 func hasRemoteSite(list []*sites.Site) bool {
@@ -248,7 +251,7 @@ func (j *jobRun) inputWarnings(set *staging.Built) (list []string) {
 	case j.job.Untrusted:
 		list = append(list, hint.Add(fmt.Sprintf("a sandbox does not get the targets of these symbolic links: %s", formatFirstFew(set.Outside)),
 			"if you trust the project with a target, add --input TARGET or --bind TARGET:ro"))
-	case hasRemoteSite(j.cfg.Sites):
+	case j.mayRunElsewhere():
 		list = append(list, hint.Add(fmt.Sprintf("these inputs are symbolic links whose targets are not sent and must exist at each site: %s", formatFirstFew(set.Outside)),
 			"to send a target, add --input TARGET"))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -31,6 +32,9 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 	for _, site := range list {
 		if slices.Contains(names, site.Name) {
 			return &SiteError{gat.AtSite(site.Name, provision.ErrDuplicate)}
+		}
+		if wire.IsGuest(site.Name) {
+			return &SiteError{gat.SiteErrorf(site.Name, "the name is reserved for guests")}
 		}
 		names = append(names, site.Name)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -61,6 +62,9 @@ func NewEntry(path, name, address string) (*Entry, error) {
 	if !validSiteName(name) {
 		err := fmt.Errorf("invalid site name %q: a name has at most %d lower-case letters, digits and hyphens", name, maxSiteName)
 		return nil, hint.Errorf(err, "use the name %s", siteName(strings.ToLower(name)))
+	}
+	if wire.IsGuest(name) {
+		return nil, hint.Errorf(fmt.Errorf("the site name %q is reserved for guests", name), "use the name %s", siteName(name))
 	}
 	return &Entry{Path: path, Name: name, URL: site.URLs[0].String(), Detect: site.MayHaveScheduler}, nil
 }

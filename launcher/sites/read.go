@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A FileError is one error in a sites file.
@@ -323,6 +324,11 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 			if _, isTable := tables[name].(map[string]any); !isTable {
 				r.hintf("write [site.NAME] above the keys of a site")
 			}
+			continue
+		}
+		if wire.IsGuest(name) {
+			r.errorf(path, "", "the site name %q is reserved for guests", name)
+			r.hintf("use the name %s", siteName(name))
 			continue
 		}
 		t, ok := tables[name].(map[string]any)

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // urlPattern matches arguments that are URLs. It does not match "host:22".
@@ -98,7 +99,7 @@ func NameTyped(typed, others []*Site) {
 		}
 		for n := 2; taken[s.Name]; n++ {
 			end := fmt.Sprint("-", n)
-			s.Name = cut(siteName(short), maxSiteName-len(end)) + end
+			s.Name = siteName(cut(siteName(short), maxSiteName-len(end)) + end)
 		}
 		taken[s.Name] = true
 	}
@@ -115,6 +116,9 @@ func siteName(host string) string {
 	name = cut(strings.Trim(name, "-"), maxSiteName)
 	if name == "" {
 		return "local" // a URL without a host is this machine
+	}
+	if wire.IsGuest(name) {
+		return strings.Replace(name, "-", "", 1) // such names are reserved
 	}
 	return name
 }

@@ -56,12 +56,22 @@ type Target struct {
 	Packages *PackageCache
 }
 
+// withGuests returns the target of a job that may also run at guests, which are other machines.
+func (t Target) withGuests() Target {
+	t.Remote, t.SamePath = true, false
+	t.PackageSites = append(slices.Clip(t.PackageSites), packages.Site{Name: wire.AllGuests})
+	return t
+}
+
 // ErrNoCommand is the error of [Resolve] for a Spec without a command.
 var ErrNoCommand = errors.New("no command to run")
 
 // Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
 // [ErrNoCommand], [*ScriptError] and [*RewriteError].
 func Resolve(spec Spec, target Target) (*Job, error) {
+	if spec.Guests || spec.TrustGuests {
+		target = target.withGuests()
+	}
 	r := &resolver{spec: spec, target: target}
 	if err := r.begin(); err != nil {
 		return nil, err

@@ -231,6 +231,9 @@ func (p *Printer) line(e record.Event) string {
 		if p.o.Verbose {
 			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, format.Because(d.Reason))
 		}
+		if wire.IsGuest(d.Site) && d.State == record.PilotGone && d.Code != wire.ReasonRunOver && !live && !p.o.Quiet {
+			return fmt.Sprintf("site %s: gone%s", d.Site, format.Because(d.Reason))
+		}
 	case record.WorkerChanged:
 		return p.workerLine(d)
 	case record.Progressed:
@@ -268,6 +271,12 @@ func (p *Printer) line(e record.Event) string {
 }
 
 func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
+	if d.Guest != "" {
+		if d.State != record.SiteUp || live || p.o.Quiet {
+			return ""
+		}
+		return GuestLine(d)
+	}
 	var text string
 	switch d.State {
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:

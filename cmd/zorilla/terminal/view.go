@@ -3,6 +3,7 @@ package terminal
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -24,6 +25,8 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 	lines := []string{CutTo(first, width-1)}
 	room := max(height-2, 1) // lines for sites: all but the first line and one spare line
 	name := 4
+	st.Sites = slices.Clone(st.Sites)
+	slices.SortStableFunc(st.Sites, func(a, b record.SiteStatus) int { return cmp.Compare(siteRank(a), siteRank(b)) })
 	for _, s := range st.Sites {
 		name = max(name, min(len(s.Site), 16))
 	}
@@ -39,6 +42,22 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 		lines = append(lines, l)
 	}
 	return lines
+}
+
+// siteRank orders the lines of sites: the user's own, then the guests that are up, then the other guests.
+func siteRank(s record.SiteStatus) int {
+	switch {
+	case s.Guest == "":
+		return 0
+	case s.State == record.SiteUp:
+		return 1
+	}
+	return 2
+}
+
+// GuestLine describes a guest that is up.
+func GuestLine(s record.SiteChanged) string {
+	return fmt.Sprintf("site %s: %s lends %d %s", s.Site, s.Guest, s.Slots, format.Plural(s.Slots, "slot"))
 }
 
 func workersLine(st record.Status, now time.Time) string {
@@ -63,13 +82,15 @@ func siteLine(s record.SiteStatus, name int) string {
 	fmt.Fprintf(&b, "  %-*s ", name, s.Site)
 	state := cmp.Or(string(s.State), "waiting")
 	switch {
+	case s.Guest != "":
+		b.WriteString(s.Guest + ", " + state)
 	case s.Wanted == 0:
 		b.WriteString(state)
 	case s.State != record.SiteUp: // the number of pilots already shows that a site is up
 		b.WriteString(state + ", ")
 	}
 	switch {
-	case s.Wanted == 0:
+	case s.Wanted == 0, s.Guest != "":
 	case s.Up == s.Wanted:
 		fmt.Fprintf(&b, "%d %s up", s.Up, format.Plural(s.Up, "pilot"))
 	case s.Queued > 0:

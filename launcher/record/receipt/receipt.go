@@ -70,6 +70,7 @@ type Usage struct {
 // Site describes a run's activity at one site.
 type Site struct {
 	Site  string           `json:"site"`
+	Guest string           `json:"guest,omitempty"` // for a guest: USER@HOST, as the guest claims it
 	URLs  []string         `json:"urls,omitempty"`
 	State record.SiteState `json:"state,omitempty"`
 	Error string           `json:"error,omitempty"`
@@ -207,6 +208,7 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 	for _, site := range st.Sites {
 		s := at(site.Site)
 		s.State, s.Error, s.CoreHours = site.State, site.Error, site.CoreHours
+		s.Guest = site.Guest
 	}
 	unknown := 0
 	for _, m := range made {

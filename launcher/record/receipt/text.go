@@ -163,6 +163,9 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	for i, text := range w.logins(s) {
 		w.row(0, label(i, "Logins"), "%s", text)
 	}
+	if s.Guest != "" {
+		w.row(0, "Guest", "joined by invitation, and called itself %s", printable(s.Guest))
+	}
 	w.row(0, "Left", "%s", w.checkText(r, s))
 	for _, t := range s.Resources {
 		if t.Left && s.Check != Running {
@@ -189,7 +192,9 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	if s.Cost > 0 {
 		w.row(0, "Cost", "at most %v before tax, at on-demand prices", money(s.Cost))
 	}
-	w.row(0, "Bytes", "%s sent to the site, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
+	if s.Guest == "" { // the bytes are those of logins
+		w.row(0, "Bytes", "%s sent to the site, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
+	}
 	w.list("Rented", w.resources(s, record.KindRented))
 	w.list("Batch jobs", w.resources(s, record.KindJob))
 	w.list("Processes", w.resources(s, record.KindShell, record.KindHub, record.KindPilot))
@@ -291,6 +296,9 @@ func (w *receiptWriter) when(op record.OperationCount) string {
 
 // checkText describes what remains at a site, and how that was checked.
 func (w *receiptWriter) checkText(r Receipt, s Site) string {
+	if s.Guest != "" {
+		return "not checked; the guest's own zorilla removes the run's files when it leaves"
+	}
 	who, how := "the final cleanup", "searched for the run's directory and processes"
 	for _, t := range s.Resources {
 		if t.How == record.RemovedByGC {

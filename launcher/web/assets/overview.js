@@ -98,6 +98,9 @@ const siteStates = {
   cleaning: ["busy", "Removing the run's files and processes."],
   clean: ["good"],
   unclean: ["bad", "Some resources could not be removed. Run zorilla gc."],
+  away: ["warn", "The guest has lost its connection, and may return."],
+  left: ["idle", "The guest has left."],
+  revoked: ["idle", "The guest was removed with zorilla invite --revoke."],
 };
 
 // siteNote explains why a site, or a part of it, is idle.
@@ -127,6 +130,7 @@ function siteCard(site, o) {
     return used > 0 && h("div.gauge", h("div.gauge-text", h("span", label), h("span.figure", format(used))));
   };
   const facts = [
+    site.guest && `guest ${site.guest}`,
     !o.name && (o.sweep ? plural(site.tasks ?? 0, "task") : `${plural(site.done, "worker")} ended`),
     site.sent + site.got > 0 && `${bytes(site.sent)} sent`,
     site.sent + site.got > 0 && `${bytes(site.got)} received`,
