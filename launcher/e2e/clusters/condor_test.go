@@ -40,9 +40,10 @@ func awaitWarning(x *e2e.Live, parts ...string) {
 func TestHTCondorRealRun(t *testing.T) {
 	c, b := condorPool(t)
 	b.WantRealRun(e2e.RealRun{
-		Sites: e2e.SiteOf(c, ""),
-		Site:  c.Spec.Name,
-		Jobs:  func(testing.TB) []string { return queued(b, c) },
+		Sites:    e2e.SiteOf(c, "exclusive = true"),
+		TwoHosts: true,
+		Site:     c.Spec.Name,
+		Jobs:     func(testing.TB) []string { return queued(b, c) },
 	})
 }
 

@@ -55,7 +55,7 @@ func (g unicoreGrid) lab() string {
 func TestUNICORE(t *testing.T) {
 	t.Parallel()
 	g := newUnicoreGrid(t)
-	g.WantRealRun(e2e.RealRun{Sites: g.site(), Site: "grid", Jobs: g.server.Jobs})
+	g.WantRealRun(e2e.RealRun{Sites: g.site() + "exclusive = true\n", Site: "grid", TwoHosts: true, Jobs: g.server.Jobs})
 }
 
 // A site that refuses jobs on its login node uses the public hub of another site.
