@@ -240,6 +240,39 @@
 //
 // These rules protect the guest's owner from the launcher and from all other nodes.
 //
+// A guest refuses the jobs that it cannot confine: those with --bind, --allow-network, the host's network,
+// MPI, a virtual machine, or packages that are used in place. Each field that a launcher sends for a job
+// has a recorded rule. With --trust the sandbox may be weaker or absent, but the refusals remain.
+//
+//	pilot TestGuestRefusesJobs
+//	pilot/executor TestGuestFields
+//	pilot/executor TestGuestSandboxLevels
+//
+// A guest's sandbox has only the job's files, the system directories and the job's own GPUs. No path,
+// variable or link of a job adds to that. Workers get none of the owner's variables, and no login shell runs.
+// Sockets, and files that not all users can read, are hidden in /etc, /opt and /usr/local. The guest
+// searches for them once, when it starts. A job can still learn whether a path of the owner exists.
+//
+//	pilot TestGuestHidesOwnersFiles
+//	pilot/executor TestPrivateFiles
+//	pilot/executor TestGuestDevices
+//
+// Every step that installs packages or unpacks an image runs in the sandbox. The pilot runs no program of
+// the job itself. It reads and removes no file through a link that leads out of the job's directories.
+//
+//	pilot TestGuestConfinesInstallers
+//	pilot/executor TestTaskTableBelowLink
+//	pilot/executor/inventory TestReadWithin
+//	staging TestResetRemovesNothingThroughLinks
+//
+// A guest connects only to the addresses in its token. It accepts no connection, relays for no node, and
+// publishes no local address. Forwarded and shared ports end in a worker's own network namespace. A guest
+// opens no shell, sends no log, and holds no results or checkpoints for later.
+//
+//	pilot TestGuestServesOnlyItsWorkers
+//	pilot TestGuestDialsNoPeer
+//	overlay/transport TestNoRelay
+//
 // These rules protect the session from a guest, in addition to the rules for any site.
 //
 // # Limits

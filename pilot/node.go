@@ -102,6 +102,9 @@ func (d *daemon) runNode(ctx context.Context) error {
 // open creates the node's service and its endpoint, and listens on its socket.
 func (n *node) open(ctx context.Context) (err error) {
 	n.networks = network.New(n.agent.Rosters(), n.log)
+	if n.boot.Guest != nil {
+		n.networks.RequireNamespaces()
+	}
 	if n.boot.JobNetwork {
 		n.noNetwork = n.networks.StartProbe()
 	}
@@ -138,6 +141,9 @@ func (n *node) open(ctx context.Context) (err error) {
 	cfg.Handlers[wire.StreamLog] = transport.Handle(n.serveLog)
 	cfg.Handlers[wire.StreamNetwork] = transport.HandleStream(n.networks.Serve)
 	n.replicas.Handle(cfg.Handlers, n.replicas.HandleRequest)
+	if n.boot.Guest != nil {
+		n.restrictGuest(&cfg)
+	}
 
 	n.ep, err = transport.New(cfg)
 	if err != nil {

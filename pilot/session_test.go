@@ -53,9 +53,10 @@ type world struct {
 	events       chan core.Event
 	disconnect   func() // stops the primary without notifying other nodes
 
-	mu    sync.Mutex
-	sink  map[wire.JobID]*spool.Sink
-	files map[wire.JobID]*staging.Results
+	mu     sync.Mutex
+	sink   map[wire.JobID]*spool.Sink
+	files  map[wire.JobID]*staging.Results
+	inputs wire.Digest // the files of each job of zorilla slurm
 }
 
 func newWorld(t *testing.T) *world {
@@ -84,6 +85,8 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	w.agent = agent.New(w, log)
 	cfg := transport.Config{Identity: identity, Signer: w.signer, Handlers: w.agent.Handlers()}
 	cfg.Handlers[wire.StreamOutput] = w.output
+	cfg.Handlers[wire.StreamPackages] = transport.Handle(servePackagesByName)
+	cfg.Handlers[wire.StreamInputs] = transport.Handle(w.serveInputs)
 	if w.ep, err = transport.New(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -112,6 +115,17 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 		w.out.Close()
 	})
 	return w
+}
+
+// servePackagesByName answers a request for a layer with the file set whose root is the layer's name.
+func servePackagesByName(_ context.Context, _ transport.Peer, want *wire.PackagesWanted) *wire.Packages {
+	return &wire.Packages{Root: want.Layer}
+}
+
+func (w *world) serveInputs(context.Context, transport.Peer, *wire.Key) *wire.Packages {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return &wire.Packages{Root: w.inputs}
 }
 
 // Event receives the events of the primary's agent.

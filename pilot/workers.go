@@ -58,7 +58,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox || n.boot.Guest != nil,
+		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox,
 		Guest:          n.boot.Guest,
 	}
 	if n.owner != nil {

@@ -237,6 +237,9 @@ func (r *reset) target(name string) string {
 func (r *reset) removeAll() error {
 	slices.SortFunc(r.toRemove, func(a, b string) int { return strings.Compare(b, a) })
 	for _, name := range r.toRemove {
+		if _, isInput := r.taskInputs[name]; isInput && tree.IsBelowLink(r.root, name) {
+			continue // the task has replaced a parent directory by a link, which may lead to any file of the host
+		}
 		if err := disk.Remove(r.path(name)); err != nil {
 			return err
 		}

@@ -138,3 +138,28 @@ func TestWorkspaceReset(t *testing.T) {
 		})
 	}
 }
+
+// A task replaces the directory of its own input by a link. The removal of that input must not follow the link.
+func TestResetRemovesNothingThroughLinks(t *testing.T) {
+	dir, from, outside := t.TempDir(), t.TempDir(), t.TempDir()
+	write(t, from+"/data/x", nil, 0o600)
+	write(t, outside+"/x", nil, 0o600)
+	w, err := staging.NewWorkspace(t.Context(), dir, []string{"result"}, staging.Name{}, openStore(t, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	if err := w.AddTaskInputs(t.Context(), from); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(dir + "/data"); err != nil {
+		t.Fatal(err)
+	}
+	symlink(t, outside, dir+"/data")
+	if _, err := w.Reset(t.Context(), t.TempDir()); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(outside + "/x"); err != nil {
+		t.Errorf("a file outside the workspace was removed: %v", err)
+	}
+}

@@ -33,7 +33,7 @@ func network(job *workload.Job, list []*sites.Site) wire.Network {
 		return ""
 	case maySandbox(job, list) && !job.AllowNetwork, isMachine(job):
 		return wire.NetworkJob
-	case len(list) == 1:
+	case len(list) == 1 && !job.Guests:
 		return cmp.Or(job.Network, wire.NetworkHost)
 	case job.Min < job.Workers: // default to a private job network, because workers that start later may run at any site
 		return cmp.Or(job.Network, wire.NetworkJob)

@@ -275,7 +275,7 @@ func (r *resolver) findPackages() (err error) {
 		Build:     r.spec.Build,
 		Variables: variableNames(j.Env),
 		Sites:     r.target.PackageSites,
-		MoreSites: r.target.MoreSites,
+		MoreSites: r.target.MoreSites || r.spec.Guests || r.spec.TrustGuests,
 	}
 	if j.Project != nil {
 		query.Root = j.Project.Root

@@ -362,6 +362,9 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 	local := o.Dst.IsZero() || (id != nil && o.Dst == id.ID)
 
 	switch {
+	case c.e.config.NoRelay && (!local || o.Stream == wire.StreamJoin):
+		refuse(st, errNoRelay)
+		return nil
 	case local && o.Stream == wire.StreamJoin:
 		return c.serveJoin(st, o, signer)
 	case local && o.Stream == wire.StreamAdmit:

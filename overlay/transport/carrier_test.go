@@ -313,3 +313,22 @@ func TestStalledReader(t *testing.T) {
 		t.Errorf("%d bytes arrived, want %d", n, int64(want))
 	}
 }
+
+func TestNoRelay(t *testing.T) {
+	for _, noRelay := range []bool{false, true} {
+		a := authority(t)
+		middle := start(t, transport.Config{Identity: identity(t, a, wire.RolePilot, "guest-1"), NoRelay: noRelay})
+		x := start(t, transport.Config{Identity: identity(t, a, wire.RoleLauncher, "home")})
+		y := start(t, transport.Config{Identity: identity(t, a, wire.RoleHub, "das5")})
+		for _, end := range []*testNode{x, y} {
+			if _, err := middle.Connect(t.Context(), listen(t, end, transport.TCP)(), transport.TCP, transport.Options{}); err != nil {
+				t.Fatal(err)
+			}
+			end.waitUp(middle.ID())
+		}
+		x.SetDefaultRoute(middle.ID())
+		if err := x.Link(t.Context(), y.ID()); (err != nil) != noRelay {
+			t.Errorf("NoRelay %v: a link through the node returned %v", noRelay, err)
+		}
+	}
+}

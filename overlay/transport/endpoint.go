@@ -74,6 +74,8 @@ type Config struct {
 	// NoListen prevents the node from listening for a direct connection, even for a few seconds. It can
 	// still dial. It is meant for launchers, and for hubs on login nodes.
 	NoListen bool
+	// NoRelay makes the node refuse all streams, and all requests to join, that are meant for other nodes.
+	NoRelay bool
 	// MaxStreams limits the incoming and relayed streams that are open at a time, including relayed
 	// control links. Zero means 4096. The private networks of jobs have a separate limit, which is four
 	// times as high.

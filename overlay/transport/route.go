@@ -20,6 +20,7 @@ var (
 	errBadSource = errors.New("the stream's source is missing or is the relay itself")
 	errHopLimit  = errors.New("the stream has reached its hop limit")
 	errRouteLoop = errors.New("the stream's route has a loop")
+	errNoRelay   = errors.New("this node relays for no other node")
 	errNoSigner  = errors.New("this hub cannot admit nodes and has no route to the launcher")
 )
 

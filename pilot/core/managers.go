@@ -65,7 +65,7 @@ func (js *jobs) endOf(m *wire.Mandate) time.Duration {
 func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.Appointment) {
 	m, self := &a.Mandate, &js.overlay.Config
 	if js.overlay.RoleOf(from) != wire.RoleLauncher || m.By != from || m.Node != self.ID || m.Site != self.Site ||
-		js.slots.leaving || js.overlay.Board.Closed(m.Job, from) {
+		wire.IsGuest(self.Site) || js.slots.leaving || js.overlay.Board.Closed(m.Job, from) {
 		return
 	}
 	o := js.managerRole(m.Job)

@@ -116,6 +116,9 @@ func (t *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
 	if l.machine != nil {
 		return l.machine.Dial(ctx, port)
 	}
+	if t.x.Guest != nil && l.network == nil {
+		return nil, fmt.Errorf("worker %d runs at a guest, and has no network that can be reached", rank)
+	}
 	if l.hasEmptyNetwork() {
 		return nil, hint.Errorf(fmt.Errorf("the sandbox of worker %d has no network that can be reached", rank), "run the job with --allow-network")
 	}

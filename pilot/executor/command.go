@@ -106,7 +106,7 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	}
 	if kind == runtimes.Command && l.image == nil {
 		name := command.Argv[0]
-		command.Argv[0], err = runtimes.FindProgram(name, valueOf(l.spec.Env, "PATH"))
+		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.mayInspect)
 		if err != nil {
 			return nil, unfit(missingProgram{err, name})
 		}

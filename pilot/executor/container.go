@@ -128,7 +128,11 @@ func exposeDevices(ctx context.Context, l *launch) (func(), error) {
 	if len(l.gpus) == 0 || !l.isolated() || l.machine != nil {
 		return nil, nil
 	}
-	if l.entry.Sandbox != "" {
+	if l.x.Guest != nil {
+		if err := l.exposeGuestDevices(); err != nil {
+			return nil, err
+		}
+	} else if l.entry.Sandbox != "" {
 		devices, _ := filepath.Glob("/dev/nvidia*")
 		for _, device := range append(devices, "/dev/kfd", "/dev/dri") {
 			l.expose(device, readWrite)

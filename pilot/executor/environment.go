@@ -36,10 +36,15 @@ type Environment struct {
 // scheduler has started this pilot.
 //
 // If rec has no setup commands, FindEnvironment returns immediately. Otherwise it runs them, and returns
-// an error if one fails.
+// an error if one fails. A guest has a fixed environment, and runs no login shell.
 func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Environment, error) {
 	ctx, stop := context.WithCancel(ctx)
 	s := &Environment{stop: stop, ready: make(chan struct{})}
+	if rec.Guest != nil {
+		s.env = guestEnvironment()
+		close(s.ready)
+		return s, nil
+	}
 	hasTerminal := os.Getenv(terminalVariable) != ""
 	base := environ()
 	s.fromTerminal = hasTerminal

@@ -89,6 +89,7 @@ type Executor struct {
 	shellSlots   chan int                     // the numbers of the free slots for "zorilla shell" sessions
 	programFile  func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
 	sandbox      func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
+	privateFiles func() []string              // returns the files that a guest hides; calls findPrivateFiles once
 	parked       *sessiondir.Results
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
@@ -146,7 +147,7 @@ func New(cfg Config) (*Executor, error) {
 			log:  cfg.Log,
 		},
 		features: native.Features,
-		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv},
+		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv, NoRun: cfg.Guest != nil},
 		installs: installs{
 			store:   &cfg.Packages,
 			timeout: install.MaxTime,
@@ -169,6 +170,11 @@ func New(cfg Config) (*Executor, error) {
 	}
 	x.sandbox = sync.OnceValues(x.probeSandbox)
 	x.programFile = sync.OnceValues(x.copyProgram)
+	x.privateFiles = sync.OnceValue(findPrivateFiles)
+	if cfg.Guest != nil {
+		x.installs.store.Untrusted = true
+		go x.privateFiles() // runs while the guest joins, and only reads
+	}
 	return x, nil
 }
 

@@ -138,6 +138,9 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	}
 	libraryPath := valueOf(f.env, "LD_LIBRARY_PATH")
 	host := native.ThisHost(native.NewLoader(filepath.Join(root, filepath.FromSlash(p.Dir)), libraryPath))
+	if f.installer != nil {
+		host.Visible = f.installer.mayInspect
+	}
 	host.WorkDir = root
 	host.Features = f.x.features
 	if prefix := packagesVariable(f.earlier, "CONDA_PREFIX"); prefix != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -28,6 +29,13 @@ func reserveGPUs(_ context.Context, l *launch) (func(), error) {
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
 func exposeGPUs(_ context.Context, l *launch) (func(), error) {
 	l.spec.Env = l.x.gpus.environ(l.spec.Env, l.gpus)
+	if l.x.Guest != nil && l.entry.Sandbox != "" && len(l.gpus) > 0 { // CUDA numbers only the devices that it can open
+		numbers := make([]string, len(l.gpus))
+		for i := range numbers {
+			numbers[i] = strconv.Itoa(i)
+		}
+		l.spec.Env = mergeEnv(l.spec.Env, []string{"CUDA_VISIBLE_DEVICES=" + strings.Join(numbers, ",")})
+	}
 	return nil, nil
 }
 

@@ -36,6 +36,9 @@ func installImage(ctx context.Context, l *launch) (func(), error) {
 		return nil, err
 	}
 	defer unlock()
+	if l.x.Guest != nil {
+		t.installer = l.newUnpacker()
+	}
 	if i.image == nil {
 		err = t.installOnce(ctx, i, "install the image", func() error { return t.unpackImage(ctx, i, &layers[0]) })
 	}

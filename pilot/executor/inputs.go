@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -101,7 +102,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 	switch name := l.program.Stdin; {
 	case name != "":
 		l.openStdin = func(_ context.Context, spec *process.Spec) (err error) {
-			spec.Stdin, err = l.dir.Root().Open(name)
+			spec.Stdin, err = openRegular(l.dir.Root(), name)
 			if err != nil {
 				return fmt.Errorf("open standard input: %w", err)
 			}
@@ -122,4 +123,18 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 		}
 	}
 	return nil, nil
+}
+
+// openRegular opens a regular file in root. A directory must never be passed to a worker, because paths relative to its
+// descriptor lead out of a sandbox.
+func openRegular(root *os.Root, name string) (*os.File, error) {
+	f, err := root.OpenFile(name, disk.ReadFlags, 0)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		f.Close()
+		return nil, fmt.Errorf("%s is not a regular file", name)
+	}
+	return f, nil
 }

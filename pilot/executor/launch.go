@@ -84,7 +84,7 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	if !l.entry.Empty() && l.image == nil {
 		// If the helper of package enter failed to start the program, that would look like a failure of
 		// the program itself.
-		if err := process.Startable(spec.Argv[0], l.startDir(), slices.Concat(spec.Common, spec.Env)); err != nil {
+		if err := l.checkStartable(spec.Argv[0], slices.Concat(spec.Common, spec.Env)); err != nil {
 			return nil, err
 		}
 	}

@@ -103,6 +103,9 @@ func joinNetwork(_ context.Context, l *launch) (func(), error) {
 	key := l.attempt.start.Key
 	confined := l.entry.Sandbox.HasNamespaces()
 	options := network.Options{Namespaces: confined, Closed: confined && !l.program.AllowNetwork}
+	if l.x.Guest != nil { // also if the owner accepts a weaker sandbox
+		options = network.Options{Namespaces: true, Closed: true}
+	}
 	w, err := l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, options)
 	if errors.Is(err, network.ErrNoNamespaces) {
 		err = unfit(err)

@@ -23,7 +23,7 @@ func (l *launch) observeStart(argv []string) {
 	}
 	argv = slices.Clone(argv)
 	for i, arg := range argv {
-		if name, ok := strings.CutPrefix(arg, l.dir.Path()+"/"); ok {
+		if name, ok := strings.CutPrefix(arg, l.root+"/"); ok && l.root != "" { // an installer has no such directory
 			argv[i] = "./" + name
 		}
 	}

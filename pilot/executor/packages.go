@@ -325,10 +325,12 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err := materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
+	installer := t.newInstaller(workDir.Path())
 	if in := t.imageInput(want.Layer); in != nil {
 		if err := in.link(ctx, workDir.Root()); err != nil {
 			return err
 		}
+		installer.expose(in.dir, readOnly)
 	}
 	data, err := workDir.Root().ReadFile(install.RecipeName)
 	if err != nil {
@@ -338,7 +340,6 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	installer := t.newInstaller(workDir.Path())
 	env, err := installer.baseEnvironment(ctx)
 	if err != nil {
 		return err
@@ -353,6 +354,12 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 			spec.Program = t.x.Program
 			spec.Argv = append([]string{t.x.Name}, argv[1:]...)
 		}
+		if argv[0] == install.Pilot && installer.isolated() {
+			var err error
+			if spec.Argv[0], err = installer.pilotFile(); err != nil {
+				return err
+			}
+		}
 		return t.runStep(ctx, installer, spec, place.Tree())
 	})
 }
@@ -362,9 +369,9 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 func (t *attempt) newInstaller(files string) *launch {
 	worker := t.installer
 	if worker == nil {
-		return &launch{x: t.x, program: new(wire.Program)}
+		return &launch{x: t.x, attempt: t, program: new(wire.Program)}
 	}
-	l := &launch{x: t.x, program: worker.program, entry: worker.entry, engine: worker.engine, machine: worker.machine, image: worker.image, imageEnv: worker.imageEnv}
+	l := &launch{x: t.x, attempt: t, program: worker.program, entry: worker.entry, engine: worker.engine, machine: worker.machine, image: worker.image, imageEnv: worker.imageEnv}
 	l.entry.Mounts = slices.DeleteFunc(slices.Clone(l.entry.Mounts), func(b mountns.Bind) bool { return !b.ReadOnly })
 	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
 		l.expose(earlier.Dir(), readOnly)

@@ -15,6 +15,7 @@ func newPipeline() pipeline {
 	)
 	return pipeline{
 		// Resources of the host.
+		{worker | sweep | shell, checkGuestJob},
 		{worker | sweep, checkRuntime},
 		{worker | sweep, chooseSandbox},
 		{worker | sweep, reserveGPUs},
@@ -39,6 +40,7 @@ func newPipeline() pipeline {
 		{worker, unlessMachine(awaitRoster)},
 		{worker, unlessMachine(joinNetwork)},
 		{worker, filterInsideEngine},
+		{worker | sweep, checkGuestNetwork},
 		{worker | sweep, unlessMachine(restrictNetwork)},
 		{worker, startClock},
 		{worker | sweep, openReversePorts},

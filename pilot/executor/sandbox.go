@@ -45,6 +45,9 @@ func (x *Executor) probeSandbox() (wire.Sandbox, error) {
 // chooseSandbox confines the worker if its job, its site or the host's policy asks for that. The sandbox starts with
 // the host's software. Later stages add the worker's own files with [launch.expose].
 func chooseSandbox(ctx context.Context, l *launch) (_ func(), err error) {
+	if l.x.Guest != nil {
+		return nil, chooseGuestSandbox(ctx, l)
+	}
 	if !l.attempt.isSandboxed() {
 		return nil, nil
 	}
@@ -63,17 +66,27 @@ func chooseSandbox(ctx context.Context, l *launch) (_ func(), err error) {
 		return nil, nil
 	}
 	l.entry.System = enter.SystemMounts()
+	l.hideHome()
+	l.exposeSoftware(l.forSandbox(login))
+	l.shareMemory()
+	return nil, nil
+}
+
+// hideHome hides the user's home directory if it is inside a system directory.
+func (l *launch) hideHome() {
 	if home := l.x.home(); (mountns.Bind{Path: home, Real: home, ReadOnly: true}).CoveredBy(l.entry.System) {
 		l.entry.Hidden = append(l.entry.Hidden, home)
 	}
-	l.exposeSoftware(l.forSandbox(login))
-	// Python's multiprocessing needs /dev/shm, and only a mount namespace can give a worker its own.
+}
+
+// shareMemory gives a sandbox without namespaces the host's /dev/shm. Python's multiprocessing needs that directory,
+// and only a mount namespace can give a worker its own.
+func (l *launch) shareMemory() {
 	const sharedMemory = "/dev/shm"
 	if !l.entry.HasRoot() && !isBelow(realPath(l.x.Dir.Path), sharedMemory) {
 		l.entry.Unlisted = []string{sharedMemory}
 		l.sandbox.Gaps |= wire.GapSharedMemory
 	}
-	return nil, nil
 }
 
 // secrets returns the paths that a sandbox hides even if they are inside a system directory or a --bind.
@@ -177,6 +190,9 @@ func (l *launch) forSandbox(login []string) []string {
 		isNeeded := slices.Contains(softwareVariables, name) || l.program.AllowNetwork && slices.Contains(networkVariables, strings.ToUpper(name))
 		return !isHarmless && !isNeeded && !slices.Contains(l.x.Environment.fromSetup, kv)
 	})
+	if l.x.Guest != nil {
+		return env
+	}
 	// The worker has another home directory, so Python would silently miss the packages of "pip install --user".
 	return append(env, "PYTHONUSERBASE="+cmp.Or(valueOf(login, "PYTHONUSERBASE"), filepath.Join(l.x.home(), ".local")))
 }
@@ -261,8 +277,11 @@ func (l *launch) exposeInstallation(programs string) {
 }
 
 // exposeSystem adds a path to the host's software in a sandbox, and reports whether the path is new there. It never
-// adds the home directory or a directory above it.
+// adds the home directory or a directory above it. On a guest it adds nothing, because the launcher chooses the path.
 func (l *launch) exposeSystem(path string) bool {
+	if l.x.Guest != nil {
+		return false
+	}
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil || !filepath.IsAbs(path) || real == "/" || isBelow(l.x.home(), real) || l.isJobFile(path) {
 		return false
@@ -287,11 +306,16 @@ func (l *launch) isOnHostPath(program string) bool {
 // sandboxed job's program to learn its version.
 func (t *attempt) trustedJavaPath(path string) string {
 	java, err := runtimes.FindProgram("java", path)
+	if t.x.Guest != nil && (err != nil || t.installer != nil && !t.installer.mayInspect(java)) {
+		return ""
+	}
 	if err == nil && t.isSandboxed() && runtimes.ReleaseVersion(filepath.Dir(filepath.Dir(realPath(java)))) == 0 {
 		return ""
 	}
 	return path
 }
 
-// isSandboxed reports whether the job, the site or the host's policy asks for a sandbox.
-func (t *attempt) isSandboxed() bool { return t.start.Program.Sandbox || t.x.RequireSandbox }
+// isSandboxed reports whether the job, the site or the host's policy asks for a sandbox. A guest always does.
+func (t *attempt) isSandboxed() bool {
+	return t.start.Program.Sandbox || t.x.RequireSandbox || t.x.Guest != nil
+}

@@ -61,7 +61,13 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range binds {
+	for i, b := range binds {
+		if l.x.Guest != nil {
+			binds[i].Real = realPath(b.Real) // resolved once, so that the path that is checked is the one that is mounted
+		}
+		if !l.mayInspect(binds[i].Real) {
+			return nil, unfit(refusedPath)
+		}
 		if strings.HasPrefix(l.x.Dir.Path, b.Path+"/") {
 			err := fmt.Errorf("the pilot's scratch directory is inside %s, and mounting the job's files there would hide it", b.Path)
 			return nil, unfit(hint.Errorf(err, "choose another directory with --set %s.scratch=DIR", l.x.Site))

@@ -36,7 +36,7 @@ type taskSlot struct {
 // its own arguments, variables and files.
 func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 	t, p := l.attempt, l.program
-	table, err := t.tasks.open(filepath.Join(l.dir.Path(), filepath.FromSlash(p.Table)))
+	table, err := t.tasks.open(l.dir.Root(), filepath.FromSlash(p.Table))
 	if err != nil {
 		return nil, err
 	}

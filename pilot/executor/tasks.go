@@ -189,15 +189,15 @@ func (s *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 	s.results.add(end, result)
 }
 
-// open returns the table with the tasks' arguments, and opens it from path on the first call. It removes
+// open returns the table with the tasks' arguments, and opens it from path in root on the first call. It removes
 // the file from the worker's directory, because the job's program need not see it.
-func (s *tasks) open(path string) (*sweep.Table, error) {
+func (s *tasks) open(root *os.Root, path string) (*sweep.Table, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.table != nil {
-		return s.table, os.Remove(path)
+		return s.table, root.Remove(path)
 	}
-	f, err := os.Open(path)
+	f, err := openRegular(root, path)
 	if err != nil {
 		return nil, fmt.Errorf("open the task table: %w", err)
 	}
@@ -206,7 +206,7 @@ func (s *tasks) open(path string) (*sweep.Table, error) {
 		s.table, err = sweep.OpenTable(f, info.Size())
 	}
 	if err == nil {
-		err = os.Remove(path) // the open file remains readable
+		err = root.Remove(path) // the open file remains readable
 	}
 	if err != nil {
 		f.Close()

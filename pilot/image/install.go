@@ -2,10 +2,13 @@ package image
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Names in the directory that [Install] fills.
@@ -37,13 +40,20 @@ func Install(source, dir, temp string, minFree int64) error {
 }
 
 // Installed returns the root file system and the settings of the image that [Install] has unpacked into dir.
+// It returns an error if dir or the root is a symbolic link, because an untrusted process may have filled dir.
 func Installed(dir string) (root string, c Config, err error) {
-	data, err := os.ReadFile(filepath.Join(dir, configName))
+	root = filepath.Join(dir, rootName)
+	for _, path := range []string{dir, root} {
+		if info, err := os.Lstat(path); err != nil || !info.IsDir() {
+			return "", c, errors.New("the unpacked image has no root directory")
+		}
+	}
+	data, err := disk.ReadSmallFile(dir, configName)
 	if err == nil {
 		err = json.Unmarshal(data, &c)
 	}
 	if err != nil {
 		return "", c, fmt.Errorf("read the settings of the image: %w", err)
 	}
-	return filepath.Join(dir, rootName), c, nil
+	return root, c, nil
 }

@@ -55,6 +55,10 @@ func New(rosters *roster.Node, log *slog.Logger) *Node {
 	return n
 }
 
+// RequireNamespaces makes all networks use the driver of [Options.Namespaces]. It must be called before any other
+// method.
+func (n *Node) RequireNamespaces() { n.chosen = n.confining }
+
 // reserve counts a new connection, and reports false if the limit is reached. Call release when the
 // connection ends.
 func (n *Node) reserve() bool {

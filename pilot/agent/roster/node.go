@@ -16,6 +16,8 @@ import (
 // for. The zero value is ready to use.
 type Node struct {
 	Host string // name of this host; must be set before the first Apply
+	// Private withholds this host's address from the other nodes. It must be set before the first Apply.
+	Private bool
 
 	mu        sync.Mutex
 	jobs      map[wire.JobID]*Roster
@@ -55,7 +57,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 		j.change(func() { j.primary = f.Primary })
 		ctx, cancel := context.WithCancel(j.ctx)
 		j.unfollow = cancel
-		n.following.Go(func() { j.follow(ctx, f.Primary, n.Host) })
+		n.following.Go(func() { j.follow(ctx, f.Primary, n.hello(j)) })
 	}
 	for _, id := range fx.DroppedJobs {
 		if j := n.Job(id); j != nil && j.Primary() != ep.ID() {

@@ -136,10 +136,19 @@ func difference(from, to *Table) (list []entry) {
 	return list
 }
 
+// hello returns this pilot's first message to the node that manages the job j.
+func (n *Node) hello(j *Roster) hello {
+	h := hello{Job: j.id, Address: netip.IPv4Unspecified().String(), Host: wire.Clip(n.Host, wire.MaxName)}
+	if !n.Private {
+		h.Address = ownAddress(j.ep).String()
+		h.Port = freePort()
+	}
+	return h
+}
+
 // follow keeps the local table of worker locations equal to the table on the job's managing node, until
 // ctx ends.
-func (j *Roster) follow(ctx context.Context, primary wire.NodeID, host string) {
-	h := hello{j.id, ownAddress(j.ep).String(), freePort(), wire.Clip(host, wire.MaxName)}
+func (j *Roster) follow(ctx context.Context, primary wire.NodeID, h hello) {
 	if primary == j.Self() {
 		j.recordHello(primary, h)
 		return

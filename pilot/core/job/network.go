@@ -68,7 +68,7 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 	// the same site if the job was there before, or if it could not run there with a private network.
 	oneSite := len(sites) == 1 && (workers == open || started && (sites[0] == n.onlySite || unable != nil))
 	switch {
-	case oneSite && wanted != wire.NetworkJob:
+	case oneSite && wanted != wire.NetworkJob && !wire.IsGuest(sites[0]): // a guest refuses its host's network
 		*n = networkChoice{kind: wire.NetworkHost, onlySite: sites[0]}
 	case wanted == wire.NetworkHost:
 		*n = networkChoice{kind: wire.NetworkHost}

@@ -52,11 +52,15 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 		return nil, nil
 	}
 	dir := p.expand([]string{r.Activate}, files)[0]
-	declared, err := p.declaredVariables(filepath.Join(dir, "..", "..", ".."))
+	prefix := filepath.Join(dir, "..", "..", "..")
+	if _, inside := p.nameOf(prefix); p.store.Untrusted && !inside {
+		return nil, errors.New("invalid package recipe: the activation scripts are outside the packages")
+	}
+	declared, err := p.declaredVariables(prefix)
 	if err != nil {
 		return nil, err
 	}
-	scripts := filesIn(dir, ".sh")
+	scripts := p.filesIn(dir, ".sh")
 	if len(scripts) == 0 {
 		return declared, nil
 	}
@@ -81,8 +85,8 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 }
 
 // filesIn returns the sorted paths of the files in dir that have the extension.
-func filesIn(dir, extension string) (paths []string) {
-	entries, _ := os.ReadDir(dir) // most environments have no such directory
+func (p *Place) filesIn(dir, extension string) (paths []string) {
+	entries, _ := p.readDir(dir) // most environments have no such directory
 	for _, entry := range entries {
 		if filepath.Ext(entry.Name()) == extension {
 			paths = append(paths, filepath.Join(dir, entry.Name()))
@@ -97,7 +101,7 @@ func (p *Place) declaredVariables(prefix string) (env []string, err error) {
 	var state struct {
 		Values map[string]string `json:"env_vars"`
 	}
-	for _, file := range filesIn(filepath.Join(prefix, "etc", "conda", "env_vars.d"), ".json") {
+	for _, file := range p.filesIn(filepath.Join(prefix, "etc", "conda", "env_vars.d"), ".json") {
 		err = errors.Join(err, p.readJSON(file, &state.Values))
 	}
 	err = errors.Join(err, p.readJSON(filepath.Join(prefix, "conda-meta", "state"), &state))
@@ -109,10 +113,29 @@ func (p *Place) declaredVariables(prefix string) (env []string, err error) {
 	return env, err
 }
 
+// nameOf returns a path relative to the place's directory, and reports whether it is below that directory.
+func (p *Place) nameOf(path string) (name string, inside bool) {
+	return strings.CutPrefix(filepath.Clean(path), filepath.Clean(p.path)+string(filepath.Separator))
+}
+
+// readDir returns the entries of a directory, with the same restriction as [Place.readFile].
+func (p *Place) readDir(dir string) ([]fs.DirEntry, error) {
+	name, inside := p.nameOf(dir)
+	if !inside {
+		return os.ReadDir(dir)
+	}
+	root, err := os.OpenRoot(p.path)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	return fs.ReadDir(root.FS(), filepath.ToSlash(name))
+}
+
 // readFile returns the content of a file. A path below the place's directory must not lead out of it, because an
 // installer in a sandbox may have made a link to a file that the sandbox hides.
 func (p *Place) readFile(path string) ([]byte, error) {
-	if name, inside := strings.CutPrefix(path, p.path+string(filepath.Separator)); inside {
+	if name, inside := p.nameOf(path); inside {
 		return disk.ReadSmallFile(p.path, name)
 	}
 	return os.ReadFile(path)
@@ -156,7 +179,11 @@ type effect struct{ before, after map[string]string }
 
 // source runs the activation scripts with the additional variables in env.
 func (p *Place) source(ctx context.Context, scripts, env []string, run Run) (effect, error) {
-	dir, err := os.MkdirTemp(filepath.Join(p.path, tempName), "activate-")
+	temp := filepath.Join(p.path, tempName)
+	if info, err := os.Lstat(temp); err != nil || !info.IsDir() { // a link could lead out of the installer's sandbox
+		return effect{}, errors.New("an installer has replaced the directory for temporary files")
+	}
+	dir, err := os.MkdirTemp(temp, "activate-")
 	if err != nil {
 		return effect{}, err
 	}

@@ -44,6 +44,8 @@ type Store struct {
 	// MaxAge is how long after its creation an installation is trusted to be complete. Some hosts remove
 	// old files from scratch space one by one. 0 means no limit.
 	MaxAge time.Duration
+	// Untrusted is set if recipes must not make the pilot read files outside Dir.
+	Untrusted bool
 }
 
 // ready is the content of the file that marks a package installation as complete.
@@ -208,7 +210,7 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 	now := &ready{Env: append(p.expand(r.Env, files), more...), Made: time.Now()}
 	forbidden := fs.FileMode(0)
 	if !r.Image {
-		now.Packages = inventory.Read(p.Tree())
+		now.Packages = p.listPackages()
 		forbidden = 0o222
 	}
 	for from, to := range r.Links {
@@ -240,6 +242,14 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 		return err
 	}
 	return nil // another process took the lock while its mode changed; the tree is complete
+}
+
+// listPackages returns the packages in the tree.
+func (p *Place) listPackages() inventory.List {
+	if p.store.Untrusted {
+		return inventory.ReadWithin(p.store.Dir, p.Tree())
+	}
+	return inventory.Read(p.Tree())
 }
 
 // protect removes the forbidden permissions from everything in dir, and returns the total size of its files.

@@ -163,3 +163,16 @@ func TestSend(t *testing.T) {
 		})
 	}
 }
+
+func TestReadWithin(t *testing.T) {
+	tree, outside := t.TempDir(), t.TempDir()
+	if err := os.WriteFile(filepath.Join(outside, "private-1.0-0.json"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(outside, filepath.Join(tree, "conda-meta")); err != nil {
+		t.Skip(err)
+	}
+	if all, within := inventory.Read(tree), inventory.ReadWithin(tree, tree); len(all) != 1 || len(within) != 0 {
+		t.Errorf("got %v, and %v within the tree; want one package and none", all, within)
+	}
+}

@@ -25,12 +25,46 @@ const (
 //   - a Java runtime.
 //
 // Read skips files that it cannot read or parse.
-func Read(dirs ...string) List {
+func Read(dirs ...string) List { return reader{}.read(dirs) }
+
+// ReadWithin is like [Read], but follows no symbolic link that leads out of the directory limit. No process may change
+// the files meanwhile.
+func ReadWithin(limit string, dirs ...string) List {
+	real, err := filepath.EvalSymlinks(limit)
+	if err != nil {
+		return nil
+	}
+	return reader{limit: real}.read(dirs)
+}
+
+// A reader reads the files of installations.
+type reader struct {
+	limit string // the directory in which all files must be, without symbolic links; empty means any
+}
+
+func (r reader) mayRead(path string) bool {
+	if r.limit == "" {
+		return true
+	}
+	real, err := filepath.EvalSymlinks(path)
+	return err == nil && strings.HasPrefix(real, r.limit+string(filepath.Separator))
+}
+
+// entries returns the entries of a directory, or nil if it cannot be read.
+func (r reader) entries(dir string) []os.DirEntry {
+	if !r.mayRead(dir) {
+		return nil
+	}
+	entries, _ := os.ReadDir(dir)
+	return entries
+}
+
+func (r reader) read(dirs []string) List {
 	var list List
 	for _, dir := range dirs {
-		found := readSitePackages(dir)
+		found := r.readSitePackages(dir)
 		if found == nil {
-			found = search(dir, maxDepth)
+			found = r.search(dir, maxDepth)
 		}
 		list = append(list, found...)
 	}
@@ -38,34 +72,34 @@ func Read(dirs ...string) List {
 }
 
 // search lists the packages of the installation in dir. If dir has none, it searches the subdirectories.
-func search(dir string, depth int) (list List) {
+func (r reader) search(dir string, depth int) (list List) {
 	for _, read := range []func(dir string) List{
-		readConda,
-		readVenv,
-		readNodeModules,
-		readJava,
-		readJuliaDepot,
-		readJuliaPackage,
-		readRLibrary,
+		r.readConda,
+		r.readVenv,
+		r.readNodeModules,
+		r.readJava,
+		r.readJuliaDepot,
+		r.readJuliaPackage,
+		r.readRLibrary,
 	} {
 		list = read(dir)
 		if len(list) > 0 {
 			return list
 		}
 	}
-	entries, _ := os.ReadDir(dir)
+	entries := r.entries(dir)
 	for _, entry := range entries {
 		if entry.IsDir() && depth > 0 {
-			list = append(list, search(filepath.Join(dir, entry.Name()), depth-1)...)
+			list = append(list, r.search(filepath.Join(dir, entry.Name()), depth-1)...)
 		}
 	}
 	return list
 }
 
 // readConda lists the packages of a conda environment, whose records are named NAME-VERSION-BUILD.json.
-func readConda(prefix string) (list List) {
+func (r reader) readConda(prefix string) (list List) {
 	versions := make(map[string]string) // by the name that a Python package would have
-	for _, file := range names(filepath.Join(prefix, "conda-meta")) {
+	for _, file := range r.names(filepath.Join(prefix, "conda-meta")) {
 		record, isRecord := strings.CutSuffix(file, ".json")
 		parts := strings.Split(record, "-")
 		n := len(parts)
@@ -79,35 +113,35 @@ func readConda(prefix string) (list List) {
 	if list == nil {
 		return nil
 	}
-	for _, dir := range sitePackages(prefix) {
-		for _, name := range names(dir) {
-			p, ok := readDistribution(dir, name)
-			if ok && versions[p.Name] != p.Version && strings.TrimSpace(readText(dir, name, "INSTALLER")) != "conda" {
+	for _, dir := range r.sitePackages(prefix) {
+		for _, name := range r.names(dir) {
+			p, ok := r.readDistribution(dir, name)
+			if ok && versions[p.Name] != p.Version && strings.TrimSpace(r.readText(dir, name, "INSTALLER")) != "conda" {
 				list = append(list, p)
 			}
 		}
 	}
-	return append(list, readRLibrary(filepath.Join(prefix, "lib", "R", "library"))...)
+	return append(list, r.readRLibrary(filepath.Join(prefix, "lib", "R", "library"))...)
 }
 
 // readVenv lists the interpreter and the packages of a virtual environment.
-func readVenv(prefix string) List {
-	config := readText(prefix, "pyvenv.cfg")
+func (r reader) readVenv(prefix string) List {
+	config := r.readText(prefix, "pyvenv.cfg")
 	if config == "" {
 		return nil
 	}
 	version := cmp.Or(field(config, "version", "="), field(config, "version_info", "="))
 	list := List{{Ecosystem: Python, Name: "python", Version: firstParts(version, 3)}}
-	for _, dir := range sitePackages(prefix) {
-		list = append(list, readSitePackages(dir)...)
+	for _, dir := range r.sitePackages(prefix) {
+		list = append(list, r.readSitePackages(dir)...)
 	}
 	return list
 }
 
 // sitePackages returns the directories in which an environment may have Python packages.
-func sitePackages(prefix string) []string {
+func (r reader) sitePackages(prefix string) []string {
 	dirs := []string{filepath.Join(prefix, "Lib", "site-packages")}
-	for _, name := range names(filepath.Join(prefix, "lib")) {
+	for _, name := range r.names(filepath.Join(prefix, "lib")) {
 		if strings.HasPrefix(name, "python") || strings.HasPrefix(name, "pypy") {
 			dirs = append(dirs, filepath.Join(prefix, "lib", name, "site-packages"))
 		}
@@ -115,9 +149,9 @@ func sitePackages(prefix string) []string {
 	return dirs
 }
 
-func readSitePackages(dir string) (list List) {
-	for _, name := range names(dir) {
-		if p, ok := readDistribution(dir, name); ok {
+func (r reader) readSitePackages(dir string) (list List) {
+	for _, name := range r.names(dir) {
+		if p, ok := r.readDistribution(dir, name); ok {
 			list = append(list, p)
 		}
 	}
@@ -126,7 +160,7 @@ func readSitePackages(dir string) (list List) {
 
 // readDistribution returns the Python package that the entry name of dir describes. Such an entry is named
 // NAME-VERSION.dist-info or NAME[-VERSION[-PYTHON]].egg-info.
-func readDistribution(dir, name string) (p Package, ok bool) {
+func (r reader) readDistribution(dir, name string) (p Package, ok bool) {
 	extension := filepath.Ext(name)
 	if extension != ".dist-info" && extension != ".egg-info" {
 		return p, false
@@ -134,7 +168,7 @@ func readDistribution(dir, name string) (p Package, ok bool) {
 	project, rest, _ := strings.Cut(strings.TrimSuffix(name, extension), "-")
 	version, _, _ := strings.Cut(rest, "-")
 	if version == "" {
-		version = field(readText(dir, name, "PKG-INFO"), "Version", ":")
+		version = field(r.readText(dir, name, "PKG-INFO"), "Version", ":")
 	}
 	p = Package{Ecosystem: Python, Name: pythonName(project), Version: version}
 	p.Implicit = slices.Contains([]string{"pip", "setuptools", "wheel"}, p.Name)
@@ -148,32 +182,32 @@ func pythonName(name string) string {
 }
 
 // readNodeModules lists the packages in a node_modules directory, and in the ones that are nested in it.
-func readNodeModules(dir string) List {
+func (r reader) readNodeModules(dir string) List {
 	if filepath.Base(dir) != "node_modules" {
 		return nil
 	}
-	list := readNodePackages(dir, "")
-	for _, name := range names(filepath.Join(dir, ".pnpm")) {
-		list = append(list, readNodePackages(filepath.Join(dir, ".pnpm", name, "node_modules"), "")...)
+	list := r.readNodePackages(dir, "")
+	for _, name := range r.names(filepath.Join(dir, ".pnpm")) {
+		list = append(list, r.readNodePackages(filepath.Join(dir, ".pnpm", name, "node_modules"), "")...)
 	}
 	return list
 }
 
 // readNodePackages lists the packages in dir, whose names start with scope. A package that is a symbolic
 // link counts as implicit, because it may be a workspace that is sent with the project.
-func readNodePackages(dir, scope string) (list List) {
-	entries, _ := os.ReadDir(dir)
+func (r reader) readNodePackages(dir, scope string) (list List) {
+	entries := r.entries(dir)
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
 		if entry.IsDir() && strings.HasPrefix(entry.Name(), "@") {
-			list = append(list, readNodePackages(path, entry.Name()+"/")...)
+			list = append(list, r.readNodePackages(path, entry.Name()+"/")...)
 			continue
 		}
 		var manifest struct {
 			Version string
 			OS, CPU json.RawMessage
 		}
-		if json.Unmarshal([]byte(readText(path, "package.json")), &manifest) != nil {
+		if json.Unmarshal([]byte(r.readText(path, "package.json")), &manifest) != nil {
 			continue
 		}
 		list = append(list, Package{
@@ -183,14 +217,14 @@ func readNodePackages(dir, scope string) (list List) {
 			Implicit:  manifest.OS != nil || manifest.CPU != nil || !entry.IsDir(),
 		})
 		if entry.IsDir() {
-			list = append(list, readNodePackages(filepath.Join(path, "node_modules"), "")...)
+			list = append(list, r.readNodePackages(filepath.Join(path, "node_modules"), "")...)
 		}
 	}
 	return list
 }
 
-func readJava(home string) List {
-	version := field(readText(home, "release"), "JAVA_VERSION", "=")
+func (r reader) readJava(home string) List {
+	version := field(r.readText(home, "release"), "JAVA_VERSION", "=")
 	if version == "" {
 		return nil
 	}
@@ -198,23 +232,23 @@ func readJava(home string) List {
 }
 
 // readJuliaDepot lists the packages of a depot, which are in packages/NAME/SLUG.
-func readJuliaDepot(depot string) (list List) {
+func (r reader) readJuliaDepot(depot string) (list List) {
 	packages := filepath.Join(depot, "packages")
-	for _, name := range names(packages) {
-		for _, slug := range names(filepath.Join(packages, name)) {
-			list = append(list, readJuliaPackage(filepath.Join(packages, name, slug))...)
+	for _, name := range r.names(packages) {
+		for _, slug := range r.names(filepath.Join(packages, name)) {
+			list = append(list, r.readJuliaPackage(filepath.Join(packages, name, slug))...)
 		}
 	}
 	return list
 }
 
 // readJuliaPackage lists the package in dir, if dir is a directory packages/NAME/SLUG of a depot.
-func readJuliaPackage(dir string) List {
+func (r reader) readJuliaPackage(dir string) List {
 	parent := filepath.Dir(dir)
 	if filepath.Base(filepath.Dir(parent)) != "packages" {
 		return nil
 	}
-	version := field(cmp.Or(readText(dir, "JuliaProject.toml"), readText(dir, "Project.toml")), "version", "=")
+	version := field(cmp.Or(r.readText(dir, "JuliaProject.toml"), r.readText(dir, "Project.toml")), "version", "=")
 	if version == "" {
 		return nil
 	}
@@ -222,9 +256,9 @@ func readJuliaPackage(dir string) List {
 }
 
 // readRLibrary lists the packages of an R library. The version of the package "base" is that of R.
-func readRLibrary(dir string) (list List) {
-	for _, name := range names(dir) {
-		description := readText(dir, name, "DESCRIPTION")
+func (r reader) readRLibrary(dir string) (list List) {
+	for _, name := range r.names(dir) {
+		description := r.readText(dir, name, "DESCRIPTION")
 		if field(description, "Package", ":") != name {
 			continue
 		}
@@ -239,8 +273,8 @@ func readRLibrary(dir string) (list List) {
 }
 
 // names returns the names in a directory, or nil if it cannot be read.
-func names(dir string) (list []string) {
-	entries, _ := os.ReadDir(dir)
+func (r reader) names(dir string) (list []string) {
+	entries := r.entries(dir)
 	for _, entry := range entries {
 		list = append(list, entry.Name())
 	}
@@ -249,9 +283,9 @@ func names(dir string) (list []string) {
 
 // readText returns the content of the regular file whose path has the given elements, or "" if the file cannot
 // be read.
-func readText(elements ...string) string {
+func (r reader) readText(elements ...string) string {
 	path := filepath.Join(elements...)
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || !r.mayRead(path) {
 		return ""
 	}
 	f, err := os.Open(path)

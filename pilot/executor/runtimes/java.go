@@ -67,6 +67,8 @@ type Finder struct {
 	// Dirs are searched for one JVM in each subdirectory. nil means the system's usual directories, such
 	// as /usr/lib/jvm.
 	Dirs []string
+	// NoRun skips the runtimes that have no release file. Otherwise they are run to learn their version.
+	NoRun bool
 
 	mu       sync.Mutex
 	found    []Java
@@ -78,7 +80,9 @@ type Finder struct {
 // because an application was probably tested on the version that it was built for.
 func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, error) {
 	if path, err := FindProgram("java", preferred); err == nil {
-		if j, ok := JavaAt(ctx, path); ok && j.Version >= needed {
+		s := search{seen: make(map[string]bool), noRun: f.NoRun}
+		s.add(ctx, path, "PATH")
+		if j, ok := choose(s.found, needed); ok {
 			return j, nil
 		}
 	}
@@ -152,7 +156,7 @@ func (f *Finder) dirs() []string {
 
 // findAll searches JAVA_HOME, PATH and the JVM directories for Java runtimes.
 func (f *Finder) findAll(ctx context.Context) []Java {
-	s := search{seen: make(map[string]bool)}
+	s := search{seen: make(map[string]bool), noRun: f.NoRun}
 	name := "java"
 	if runtime.GOOS == "windows" {
 		name = "java.exe"
@@ -186,6 +190,7 @@ func JavaAt(ctx context.Context, path string) (Java, bool) {
 type search struct {
 	seen  map[string]bool
 	found []Java
+	noRun bool
 }
 
 // add examines one candidate. It skips a file that it has already seen under another name.
@@ -199,7 +204,7 @@ func (s *search) add(ctx context.Context, path, from string) {
 		return
 	}
 	v := ReleaseVersion(filepath.Dir(filepath.Dir(real)))
-	if v == 0 {
+	if v == 0 && !s.noRun {
 		v = queryVersion(ctx, real)
 	}
 	if v > 0 {

@@ -14,6 +14,11 @@ import (
 // For the name "python" it prefers python3 within each directory. Users mean Python 3, and the python next
 // to a python3 is either the same program or an older version.
 func FindProgram(name, path string) (string, error) {
+	return FindProgramIf(name, path, func(string) bool { return true })
+}
+
+// FindProgramIf is like [FindProgram], but skips the files for which accept returns false.
+func FindProgramIf(name, path string, accept func(file string) bool) (string, error) {
 	names := []string{name}
 	switch {
 	case runtime.GOOS == "windows":
@@ -27,6 +32,9 @@ func FindProgram(name, path string) (string, error) {
 		}
 		for _, n := range names {
 			file := filepath.Join(dir, n)
+			if !accept(file) {
+				continue
+			}
 			if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && (runtime.GOOS == "windows" || info.Mode()&0o111 != 0) {
 				return file, nil
 			}

@@ -59,7 +59,7 @@ func (h *Host) Check(needs *wire.Needs) (Verdict, error) {
 		origin := ""
 		if h.WorkDir != "" {
 			path, err := filepath.EvalSymlinks(filepath.Join(h.WorkDir, filepath.FromSlash(program.Name)))
-			if err != nil {
+			if err != nil || !h.isVisible(path) {
 				continue
 			}
 			origin = filepath.Dir(path)
@@ -109,7 +109,7 @@ func (c *check) run(origin string) error {
 		return hint.Errorf(fmt.Errorf("%w: %s is built for %s, but this host has %s", ErrProcessor, p.Name, p.Machine, c.Machine), buildHint)
 	}
 	if p.Loader != "" {
-		if _, err := os.Stat(p.Loader); err != nil {
+		if _, err := os.Stat(p.Loader); err != nil || !c.isVisible(p.Loader) {
 			return hint.Errorf(fmt.Errorf("%w: %s needs the loader %s, which this host does not have", ErrGlibc, p.Name, p.Loader), glibcHint)
 		}
 	}

@@ -20,6 +20,9 @@ type Loader struct {
 	Cache       string   // path of ld.so.cache
 	SystemDirs  []string // the directories of the distribution's libraries, which are searched last
 
+	// Visible, if not nil, reports whether programs can read a path. Other files count as missing.
+	Visible func(path string) bool
+
 	cached []string         // the paths in Cache; nil until it is read
 	files  map[string]*File // by path; nil for a path without an ELF file
 }
@@ -130,10 +133,12 @@ func (l *Loader) findIn(dirs []string, name, machine string) *File {
 	return nil
 }
 
+func (l *Loader) isVisible(path string) bool { return l.Visible == nil || l.Visible(path) }
+
 // read returns the ELF file at path, or nil if there is none for the processor.
 func (l *Loader) read(path, machine string) *File {
 	f, known := l.files[path]
-	if !known {
+	if !known && l.isVisible(path) {
 		f, _ = Read(path) // an unreadable file counts as missing
 		if l.files == nil {
 			l.files = make(map[string]*File)

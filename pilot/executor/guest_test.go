@@ -1,0 +1,177 @@
+//go:build linux
+
+package executor
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+)
+
+// guestFields lists every field that a launcher sends for a job, under the reason why it cannot harm a guest's owner.
+var guestFields = map[string]string{
+	"checkGuestProgram refuses it": `WorkerOptions.Binds WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
+		Once.MPI Once.Threads`,
+	"checkGuestProgram refuses some values": "Program.Network Layer.Name Layer.Image",
+	"it is refused in any sandbox":          "Needs.Apptainer",
+	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.Channel
+		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
+		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
+		Script.Withheld Submitted.From Link.Target`,
+	"the pilot follows its paths only if launch.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
+		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root`,
+	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
+		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path`,
+	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
+		Batch.Times Task.Inputs From.Root From.Times SiteInput.Root SiteInput.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
+	"it has an effect only in a network namespace":                          "ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
+	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
+	"only the offered resources can be reserved":                            "Program.GPUs Script.Exclusive",
+	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size
+		WorkerOptions.Memory WorkerOptions.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
+		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers From.Used Batch.Seq
+		Batch.Attempt Batch.Ranges Batch.Recall Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost
+		Script.ProcessCores Script.ProcessGPUs Script.MemoryPerCore Script.Hosts Script.AllProcesses Submitted.Number
+		Submitted.ArrayNumber Task.Number`,
+	"its own fields are listed": `Grant.Program Grant.From Program.WorkerOptions Program.Packages Program.ReversePorts
+		Program.SiteInputs Program.Script Layer.Links Layer.Needs Script.Submitted Recipe.Steps`,
+}
+
+// A new field needs a decision: make a guest refuse it, or add it to guestFields with the reason why it is safe.
+func TestGuestFields(t *testing.T) {
+	var listed []string
+	for _, names := range guestFields {
+		listed = append(listed, strings.Fields(names)...)
+	}
+	for _, value := range []any{
+		wire.Grant{}, wire.From{}, wire.Program{}, wire.WorkerOptions{}, wire.Layer{}, wire.Link{}, wire.Needs{},
+		wire.Script{}, wire.Submitted{}, wire.ReversePorts{}, wire.Once{}, wire.SiteInput{}, wire.Batch{},
+		sweep.Task{}, install.Recipe{}, install.Step{},
+	} {
+		kind := reflect.TypeOf(value)
+		for field := range kind.Fields() {
+			name := kind.Name() + "." + field.Name
+			if !slices.Contains(listed, name) {
+				t.Errorf("guestFields has no rule for %s", name)
+			}
+			listed = slices.DeleteFunc(listed, func(other string) bool { return other == name })
+		}
+	}
+	if len(listed) > 0 {
+		t.Errorf("guestFields lists fields that do not exist: %v", listed)
+	}
+}
+
+func TestGuestSandboxLevels(t *testing.T) {
+	x := newExecutor(t, 1)
+	x.privateFiles = func() []string { return []string{"/etc/private"} }
+	image := wire.Program{Packages: []wire.Layer{{Except: true, Image: wire.ImageContainer}}}
+	submitted := wire.Program{Script: &wire.Script{Submitted: &wire.Submitted{Link: true}}}
+	shared := wire.Program{ReversePorts: &wire.ReversePorts{Ports: []uint16{22}}}
+	for name, c := range map[string]struct {
+		host    wire.SandboxLevel
+		trust   bool
+		program wire.Program
+		want    error
+	}{
+		"full":                         {host: wire.SandboxFull, program: shared},
+		"weaker":                       {host: wire.SandboxNamespaces, want: refusedSandbox},
+		"none":                         {want: refusedSandbox},
+		"weaker with trust":            {host: wire.SandboxLandlock, trust: true},
+		"none with trust":              {trust: true},
+		"none, but the job needs one":  {trust: true, program: wire.Program{WorkerOptions: wire.WorkerOptions{Sandbox: true}}, want: errNoSandbox},
+		"the host's container engine":  {trust: true, program: image, want: refusedEngine},
+		"links at the submit paths":    {host: wire.SandboxLandlock, trust: true, program: submitted, want: refusedSubmitPaths},
+		"ports of the host's loopback": {host: wire.SandboxLandlock, trust: true, program: shared, want: refusedHostNetwork},
+	} {
+		x.Guest = &boot.Guest{Trust: c.trust}
+		x.sandbox = func() (wire.Sandbox, error) {
+			if c.host == "" {
+				return wire.Sandbox{}, errors.ErrUnsupported
+			}
+			return wire.Sandbox{Level: c.host}, nil
+		}
+		worker, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: &c.program})
+		l := worker.newLaunch()
+		_, err := pipeline{{kindWorker, chooseSandbox}, {kindWorker, checkGuestNetwork}}.prepare(ctx, l)
+		if !errors.Is(err, c.want) || err == nil && l.entry.Sandbox != c.host {
+			t.Errorf("%s: got the level %q and the error %v, want %v", name, l.entry.Sandbox, err, c.want)
+		}
+		if l.entry.Sandbox != "" && !l.isHidden("/etc/private") {
+			t.Errorf("%s: the sandbox does not hide private files", name)
+		}
+	}
+}
+
+func TestPrivateFiles(t *testing.T) {
+	dir := t.TempDir()
+	modes := map[string]fs.FileMode{"open/public": 0o644, "open/key": 0o640, "closed/public": 0o644}
+	for i := range maxPrivateFiles + 1 {
+		modes["many/"+strconv.Itoa(i)] = 0o600
+	}
+	var errs []error
+	for name, mode := range modes {
+		path := filepath.Join(dir, name)
+		errs = append(errs, os.MkdirAll(filepath.Dir(path), 0o700), os.Chmod(filepath.Dir(path), 0o755))
+		errs = append(errs, os.WriteFile(path, nil, mode), os.Chmod(path, mode))
+	}
+	t.Chdir(dir) // the path of a socket must be short
+	socket, err := net.Listen("unix", "open/socket")
+	if err := errors.Join(append(errs, err, os.Chmod("open/socket", 0o777), os.Chmod("closed", 0o750))...); err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	want := []string{"closed", "many", "open/key", "open/socket"}
+	if got := privateFilesIn(".", 0); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestGuestDevices(t *testing.T) {
+	all := []process.GPU{{CUDA: "0"}, {CUDA: "3"}, {ROCR: "0"}}
+	got, err := guestDevices(all, []int{1})
+	if err != nil || !slices.Contains(got, "/dev/nvidia3") || slices.Contains(got, "/dev/nvidia0") {
+		t.Errorf("got %q, %v; want only the GPU /dev/nvidia3", got, err)
+	}
+	if _, err := guestDevices(all, []int{2}); !errors.Is(err, refusedGPU) {
+		t.Errorf("AMD GPU: got %v, want a refusal", err)
+	}
+}
+
+// The pilot removes the task table from each worker's directory. A link among the inputs must not redirect that.
+func TestTaskTableBelowLink(t *testing.T) {
+	var table bytes.Buffer
+	outside, dir := t.TempDir(), t.TempDir()
+	file := filepath.Join(outside, "table")
+	w := sweep.NewTable(&table)
+	err := errors.Join(w.Add(&sweep.Task{Number: 1}), w.Close())
+	if err := errors.Join(err, os.WriteFile(file, table.Bytes(), 0o600), os.Symlink(outside, filepath.Join(dir, "link"))); err != nil {
+		t.Fatal(err)
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	for _, s := range []*tasks{{}, {table: new(sweep.Table)}} { // the first worker of a job, and a later one
+		_, err := s.open(root, "link/table")
+		if _, gone := os.Stat(file); err == nil || gone != nil {
+			t.Fatalf("got the error %v, and %v for the file outside; want an error and no change", err, gone)
+		}
+	}
+}
