@@ -57,7 +57,7 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	}
 	// Install no packages, because local workers run in the Python program's own environment. With --with,
 	// that environment must be a layer, so that it stays first on the PATH.
-	if !info.Remote && r.Spec.Packages == "" && len(r.Spec.With) == 0 {
+	if !info.Remote && !r.Spec.WantsGuests() && r.Spec.Packages == "" && len(r.Spec.With) == 0 {
 		r.Spec.Packages = packages.None
 	}
 	pool := &python.Pool{

@@ -88,6 +88,9 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if err := rerunFlags(&r).apply(c); err != nil {
 		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
 	}
+	if c.IsSet("guests") && !c.IsSet("trust-guests") { // --guests, or --guests=false, withdraws the earlier trust
+		r.Spec.TrustGuests = false
+	}
 	if c.IsSet("site") || c.IsSet("sites") {
 		dropUnusedSettings(&r.Machines, c.StringSlice("set"), stderr)
 	}

@@ -188,7 +188,8 @@ func (p *Pool) sendStatus(ctx context.Context, others *yielder) {
 			sites = append(sites, site.Site)
 		}
 	}
-	p.notify("status", map[string]any{"slots": slots, "sites": sites, "local": !info.Remote, "yield": others.due(time.Now(), info.Jobs)})
+	local := !info.Remote && !p.Spec.WantsGuests()
+	p.notify("status", map[string]any{"slots": slots, "sites": sites, "local": local, "yield": others.due(time.Now(), info.Jobs)})
 }
 
 // A yielder decides when a pool releases a worker for other jobs of its session. Without it, the pool's

@@ -28,11 +28,16 @@ func (j *jobRun) announceGuests() {
 	switch {
 	case !j.job.Guests:
 	case !j.mayGetGuests(j.session.Requests()):
-		j.events.Emit(record.Warned{Text: hint.Add("no guest can join, because the session has no public hub",
-			"start it with --listen HOST:PORT, or with --set SITE.public=HOST:PORT")})
+		j.events.Emit(record.Warned{Text: noPublicHub()})
 	case len(j.session.Guests.List().Invitations) == 0:
 		j.events.Emit(record.Noted{Text: hint.Add("no guest is invited yet", j.inviteHint())})
 	}
+}
+
+// noPublicHub returns the warning for a job with --guests in a session that no guest can join.
+func noPublicHub() string {
+	return hint.Add("no guest can join, because the session has no public hub",
+		"start it with --listen HOST:PORT, or with --set SITE.public=HOST:PORT")
 }
 
 func (j *jobRun) inviteHint() string {

@@ -68,6 +68,9 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		}
 	}
 	p.Notes = append(p.Notes, planSandboxes(&j.job, cfg.Sites)...)
+	if job.Guests {
+		p.Notes = append(p.Notes, j.planGuests(provision.Requests(cfg.Sites, pilots.Needs)))
+	}
 	if n := network(&j.job, cfg.Sites); n != "" {
 		p.Notes = append(p.Notes, describeNetwork(&j.job, n))
 	}
@@ -104,4 +107,12 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		}
 	}
 	return p, nil
+}
+
+// planGuests returns the note of a plan for a job that may run at guests.
+func (j *jobRun) planGuests(requests []sites.PilotRequest) string {
+	if !j.mayGetGuests(requests) {
+		return "warning: " + noPublicHub()
+	}
+	return "the job also runs at the guests that join with zorilla invite; their slots are not counted here"
 }

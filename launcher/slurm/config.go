@@ -42,6 +42,11 @@ type Config struct {
 // each variable a value, because jobs are submitted from other directories and environments. An empty
 // Root becomes the project of the current directory.
 func (cfg *Config) Complete() (err error) {
+	sample := cfg.Spec
+	sample.Batch = new(workload.Batch)
+	if err := sample.CheckGuestTrust(true); err != nil {
+		return err
+	}
 	if strings.Contains(cfg.Spec.Packages, ".") { // the value names a file
 		if cfg.Spec.Packages, err = filepath.Abs(cfg.Spec.Packages); err != nil {
 			return err

@@ -28,7 +28,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 	if named != nil && isEnvironment(named[1]) {
 		return filepath.Clean(named[1])
 	}
-	if named != nil && named[2] == "python" && q.session.Remote && q.Spec.Packages != packages.None && q.Spec.Image == "" {
+	if named != nil && named[2] == "python" && q.remote() && q.Spec.Packages != packages.None && q.Spec.Image == "" {
 		text := fmt.Sprintf("jobs use the Python in %s, so that Python and its packages must be installed on every host", named[1])
 		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}
@@ -46,3 +46,6 @@ func (q *Queue) environmentOf(script, path, root string) string {
 }
 
 func isEnvironment(dir string) bool { return exists(dir, "pyvenv.cfg") || exists(dir, "conda-meta") }
+
+// remote reports whether jobs may run on another machine.
+func (q *Queue) remote() bool { return q.session.Remote || q.Spec.WantsGuests() }

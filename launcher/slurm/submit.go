@@ -138,7 +138,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	}
 	t.submitted = wire.Submitted{Root: root, From: project.Real(s.Dir), Link: q.Link,
 		Environment: q.environmentOf(s.Text+" "+strings.Join(s.Args, " "), env["PATH"], root)}
-	if t.submitted.Environment == root && q.session.Remote {
+	if t.submitted.Environment == root && q.remote() {
 		return nil, hint.Errorf(errors.New("the project directory is itself a Python environment"), "create the environment in a subdirectory: python3 -m venv .venv")
 	}
 	script := &t.script

@@ -67,17 +67,22 @@ func (t Target) withGuests() Target {
 var ErrNoCommand = errors.New("no command to run")
 
 // Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
-// [ErrNoCommand], [*ScriptError] and [*RewriteError].
+// [ErrNoCommand], [*ScriptError], [*RewriteError] and [*TrustError].
 func Resolve(spec Spec, target Target) (*Job, error) {
-	if spec.Guests || spec.TrustGuests {
+	if spec.WantsGuests() {
 		target = target.withGuests()
 	}
 	r := &resolver{spec: spec, target: target}
 	if err := r.begin(); err != nil {
 		return nil, err
 	}
+	if err := spec.CheckGuestTrust(r.job.InPlace); err != nil {
+		return nil, err
+	}
 	if spec.Batch != nil {
-		return r.job, r.resolveBatch()
+		err := r.resolveBatch()
+		r.decideGuests()
+		return r.job, err
 	}
 	// Each step may use the results of those before it.
 	for _, step := range []func() error{
@@ -106,6 +111,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		}
 	}
 	r.adoptSessionSize()
+	r.decideGuests()
 	if spec.Pool != nil {
 		r.resolvePool()
 		return r.job, nil
@@ -189,7 +195,7 @@ func splitBinds(values []string) (binds []string) {
 
 // adopt copies to the job the parts of a request that describe the run rather than its program.
 func (j *Job) adopt(spec Spec, machines Machines) (err error) {
-	j.Guests = spec.Guests || spec.TrustGuests
+	j.Guests = spec.WantsGuests()
 	j.TrustGuests = spec.TrustGuests
 	j.OnEnd = spec.OnEnd
 	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
@@ -223,7 +229,9 @@ func (j *Job) Restore(spec Spec, target Target) error {
 	j.continueSweep(&spec)
 	r := &resolver{spec: spec, target: target, job: j}
 	r.adoptSessionSize()
-	return j.adopt(spec, target.Machines)
+	err := j.adopt(spec, target.Machines)
+	j.Guests = j.Guests && j.refusedByGuests() == ""
+	return err
 }
 
 // checkNumbers checks that the job's counts, such as workers and cores, are in range, and parses its

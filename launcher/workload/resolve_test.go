@@ -89,6 +89,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 		With:         []string{"lua"},
 		Build:        true,
 		Image:        "lab:/tools.sif",
+		Guests:       true,
+		TrustGuests:  true,
 		Out:          "out",
 		Umask:        0o77,
 		OnEnd:        "true",
