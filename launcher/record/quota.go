@@ -4,10 +4,12 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Limits of the events that one site can cause. They protect the terminal, the events file and
-// the emitter's queue. Each site has its own quota, so it cannot silence another.
+// the emitter's queue. Each site has its own quota, so it cannot silence another. All guests share one quota
+// of warnings and notes, because there may be thousands.
 const (
 	messageBurst    = 500         // number of warnings and notes that a site may emit in a burst
 	messageInterval = time.Minute // minimum interval between a site's warnings and notes once its burst is used up
@@ -50,6 +52,14 @@ func (q quotas) of(site string) *siteQuota {
 	return q[site]
 }
 
+// ofMessages returns the quota for the warnings and notes of a site.
+func (q quotas) ofMessages(site string) *siteQuota {
+	if wire.IsGuest(site) {
+		return q.of(wire.AllGuests)
+	}
+	return q.of(site)
+}
+
 // admit applies a site's rate limits to the event d. It returns the event to emit, which may be shortened
 // or replaced by a warning, or nil if d is dropped.
 func (q quotas) admit(now time.Time, d EventData) EventData {
@@ -58,12 +68,12 @@ func (q quotas) admit(now time.Time, d EventData) EventData {
 		if d.Site != "" {
 			d.Detail = format.Shortened(d.Detail, maxMessage)
 			d.Text = format.Shortened(d.Text, maxMessage)
-			return q.of(d.Site).message(now, d.Site, d)
+			return q.ofMessages(d.Site).message(now, d.Site, d)
 		}
 	case Noted:
 		if d.Site != "" {
 			d.Text = format.Shortened(d.Text, maxMessage)
-			return q.of(d.Site).message(now, d.Site, d)
+			return q.ofMessages(d.Site).message(now, d.Site, d)
 		}
 	case PilotChanged:
 		if !q.of(d.Site).changes.take(now, changeBurst, changeInterval) {

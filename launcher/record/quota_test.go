@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // A site that floods the launcher with events fills neither the terminal nor the state directory, and does
@@ -48,6 +49,25 @@ func TestEventsOfASiteAreBounded(t *testing.T) {
 		golden.Check(t, "notice", bad[500])
 		if pilots != 50_000 || len(warnings["good"]) != 1 || len(warnings[""]) != 1 {
 			t.Errorf("got %d changes of pilots, want 50000; other warnings: %q, %q", pilots, warnings["good"], warnings[""])
+		}
+	})
+}
+
+func TestGuestsShareOneQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		journal, err := record.OpenJournal(filepath.Join(t.TempDir(), "events"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer journal.Close()
+		events := 0
+		e := record.NewEmitter("run", journal, func(record.Event) { events++ })
+		for i := range 1000 {
+			e.Emit(record.Warned{Site: wire.GuestSite(i), Text: "noise"})
+		}
+		e.Close()
+		if events != 501 {
+			t.Errorf("got %d warnings, want 500 and a notice", events)
 		}
 	})
 }

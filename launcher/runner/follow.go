@@ -120,6 +120,7 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 		Emit:   j.events.Emit,
 		Warn:   j.warnAboutFiles,
 	}
+	cfg.TrustGuests = j.job.TrustGuests
 	if j.sweep == nil {
 		cfg.Ranks = j.job.Workers
 	} else {

@@ -9,11 +9,15 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // maxWarnings is the maximum number of distinct warnings about workers and tasks that are shown. A limit
 // is needed because the texts come from the sites.
 const maxWarnings = 200
+
+// maxGuestWarnings is the part of maxWarnings that guests can use, so that they cannot silence other sites.
+const maxGuestWarnings = maxWarnings / 2
 
 // A warning is a text about a worker or a task.
 type warning struct {
@@ -43,7 +47,11 @@ func (c *warningCounts) add(events *record.Emitter, w warning, number int, site 
 	if c.counts == nil {
 		c.counts = make(map[warning]int)
 	}
-	if c.counts[w] == 0 && len(c.counts) >= maxWarnings {
+	limit := maxWarnings
+	if wire.IsGuest(site) {
+		limit = maxGuestWarnings
+	}
+	if c.counts[w] == 0 && len(c.counts) >= limit {
 		c.dropped++
 		return
 	}

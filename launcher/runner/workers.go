@@ -191,6 +191,8 @@ func (j *jobRun) workerRestarted(e core.WorkerChanged) {
 	}
 	switch {
 	case savedAt == "" || savedAt == e.Peer.Site:
+	case wire.IsGuest(savedAt) && !j.job.TrustGuests:
+		why = "the files that a guest has saved are not restored elsewhere"
 	case j.keepsData(savedAt):
 		why = fmt.Sprintf(`the saved files must not move from site %s to site %s (keep_data = "here")`, savedAt, e.Peer.Site)
 	default:

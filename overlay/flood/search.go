@@ -97,8 +97,8 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		*s = Search{}
 		return step
 	}
-	if v.Needs != nil && len(v.Needs.Sites) > 0 {
-		s.flooded = true // ask all nodes, because the tables of free slots do not show the site of each pilot
+	if v.Needs != nil && (len(v.Needs.Sites) > 0 || v.Needs.Guests) {
+		s.flooded = true // ask all nodes, because the tables of free slots omit guests and the site of each pilot
 	}
 	if s.flooded {
 		step.Flood = true

@@ -50,7 +50,7 @@ const (
 func (d *Detector) sendInquiries(m *member) {
 	var candidates []*member
 	for _, o := range d.watched {
-		if o != m && o.Role == wire.RolePilot && o.suspect == nil && o.linked {
+		if o != m && o.Role == wire.RolePilot && o.suspect == nil && o.linked && !wire.IsGuest(o.Site) {
 			candidates = append(candidates, o)
 		}
 	}

@@ -23,6 +23,9 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		}
 		p := *l.Peer
 		p.Offer, p.Platform, p.Name, p.Job, p.Part, p.Start = m.Offer, m.Platform, m.Name, m.Job, m.Part, m.Start
+		if l.isGuest() {
+			p = plainGuest(p)
+		}
 		if p != *l.Peer {
 			l.Peer = &p
 		}
@@ -42,14 +45,16 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		n.welcome(now, l)
 	case *wire.Welcome:
 		l.Welcomed = true
-		n.coordinates.start(now, m.Coordinate)
+		if !l.isGuest() {
+			n.coordinates.start(now, m.Coordinate)
+		}
 		n.hubAlive(now, l, m.Quiet)
 		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
-		// If the sender is a pilot that was replaced, report the message as fully handled, so that the
-		// caller ignores the requests for slots in it.
-		return n.peers.wasRequeued(id)
+		// If the sender is a guest or a pilot that was replaced, report the message as fully handled, so
+		// that the caller ignores the requests for slots in it.
+		return l.isGuest() || n.peers.wasRequeued(id)
 	case *wire.PeersChanged:
 		if fromRelay {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)

@@ -90,7 +90,12 @@ func (ls *linkTable) Send(to wire.NodeID, m wire.Message) {
 		ls.toSelf = append(ls.toSelf, m)
 		return
 	}
-	ls.fx.Sends = append(ls.fx.Sends, Send{To: to, Msg: m})
+	if l := ls.Link(to); l != nil && l.isGuest() {
+		m = forGuest(m)
+	}
+	if m != nil {
+		ls.fx.Sends = append(ls.fx.Sends, Send{To: to, Msg: m})
+	}
 }
 
 // LinkUp adds a link to a peer, replacing any older link to it. The routed argument means that the link
@@ -112,7 +117,9 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	n.routing.updateHubs()
 	n.watch.linkUp(now, l)
 	n.routing.linkUp(now, l)
-	n.cards.linkUp(now, p.ID)
+	if !l.isGuest() {
+		n.cards.linkUp(now, p.ID)
+	}
 	if n.helloAt == 0 {
 		n.helloAt = now + helloInterval
 	}

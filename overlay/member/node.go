@@ -275,5 +275,8 @@ func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 	if l.Peer.Role == wire.RoleLauncher {
 		n.lastContact, n.lastLauncherContact = now, now
 	}
+	if l.isGuest() && !acceptsFromGuest(m) {
+		return true
+	}
 	return n.receiveGreeting(now, l, m) || n.routing.receive(now, l, m) || n.watch.receive(now, l, m) || n.receiveDatagram(now, l, m)
 }

@@ -185,3 +185,23 @@ func TestStreamOutlivesExchange(t *testing.T) {
 		}
 	})
 }
+
+// A guest cannot make a hub store its results.
+func TestStreamsClosedToGuests(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		greet := func(_ context.Context, s *transport.Stream) { s.Write([]byte{1}) }
+		hub := newServer(t, map[wire.StreamKind]transport.Handler{wire.StreamHandover: greet, wire.StreamRetain: greet, wire.StreamFetch: greet})
+		guest := start(t, transport.Config{Identity: identity(t, hub.authority, wire.RolePilot, wire.GuestSite(1))})
+		connect(t, guest, hub.dial(), transport.TCP, transport.Options{})
+		for kind, want := range map[wire.StreamKind]int{wire.StreamHandover: 0, wire.StreamRetain: 0, wire.StreamFetch: 1} {
+			n := 0
+			if s, err := guest.OpenStream(t.Context(), hub.ID(), kind); err == nil {
+				n, _ = s.Read(make([]byte, 1))
+				s.Close()
+			}
+			if n != want {
+				t.Errorf("the guest read %d bytes from a stream of kind %d, want %d", n, kind, want)
+			}
+		}
+	})
+}

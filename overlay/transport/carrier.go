@@ -450,7 +450,7 @@ func (c *carrier) serveStream(p pipe, o *wire.Open, id *ca.Identity, release fun
 		return err
 	}
 	release()
-	if MayOpen(s.peer.Role, o.Stream) {
+	if s.peer.mayOpen(o.Stream) {
 		handler(c.e.ctx, s)
 	} else {
 		c.e.once.warn("stream refused", s, fmt.Errorf("a %v may not open streams of kind %d", s.peer.Role, o.Stream))

@@ -43,6 +43,9 @@ type punch struct {
 // prepare sets up this node's side of NAT hole punching, and exchanges addresses and secrets with the
 // peer.
 func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
+	if wire.IsGuest(s.Peer().Site) { // a guest must neither learn this host's addresses nor choose any that it dials
+		return nil, errPunchWithGuest
+	}
 	id, _ := r.e.self()
 	a := &punch{e: r.e, closeObservers: func() {}, sameSite: id.Site == s.Peer().Site, ownSecret: make([]byte, wire.ReachSecret)}
 	crand.Read(a.ownSecret)

@@ -45,6 +45,7 @@ const (
 var (
 	errPunchTooSoon   = errors.New("the peer's previous hole punch was too recent")
 	errTooManyPunches = errors.New("too many concurrent hole punches")
+	errPunchWithGuest = errors.New("guests get no direct connections")
 )
 
 // punchBackoff paces the hole punches to one peer.

@@ -283,3 +283,33 @@ func TestPunchListenerRequiresSecret(t *testing.T) {
 		}
 	})
 }
+
+// A node neither tells a guest its addresses nor dials those of a guest, whichever of them starts the punch.
+func TestNoPunchWithGuest(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newTestInternet(t)
+		defer w.close()
+		victim, spied := w.addNode(hostKind{})
+		lure := func(s *transport.Stream) {
+			target := netip.MustParseAddrPort("198.51.100.98:5000")
+			_ = wire.WriteFrame(s, &wire.Reach{Secret: ownSecret, Port: 5000, Listens: true, Observed: []netip.AddrPort{target}})
+			if m, err := wire.ReadFrame(s, 0); err == nil {
+				t.Errorf("the guest got %+v", m)
+			}
+		}
+		w.handlers = handle(wire.StreamReach, func(_ context.Context, s *transport.Stream) { lure(s) })
+		guest := w.start(wire.RolePilot, wire.GuestSite(1), transport.Config{})
+		w.connect(guest, w.inet.Host(netip.MustParseAddr("203.0.113.200"), memnet.Rules{}), w.hosts[0])
+		guest.SetDefaultRoute(w.hubs[0].ID())
+		w.hubs[0].waitUp(guest.ID())
+
+		s := openReach(t, guest, victim)
+		lure(s)
+		s.Close()
+		victim.Improve(guest.ID())
+		sleep(15 * time.Second)
+		if dials := spied.dials(); len(dials) > 0 {
+			t.Errorf("the victim dialled %v", dials)
+		}
+	})
+}

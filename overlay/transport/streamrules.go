@@ -12,6 +12,8 @@ type streamRule struct {
 	// callers are the roles that may open the stream. The endpoint resets a stream from any
 	// other role before its handler runs.
 	callers []wire.Role
+	// noGuests is set if the pilots of guests may not open the stream.
+	noGuests bool
 	// bulk is set for streams that carry much data. They use a connection reserved for bulk data, or are
 	// paced so that they do not delay control messages.
 	bulk bool
@@ -104,11 +106,13 @@ var streamRules = map[wire.StreamKind]streamRule{
 	// The caller must be a pilot of the hub's site.
 	wire.StreamHandover: {
 		callers:        members,
+		noGuests:       true,
 		requestTimeout: 10 * time.Second,
 	},
 	// The caller must be the node that manages the job, or a pilot of the hub's site.
 	wire.StreamRetain: {
 		callers:        members,
+		noGuests:       true,
 		requestTimeout: 5 * time.Minute,
 		replyTimeout:   5 * time.Minute, // a hub may have to fetch the results first
 	},
@@ -193,7 +197,8 @@ var streamRules = map[wire.StreamKind]streamRule{
 	},
 	// The endpoint serves this kind itself, unless a test replaces the handler.
 	wire.StreamReach: {
-		callers: members,
+		callers:  members,
+		noGuests: true,
 	},
 }
 
@@ -201,6 +206,11 @@ var streamRules = map[wire.StreamKind]streamRule{
 // to a [Handler].
 func MayOpen(role wire.Role, kind wire.StreamKind) bool {
 	return slices.Contains(streamRules[kind].callers, role)
+}
+
+// mayOpen is [MayOpen] for a peer, which may be a guest.
+func (p *Peer) mayOpen(kind wire.StreamKind) bool {
+	return MayOpen(p.Role, kind) && !(streamRules[kind].noGuests && wire.IsGuest(p.Site))
 }
 
 // isBulk reports whether a kind of stream carries much data.

@@ -50,7 +50,7 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 		}
 	}
 	for _, p := range peers {
-		if _, known := a.managers[p.Site]; known {
+		if _, known := a.managers[p.Site]; known || wire.IsGuest(p.Site) {
 			continue
 		}
 		if t := a.terms(p.Site); t.Lease > 0 && (t.MayGetWorkers() || works(p.ID)) {

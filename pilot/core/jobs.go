@@ -72,6 +72,9 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.overlay.Send(from, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}})
 		return
 	}
+	if wire.IsGuest(site) && !js.admitGuest(now, from, site, m) {
+		return
+	}
 	switch m := m.(type) {
 	case *wire.Welcome:
 		for _, ad := range m.Adverts {

@@ -46,7 +46,10 @@ func (o *origin) have() (picker.Bits, <-chan struct{}) { return picker.All(len(o
 // choose returns the index of the piece of the file set to send, for a request from a pilot at the given
 // site.
 func (o *origin) choose(site string, asked wire.PieceWanted) int {
-	if !o.job.sites[site].Metered {
+	switch {
+	case wire.IsGuest(site): // other sites do not get the pieces that were sent to guests
+		site = wire.AllGuests
+	case !o.job.sites[site].Metered:
 		site = ""
 	}
 	o.mu.Lock()

@@ -79,11 +79,12 @@ func (k *Tracker) run(ctx context.Context) {
 }
 
 // hosts returns the nodes that may hold the checkpoints of a site, in three groups by preference: pilots
-// outside batch queues, which live longest, then pilots in queues, then hubs on login nodes.
+// outside batch queues, which live longest, then pilots in queues, then hubs on login nodes. Guests
+// hold none.
 func (k *Tracker) hosts(site string) (list [3][]wire.Peer) {
 	for _, p := range k.peers {
 		switch {
-		case p.Site == site || k.forbidsCopies(site):
+		case p.Site == site || k.forbidsCopies(site) || wire.IsGuest(p.Site):
 		case p.Role == wire.RoleHub:
 			list[2] = append(list[2], p)
 		case p.Job != "":

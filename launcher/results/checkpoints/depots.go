@@ -74,9 +74,9 @@ func (k *Tracker) findDepots() {
 
 // Depots returns the hubs to which the pilot of an attempt sends its checkpoints while the launcher is
 // disconnected. Hubs of other sites come first. The pilot's own hub, which outlives the jobs of a queue,
-// is the fallback.
+// is the fallback. A guest gets none, because it could fill their disks.
 func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
-	if k.isLocal(from.Site) {
+	if k.isLocal(from.Site) || wire.IsGuest(from.Site) {
 		return nil
 	}
 	defer k.change()()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
@@ -286,7 +287,7 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 			if err != nil {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
-				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: string(site), announced: time.Now()}
+				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(string(site)), announced: time.Now()}
 				p.copies[launcher], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
 				k.add(rank, p)
 			} else {
@@ -294,4 +295,13 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 			}
 		})
 	}
+}
+
+// earlierSite returns the name in this run of a site of an earlier run. Each session numbers its own guests,
+// so an earlier guest gets a name that no guest has.
+func earlierSite(name string) string {
+	if wire.IsGuest(name) {
+		return wire.GuestSite(0)
+	}
+	return name
 }

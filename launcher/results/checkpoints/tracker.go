@@ -42,6 +42,8 @@ type Config struct {
 	Tasks int // number of tasks of a sweep
 	// Earlier is set for a sweep that runs the remaining tasks of an earlier run, or takes that run over.
 	Earlier *Earlier
+	// TrustGuests lets the checkpoints of guests be restored at other sites.
+	TrustGuests bool
 	// Secret is the source of all encryption keys. A Tracker that takes over a job needs the previous
 	// Tracker's Secret to read the checkpoints that pilots stored at hubs in between.
 	Secret wire.Secret
@@ -277,11 +279,16 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	}
 	if p := u.newest(func(p *point) bool { return p.site != site && k.forbidsCopies(p.site) }); p != nil {
 		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
+		fix := fmt.Sprintf("run the job with --site %s and no other site", p.site)
+		if wire.IsGuest(p.site) {
+			why = "a guest's checkpoint is restored elsewhere only with --trust-guests"
+			fix = "add --trust-guests, or remove --guests"
+		}
 		for _, other := range k.units {
 			// This rank cannot restart from the beginning, because the other rank would resume from its
 			// checkpoint.
 			if u.inGang && other.inGang && other != u {
-				return hint.Errorf(errors.New(why), "run the job with --site %s and no other site", p.site)
+				return hint.Errorf(errors.New(why), "%s", fix)
 			}
 		}
 		k.drop(u, func(*point) bool { return true })
@@ -397,5 +404,8 @@ func (k *Tracker) isLocal(name string) bool {
 
 // forbidsCopies reports whether the checkpoints of a site must not go to other sites.
 func (k *Tracker) forbidsCopies(name string) bool {
+	if wire.IsGuest(name) {
+		return !k.TrustGuests
+	}
 	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
 }

@@ -162,7 +162,7 @@ func (p *Primary) stop(now time.Duration, m *member, s stop, fx *Effects) {
 	i, found := slices.BinarySearchFunc(m.stops, s, func(a, b stop) int { return a.Compare(b.Attempt) })
 	if found {
 		m.stops[i] = s
-	} else {
+	} else if !m.isGuest() || len(m.stops) < maxGuestStops {
 		m.stops = slices.Insert(m.stops, i, s)
 	}
 	p.sendStop(m, s, fx)

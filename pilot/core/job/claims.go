@@ -36,6 +36,11 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 		p.shunForNetwork(now, m, fx)
 	}
 	n := min(int(c.Workers), room)
+	var pause time.Duration
+	if m.isGuest() && n > 0 {
+		n = min(n, p.guestRoom(now, m))
+		pause = guestPause
+	}
 	switch {
 	case m.shunned:
 		p.refuse(m, c.Seq, p.spec.Lease, fx)
@@ -44,7 +49,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 		p.refuse(m, c.Seq, otherSitePause, fx)
 		return 0
 	case n == 0:
-		p.refuse(m, c.Seq, 0, fx)
+		p.refuse(m, c.Seq, pause, fx)
 		return int(c.Workers)
 	}
 
@@ -171,6 +176,9 @@ func (p *Primary) grantHeld(now time.Duration, fx *Effects) {
 		}
 		if !p.ranks.unconfirmed(m) {
 			m.grantedAt = now
+		}
+		if m.isGuest() {
+			p.pilots.guestOf(m).countStarts(now, a.workers)
 		}
 		for _, i := range p.ranks.assign(a.workers, m, a.seq) {
 			saved := &p.ranks.all[i].saved

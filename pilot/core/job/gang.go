@@ -90,7 +90,7 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 			return
 		}
 		if reason != wire.ExitDrained && reason != wire.ExitLease && res.Unfit == 0 {
-			h.losses++
+			g.countLoss(now, m, i, whyEnded(res.Exit), fx)
 		}
 		p.lose(now, i, res.Exit, fx)
 	}
@@ -126,8 +126,9 @@ func (g *Gang) Collected(now time.Duration, key wire.Key, err string, fx *Effect
 		g.saved(now, key.Rank, err, fx)
 	case err != "" && p.stopping == nil:
 		r.result = nil
-		h.losses++
-		p.lose(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonCollectFailed, Detail: err}}, fx)
+		why := wire.Reason{Code: wire.ReasonCollectFailed, Detail: err}
+		g.countLoss(now, p.pilots.byID[r.node], key.Rank, why, fx)
+		p.lose(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
 	default:
 		g.settle(now, key.Rank, err == "", wire.ErrorReason(err), fx)
 	}

@@ -80,6 +80,15 @@ type pilotSet struct {
 	byID       map[wire.NodeID]*member
 	sorted     []*member              // the pilots sorted by ID, so that effects have a deterministic order
 	unfitSites map[string]wire.Reason // sites that get no workers, with the reason
+	guests     map[string]*guest      // by site
+}
+
+// markUnfit excludes the future pilots of a site from the job.
+func (s *pilotSet) markUnfit(site string, why wire.Reason) {
+	if s.unfitSites == nil {
+		s.unfitSites = make(map[string]wire.Reason)
+	}
+	s.unfitSites[site] = why
 }
 
 // add returns the pilot with an ID, and adds it if it is new. It returns nil if the set is full.
@@ -102,11 +111,12 @@ func (s *pilotSet) remove(m *member) {
 	s.sorted = slices.DeleteFunc(s.sorted, func(x *member) bool { return x == m })
 }
 
-// allShunned reports whether the set has pilots, and all that have ever offered slots are excluded from
-// the job.
+// allShunned reports whether the set has pilots of the user's own sites, and all pilots that have ever
+// offered slots are excluded from the job. Excluded guests say nothing about the sites that are yet to come.
 func (s *pilotSet) allShunned() bool {
 	usable := func(m *member) bool { return !m.shunned && m.claim > 0 }
-	return len(s.sorted) > 0 && !slices.ContainsFunc(s.sorted, usable)
+	own := func(m *member) bool { return !m.isGuest() }
+	return slices.ContainsFunc(s.sorted, own) && !slices.ContainsFunc(s.sorted, usable)
 }
 
 // NoteContact records that a message has arrived from a node.
@@ -179,6 +189,9 @@ func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effect
 		return
 	}
 	m.shunned = true
+	if m.isGuest() { // the guest could return as a new node
+		p.pilots.markUnfit(m.site, why)
+	}
 	fx.Shunned = append(fx.Shunned, Shunned{m.id, why})
 	p.refuseHeld(now, m, p.spec.Lease, fx)
 }
@@ -190,10 +203,7 @@ func (p *Primary) checkStart(now time.Duration, m *member, res *wire.Result, fx 
 	switch {
 	case res.Unfit == wire.UnfitSite:
 		p.shun(now, m, why, fx)
-		if p.pilots.unfitSites == nil {
-			p.pilots.unfitSites = make(map[string]wire.Reason)
-		}
-		p.pilots.unfitSites[m.site] = why
+		p.pilots.markUnfit(m.site, why)
 		for _, other := range p.pilots.sorted {
 			if other.site == m.site {
 				p.shun(now, other, why, fx)

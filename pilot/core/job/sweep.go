@@ -54,6 +54,9 @@ func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep 
 		}
 		for i := range rep.Bundles {
 			b := &rep.Bundles[i]
+			if wire.IsGuest(s.tasks.Site(from)) {
+				b.Host = "" // a guest could pass its results off as those of another host
+			}
 			if hubSite != "" && s.tasks.Site(b.Of) == hubSite {
 				s.tasks.AddHolder(from, managed)
 			} else {

@@ -27,6 +27,7 @@ type Tracker struct {
 	members map[wire.NodeID]*member
 	sites   map[string]*site
 	wide    mesh[*site]
+	guests  mesh[*site] // guests exchange pieces only with each other, so that no other site depends on one
 	changed []*member
 }
 
@@ -49,10 +50,19 @@ type member struct {
 func NewTracker(r *rand.Rand, pieces int, limits ...wire.SiteRate) *Tracker {
 	t := &Tracker{pieces: pieces, limits: make(map[string]wire.SiteRate), members: make(map[wire.NodeID]*member), sites: make(map[string]*site)}
 	t.wide = mesh[*site]{degree: importerDegree, rand: r, changed: t.changeImporters}
+	t.guests = t.wide
 	for _, l := range limits {
 		t.limits[l.Site] = l
 	}
 	return t
+}
+
+// meshOf returns the graph of sites to which the named site belongs.
+func (t *Tracker) meshOf(name string) *mesh[*site] {
+	if wire.IsGuest(name) {
+		return &t.guests
+	}
+	return &t.wide
 }
 
 // Join adds a pilot that downloads the file set, and assigns its peers. A pilot that has already joined
@@ -68,7 +78,7 @@ func (t *Tracker) Join(n wire.Neighbour) {
 		s = &site{SiteRate: t.limits[n.Site], members: mesh[*member]{degree: siteDegree, rand: t.wide.rand, changed: t.change}}
 		t.sites[n.Site] = s
 		if !s.Metered {
-			s.vertex = t.wide.add(s)
+			s.vertex = t.meshOf(n.Site).add(s)
 		}
 	}
 	m := &member{Neighbour: n}
@@ -93,8 +103,9 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	}
 	delete(t.sites, m.Site)
 	if s.vertex != nil {
-		t.wide.remove(s.vertex)
-		for _, v := range t.wide.oldest(quarterFeeders) {
+		sites := t.meshOf(m.Site)
+		sites.remove(s.vertex)
+		for _, v := range sites.oldest(quarterFeeders) {
 			t.changeImporters(v.of)
 		}
 	}
@@ -182,7 +193,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 			}
 		}
 	}
-	age := t.wide.index(s.vertex)
+	age := t.meshOf(m.Site).index(s.vertex)
 	r.Feeds = age < feeders || age < quarterFeeders && m.Imports == 1<<(age%quarters)
 	return r
 }

@@ -1,0 +1,36 @@
+package core
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// admitGuest reports whether a guest's message may reach the job that it names. To a guest, a job that
+// does not allow guests looks like a job that does not exist.
+func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m wire.Message) bool {
+	var id wire.JobID
+	var epoch uint32
+	switch m := m.(type) {
+	case *wire.Claim:
+		id, epoch = m.Job, m.Epoch
+	case *wire.Report:
+		id, epoch = m.Job, m.Epoch
+	case *wire.TaskReport:
+		id = m.Job
+	case *wire.Rejoin:
+		id = m.Job
+	default:
+		return true // all other messages have an effect only if they come from a pilot of the job
+	}
+	p := js.primary(id)
+	if p == nil || p.Ended() != nil {
+		return true
+	}
+	if !p.AllowsSite(site) {
+		js.overlay.Send(from, &wire.Closed{Job: id, Epoch: epoch, Primary: js.overlay.Config.ID})
+		return false
+	}
+	p.AddGuest(now, from, site)
+	return true
+}

@@ -1,0 +1,72 @@
+package job
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Limits on the part of a job that one guest can occupy, whatever it offers.
+const (
+	MaxGuestWorkers = 256 // workers of one job at one time
+
+	// A guest that ends its workers at once would flood the launcher with events. After guestStartBurst
+	// workers, it gets one for each guestStartInterval.
+	guestStartBurst    = 4 * MaxGuestWorkers
+	guestStartInterval = time.Second
+
+	maxGuestStops = 4 * MaxGuestWorkers // Stop messages that are stored for retransmission
+	guestPause    = 10 * time.Second    // how long a guest offers no slots after it has reached a limit
+)
+
+// A guest is the state of a guest that outlives its nodes. A guest can join again as a new node.
+type guest struct {
+	startsFull time.Duration // when the guest may again start guestStartBurst workers
+	losses     int           // attempts of a gang that were lost at the guest
+}
+
+func (m *member) isGuest() bool { return wire.IsGuest(m.site) }
+
+// AddGuest records the site of a guest's node. It must precede the node's first report.
+func (p *Primary) AddGuest(now time.Duration, id wire.NodeID, site string) {
+	if m := p.pilots.add(now, id); m != nil {
+		m.site = site
+	}
+}
+
+// guestOf returns the state of the guest whose node is m.
+func (s *pilotSet) guestOf(m *member) *guest {
+	if s.guests == nil {
+		s.guests = make(map[string]*guest)
+	}
+	if s.guests[m.site] == nil {
+		s.guests[m.site] = new(guest)
+	}
+	return s.guests[m.site]
+}
+
+// guestRoom returns the number of additional workers that the guest m may have.
+func (p *Primary) guestRoom(now time.Duration, m *member) int {
+	recent := max(0, p.pilots.guestOf(m).startsFull-now) / guestStartInterval
+	room := min(MaxGuestWorkers-p.WorkersAt(m.site), guestStartBurst-int(recent))
+	return max(0, room)
+}
+
+// countStarts counts n new workers of the guest.
+func (g *guest) countStarts(now time.Duration, n int) {
+	g.startsFull = max(g.startsFull, now) + time.Duration(n)*guestStartInterval
+}
+
+// countLoss counts a lost attempt of a gang's rank i on the node m. The loss counts against a guest instead
+// of the rank, so that a guest cannot end the job with [MaxFails] losses.
+func (g *Gang) countLoss(now time.Duration, m *member, i uint32, why wire.Reason, fx *Effects) {
+	if m == nil || !m.isGuest() {
+		g.history[i].losses++
+		return
+	}
+	guest := g.p.pilots.guestOf(m)
+	guest.losses++
+	if guest.losses >= shunAfter {
+		g.p.shun(now, m, why, fx)
+	}
+}
