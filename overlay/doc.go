@@ -275,6 +275,16 @@
 //
 // These rules protect the session from a guest, in addition to the rules for any site.
 //
+// With --verify, a share of each guest's tasks runs again at the user's own sites. The launcher chooses them
+// with a secret, after their results have arrived. No guest can run such a check or supply its result. The
+// run fails if a result differs or a check does not run. A guest that fakes few results may go unnoticed.
+//
+//	pilot/core/sweep TestVerifyChecksShareOfEachGuest
+//	pilot/core/sweep TestVerifyChoiceIsUnpredictable
+//	pilot/core/sweep TestGuestCannotAnswerCheck
+//	pilot/core/sweep TestVerifyAfterTakeOver
+//	launcher/results TestFirstDifference
+//
 // # Limits
 //
 // A site chooses the sizes and counts of the data that it sends. The launcher bounds each of them:

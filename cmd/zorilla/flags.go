@@ -84,6 +84,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindList(&s.Binds, &cli.StringSliceFlag{Name: "bind", Category: groupIsolation, Usage: "show the host's `PATH[:ro]` in the sandbox or image"}),
 		bindBool(&s.Guests, &cli.BoolFlag{Name: "guests", Category: groupIsolation, Usage: "also run at guests, which can read and fake the data"}),
 		bindBool(&s.TrustGuests, &cli.BoolFlag{Name: "trust-guests", Category: groupIsolation, Usage: "like --guests, and trust them with this machine"}),
+		bindParsed(&s.Verify, workload.ParseVerify, &cli.StringFlag{Name: "verify", Category: groupIsolation, Usage: "check `N%` of the guests' tasks on your own sites"}),
 		bindName(&s.Image, &cli.StringFlag{Name: "image", Category: groupIsolation, Usage: "run in `IMAGE`: docker://NAME, or a SIF, tar or OVA file"}),
 
 		bindOnEnd(&s.OnEnd, &cli.StringFlag{Name: onEndFlag, Category: groupOther, Usage: "run the shell command `CMD` here when the run ends"}),

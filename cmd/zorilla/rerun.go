@@ -38,7 +38,10 @@ Examples:
 
 Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do.`,
 		Flags: slices.Concat(
-			[]cli.Flag{&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files of the original run"}},
+			[]cli.Flag{
+				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files of the original run"},
+				&cli.StringFlag{Name: "distrust", Usage: "also rerun the tasks of `GUESTS`, and use no guests"},
+			},
 			rerunFlags(new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
 			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
@@ -69,8 +72,10 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if record.Resumable(info) {
 		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingSweepTexts(info), "\n")), ""}
 	}
-	if put, err := finishInPlace(c, info, stderr); put || err != nil {
-		return err
+	if !c.IsSet("distrust") {
+		if put, err := finishInPlace(c, info, stderr); put || err != nil {
+			return err
+		}
 	}
 	r, err := readSweep(info)
 	if err != nil {
@@ -83,6 +88,12 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		}
 	}
 	r.Spec.Earlier.Same = c.Bool("same")
+	if c.IsSet("distrust") {
+		r.Spec.Earlier.Distrust = strings.Split(c.String("distrust"), ",")
+		r.Spec.Guests = false
+		r.Spec.TrustGuests = false
+		r.Spec.Verify = 0
+	}
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
 	if err := rerunFlags(&r).apply(c); err != nil {

@@ -135,6 +135,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[FilesChanged](line)
 	case "tasks_again":
 		e.Data, err = decodeAs[TasksAgain](line)
+	case "verified":
+		e.Data, err = decodeAs[TaskVerified](line)
 	case "files":
 		e.Data, err = decodeAs[FilesSent](line)
 	case "transfer":

@@ -55,6 +55,8 @@ type TasksAgain struct {
 	Failed  int    `json:"failed,omitempty"`  // how many of them a "tasks" event had reported as failed
 	Reason  string `json:"reason"`            // why the tasks run again, as a message for people
 
+	Verify bool `json:"verify,omitempty"` // true if the task has run again for --verify; the next "tasks" event with it has the new result
+
 	Attempts []TaskEnded `json:"attempts,omitempty"` // the failed attempts that no "tasks" event has reported, because they are retried
 }
 

@@ -61,6 +61,8 @@ type SweepReport struct {
 	Busy        float64       `json:"busy_s"`          // total run time of this run's tasks in seconds
 	EarlierRun  string        `json:"again,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"away,omitempty"`  // results that remain on hosts
+
+	Verification Verification `json:"verify,omitzero"` // the tasks of guests that --verify has compared
 }
 
 // WorkerReport describes the newest attempt of one rank.

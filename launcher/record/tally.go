@@ -81,6 +81,7 @@ type Tally struct {
 	sites       map[string]*SiteStatus
 	workers     map[int]*WorkerReport // by rank
 	tasks       *tasksTally           // nil unless the run is a sweep
+	verified    Verification
 	checkpoints checkpoints
 	packages    []PackagesReport
 	image       *ImageFound
@@ -135,6 +136,8 @@ func (t *Tally) Add(e Event) {
 				t.site(d.Site).Usage.add(t.run.usage(attempt))
 			}
 		}
+	case TaskVerified:
+		t.verified.Add(d)
 	case Checkpoint:
 		t.checkpoints[d.Of] = d
 	case ImageFound:
@@ -265,6 +268,7 @@ func (t *Tally) Report() Report {
 	}
 	if s.Sweep != nil {
 		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, EarlierRun: t.tasks.EarlierRun}
+		r.Sweep.Verification = t.verified.clone()
 	}
 	r.Checkpoints = t.checkpoints.list(true)
 	r.Image = t.image

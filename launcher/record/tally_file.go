@@ -51,6 +51,7 @@ type savedTally struct {
 	Sites       map[string]*SiteStatus
 	Workers     map[int]*WorkerReport
 	Tasks       *savedTasks
+	Verified    Verification
 	Checkpoints checkpoints
 	Packages    []PackagesReport
 	Image       *ImageFound
@@ -79,6 +80,7 @@ func (t *Tally) saved() savedTally {
 		Order:       t.order,
 		Sites:       t.sites,
 		Workers:     t.workers,
+		Verified:    t.verified,
 		Checkpoints: t.checkpoints,
 		Packages:    t.packages,
 		Image:       t.image,
@@ -109,6 +111,7 @@ func (s savedTally) tally() Tally {
 		order:       s.Order,
 		sites:       s.Sites,
 		workers:     s.Workers,
+		verified:    s.Verified,
 		checkpoints: s.Checkpoints,
 		packages:    s.Packages,
 		image:       s.Image,

@@ -36,6 +36,7 @@ type Dir struct {
 	table   *tasks.Table
 	log     *os.File
 	outputs *os.File // shared file with the output of tasks that have no directory; nil until it is first written
+	packed  *Packed  // index of outputs; nil until [Dir.Version] needs it
 	unsaved bool
 	due     time.Time // earliest time at which tasks.csv is written again
 }

@@ -30,7 +30,13 @@ type countError struct{ error }
 // resources that may remain at the sites, or nil if the job's session continues.
 func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
 	r := j.resultOf(end, err)
-	if r.Out != "" {
+	var verifyErr error
+	if r.Out != "" && j.sweep != nil {
+		verifyErr = j.sweep.concludeVerify()
+	}
+	if verifyErr != nil { // with "--out .", the doubtful results stay in the output directory
+		r.fail(verifyErr)
+	} else if r.Out != "" {
 		placeErr := j.putInPlace()
 		if placeErr != nil && r.Exit == 0 {
 			r.fail(placeErr)

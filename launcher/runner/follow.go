@@ -203,7 +203,7 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 		case m.Version.Root.IsZero():
 		case m.Checkpoint > 0 && j.checkpoints != nil:
 			reply.Wait = j.checkpoints.Announced(pilot, m)
-		case m.Checkpoint == 0 && j.live != nil:
+		case m.Checkpoint == 0 && j.live != nil && !j.isCheck(ctx, m.Of.Rank): // the guest's result stays until it is compared
 			reply.Wait, err = j.live.Receive(ctx, from.ID, m, func() bool { return running(m.Job, m.Of) })
 			if results.IsMirrorFault(err) {
 				j.warnAboutFiles(m.Of.Rank, "cannot write the --live files on this machine: "+results.DiskReason(err))

@@ -175,7 +175,7 @@ func (j *jobRun) check() (err error) {
 	if len(j.cfg.Sites) == 0 {
 		return errors.New("the job has no sites")
 	}
-	if err := j.checkSiteInputs(); err != nil {
+	if err := cmp.Or(j.checkVerify(), j.checkSiteInputs()); err != nil {
 		return err
 	}
 	if err := cmp.Or(checkNetwork(want), checkIsolation(want, j.cfg.Sites)); err != nil {

@@ -38,6 +38,8 @@ type sweepRun struct {
 	remaining int          // number of tasks that an earlier run left unfinished, at least 1; 0 in a first run
 	before    int          // number of tasks that an earlier run completed
 
+	discarded map[int]tasks.Row // new rows for the tasks of the guests that a rerun distrusts
+
 	files  map[string]ownFile // the files that are sent only to their own tasks, by the --each value that names them
 	shared map[string]string  // for --each files that every task gets, the argument that refers to the file, by --each value
 
@@ -48,7 +50,8 @@ type sweepRun struct {
 
 	// Only the goroutine that runs [sweepRun.processEvents] uses the fields in this group.
 	parked   []*parkedTasks
-	tableErr error // error from the final write of the task table
+	tableErr error               // error from the final write of the task table
+	verified record.Verification // the comparisons of --verify, including those of earlier launchers
 
 	watcher  taskWatcher
 	applying []core.Event // the events that processEvents has taken from queue and is applying; guarded by mu
@@ -87,7 +90,10 @@ func (j *jobRun) checkSweep() (err error) {
 		if err != nil {
 			return err
 		}
-		s.remaining = max(1, remaining)
+		if s.discarded, err = s.distrusted(); err != nil {
+			return err
+		}
+		s.remaining = max(1, remaining+len(s.discarded))
 		// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original
 		// ranks.
 		if !want.Resume {
@@ -120,6 +126,11 @@ func (j *jobRun) checkSweep() (err error) {
 func (s *sweepRun) open() (err error) {
 	if s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask); err != nil {
 		return err
+	}
+	if len(s.discarded) > 0 {
+		if err := s.dir.Set(s.discarded); err != nil {
+			return err
+		}
 	}
 	s.before, s.run = s.dir.Count(tasks.Done), s.dir.Missing()
 	if len(s.run) == 0 && s.j.job.EarlierRun != "" {
@@ -177,7 +188,15 @@ func (s *sweepRun) writeTable() (err error) {
 
 // spec returns the specification of the sweep for the node that schedules its tasks.
 func (s *sweepRun) spec() *sweep.Spec {
-	return &sweep.Spec{Tasks: s.tasks.Count(), Inputs: s.hasOwnInputs(), Run: s.run, MaxFails: s.tasks.MaxFails, Retries: s.j.job.Retries, AwaitRecord: true}
+	return &sweep.Spec{
+		Tasks:       s.tasks.Count(),
+		Inputs:      s.hasOwnInputs(),
+		Run:         s.run,
+		MaxFails:    s.tasks.MaxFails,
+		Retries:     s.j.job.Retries,
+		Verify:      s.verifySpec(),
+		AwaitRecord: true,
+	}
 }
 
 // Effects implements [session.Jobs]. It prepares the inputs of tasks and gathers their results.
@@ -233,6 +252,7 @@ func (s *sweepRun) processEvents() {
 		case <-s.wake:
 		case <-tick.C:
 			s.logTable(s.dir.SaveDue())
+			s.requireOwnSites()
 		case <-s.over:
 			over = true
 		}
@@ -247,6 +267,10 @@ func (s *sweepRun) processEvents() {
 				e, ok := list[0].(core.TasksDone)
 				if !ok {
 					break
+				}
+				if len(e.Checks) > 0 { // the results that the checks are compared with must be in place
+					s.commit(done)
+					done = nil
 				}
 				done = append(done, e)
 			}
@@ -311,7 +335,7 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 			s.j.events.Emit(part)
 		}
 		if !s.j.job.HideTaskOutput && bundles[i].undelivered == nil {
-			s.print(e.Bundle.Ended, bundles[i])
+			s.print(e, bundles[i])
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -232,30 +231,11 @@ func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error)
 	} else if err := umask.MkdirAll(disk.Paths{}, dir, 0o777); err != nil {
 		return false, err
 	}
-	err := errors.Join(createOutput(dir+"/stdout", one.Stdout, umask), createOutput(dir+"/stderr", one.Stderr, umask))
+	err := results.WriteOutput(dir, one.Output, umask)
 	if err == nil && dir != final {
 		err = s.dir.Place(int(t.Index), dir)
 	}
 	return true, err
-}
-
-// createOutput writes a task's stdout or stderr to a new file. It does nothing if the file exists, which
-// means that the output was too long to be packed or has already been written.
-func createOutput(path string, data []byte, umask disk.Umask) error {
-	f, err := umask.OpenFile(disk.Paths{}, path, disk.CreateFlags, 0o666)
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if len(data) > 0 {
-		_, err = f.Write(data)
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
-	}
-	return nil
 }
 
 // placeOf returns the final local path of a file in a bundle, or "" if the file belongs to no task.
@@ -291,11 +271,14 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	delete(s.parts, key)
 	s.mu.Unlock()
 	if b == nil {
-		return new(receivedBundle) // the tasks have no results
+		b = new(receivedBundle) // the tasks have no results
+		s.verify(e, b)
+		return b
 	}
 	if b.undelivered != nil {
 		return b
 	}
+	s.verify(e, b)
 	defer s.removePart(b)
 	b.set.Tasks = s.numbers(e.Bundle.Ended)
 	rest := b.set.Tasks
@@ -398,11 +381,13 @@ func lastLine(path string) (line string, any bool) {
 	return tasks.LastLine(buf[:n]), true
 }
 
-// print emits the stdout and stderr of the tasks, one complete task after another.
-func (s *sweepRun) print(ended []wire.TaskEnd, b *receivedBundle) {
+// print emits the stdout and stderr of the tasks, one complete task after another. It skips the checks of
+// --verify, because the guest's output of those tasks was printed.
+func (s *sweepRun) print(e core.TasksDone, b *receivedBundle) {
+	ended := e.Bundle.Ended
 	for i := range ended {
 		one := b.outputs[ended[i].Index]
-		if !one.printed {
+		if !one.printed || slices.Contains(e.Checks, ended[i].Index) {
 			continue
 		}
 		number := s.tasks.Number(int(ended[i].Index))

@@ -166,6 +166,9 @@ func (j *jobRun) reopenRecords() (*sessionRecord, error) {
 		rec.closeRecord(nil)
 		return nil, err
 	}
+	if earlier := j.record.Journal.Report().Sweep; earlier != nil && j.sweep != nil {
+		j.sweep.verified = earlier.Verification
+	}
 	return rec, nil
 }
 

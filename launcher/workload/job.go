@@ -67,6 +67,10 @@ type Job struct {
 	Guests bool
 	// TrustGuests is set if the user trusts guests as much as the user's own sites. It implies Guests.
 	TrustGuests bool
+	// Verify is the percentage of each guest's tasks that run again at the user's own sites.
+	Verify float64
+	// Distrust names the guests whose results from EarlierRun are discarded.
+	Distrust []string
 
 	// GangWait is how long the job keeps pilots reserved while it has fewer than Min slots. Zero means 10
 	// minutes.

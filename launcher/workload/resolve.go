@@ -197,6 +197,7 @@ func splitBinds(values []string) (binds []string) {
 func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 	j.Guests = spec.WantsGuests()
 	j.TrustGuests = spec.TrustGuests
+	j.Verify = spec.Verify
 	j.OnEnd = spec.OnEnd
 	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
 	j.CommandLine = spec.CommandLine

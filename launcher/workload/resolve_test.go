@@ -77,6 +77,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Grid:         []string{"x=1"},
 		Jobs:         1,
 		MaxFails:     1,
+		Verify:       5,
 		Retries:      1,
 		OnFailure:    "cancel",
 		GangWait:     time.Second,
@@ -108,6 +109,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "Array", "Each", "Grid":
 			base.Workers = 0
+		case "Verify":
+			base.Workers, base.Array, base.Guests = 0, []string{"1-2"}, true
 		case "Jobs", "MaxFails":
 			base.Workers, base.Array = 0, []string{"1-2"}
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
@@ -22,6 +23,9 @@ import (
 // readSweep lists the tasks, if the Spec or its job script asks for a sweep.
 func (r *resolver) readSweep() error {
 	spec, script := &r.spec, r.script
+	if err := spec.checkVerify(); err != nil {
+		return err
+	}
 	if spec.Earlier != nil {
 		r.job.continueSweep(spec)
 		return nil
@@ -39,6 +43,8 @@ func (r *resolver) readSweep() error {
 		return hint.Errorf(errors.New("--jobs applies only to a sweep"), "define the tasks with --array, --each or --grid")
 	case !wanted.Any() && spec.MaxFails != 0:
 		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), "define the tasks with --array, --each or --grid")
+	case !wanted.Any() && spec.Verify != 0:
+		return hint.Errorf(errors.New("--verify applies only to a sweep"), "define the tasks with --array, --each or --grid")
 	case !wanted.Any():
 		return nil
 	case spec.Workers != 0, spec.Min != 0:
@@ -58,6 +64,32 @@ func (r *resolver) readSweep() error {
 	return nil
 }
 
+// ParseVerify parses the value of --verify, such as "5%". The value "0" turns verification off.
+func ParseVerify(text string) (float64, error) {
+	number, isPercent := strings.CutSuffix(text, "%")
+	percent, err := strconv.ParseFloat(number, 64)
+	if err != nil || !isPercent && percent != 0 || !isPercentage(percent) {
+		return 0, fmt.Errorf("%q: want a percentage up to 100%%, such as 5%%", text)
+	}
+	return percent, nil
+}
+
+func isPercentage(p float64) bool { return p >= 0 && p <= 100 }
+
+// checkVerify returns an error if Verify conflicts with the other fields.
+func (s *Spec) checkVerify() error {
+	switch {
+	case s.Verify == 0:
+	case !isPercentage(s.Verify):
+		return fmt.Errorf("--verify %v%%: the value must be from 0%% to 100%%", s.Verify)
+	case !s.Guests && !s.TrustGuests:
+		return hint.Errorf(errors.New("--verify checks the tasks of guests, but the job does not run at guests"), "add --guests")
+	case len(s.Checkpoint) > 0:
+		return hint.Errorf(errors.New("--verify cannot check tasks that may continue from the checkpoint of a guest"), "omit --checkpoint or --verify")
+	}
+	return nil
+}
+
 // continueSweep sets up the job to run the unfinished tasks of the sweep in spec.Earlier.
 func (j *Job) continueSweep(spec *Spec) {
 	earlier := spec.Earlier
@@ -70,6 +102,7 @@ func (j *Job) continueSweep(spec *Spec) {
 	j.Out = earlier.Out
 	j.EarlierRun = earlier.Run
 	j.Same = earlier.Same
+	j.Distrust = earlier.Distrust
 	j.Resume = earlier.Resume
 	if j.Resume { // also apply the umask of the killed launcher whose run is taken over
 		j.Umask = cmp.Or(j.Umask, disk.ProcessUmask()) | earlier.Umask

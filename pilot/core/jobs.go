@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -319,7 +320,9 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
 	for _, d := range jx.TasksDone {
-		js.emit(TasksDone{p.id, js.overlay.Describe(d.Node), d.Bundle})
+		peer := js.overlay.Describe(d.Node)
+		peer.Site = cmp.Or(peer.Site, d.Site) // the overlay forgets a guest that has left
+		js.emit(TasksDone{p.id, peer, d.Bundle, d.Checks})
 	}
 	end := jx.Ended
 	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.TasksAgain, jx.TasksDone = nil, nil, nil, nil, nil, nil, nil

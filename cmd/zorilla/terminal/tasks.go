@@ -113,6 +113,9 @@ func (s *sweepPrinter) lines(e record.Event, verbose, stderrShown bool) []string
 	case record.FilesChanged:
 		return []string{changed(d)}
 	case record.TasksAgain:
+		if d.Verify {
+			return nil
+		}
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // none of these tasks was reported as ended
 		}

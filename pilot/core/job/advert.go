@@ -66,6 +66,10 @@ func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 	if wanted == 0 && now < p.gathering.pausedUntil {
 		a.due = min(a.due, p.gathering.pausedUntil)
 	}
+	needs := p.spec.Needs
+	if p.policy.needsOwnSite() {
+		needs.Guests = false
+	}
 	fx.Adverts = append(fx.Adverts, &wire.Advert{
 		Job:     p.spec.ID,
 		Epoch:   p.epoch,
@@ -73,7 +77,7 @@ func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 		Primary: p.view.Self,
 		Order:   p.view.Order,
 		Open:    uint32(wanted),
-		Needs:   p.spec.Needs,
+		Needs:   needs,
 		Lease:   p.spec.Lease,
 		Beat:    p.spec.Beat,
 	})

@@ -45,7 +45,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	case m.shunned:
 		p.refuse(m, c.Seq, p.spec.Lease, fx)
 		return 0
-	case p.network.excludes(site) && running():
+	case p.network.excludes(site) && running(), wire.IsGuest(site) && p.policy.needsOwnSite():
 		p.refuse(m, c.Seq, otherSitePause, fx)
 		return 0
 	case n == 0:

@@ -35,6 +35,7 @@ func newGang(p *Primary) *Gang {
 
 func (g *Gang) wanted() int                { return len(g.p.ranks.open) }
 func (g *Gang) acceptsClaims() bool        { return true }
+func (g *Gang) needsOwnSite() bool         { return false }
 func (g *Gang) remaining() int             { return g.p.ranks.count(rankOpen, rankRunning) }
 func (g *Gang) uses(node wire.NodeID) bool { return g.p.Granted(node) }
 

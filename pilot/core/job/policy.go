@@ -20,6 +20,8 @@ type demand interface {
 	wanted() int
 	// acceptsClaims reports whether the job accepts pilots' offers of slots now.
 	acceptsClaims() bool
+	// needsOwnSite reports whether guests may not run any of the work that waits for workers.
+	needsOwnSite() bool
 	// remaining, uses and runs implement the methods of [Primary] with these names.
 	remaining() int
 	uses(node wire.NodeID) bool

@@ -140,6 +140,8 @@ func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 // that running workers get their ranks first.
 func (s *Sweep) acceptsClaims() bool { return !s.tasks.InRollCall() }
 
+func (s *Sweep) needsOwnSite() bool { return s.tasks.OnlyChecksWait() }
+
 func (s *Sweep) remaining() int {
 	if !s.tasks.Stopped().IsZero() {
 		return 0

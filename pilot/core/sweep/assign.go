@@ -39,7 +39,7 @@ func (p *pilot) waits() int { return max(0, p.assigned-p.recalled-p.slots) }
 func (d *Dispatcher) estimate(now time.Duration) {
 	d.idle, d.ahead = 0, d.wait.n
 	rate := 0.0 // tasks per second
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		if !d.canRun(p) {
 			continue
 		}
@@ -83,7 +83,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.wait.n == 0 || d.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
+	if d.queueFor(p).n == 0 || d.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
 		return
 	}
 	most, least := d.prefetch(now, p)
@@ -91,7 +91,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if n <= 0 || p.assigned >= p.slots+least && n < most/2 {
 		return
 	}
-	for n > 0 && d.wait.n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
+	for n > 0 && d.queueFor(p).n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
 		most := n
 		if d.spec.Inputs {
 			most = min(n, p.slots) // small batches let the first tasks start soon
@@ -117,8 +117,9 @@ func count(list []wire.Range) (n int) {
 func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 	d.seq++
 	b := wire.Batch{Seq: d.seq}
+	from := d.queueFor(p)
 	for at := uint32(0); n > 0; at++ {
-		i, ok := d.wait.next(at)
+		i, ok := from.next(at)
 		if !ok {
 			break
 		}
@@ -135,7 +136,7 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 			b.Ranges = b.Ranges[:batchRanges]
 			break
 		}
-		d.wait.remove(i)
+		from.remove(i)
 		t.earlier = 0
 		if t.lost {
 			t.earlier, t.owner = t.attempt, t.pilot
@@ -159,7 +160,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 		over int
 	}
 	var list []victim
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		if now >= p.recallDeadline {
 			p.recalled = 0 // the recalled tasks had already started
 		}
@@ -208,9 +209,12 @@ func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
 	if n <= 0 {
 		return 0
 	}
+	// A surplus check is not recalled, because the pilots that lack tasks may all be guests.
+	keepChecks := d.stopped.IsZero() && d.canRun(p)
 	var list []uint32
 	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
-		if i := p.order[at]; d.has(p, i) && !d.tasks[i].recalled {
+		i := p.order[at]
+		if t := &d.tasks[i]; d.has(p, i) && !t.recalled && (!t.check || !keepChecks) {
 			list = append(list, i)
 		}
 	}

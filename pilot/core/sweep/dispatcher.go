@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -23,7 +24,12 @@ type Dispatcher struct {
 	left  int // number of tasks that are not done
 	fails int // number of tasks that currently count as failed
 
+	checks     pending // waiting checks, which are not in wait; see [Verify]
+	openChecks int     // number of checks among the tasks that are not done
+	sampler    sampler
+
 	pilots      []*pilot // indexed by pilot.index
+	active      []*pilot // the pilots that are not dormant, in the same order; see [Dispatcher.activate]
 	index       map[wire.NodeID]*pilot
 	hosts       map[string]*host
 	hasSuspects bool          // some host may have had only failed tasks; see [host.suspect]
@@ -70,6 +76,7 @@ type task struct {
 	owner     int32  // index of the lost pilot that has the attempt in the field earlier
 	state     taskState
 	recalled  bool
+	check     bool            // a guest has finished the task, and it runs again at a site of the user
 	lost      bool            // the task's pilot was lost before it answered
 	heldByHub bool            // a hub has the result, and the pilot may also have it
 	reason    wire.ExitReason // why the task ended
@@ -90,6 +97,7 @@ type pilot struct {
 	site  uint32 // the bit of the pilot's site in task.sites; see siteBit
 	slots int    // number of workers that run tasks
 
+	guest  bool
 	silent bool // the pilot appears to be disconnected
 	spared bool // the pilot will leave when its tasks have ended
 
@@ -106,6 +114,8 @@ type pilot struct {
 	recallDeadline time.Duration
 	obsolete       []uint32 // tasks that another pilot has finished in the meantime
 	order          []uint32 // tasks in order of assignment, including some that have ended
+
+	excused map[uint32]bool // on a guest: the tasks that it has lost once; see [pilot.excuses]
 
 	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
 	gathers                     []gather
@@ -152,13 +162,45 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		}
 	}
 	d.left = d.wait.n
+	if spec.Verify.Percent > 0 {
+		d.checks = newPending(spec.Tasks)
+		d.sampler = newSampler(&spec.Verify)
+		d.roundUpChecks()
+	}
 	return d, nil
 }
 
 // queue marks task i as waiting for a pilot.
 func (d *Dispatcher) queue(i uint32) {
 	d.tasks[i].state, d.tasks[i].recalled, d.tasks[i].lost = taskWaiting, false, false
-	d.wait.add(i)
+	d.queueOf(i).add(i)
+}
+
+// queueOf returns the set that holds task i while it waits.
+func (d *Dispatcher) queueOf(i uint32) *pending {
+	if d.tasks[i].check {
+		return &d.checks
+	}
+	return &d.wait
+}
+
+// queueFor returns the set from which p gets its next tasks.
+func (d *Dispatcher) queueFor(p *pilot) *pending {
+	if d.checks.n > 0 && !p.guest {
+		return &d.checks
+	}
+	return &d.wait
+}
+
+// waiting returns the number of tasks that wait for a pilot.
+func (d *Dispatcher) waiting() int { return d.wait.n + d.checks.n }
+
+// countLeft adds n to the counts of unfinished tasks that include task i.
+func (d *Dispatcher) countLeft(i uint32, n int) {
+	d.left += n
+	if d.tasks[i].check {
+		d.openChecks += n
+	}
 }
 
 // Slots sets the number of the job's workers on a pilot, and assigns tasks to new workers. host is the
@@ -171,6 +213,7 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 		}
 		p = d.add(id, d.hostOf(host))
 	}
+	d.activate(p)
 	more := slots > p.slots
 	d.slots += slots - p.slots
 	p.host.slots += slots - p.slots
@@ -187,10 +230,28 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 }
 
 func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
-	p := &pilot{id: id, index: int32(len(d.pilots)), term: 1, host: h, site: d.siteBit(d.sites[id])}
+	p := &pilot{id: id, index: int32(len(d.pilots)), term: 1, host: h, guest: wire.IsGuest(d.sites[id])}
+	if !p.guest { // a guest has no share of the tasks, and thousands of guests would share all bits with other sites
+		p.site = d.siteBit(d.sites[id])
+	}
 	d.pilots = append(d.pilots, p)
 	d.index[id] = p
 	return p
+}
+
+// activate makes Tick attend to p, until p is dormant again. It must be called before p gets workers, tasks
+// or an acknowledgement. Guests come and go, so most pilots of a long sweep may be dormant.
+func (d *Dispatcher) activate(p *pilot) {
+	i, found := slices.BinarySearchFunc(d.active, p, func(a, b *pilot) int { return cmp.Compare(a.index, b.index) })
+	if !found {
+		d.active = slices.Insert(d.active, i, p)
+	}
+}
+
+// dormant reports whether p has no workers, tasks, results or pending messages.
+func (p *pilot) dormant() bool {
+	return p.slots == 0 && p.assigned == 0 && p.ackAt == 0 && p.idleAt == 0 &&
+		len(p.batches)+len(p.obsolete)+len(p.gathers)+len(p.unrecorded) == 0
 }
 
 // Busy reports whether a pilot has tasks or undelivered results.
@@ -249,23 +310,24 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	}
 	d.checkHosts(fx)
 	d.estimate(now)
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		d.feed(now, p, fx)
 	}
 	d.estimate(now)
 	if d.idle > 0 && d.wait.n == 0 {
-		for _, p := range d.pilots {
+		for _, p := range d.active {
 			if p.silent && p.assigned > 0 {
 				d.lose(p)
 			}
 		}
 	}
 	d.recall(now)
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		if p.unsent() || len(p.batches) > 0 && now >= p.due || p.ackAt != 0 && now >= p.ackAt {
 			d.send(now, p, fx)
 		}
 	}
+	d.active = slices.DeleteFunc(d.active, (*pilot).dormant)
 }
 
 // Next returns the time at which Tick should be called, or false if no call is needed.
@@ -278,7 +340,7 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 	if d.InRollCall() {
 		at(d.roll.end())
 	}
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		if p.sendable() > 0 {
 			at(p.due)
 		}
@@ -320,9 +382,9 @@ func (d *Dispatcher) Wanted(most int) int {
 	if !d.stopped.IsZero() {
 		return 0
 	}
-	n := d.wait.n
-	for i := 0; i < len(d.pilots) && n < most; i++ {
-		n += max(0, d.pilots[i].assigned-d.pilots[i].slots)
+	n := d.waiting()
+	for i := 0; i < len(d.active) && n < most; i++ {
+		n += max(0, d.active[i].assigned-d.active[i].slots)
 	}
 	return min(n, most)
 }
@@ -330,10 +392,12 @@ func (d *Dispatcher) Wanted(most int) int {
 // Unused returns the pilots whose workers have been idle for unusedPause while no task waits. These
 // workers could do other work or exit.
 func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		switch {
-		case p.slots == 0 || p.assigned > 0 || d.stopped.IsZero() && (d.wait.n > 0 || p.host.suspect()):
+		case p.slots == 0 || p.assigned > 0 || d.stopped.IsZero() && (d.queueFor(p).n > 0 || p.host.suspect()):
 			p.idleAt = 0
+		case p.guest && d.OnlyChecksLeft(): // the job may have no other workers to give to the checks
+			list = append(list, p.id)
 		case p.idleAt == 0:
 			p.idleAt = now + unusedPause
 		case now >= p.idleAt:
@@ -360,7 +424,7 @@ func (d *Dispatcher) Ended() bool {
 	if d.stopped.IsZero() {
 		return d.left == 0
 	}
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		if p.assigned > 0 || len(p.gathers) > 0 {
 			return false
 		}

@@ -26,6 +26,8 @@
 // Dispatcher collects no results. It records which node has each result, and runs the task again if that
 // node dies.
 //
+// A share of the tasks that guests have finished may run again at the user's own sites; see [Verify].
+//
 // The executor's contract is as follows. A [TaskBatch] is a batch of tasks that the job's workers on the
 // pilot run in order. With Recall set, it withdraws those of the listed tasks that have not started. The
 // executor answers every task that it received exactly once, with a [wire.TaskEnd] in some bundle. A task

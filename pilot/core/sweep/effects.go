@@ -50,7 +50,9 @@ type BundleCollect struct {
 // Done reports that results of tasks have reached the launcher.
 type Done struct {
 	Node   wire.NodeID
+	Site   string      // the site of Node
 	Bundle wire.Bundle // the tasks' results, without superseded attempts
+	Checks []uint32    // the tasks of Bundle whose results replace those of a guest; see [Verify]
 }
 
 // Again reports that tasks that have ended will run again.

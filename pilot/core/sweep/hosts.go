@@ -102,7 +102,7 @@ func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
 		}
 		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: t.status}})
 		if t.state != taskCollecting {
-			d.left++
+			d.countLeft(i, +1)
 		}
 		d.uncountFailure(i)
 		d.queue(i)

@@ -22,8 +22,13 @@ func (d *Dispatcher) siteBit(site string) uint32 {
 
 // mayHave reports whether the site of p was ever given task t, either to run or as part of its share for
 // when the launcher is offline. A dispatcher that has taken over from another node cannot know, and
-// reports true.
-func (d *Dispatcher) mayHave(p *pilot, t *task) bool { return d.successor || t.sites&p.site != 0 }
+// reports true. A guest never has a check.
+func (d *Dispatcher) mayHave(p *pilot, t *task) bool {
+	if t.check && p.guest {
+		return false
+	}
+	return d.successor || t.sites&p.site != 0
+}
 
 // Partitions divides the unfinished tasks among the named sites, which must be in the same order in every
 // call. Each site gets the tasks that its pilots already have, plus a part of the free tasks in proportion
@@ -36,7 +41,7 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 		return shares
 	}
 	const stopsWithLauncher = -2
-	sites, free := make([]int, len(d.pilots)), d.wait.n
+	sites, free := make([]int, len(d.pilots)), d.waiting()
 	for i, p := range d.pilots {
 		sites[i] = slices.Index(names, d.sites[p.id])
 		if slices.Contains(near, d.sites[p.id]) {

@@ -8,7 +8,7 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 
 // Pilots returns the pilots that have workers or assigned tasks.
 func (d *Dispatcher) Pilots() (list []wire.NodeID) {
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		if p.slots > 0 || p.assigned > 0 {
 			list = append(list, p.id)
 		}

@@ -69,6 +69,7 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 	if p == nil {
 		p = d.add(id, d.hostOf(host))
 	}
+	d.activate(p)
 	if m.Life == p.incarnation {
 		return p.term, false
 	}
@@ -143,7 +144,7 @@ func (d *Dispatcher) release(i uint32, newOwner *pilot) {
 			p.obsolete = append(p.obsolete, i)
 		}
 	}
-	d.wait.remove(i)
+	d.queueOf(i).remove(i)
 	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaiting, 0, false, false, false
 }
 

@@ -50,6 +50,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	if p == nil || rep.Life < p.incarnation || rep.Term > p.term {
 		return
 	}
+	d.activate(p)
 	if rep.Life > p.incarnation {
 		if len(p.gathers) > 0 {
 			return // wait until the downloads from the pilot's previous queue have failed
@@ -126,7 +127,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
 			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
 		}
-		if t.state != taskAssigned && t.state != taskWaiting {
+		if t.state != taskAssigned && t.state != taskWaiting || t.check && p.guest {
 			continue
 		}
 		switch old := b.Seq <= at.replay; {
@@ -152,15 +153,15 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 			p.host.markSucceeded()
 		} else {
 			d.failedAt(p.host, e.Index)
-			if d.retry(t, e.Exit.Reason) {
+			if p.excuses(e.Index, e.Exit.Reason) || d.retry(t, e.Exit.Reason) {
 				t.retried |= attemptBit(e.Attempt)
 				d.queue(e.Index)
-				again = append(again, e)
+				again = t.appendAgain(again, e)
 				continue
 			}
 			d.fails++
 		}
-		d.wait.remove(e.Index)
+		d.queueOf(e.Index).remove(e.Index)
 		t.state, t.reason, t.status = taskCollecting, e.Exit.Reason, statusOf(e.Exit)
 		if d.spec.Manager {
 			t.setHolder(at)
@@ -207,6 +208,40 @@ func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 	return t.losses < maxLosses
 }
 
+// excuses reports whether the loss of task i on p does not count against the task, and records the loss.
+// Guests come and go, so any number of them may lose a task. A second loss at the same guest counts,
+// because the task may be its cause.
+func (p *pilot) excuses(i uint32, why wire.ExitReason) bool {
+	if !p.guest || why != wire.ExitLost && why != wire.ExitLease || p.excused[i] {
+		return false
+	}
+	if p.excused == nil {
+		p.excused = make(map[uint32]bool)
+	}
+	p.excused[i] = true
+	return true
+}
+
+// appendAgain appends the failed attempt e of t to the list for an [Again]. It omits a check, because the
+// guest's result stands until the check has ended.
+func (t *task) appendAgain(list []wire.TaskEnd, e wire.TaskEnd) []wire.TaskEnd {
+	if t.check {
+		return list
+	}
+	return append(list, e)
+}
+
+// done returns the report that the tasks of bundle b, which p stores, are finished.
+func (d *Dispatcher) done(p *pilot, b wire.Bundle) Done {
+	done := Done{Node: p.id, Site: d.sites[p.id], Bundle: b}
+	for _, e := range b.Ended {
+		if d.tasks[e.Index].check {
+			done.Checks = append(done.Checks, e.Index)
+		}
+	}
+	return done
+}
+
 // statusOf returns the exit status that a shell would show.
 func statusOf(e wire.Exit) int32 {
 	if e.Signal != 0 {
@@ -238,7 +273,7 @@ func (p *pilot) settle(now time.Duration) {
 // Prepared sets the file set with the per-task inputs of batch seq. If err is not empty, the inputs are
 // unavailable and the tasks are given up.
 func (d *Dispatcher) Prepared(now time.Duration, seq uint64, root, times wire.Digest, err string, fx *Effects) {
-	for _, p := range d.pilots {
+	for _, p := range d.active {
 		i := slices.IndexFunc(p.batches, func(b batch) bool { return b.Seq == seq })
 		if i < 0 {
 			continue
@@ -261,7 +296,7 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 			if t := &d.tasks[i]; d.has(p, i) {
 				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
 				p.assigned--
-				d.left--
+				d.countLeft(i, -1)
 				// On a node that stands in for the launcher this is no failure, because the launcher runs
 				// the task later.
 				if !d.spec.Manager {
@@ -272,8 +307,9 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 		}
 	}
 	for part := range slices.Chunk(ended, wire.MaxEnded) {
-		fx.Done = append(fx.Done, Done{p.id, wire.Bundle{Ended: part}})
+		fx.Done = append(fx.Done, d.done(p, wire.Bundle{Ended: part}))
 	}
+	d.roundUpChecks()
 }
 
 // Gathered records that the launcher has fetched the results of a bundle. If err is not empty, the fetch
@@ -307,16 +343,16 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		t.state = taskDone
 		if err != "" {
 			d.uncountFailure(e.Index)
-			if d.retry(t, wire.ExitLost) {
+			if p.excuses(e.Index, wire.ExitLost) || d.retry(t, wire.ExitLost) {
 				d.queue(e.Index)
-				again = append(again, e)
+				again = t.appendAgain(again, e)
 				continue
 			}
 			t.state, t.reason = taskGivenUp, wire.ExitLost
 			e.Exit = wire.Exit{Reason: wire.ExitLost, Why: why}
 			d.fails++
 		}
-		d.left--
+		d.countLeft(e.Index, -1)
 		done = append(done, e)
 	}
 	if len(again) > 0 {
@@ -325,11 +361,13 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	if len(done) > 0 {
 		b := g.bundle
 		b.Ended = done
-		fx.Done = append(fx.Done, Done{p.id, b})
+		fx.Done = append(fx.Done, d.done(p, b))
 		if d.spec.AwaitRecord {
 			p.unrecorded = append(p.unrecorded, b.Seq)
 			d.unrecorded++
 		}
+		d.sampleResults(ran, done)
+		d.roundUpChecks()
 	}
 }
 

@@ -22,6 +22,7 @@ type Spec struct {
 	Inputs   bool         // tasks have their own input files; see [InputRequest]
 	Retries  int          // how often a task is restarted after its program failed
 	MaxFails int          // number of failed tasks that stops the sweep; 0 means no limit
+	Verify   Verify
 
 	// AwaitRecord makes nodes keep their copy of a result until the launcher has it on its disk,
 	// see [Dispatcher.Recorded].
@@ -45,6 +46,9 @@ func (s *Spec) Validate() error {
 	}
 	if s.Retries < 0 || s.Retries > maxRetries || s.MaxFails < 0 {
 		return fmt.Errorf("the sweep's retries (%d) or failure limit (%d) is out of range", s.Retries, s.MaxFails)
+	}
+	if !(s.Verify.Percent >= 0 && s.Verify.Percent <= 100) {
+		return fmt.Errorf("invalid share of tasks to verify %v%%: want 0 to 100", s.Verify.Percent)
 	}
 	if len(s.Run) == 0 {
 		return nil

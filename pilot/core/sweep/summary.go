@@ -27,7 +27,7 @@ type Summary struct {
 
 // Summary returns the progress of the sweep.
 func (d *Dispatcher) Summary() Summary {
-	s := Summary{Waiting: d.wait.n, Failed: d.fails}
+	s := Summary{Waiting: d.waiting(), Failed: d.fails}
 	for i := range d.tasks {
 		switch d.tasks[i].state {
 		case taskExcluded:

@@ -38,6 +38,9 @@ type world struct {
 	most  int      // most tasks that ran at once
 	runs  int
 
+	finished map[string][]uint32 // by site, the tasks whose results have reached the launcher
+	checks   []uint32            // the tasks whose checks have ended
+
 	coming int // bundles that are being fetched
 }
 
@@ -85,7 +88,7 @@ func newWorld(t *testing.T, spec sweep.Spec) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &world{t: t, d: d, rand: rand.New(rand.NewPCG(1, 2)), rtt: 2 * time.Millisecond, done: make(map[uint32]wire.TaskEnd),
+	return &world{t: t, d: d, rand: rand.New(rand.NewPCG(1, 2)), rtt: 2 * time.Millisecond, done: make(map[uint32]wire.TaskEnd), finished: make(map[string][]uint32),
 		took: func(*machine, uint32) time.Duration { return time.Second }}
 }
 
@@ -168,7 +171,12 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 		}
 	}
 	for _, x := range fx.Done {
+		w.checks = append(w.checks, x.Checks...)
+		for _, i := range x.Checks {
+			delete(w.done, i)
+		}
 		for _, e := range x.Bundle.Ended {
+			w.finished[x.Site] = append(w.finished[x.Site], e.Index)
 			if _, twice := w.done[e.Index]; twice {
 				w.t.Errorf("%v: task %d is done twice", w.now, e.Index)
 			}
