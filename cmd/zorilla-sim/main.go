@@ -23,7 +23,7 @@ func app(stdout, stderr io.Writer) *cli.App {
 		Usage:           "simulate Zorilla in memory, in virtual time and with injected faults",
 		Writer:          stdout,
 		ErrWriter:       stderr,
-		Commands:        []*cli.Command{runCommand(stdout, stderr), gossipCommand(stdout), coordinatesCommand(stdout), gangCommand(stdout, stderr), gangsCommand(stdout, stderr), sweepCommand(stdout, stderr), nightCommand(stdout, stderr), swarmCommand(stdout), burstCommand(stdout), paperCommand(stdout, stderr)},
+		Commands:        []*cli.Command{runCommand(stdout, stderr), gossipCommand(stdout), coordinatesCommand(stdout), gangCommand(stdout, stderr), gangsCommand(stdout, stderr), sweepCommand(stdout, stderr), guestsCommand(stdout, stderr), nightCommand(stdout, stderr), swarmCommand(stdout), burstCommand(stdout), paperCommand(stdout, stderr)},
 		HideHelpCommand: true,
 		ExitErrHandler:  func(*cli.Context, error) {},
 	}

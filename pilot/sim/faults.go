@@ -272,6 +272,9 @@ func (w *world) checkDeath(n *node, p wire.Peer, reason wire.Reason) {
 	if o != nil && !o.leaves {
 		w.deaths++
 	}
+	if o != nil && n == w.launcher() {
+		o.declaredDead = true
+	}
 	if o == nil || !o.alive || o.leaves || o.core.Stats(w.local(o)).Leaving || w.troubled(n) || w.troubled(o) {
 		return
 	}

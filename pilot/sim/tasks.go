@@ -36,6 +36,8 @@ type sweepState struct {
 type taskState struct {
 	ran  []taskRun
 	done uint32 // number of the attempt whose result was accepted; 0 if there is none
+
+	byGuest bool // the accepted result is from a guest, so a check may replace it
 }
 
 type taskRun struct {
@@ -132,7 +134,7 @@ func (w *world) nextTask(n *node, p *process) {
 	e := t.waiting[0]
 	t.waiting = t.waiting[1:]
 	w.checkTaskStart(n, id, e)
-	began := w.k.Now()
+	began := n.spot.awake(w.k.Now())
 	took := s.took
 	if !w.jobOf[id].steady {
 		took = w.k.Between(took/2, took*3/2)
@@ -143,17 +145,22 @@ func (w *world) nextTask(n *node, p *process) {
 	finish := func(exit wire.Exit) {
 		s.running--
 		p.task = nil
-		e.Took, e.Exit = w.k.Now()-began, exit
+		e.Took, e.Exit = n.spot.awake(w.k.Now())-began, exit
 		s.busy += e.Took
 		w.taskEnded(n, id, e)
 	}
 	p.task = finish
-	w.k.After(took, func() {
+	var end func()
+	end = func() {
 		if p.ended {
 			return
 		}
 		if !n.alive {
 			s.running--
+			return
+		}
+		if rest := began + took - n.spot.awake(w.k.Now()); rest > 0 {
+			w.k.After(max(0, n.spot.wakesAt-w.k.Now())+rest, end)
 			return
 		}
 		exit := wire.Exit{Reason: wire.ExitProgram}
@@ -162,7 +169,8 @@ func (w *world) nextTask(n *node, p *process) {
 		}
 		finish(exit)
 		w.nextTask(n, p)
-	})
+	}
+	w.k.After(took, end)
 }
 
 // taskEnded adds a task's result to the next bundle of results. The bundle is reported when it is full, or
@@ -259,6 +267,11 @@ func (w *world) tasksDone(e core.TasksDone) {
 	s := w.jobOf[e.Job].sweep
 	for _, x := range e.Bundle.Ended {
 		t := &s.tasks[x.Index]
+		if t.byGuest && slices.Contains(e.Checks, x.Index) {
+			t.done = 0
+			s.done--
+		}
+		t.byGuest = wire.IsGuest(e.Peer.Site)
 		if t.done != 0 {
 			w.violate("task %d is done by attempt %d and by %d", x.Index, t.done, x.Attempt)
 		}

@@ -82,6 +82,8 @@ type spot struct {
 	origin  time.Duration // clock reading at virtual time 0
 	drift   time.Duration // clock drift in nanoseconds per millisecond
 	paused  time.Duration // the machine is paused until this time
+	slept   time.Duration // total time of sleep, in which the machine's tasks do not advance
+	wakesAt time.Duration // end of the latest sleep
 	trouble time.Duration // last time at which a fault made the machine hard to reach
 	node    *node
 }
@@ -101,6 +103,8 @@ type node struct {
 	tickAt time.Duration               // time of the next scheduled Tick; 0 means none
 	routes routes
 	shell
+
+	declaredDead bool // the launcher has reported the node as dead
 }
 
 // machine is a core node together with its role.
@@ -368,6 +372,9 @@ func (s *spot) local(t time.Duration) time.Duration {
 	return s.origin + t + t/time.Millisecond*s.drift
 }
 
+// awake returns how long the machine has not slept up to the time now.
+func (s *spot) awake(now time.Duration) time.Duration { return max(now, s.wakesAt) - s.slept }
+
 // global returns the earliest virtual time at which a node's clock reads at least local.
 func (w *world) global(n *node, local time.Duration) time.Duration {
 	s := n.spot
@@ -392,6 +399,8 @@ func (w *world) rttSpots(a, b *spot) time.Duration {
 		return 0
 	case a.site == b.site:
 		return a.site.lan
+	case b.site.index >= len(a.site.rtt): // the site of a guest has the only record of its round-trip time
+		return b.site.rtt[a.site.index]
 	}
 	return a.site.rtt[b.site.index]
 }

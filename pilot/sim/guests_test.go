@@ -1,0 +1,44 @@
+package sim_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/pilot/sim"
+)
+
+func runGuests(t *testing.T, cfg sim.GuestsConfig) sim.Guests {
+	t.Helper()
+	g, err := sim.RunGuests(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%+v", g)
+	if len(g.Violations) > 0 || g.Done != cfg.Tasks || g.Outcome != "ok" {
+		t.Errorf("%d of %d tasks done, outcome %q, violations %q", g.Done, cfg.Tasks, g.Outcome, g.Violations)
+	}
+	if g.Left == 0 || g.Vanished == 0 || g.Slept == 0 {
+		t.Errorf("%d guests left, %d vanished and %d slept, want some of each", g.Left, g.Vanished, g.Slept)
+	}
+	return g
+}
+
+// Guests that come and go finish each task exactly once, and waste little of their time.
+func TestGuestsAreEfficient(t *testing.T) {
+	t.Parallel()
+	guests, tasks := load.Amount(10, 1000), load.Amount(1500, 100_000)
+	g := runGuests(t, sim.GuestsConfig{Guests: guests, Cores: 2, Tasks: tasks, Took: 30 * time.Second, Stay: 10 * time.Minute, Seed: 1})
+	if g.Efficiency < 0.9 {
+		t.Errorf("efficiency is %.1f %%, want at least 90 %%", 100*g.Efficiency)
+	}
+}
+
+// The tasks of guests are verified, also if the guests have left by then.
+func TestGuestsAreVerified(t *testing.T) {
+	t.Parallel()
+	g := runGuests(t, sim.GuestsConfig{Guests: 10, Cores: 2, Tasks: 400, Took: 30 * time.Second, Stay: 2 * time.Minute, Verify: 10, Seed: 1})
+	if g.Verified < 30 || g.Verified > 40+g.Joined {
+		t.Errorf("%d tasks of %d guests were verified, want a tenth of each guest's", g.Verified, g.Joined)
+	}
+}
