@@ -272,6 +272,22 @@
 //	pilot TestGuestServesOnlyItsWorkers
 //	pilot TestGuestDialsNoPeer
 //	overlay/transport TestNoRelay
+// A guest uses its token only if its host has the strongest sandbox, or if its owner has said --trust.
+//
+//	pilot/guest TestCheckSandbox
+//	pilot/guest TestCheckSystem
+//
+// The owner sees each program that a job starts. The launcher's texts cannot control the owner's terminal,
+// forge a line, or flood it.
+//
+//	pilot/guest TestRecorder
+//	pilot/guest TestRecorderIsBounded
+//	cmd/zorilla TestGuestView
+//
+// The owner can leave within seconds, whatever the launcher does.
+//
+//	pilot/guest TestUnresponsivePilotIsKilled
+//	pilot/guest TestStayPacesPilots
 //
 // These rules protect the session from a guest, in addition to the rules for any site.
 //

@@ -13,6 +13,9 @@
 // boot file that came with the batch job. If it is killed, a second process, the reaper, removes
 // its files.
 //
+// The pilot of a guest is started by its host's owner, through package guest. It learns its site when
+// it joins, and reports what it runs on its standard output.
+//
 // If the policy denies the daemon, it exits with [policy.ExitDenied]. In a batch job it first
 // reports the reason to the session.
 //

@@ -23,7 +23,7 @@ const (
 	activityInterval = 500 * time.Millisecond  // between reports to the owner
 	guestJoinTimeout = 8 * time.Second         // for all addresses of the token together
 	guestGrace       = 500 * time.Millisecond  // from the signal that stops the workers to their kill
-	guestDelivery    = 2500 * time.Millisecond // how long a leaving guest waits for the launcher to fetch results
+	guestDelivery    = 1500 * time.Millisecond // how long a leaving guest waits for the launcher to fetch results
 )
 
 // An owner is the "zorilla join" process that has started this pilot. It reads the pilot's events.

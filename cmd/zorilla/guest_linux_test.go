@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 )
@@ -70,6 +72,8 @@ func setToken(ts *testscript.TestScript, flags []string) {
 	ts.Setenv("TOKEN", regexp.MustCompile(`zor1[a-z2-7]+`).FindString(ts.ReadFile("stdout")))
 }
 
+var guestSiteName = regexp.MustCompile(`\bguest-\d+\b`)
+
 // A scriptGuest is a zorilla join process of a script.
 type scriptGuest struct {
 	cmd    *exec.Cmd
@@ -121,7 +125,9 @@ func startGuest(ts *testscript.TestScript, name string, flags []string) {
 	})
 	scriptGuests.Store(g.log, g)
 	ts.Setenv(name, strconv.Itoa(g.cmd.Process.Pid))
-	cmdAwait(ts, false, []string{g.log, `\bguest-\d+\b`})
+	cmdAwait(ts, false, []string{g.log, guestSiteName.String()})
+	isUp := guestSiteName.FindString(ts.ReadFile(g.log)) + "  *" + string(record.SiteUp) + " "
+	ts.Check(ts.Exec("timeout", fmt.Sprint(waitTimeout.Seconds()), "sh", "-c", `until zorilla invite --list | grep -q "$0"; do sleep 0.05; done`, isUp))
 }
 
 func guestLog(ts *testscript.TestScript, name string) string {

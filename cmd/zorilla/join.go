@@ -179,7 +179,7 @@ func join(ctx context.Context, cfg guest.Config, stdout, stderr *os.File) (err e
 	if err != nil {
 		return tokenMistake(err)
 	}
-	view := &guestView{out: stderr, limits: cfg.Limits}
+	view := &guestView{out: stderr, limits: cfg.Limits, hubs: cfg.Invitation.Hubs}
 	cfg.Name = cmp.Or(cfg.Name, ownName())
 	cfg.Version = version()
 	cfg.Program = "/proc/self/exe" // stays the same if Zorilla is upgraded meanwhile

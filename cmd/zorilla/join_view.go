@@ -23,10 +23,11 @@ const countInterval = 30 * time.Second
 type guestView struct {
 	out    io.Writer
 	limits guest.Limits
+	hubs   []string // the addresses in the token
 
 	joined         bool
 	workers, tasks int
-	counted        time.Time // when the tasks were last counted aloud, or the guest joined
+	counted        time.Time // when the tasks were last counted in a line, or when the guest joined
 }
 
 // printf prints one line. The launcher chooses parts of it, and must not be able to forge another line.
@@ -114,8 +115,6 @@ func (v *guestView) end(reason wire.Reason, err error) error {
 		v.printf("left the session")
 	case reason.Code == wire.ReasonRunOver:
 		v.printf("the session has ended")
-	case reason.Code == wire.ReasonRevoked:
-		return errors.New("the inviter has removed this machine from the session")
 	default:
 		return fmt.Errorf("left the session: %s", singleLine(format.Reason(reason)))
 	}
@@ -142,7 +141,7 @@ func (v *guestView) explain(f *guest.Failure) error {
 		v.printf("the session has ended")
 		return nil
 	case f.Kind == guest.Closed:
-		return hint.Errorf(fmt.Errorf("the session of this token has ended: %s", detail), askForToken)
+		return hint.Errorf(fmt.Errorf("the session of this token has ended: it no longer listens at %s", strings.Join(v.hubs, " or ")), askForToken)
 	case f.Kind == guest.Unreachable:
 		return hint.Errorf(fmt.Errorf("cannot reach the session: %s", detail), "check your network, and ask the inviter whether the session is still up")
 	}

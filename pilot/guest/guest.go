@@ -38,7 +38,7 @@ const (
 	alone       = 10 * time.Minute // replaces lease while the pilot has workers or results
 	GiveUpAfter = time.Hour        // how long a guest tries to join again; time asleep does not count
 	closedAfter = time.Minute      // replaces GiveUpAfter if the session's ports are closed
-	killAfter   = 5 * time.Second  // timeout for a pilot to leave; its reaper then removes the files
+	killAfter   = 4 * time.Second  // timeout for a pilot to leave; its reaper then removes the files
 )
 
 // rejoinBackoff paces the attempts to join again.

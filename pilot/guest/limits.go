@@ -15,7 +15,7 @@ import (
 )
 
 // maxDefaultDisk limits the default of [Limits.Disk].
-const maxDefaultDisk = 50 << 30
+const maxDefaultDisk = 50e9
 
 // Limits are the resources that the owner lends. [Limits.Resolve] sets the defaults.
 type Limits struct {

@@ -27,7 +27,7 @@ import (
 // have their own clocks.
 const skewFile = "/run/clock-skew"
 
-// skewSource is an additional file for Go's package time that reads skewFile.
+// skewSource is an additional file for Go's package time. It reads the file that $CLOCK_SKEW names, or skewFile.
 const skewSource = `package time
 
 import "syscall"
@@ -35,7 +35,11 @@ import "syscall"
 var skew = readSkew()
 
 func readSkew() (sec int64) {
-	fd, err := syscall.Open("` + skewFile + `", syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	path, ok := syscall.Getenv("CLOCK_SKEW")
+	if !ok {
+		path = "` + skewFile + `"
+	}
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return 0
 	}
