@@ -6,6 +6,26 @@ import (
 	"testing"
 )
 
+func TestGuestsJSON(t *testing.T) {
+	var out, errs bytes.Buffer
+	// The guests hold nearly all of the job's four workers when the checks begin.
+	if err := app(&out, &errs).Run([]string{"zorilla-sim", "guests", "--guests", "5", "--tasks", "4", "--verify", "1", "--json"}); err != nil {
+		t.Fatalf("%v\n%s", err, &errs)
+	}
+	var line struct {
+		Done, Verified int
+		Efficiency     float64
+	}
+	if err := json.Unmarshal(out.Bytes(), &line); err != nil || line.Done != 4 || line.Verified == 0 || line.Efficiency <= 0 {
+		t.Errorf("%v: %s", err, &out)
+	}
+	for _, args := range [][]string{{"--guests", "0"}, {"--tasks", "0"}, {"--stay", "1s"}, {"--verify", "101"}, {"x"}} {
+		if err := app(&out, &errs).Run(append([]string{"zorilla-sim", "guests"}, args...)); err == nil {
+			t.Errorf("guests %v succeeded, want an error", args)
+		}
+	}
+}
+
 func TestSweepJSON(t *testing.T) {
 	var out, errs bytes.Buffer
 	if err := app(&out, &errs).Run([]string{"zorilla-sim", "sweep", "--tasks", "500", "--slots", "40", "--faults", "--json"}); err != nil {

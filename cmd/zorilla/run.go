@@ -30,7 +30,6 @@ const runHelp = `Examples:
 
 Exit status: 0, or the program's own; 2 for a mistake in the command; 3 if sites
 failed or results are missing; 4 if a limit was reached; 130 if interrupted.
-
 For details, run "zorilla help TOPIC". "zorilla help" lists the topics.`
 
 func runCommand(stdout, stderr *os.File) *cli.Command {

@@ -196,7 +196,11 @@ func (s *sweepRun) concludeVerify() error {
 			errs = append(errs, s.differenceError(guest, count, others))
 		}
 	}
-	s.j.events.Emit(record.Noted{Text: fmt.Sprintf("verified %d of %d %s of guests", verified, total, format.Plural(total, "task"))})
+	text := fmt.Sprintf("verified %d of %d %s of guests", verified, total, format.Plural(total, "task"))
+	if s.before > 0 && !s.j.job.Resume {
+		text += ", not counting the tasks of earlier runs"
+	}
+	s.j.events.Emit(record.Noted{Text: text})
 	if missing > 0 {
 		errs = append(errs, fmt.Errorf("--verify: %d %s did not run at your own sites", missing, format.Plural(missing, "check")))
 	}
