@@ -301,6 +301,21 @@
 //	pilot/core/sweep TestVerifyAfterTakeOver
 //	launcher/results TestFirstDifference
 //
+// A guest has one node at a time, and a revoked guest has none. The launcher sends that list to all hubs and
+// pilots, which then refuse the guest's other nodes although their certificates are valid. A hub closes
+// their connections within a second. A launcher that takes the session over keeps the list.
+//
+//	launcher/session TestRevokedGuestStaysOut
+//	launcher/session TestGuestHasOneNode
+//	launcher/session TestNextLauncherKeepsTheGuests
+//	overlay/member TestExpulsionReachesAllNodes
+//	overlay/member TestOnlyLauncherExpels
+//	overlay/transport TestExpelledGuestIsRefused
+//
+// A guest can delay the end of the session by at most two seconds.
+//
+//	launcher/session TestGuestCannotDelayTheEnd
+//
 // # Limits
 //
 // A site chooses the sizes and counts of the data that it sends. The launcher bounds each of them:

@@ -46,7 +46,7 @@ func HasPublicHub(listen string, all []sites.PilotRequest) bool {
 func (p *Provisioner) AwaitPublicHubs(ctx context.Context) ([]string, error) {
 	if !HasPublicHub(p.cfg.Listen, p.Requests()) {
 		return nil, hint.Errorf(errors.New("no other machine can connect to the session, because it has no public hub"),
-			"if they can reach this machine, start again with --listen HOST:PORT; otherwise with a site that they can reach, and --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud")
+			"if they can reach this machine, start again with --listen HOST:PORT; otherwise add a site that they can reach, with --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud beside other sites")
 	}
 	for {
 		open, starting, pending := p.publicPorts()

@@ -12,6 +12,11 @@
 // [Demand] up to date, and the sites request pilots for the sum. When no site can provide more pilots and
 // a job does not fit on the running ones, the supply ends the job and explains why.
 //
+// # Guests
+//
+// [Guests] are other people's machines that join by invitation. The session does not start or clean up their
+// pilots, but it counts their slots, and a job that may run there waits while one can still come.
+//
 // # Input files
 //
 // [SwarmFrom] decides when pilots pass input files to each other. [Exports] are inputs that a hub serves

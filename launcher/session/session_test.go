@@ -42,6 +42,10 @@ type world struct {
 
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Parallel()
+	runWorld(t, test)
+}
+
+func runWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, machines: make(gatmem.Backend), ended: make(map[wire.JobID]core.JobEnded)}
 		state, err := record.OpenState(filepath.Join(t.TempDir(), "state"))

@@ -145,6 +145,7 @@ func TestParseSitesErrors(t *testing.T) {
 		{"shared elsewhere", "[site.a]\nurl = \"ssh://h\"\nshared = \"none\"\n"},
 		{"gpus", ok + "gpus = 65\n"},
 		{"name with space", "[site.\"a b\"]\nurl = \"local:\"\n"},
+		{"name of a guest", "[site.guest-1]\nurl = \"local:\"\n"},
 		{"upper case", "[site.DAS]\nurl = \"local:\"\n"},
 		{"long name", "[site." + strings.Repeat("a", 33) + "]\nurl = \"local:\"\n"},
 		{"site without name", "[site]\nurl = \"local:\"\n"},

@@ -25,6 +25,7 @@ func TestNameTyped(t *testing.T) {
 		{[]string{"ssh://me@Lab_1.example.org", "slurm+ssh://das", "local:"}, []string{"lab-1", "das", "local"}},
 		{[]string{"ssh://login.a.org", "ssh://login.b.org"}, []string{"login", "login-b-org"}},
 		{[]string{"ssh://taken", "ssh://taken.a", "ssh://h:1", "ssh://h:2", "ssh://h:3"}, []string{"taken-2", "taken-a", "h", "h-2", "h-3"}},
+		{[]string{"ssh://guest-1", "ssh://guest:1", "ssh://guest:2"}, []string{"guest1", "guest", "guest2"}},
 		{[]string{"ssh://10.0.0.7", "ssh://[fe80::7]"}, []string{"10-0-0-7", "fe80--7"}},
 		{[]string{"ssh://a23456789012345678901234567890-bcd", "ssh://a23456789012345678901234567890-bce"}, []string{"a23456789012345678901234567890-b", "a23456789012345678901234567890-2"}},
 	} {

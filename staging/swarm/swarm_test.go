@@ -32,6 +32,17 @@ func TestEachSiteReceivesOneCopy(t *testing.T) {
 	})
 }
 
+// Guests are not among the sites that the origin knew when it offered the set.
+func TestGuestsJoinLate(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.swarm(w.node("a"))
+		w.swarm(w.node("guest-1"), w.node("guest-2"), w.node("guest-3"))
+		if n := w.copies(func(l Link) bool { return l.To == wire.AllGuests }); n < 2.99 || n > 3.6 {
+			w.Errorf("the guests received %.2f copies, want about 3", n)
+		}
+	})
+}
+
 func TestLongManifestsComeFromSeniors(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.large = 1
