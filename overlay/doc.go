@@ -272,6 +272,7 @@
 //	pilot TestGuestServesOnlyItsWorkers
 //	pilot TestGuestDialsNoPeer
 //	overlay/transport TestNoRelay
+//
 // A guest uses its token only if its host has the strongest sandbox, or if its owner has said --trust.
 //
 //	pilot/guest TestCheckSandbox
