@@ -290,6 +290,27 @@
 //	pilot/guest TestUnresponsivePilotIsKilled
 //	pilot/guest TestStayPacesPilots
 //
+// All jobs together stay within the guest's limits. The pilot and its workers are pinned to the guest's cores.
+// A sandbox cannot change its cores or raise its priority, and lacks the system calls that hide memory or
+// allocate disk space at once. Memory, disk space, threads and process sessions are polled, and the jobs that
+// use most are evicted. Package pilot/host/quota lists what the polls miss. All bytes on the guest's
+// connections count against its bandwidth.
+//
+//	cmd/zorilla TestScripts
+//	pilot TestGuestRefusesJobs
+//	pilot/core TestScenarios
+//	pilot/enter TestLimits
+//	pilot/host/quota TestCheck
+//	pilot/host/quota TestFiles
+//	pilot/host/quota TestProcesses
+//	overlay/transport/throttle TestConn
+//
+// With --when-idle, workers run at idle priority. They are killed within 5 s when the owner's programs keep
+// needing the processor. The scripts for these rules are guest_limits.txt and guest_when_idle.txt, and the
+// scenarios are evict.txt and pause.txt.
+//
+//	pilot/host/load TestOwner
+//
 // These rules protect the session from a guest, in addition to the rules for any site.
 //
 // With --verify, a share of each guest's tasks runs again at the user's own sites. The launcher chooses them

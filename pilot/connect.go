@@ -109,7 +109,7 @@ func (d *daemon) connectAny(ctx context.Context, hubs []string, timeout time.Dur
 	defer stop()
 	var errs []error
 	for hubs = slices.Clone(hubs); len(hubs) > 0; {
-		c, err := dialFirst(ctx, hubs, dialAddress)
+		c, err := dialFirst(ctx, hubs, d.dial)
 		if err != nil {
 			errs = append(errs, err)
 			break
@@ -122,6 +122,16 @@ func (d *daemon) connectAny(ctx context.Context, hubs []string, timeout time.Dur
 		hubs = slices.DeleteFunc(hubs, func(h string) bool { return h == c.address })
 	}
 	return nil, "", nil, errors.Join(errs...)
+}
+
+// dial connects to a hub. A guest's limit on bandwidth applies to the whole connection. The transport opens no
+// further connections beside such a connection, so no byte bypasses the limit.
+func (d *daemon) dial(ctx context.Context, address string) (net.Conn, transport.CarrierKind, error) {
+	conn, kind, err := dialAddress(ctx, address)
+	if err != nil {
+		return nil, 0, err
+	}
+	return d.bandwidth.Conn(conn), kind, nil
 }
 
 func dialAddress(ctx context.Context, s string) (net.Conn, transport.CarrierKind, error) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -51,6 +52,7 @@ type daemon struct {
 
 	agent        *agent.Agent
 	ep           *transport.Endpoint
+	bandwidth    *throttle.Throttle // limits all connections of a guest; nil if there is no such limit
 	hubs         hubList
 	unresponsive chan struct{} // signals that the current hub has stopped answering
 }
@@ -163,6 +165,9 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		log:          newLogger(file, boot.Verbose),
 		hubs:         hubList{initial: boot.Hubs, file: boot.HubsFile},
 		unresponsive: make(chan struct{}, 1),
+	}
+	if boot.Guest != nil {
+		d.bandwidth = throttle.New(throttle.Limits{Bandwidth: boot.Guest.Bandwidth}, ctx.Done())
 	}
 	return d.run(ctx, policyFile)
 }

@@ -34,11 +34,11 @@ func lockOnHost(kind string, number int) *hostLock {
 
 func (l *hostLock) release() { unix.Close(l.fd) }
 
-// bindToCores pins this process and its children to one CPU per lock. Pilots of one user get different
+// bindToCores pins this process and its children to one CPU per lock number. Pilots of one user get different
 // CPUs, and pilots of different users usually do.
-func bindToCores(locks []*hostLock) {
+func bindToCores(numbers []int) {
 	var all, mine unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &all); err != nil || all.Count() <= len(locks) {
+	if err := unix.SchedGetaffinity(0, &all); err != nil || all.Count() <= len(numbers) {
 		return
 	}
 	var cpus []int
@@ -48,8 +48,8 @@ func bindToCores(locks []*hostLock) {
 		}
 	}
 	first := os.Getuid() * 7
-	for _, l := range locks {
-		mine.Set(cpus[(first+l.number)%len(cpus)])
+	for _, number := range numbers {
+		mine.Set(cpus[(first+number)%len(cpus)])
 	}
 	eachThread(func(tid int) error { return unix.SchedSetaffinity(tid, &mine) }) //nolint:errcheck // the offer is limited even without pinning
 }

@@ -66,7 +66,7 @@ func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 	}
 	var errs []error
 	for len(hubs) > 0 {
-		c, err := dialFirst(ctx, hubs, dialAddress)
+		c, err := dialFirst(ctx, hubs, d.dial)
 		if err != nil {
 			errs = append(errs, err)
 			break

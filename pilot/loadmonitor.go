@@ -2,6 +2,8 @@ package pilot
 
 import (
 	"context"
+	"errors"
+	"runtime"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -9,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/guest"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 )
@@ -69,5 +72,27 @@ func (c *loadMonitor) follow(ctx context.Context, a *agent.Agent, w *workers) {
 		slots := c.busySlots(c.meter.Add(sample))
 		gpus := w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
 		a.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), gpus) })
+	}
+}
+
+// errOwnerBusy is the reason with which a guest's workers are stopped for its owner.
+var errOwnerBusy = errors.New("the guest's owner needs the processor")
+
+// giveWay pauses a guest's pilot while the owner's programs need its cores, until ctx ends. The function demand
+// measures their load; see [load.NewDemand].
+func (n *node) giveWay(ctx context.Context, demand func() float64) {
+	state := load.Owner{Spare: max(0, runtime.NumCPU()-int(n.workers.offer.Cores))} // NumCPU is from before the pilot was pinned
+	paused := false
+	for backoff.Sleep(ctx, load.OwnerInterval) {
+		if state.Add(clock.Now(), demand()) == paused {
+			continue
+		}
+		paused = !paused
+		if paused {
+			n.agent.Do(func(now time.Duration, c *core.Node) { c.Pause(now, wire.ReasonOf(errOwnerBusy)) })
+		} else {
+			n.agent.Do(func(now time.Duration, c *core.Node) { c.Resume(now) })
+		}
+		n.owner.send(guest.Event{Paused: new(paused)})
 	}
 }

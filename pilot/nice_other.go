@@ -15,10 +15,10 @@ func matchPeerPriority(*net.UnixConn) {}
 func cpuTime() time.Duration { return 0 }
 
 // A hostLock does nothing here, because this system has no locks that work without a file.
-type hostLock struct{}
+type hostLock struct{ number int }
 
 func lockOnHost(string, int) *hostLock { return new(hostLock) }
 
 func (*hostLock) release() {}
 
-func bindToCores([]*hostLock) {}
+func bindToCores([]int) {}

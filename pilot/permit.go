@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -57,9 +59,31 @@ func acquirePermit(boot *boot.Record, path string) (*permit, error) {
 		if m.cores == 0 {
 			return nil, m.limitReached("max_cpu = " + policy.FormatCPU(m.CPU))
 		}
-		bindToCores(m.held[len(m.held)-m.cores:])
+		bindToCores(numbersOf(m.held[len(m.held)-m.cores:]))
+	} else if boot.Guest != nil && boot.Cores > 0 {
+		m.bindGuest(boot.Cores)
 	}
 	return m, nil
+}
+
+// bindGuest pins a guest's pilot, and so all its workers, to a number of cores. It prefers those that the user's
+// other guests do not have.
+func (m *permit) bindGuest(cores int) {
+	got := m.acquire("guest-core", runtime.NumCPU(), cores)
+	numbers := numbersOf(m.held[len(m.held)-got:])
+	for n := 0; len(numbers) < cores; n++ {
+		if !slices.Contains(numbers, n) {
+			numbers = append(numbers, n)
+		}
+	}
+	bindToCores(numbers)
+}
+
+func numbersOf(locks []*hostLock) (numbers []int) {
+	for _, l := range locks {
+		numbers = append(numbers, l.number)
+	}
+	return numbers
 }
 
 // acquire acquires up to want locks of the given kind, and returns how many it acquired. allowed is the number

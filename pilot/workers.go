@@ -95,6 +95,12 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 		cfg.GPUsInUse = w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
 		n.background.Go(func() { c.follow(ctx, n.agent, w) })
 	}
+	if g := n.boot.Guest; g != nil {
+		n.background.Go(func() { w.executor.EnforceLimits(ctx, n.owner.Refused) })
+		if g.WhenIdle {
+			n.background.Go(func() { n.giveWay(ctx, load.NewDemand()) })
+		}
+	}
 	n.background.Go(func() { n.watchNotices(ctx) })
 }
 
@@ -102,9 +108,14 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 // remove old files from scratch one by one, starting after about ten days.
 const maxPackageAge = 7 * 24 * time.Hour
 
+// guestCacheShare is the fraction of a guest's disk space that each of its caches may take from later jobs.
+const guestCacheShare = 8
+
 // packageStore returns where the pilot installs the packages of jobs.
 func (d *daemon) packageStore() install.Store {
 	switch {
+	case d.boot.Guest != nil:
+		return install.Store{Dir: filepath.Join(d.dir.Path, "packages"), MaxBytes: d.boot.Disk / guestCacheShare}
 	case d.boot.Packages != "":
 		return install.Store{Dir: d.boot.Packages, MaxBytes: install.MaxCacheBytes}
 	case d.boot.CachePackages:
@@ -120,6 +131,8 @@ func (d *daemon) packageStore() install.Store {
 // fileCache returns the cache for the files of jobs, or nil if they are not cached.
 func (d *daemon) fileCache() *store.Cache {
 	switch {
+	case d.boot.Guest != nil:
+		return sessiondir.Files(d.dir.Path, min(d.boot.Disk/guestCacheShare, sessiondir.MaxFiles))
 	case d.boot.CacheFiles:
 		return sessiondir.Files(d.boot.Base, cmp.Or(d.boot.Cache, sessiondir.MaxFiles))
 	case d.boot.Idle != 0: // a pilot that waits for more jobs caches files, because later jobs may need the same ones

@@ -46,6 +46,10 @@ func (v *guestView) show(now time.Time, e guest.Event) {
 		v.showJoined(e.Joined)
 	case e.Activity != nil:
 		v.showActivity(now, e.Activity)
+	case e.Paused != nil && *e.Paused:
+		v.printf("your programs need the processor; stopping the jobs and handing their tasks back")
+	case e.Paused != nil:
+		v.printf("this machine is idle again, and takes jobs")
 	case e.Rejoining:
 		v.printf("lost the session; trying to join again for %s", format.FormatDuration(guest.GiveUpAfter))
 	}

@@ -20,6 +20,7 @@ type Process struct {
 	PID      int
 	Name     string // program name, truncated to 15 bytes
 	Zombie   bool   // the process has exited, and its parent has not waited for it yet
+	Runnable bool   // the thread, or the main thread of the process, runs or waits for a core
 	Parent   int
 	Group    int
 	Session  int
@@ -108,6 +109,7 @@ func parse(line []byte) (Process, error) {
 		PID:      int(number(1)),
 		Name:     string(fields[2]),
 		Zombie:   bytes.ContainsAny(fields[3], "ZX"),
+		Runnable: bytes.ContainsAny(fields[3], "R"),
 		Parent:   int(number(4)),
 		Group:    int(number(5)),
 		Session:  int(number(6)),

@@ -206,7 +206,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 // claimAsked reserves slots and offers them to a job whose request for slots (advert) is addressed to this
 // pilot.
 func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
-	if ss.own == nil || ss.leaving {
+	if ss.own == nil || ss.closed() {
 		return
 	}
 	s := ss.interest(ad.Job)

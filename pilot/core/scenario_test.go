@@ -216,6 +216,19 @@ func (s *stage) command(line string) {
 		n.Gathered(s.now, jobID(arg(1)), nodeID(arg(2)), uint64(number(arg(3))), opt["error"])
 	case "drain": // NAME GRACE
 		n.Drain(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)))
+	case "pause": // NAME
+		n.Pause(s.now, wire.ErrorReason("owner"))
+	case "resume": // NAME
+		n.Resume(s.now)
+	case "evict": // NAME JOB
+		n.Evict(s.now, jobID(arg(1)), wire.ErrorReason("limit"))
+	case "returned": // NAME JOB BUNDLE TASK...: the tasks were stopped or recalled
+		b := bundle(args[2:])
+		b.Root = wire.Digest{}
+		for i := range b.Ended {
+			b.Ended[i].Exit = wire.Exit{Reason: wire.ExitDrained}
+		}
+		n.TasksEnded(s.now, jobID(arg(1)), b)
 	case "drainby": // NAME GRACE UNTIL
 		n.DrainBy(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)), span(arg(2)))
 	case "terminate": // NAME: SIGTERM in a batch job

@@ -18,6 +18,7 @@ type slots struct {
 	own       *flood.Slots  // nil if the node offers no slots
 	borrows   bool          // see Config.Borrow
 	leaving   bool          // the node is leaving and offers no slots
+	paused    bool          // see [Node.Pause]
 	until     time.Duration // see Config.Until
 	runtimes  []string      // see Config.Runtimes
 	noNetwork string        // see Config.NoNetwork

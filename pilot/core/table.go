@@ -99,7 +99,7 @@ func (ss *slots) freeHub() *member.Link {
 }
 
 func (ss *slots) freeSlots() int {
-	if ss.leaving {
+	if ss.closed() {
 		return 0
 	}
 	return ss.own.Count(flood.Free)

@@ -35,7 +35,7 @@ type turn struct {
 // priority.
 func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	switch ss := js.slots; {
-	case ss.own == nil || ss.leaving || ss.overlay.Board.Len() == 0:
+	case ss.own == nil || ss.closed() || ss.overlay.Board.Len() == 0:
 		return nil
 	case js.takesTurns:
 		return js.takeTurns(now)

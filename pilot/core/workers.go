@@ -71,6 +71,9 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 		if c := js.hostedJob(m.Job); c != nil && c.Obeys(from) {
 			c.NoteContact(now)
 			c.Tasks(now, m, js.jobEffects())
+			if js.slots.paused {
+				c.ReturnTasks(js.jobEffects())
+			}
 			js.absorb(now)
 		}
 	case *wire.Rejoined:

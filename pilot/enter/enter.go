@@ -78,7 +78,20 @@ type Spec struct {
 	// Sockets lists the sockets with which a sandboxed program can reach its host's or its job's network. With
 	// namespaces only Internet matters: if it is not set, the program has a network with only localhost.
 	Sockets restrict.Sockets
+	// Limits, if not zero, apply to a program in a sandbox.
+	Limits Limits
 }
+
+// Limits are those limits of a guest that the kernel enforces for one program and its descendants. The program
+// also gets a low priority, cannot change its cores, and is the first choice of the OOM killer.
+type Limits struct {
+	Memory  int64 // bytes in each of /tmp, /dev/shm and the image's writable layer
+	Threads int64 // processes and threads; does not apply to root, or without namespaces
+	Idle    bool  // the program gets the processor and the disk only when other programs do not need them
+}
+
+// limitsFormat is the format of [Limits] on the helper's command line.
+const limitsFormat = "%d,%d,%t"
 
 // Isolated reports whether the program sees only the host's files that s lists.
 func (s Spec) Isolated() bool { return s.Image != "" || s.Sandbox != "" }

@@ -35,6 +35,11 @@ func run(args []string) (status int, err error) {
 	if s.Sandbox != "" { // the guard passes on a lock file, to which the program could write
 		process.CloseOnExec()
 	}
+	if s.Limits != (Limits{}) {
+		if err := preferForOOMKiller(); err != nil {
+			return 0, err
+		}
+	}
 	var pid1 *initProcess
 	switch {
 	case s.HasRoot():

@@ -25,6 +25,7 @@ const (
 	optionFilter      = "--network-filter"
 	optionShielded    = "--shielded"
 	optionLowPriority = "--low-priority"
+	optionLimits      = "--limits"
 
 	optionCloned = "--cloned" // the helper runs in the new user and mount namespaces
 	optionLocate = "--locate" // print the program's path instead of running it
@@ -63,6 +64,9 @@ func (s Spec) options() (options []string) {
 		add(s.Overlay, optionOverlay)
 		add(s.Sandbox != "", optionSandbox, string(s.Sandbox))
 		add(s.Sockets.Internet, optionInternet)
+		if l := s.Limits; l != (Limits{}) && s.Sandbox != "" {
+			options = append(options, optionLimits, fmt.Sprintf(limitsFormat, l.Memory, l.Threads, l.Idle))
+		}
 	}
 	add(s.NetworkFilter != "", optionFilter, s.NetworkFilter)
 	add(s.LowPriority, optionLowPriority)
@@ -118,6 +122,10 @@ func parse(args []string) (r request, err error) {
 			s.Shielded = true
 		case optionLowPriority:
 			s.LowPriority = true
+		case optionLimits:
+			if _, err := fmt.Sscanf(next(), limitsFormat, &s.Limits.Memory, &s.Limits.Threads, &s.Limits.Idle); err != nil {
+				return r, err
+			}
 		case optionCloned:
 			r.cloned = true
 		case optionLocate:

@@ -25,6 +25,7 @@ func (s Spec) enterRoot() (*initProcess, error) {
 		return nil, fmt.Errorf("find the working directory: %w", err)
 	}
 	root := mountns.Root{Image: s.Image, Overlay: s.Overlay, Binds: slices.Concat(s.Mounts, s.Binds), Hidden: s.Hidden}
+	root.MaxBytes = s.Limits.Memory
 	var pid1 *initProcess
 	if s.Sandbox != "" {
 		if err := s.unshare(); err != nil {
@@ -81,6 +82,11 @@ func dropCapabilities() error {
 func (s Spec) restrict() error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("set no_new_privs: %w", err)
+	}
+	if s.Limits != (Limits{}) {
+		if err := s.applyLimits(); err != nil {
+			return err
+		}
 	}
 	sockets := s.Sockets
 	if s.Sandbox.HasNamespaces() { // the namespaces hide the host's sockets

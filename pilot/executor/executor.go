@@ -91,6 +91,7 @@ type Executor struct {
 	sandbox      func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
 	privateFiles func() []string              // returns the files that a guest hides; calls findPrivateFiles once
 	parked       *sessiondir.Results
+	watchdog     *watchdog // nil unless the host is a guest
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
 	// pilot supplied Apptainer.
@@ -123,7 +124,11 @@ func New(cfg Config) (*Executor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare the directory for workers: %w", err)
 	}
-	files, err := staging.OpenStore(cfg.Dir.Own("files"), max(cfg.Offer.Disk, store.DefaultBytes))
+	maxFiles := max(cfg.Offer.Disk, store.DefaultBytes)
+	if cfg.Guest != nil {
+		maxFiles = cfg.Offer.Disk
+	}
+	files, err := staging.OpenStore(cfg.Dir.Own("files"), maxFiles)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("prepare the directory for input files: %w", err), supervisor.Close())
 	}
@@ -163,6 +168,7 @@ func New(cfg Config) (*Executor, error) {
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),
 		siteInputs:   make(map[wire.JobID][]*siteInput),
+		watchdog:     newWatchdog(&cfg),
 		diskFree:     disk.Free,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
@@ -208,6 +214,7 @@ func (x *Executor) Apply(ctx context.Context, fx core.Effects) {
 }
 
 func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
+	x.watchdog.apply(fx)
 	for _, f := range fx.Fetches {
 		fetch := x.files.expect(ctx, f)
 		x.Agent.Go(func() { x.fetch(f, fetch) })

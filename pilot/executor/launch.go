@@ -111,7 +111,12 @@ func (l *launch) startInside(ctx context.Context, spec process.Spec) (*process.P
 		spec.Program = ""
 	}
 	l.entry.Apply(&spec)
-	return l.x.supervisor.Start(ctx, spec)
+	spec.LowPriority = spec.LowPriority || l.entry.Limits.Idle
+	p, err := l.x.supervisor.Start(ctx, spec)
+	if err == nil {
+		l.x.watchdog.track(spec.Slot, p)
+	}
+	return p, err
 }
 
 // wait waits until a process of [launch.startInside] has exited, and its files are on this host.

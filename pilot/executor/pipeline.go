@@ -21,6 +21,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reserveGPUs},
 		{worker | sweep, makeWorkDir},
 		{shell, reserveShellSlot},
+		{worker | sweep | shell, applyLimits},
 
 		// Files.
 		{worker | sweep, writeInputs},

@@ -10,6 +10,7 @@ import (
 type Event struct {
 	Joined    *Joined      `json:",omitempty"`
 	Activity  *Activity    `json:",omitempty"`
+	Paused    *bool        `json:",omitempty"` // the workers give way to the owner's programs, or may run again
 	Left      *wire.Reason `json:",omitempty"`
 	Failed    *Failure     `json:",omitempty"`
 	Rejoining bool         `json:"-"` // the pilot has lost the session, and [Run] will start another

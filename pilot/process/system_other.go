@@ -35,3 +35,6 @@ func (SharedMemory) Leftovers() []string { return nil }
 
 // Family returns only the worker's main process on this system.
 func Family(pid int) []int { return []int{pid} }
+
+// Descendants returns nil on this system.
+func Descendants(int) []int { return nil }

@@ -61,20 +61,31 @@ func descendantsOf(all []procstat.Process, root func(procstat.Process) bool, sel
 
 // Family returns all processes of the worker whose main process is pid, which are the descendants of its
 // guard. It returns nil if the main process has ended.
-func Family(pid int) (pids []int) {
+func Family(pid int) []int {
 	main, err := procstat.Read(pid)
 	if err != nil || main.Zombie {
 		return nil
 	}
-	pids = childrenBelow(main.Parent)
-	if len(pids) > 0 {
+	return Descendants(main.Parent)
+}
+
+// Descendants returns the descendants of a process.
+func Descendants(pid int) []int {
+	pids := childrenBelow(pid)
+	if len(pids) > 0 || listsChildren() {
 		return pids
 	}
 	all, _ := processes() // fallback for kernels that do not list children
-	for _, p := range descendantsOf(all, func(p procstat.Process) bool { return p.PID == main.Parent }, false) {
+	for _, p := range descendantsOf(all, func(p procstat.Process) bool { return p.PID == pid }, false) {
 		pids = append(pids, p.PID)
 	}
 	return pids
+}
+
+// listsChildren reports whether the kernel lists the children of a thread.
+func listsChildren() bool {
+	_, err := os.Stat("/proc/thread-self/children")
+	return err == nil
 }
 
 // childrenBelow lists the descendants of a process without scanning all of /proc.

@@ -29,6 +29,7 @@ type Pilot struct {
 	tasksAt     time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
 	handed      bool          // task results are being handed to the hub
 	quota       int           // 1 + the limit on a sweep's workers; 0 means no limit
+	evictedAt   time.Duration // see [Pilot.Evict]; 0 if the job was not evicted
 	closing     bool          // nothing more is reported; the Pilot is dropped when its processes have exited
 
 	following
@@ -293,6 +294,9 @@ func (c *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effec
 }
 
 func (c *Pilot) exited(w *worker, r wire.Result, fx *Effects) {
+	if c.evictedAt != 0 && r.Exit.Reason == wire.ExitKilled {
+		r.Unfit = wire.UnfitPilot
+	}
 	w.state, w.result, w.ends = wire.WorkerExited, &r, 0
 	fx.Freed = append(fx.Freed, w.slots...)
 	w.slots = nil

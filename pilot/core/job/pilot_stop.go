@@ -49,12 +49,34 @@ func (c *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 // state; 0 means the program's own grace period.
 func (c *Pilot) Drain(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
 	c.Recall(fx)
+	c.Pause(now, reason, grace, fx)
+}
+
+// Pause is like [Pilot.Drain], but the pilot may get workers and tasks again.
+func (c *Pilot) Pause(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
+	c.ReturnTasks(fx)
 	for _, w := range slices.Clone(c.workers) {
 		if w.state < wire.WorkerExited {
 			c.end(now, w, false, wire.ExitDrained, cmp.Or(grace, c.grace()), reason, fx)
 		}
 	}
 	c.report(now, fx)
+}
+
+// Evict kills all workers, and reports that the job cannot run on this pilot. It returns the time since its first
+// call.
+func (c *Pilot) Evict(now time.Duration, reason wire.Reason, fx *Effects) time.Duration {
+	if c.evictedAt == 0 {
+		c.evictedAt = max(now, 1)
+	}
+	c.Recall(fx)
+	for _, w := range slices.Clone(c.workers) {
+		if w.state < wire.WorkerExited {
+			c.end(now, w, false, wire.ExitKilled, 0, reason, fx)
+		}
+	}
+	c.report(now, fx)
+	return now - c.evictedAt
 }
 
 // end ends a worker in whatever state it is.

@@ -39,3 +39,8 @@ func (c *Pilot) Recall(fx *Effects) bool {
 	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Drain(sx) })
 	return c.queue != nil && c.queue.Idle()
 }
+
+// ReturnTasks withdraws the tasks that have not started. Unlike [Pilot.Recall], it does not affect later batches.
+func (c *Pilot) ReturnTasks(fx *Effects) {
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Recall(sx) })
+}

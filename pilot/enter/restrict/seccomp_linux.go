@@ -22,6 +22,10 @@ func Seccomp(sockets Sockets, shared bool) error {
 	if shared && ABI() < truncateABI {
 		rules = append(rules, truncateRules()...)
 	}
+	return install(rules)
+}
+
+func install(rules []rule) error {
 	code := compile(rules)
 	program := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
 	if _, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
@@ -50,6 +54,11 @@ func deny(call uint32, when ...condition) rule  { return rule{call, unix.EPERM, 
 // absent returns a rule that makes a system call fail with ENOSYS, as on a kernel that lacks the call. Libraries then
 // fall back to an older system call, if there is one.
 func absent(call uint32) rule { return rule{call, unix.ENOSYS, nil} }
+
+// succeed is the errno of a rule that makes a system call return 0 without running it.
+const succeed = unix.SECCOMP_RET_DATA + 1
+
+func ignore(call uint32, when ...condition) rule { return rule{call, succeed, when} }
 
 func commonRules() []rule {
 	return []rule{
@@ -154,7 +163,7 @@ func compile(rules []rule) []unix.SockFilter {
 		if errno == 0 {
 			return unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW}
 		}
-		return unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(errno)}
+		return unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(errno)&unix.SECCOMP_RET_DATA}
 	}
 	code := []unix.SockFilter{
 		load(architecture), jump(unix.BPF_JEQ, nativeArchitecture, 1, 0), result(unix.ENOSYS),

@@ -9,3 +9,6 @@ func ReadSample() (Sample, bool) { return Sample{}, false }
 func Average() float64 { return 0 }
 
 func ours(string, int) map[int]*struct{} { return nil }
+
+// NewDemand returns a function that reports no load, because this system does not provide it.
+func NewDemand() func() float64 { return func() float64 { return 0 } }

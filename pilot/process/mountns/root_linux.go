@@ -35,6 +35,9 @@ type Root struct {
 	// Overlay makes the image writable. The changes are stored in memory, and end with the mount namespace.
 	// Overlayfs needs Linux 5.11 in a user namespace.
 	Overlay bool
+	// MaxBytes limits each file system in memory: /tmp, /dev and the changes to the image. 0 means half of the
+	// host's memory.
+	MaxBytes int64
 	// Binds are the visible files of the host. No Real may lead through a symbolic link; see [Root.Enter].
 	Binds []Bind
 	// Hidden lists paths of the host that are covered where they are inside a bind.
@@ -93,6 +96,7 @@ type entry struct {
 
 type builder struct {
 	entries   []entry
+	maxBytes  int64 // see [Root.MaxBytes]
 	oldRoot   int
 	opened    []int
 	protected []string // tmpfs mounts that become read-only once their mount points exist
@@ -115,7 +119,7 @@ func (b *builder) close() {
 
 // newBuilder opens the sources of all mounts, and sorts the mounts so that parents come first.
 func (r *Root) newBuilder() (b *builder, err error) {
-	b = &builder{entries: []entry{{path: "/tmp", dir: true}}}
+	b = &builder{entries: []entry{{path: "/tmp", dir: true}}, maxBytes: r.MaxBytes}
 	binds := []Bind{{Path: "/dev", Real: "/dev"}, {Path: "/proc", Real: "/proc"}}
 	if r.MountProc != nil {
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
@@ -249,7 +253,7 @@ func (b *builder) mountBase(r *Root) (dir string, err error) {
 			return "", err
 		}
 	}
-	if err := tmpfs(staging, "755"); err != nil {
+	if err := b.tmpfs(staging, "755"); err != nil {
 		return "", fmt.Errorf("mount a tmpfs: %w", err)
 	}
 	dir = staging
@@ -265,8 +269,13 @@ func (b *builder) mountBase(r *Root) (dir string, err error) {
 	return dir, unix.Mount("", staging, "", unix.MS_UNBINDABLE, "")
 }
 
-func tmpfs(path, mode string) error {
-	return unix.Mount("tmpfs", path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode="+mode)
+func (b *builder) tmpfs(path, mode string) error {
+	options := "mode=" + mode
+	if b.maxBytes > 0 {
+		const bytesPerInode = 4 << 10 // as in the default limits
+		options += fmt.Sprintf(",size=%d,nr_inodes=%d", b.maxBytes, b.maxBytes/bytesPerInode+1)
+	}
+	return unix.Mount("tmpfs", path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options)
 }
 
 // mountAll makes the mounts inside the new root. The working directory must be /proc/self/fd.
@@ -314,12 +323,12 @@ func (b *builder) mount(e entry) error {
 	case path == "/":
 		return errors.New("the path is a link to the root directory")
 	case e.source == 0 && e.path == "/tmp":
-		return tmpfs(path, "1777")
+		return b.tmpfs(path, "1777")
 	case e.source == 0:
 		if e.readOnly {
 			b.protected = append(b.protected, path)
 		}
-		return tmpfs(path, "755") // in a sticky directory, a shell could not open /dev/null, which has another owner
+		return b.tmpfs(path, "755") // in a sticky directory, a shell could not open /dev/null, which has another owner
 	}
 	if err := bind(strconv.Itoa(e.source), path); err != nil {
 		return err

@@ -1,0 +1,244 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/host/quota"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// Timing of a guest's watchdog.
+const (
+	watchInterval    = 100 * time.Millisecond // shortest pause between two polls
+	maxWatchInterval = time.Second            // longest pause between two polls of the processes; shortest between routine scans of the disk
+	watchFactor      = 20                     // the pause after a poll or scan is this multiple of its duration
+)
+
+// A watchdog enforces a guest's limits on all jobs together; see package quota. It is safe for concurrent use. On
+// other pilots it is nil, and records nothing.
+type watchdog struct {
+	limits quota.Limits
+
+	mu       sync.Mutex
+	jobs     map[wire.JobID]bool
+	dirs     map[string]wire.JobID
+	slots    map[int]wire.JobID // the job that has used each slot last
+	guards   map[int]int        // the process ID of each slot's guard, from which all processes of the slot descend
+	exceeded [2]bool            // whether the last poll of the processes and the last scan of the disk found an excess
+}
+
+func newWatchdog(cfg *Config) *watchdog {
+	if cfg.Guest == nil {
+		return nil
+	}
+	return &watchdog{
+		limits: quota.LimitsOf(cfg.Offer),
+		jobs:   make(map[wire.JobID]bool),
+		dirs:   make(map[string]wire.JobID),
+		slots:  make(map[int]wire.JobID),
+		guards: make(map[int]int),
+	}
+}
+
+// applyLimits refuses a worker that asks for more memory than a guest has. Otherwise it sets the limits that the
+// kernel enforces, and registers the worker with the watchdog.
+func applyLimits(_ context.Context, l *launch) (func(), error) {
+	w := l.x.watchdog
+	if w == nil {
+		return nil, nil
+	}
+	if limit := w.limits[quota.Memory]; l.program.Memory > limit {
+		return nil, unfit(fmt.Errorf("the worker asks for %s of memory, but the guest's limit is %s", bytesize.Format(l.program.Memory), bytesize.Format(limit)))
+	}
+	l.entry.Limits = enter.Limits{
+		Memory:  w.limits[quota.Memory],
+		Threads: w.limits[quota.Threads],
+		Idle:    l.x.Guest.WhenIdle,
+	}
+	job := l.attempt.start.Key.Job
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.slots[l.spec.Slot] = job
+	w.dirs[l.dir.Path()] = job
+	w.dirs[l.x.temps.of(l.spec.Slot)] = job
+	if tasks := l.attempt.tasks; tasks != nil {
+		w.dirs[tasks.results.dir] = job
+	}
+	return nil, nil
+}
+
+// track records the guard of a process that has started in a slot.
+func (w *watchdog) track(slot int, p *process.Process) {
+	if w == nil {
+		return
+	}
+	started, err := procstat.Read(p.PID())
+	if err != nil || started.Parent == os.Getpid() { // the process or its guard has ended
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.guards[slot] = started.Parent
+}
+
+// apply records the jobs that arrive at the pilot and those that leave it.
+func (w *watchdog) apply(fx core.Effects) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, f := range fx.Fetches {
+		w.jobs[f.Job] = true
+	}
+	for _, s := range fx.Starts {
+		w.jobs[s.Key.Job] = true
+	}
+	for _, job := range fx.DroppedJobs {
+		delete(w.jobs, job)
+	}
+}
+
+// owners returns the job of each directory, and of each process of the pilot.
+func (w *watchdog) owners() (dirs map[string]wire.JobID, pids map[int]wire.JobID) {
+	w.mu.Lock()
+	dirs = maps.Clone(w.dirs)
+	slots, guards := maps.Clone(w.slots), maps.Clone(w.guards)
+	w.mu.Unlock()
+	pids = map[int]wire.JobID{os.Getpid(): {}}
+	for _, pid := range process.Descendants(os.Getpid()) {
+		pids[pid] = wire.JobID{}
+	}
+	for slot, guard := range guards {
+		if _, alive := pids[guard]; !alive {
+			continue
+		}
+		for _, pid := range process.Descendants(guard) {
+			pids[pid] = slots[slot]
+		}
+	}
+	return dirs, pids
+}
+
+// forgetRemoved forgets the directories of dropped jobs once they no longer exist. Until then their files must not
+// count against other jobs.
+func (w *watchdog) forgetRemoved() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.dirs, func(dir string, job wire.JobID) bool {
+		if w.jobs[job] {
+			return false
+		}
+		_, err := os.Lstat(dir)
+		return err != nil
+	})
+}
+
+// EnforceLimits polls the usage of a guest until ctx ends. While a limit is exceeded, it evicts the jobs that use
+// most and offers no slots. It calls evicted for each of those jobs, possibly several times and concurrently.
+func (x *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, error)) {
+	var disks sync.WaitGroup
+	defer disks.Wait()
+	disks.Go(func() { x.watchDisk(ctx, evicted) }) // a scan of many files is slow
+	for pause := watchInterval; backoff.Sleep(ctx, pause); {
+		began := time.Now()
+		_, pids := x.watchdog.owners()
+		x.enforce(0, quota.Processes(pids, x.watchdog.limits[quota.Memory]), quota.Reserves(x.Dir.Path), evicted)
+		pause = min(max(watchInterval, watchFactor*time.Since(began)), maxWatchInterval)
+	}
+}
+
+// watchDisk scans the session's directory until ctx ends. It scans early if the file system has lost more free
+// space than the limit had left.
+func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error)) {
+	w := x.watchdog
+	var next time.Time
+	var minFree int64
+	for backoff.Sleep(ctx, watchInterval) {
+		began := time.Now()
+		free, _ := disk.Free(x.Dir.Path) // without this figure only the routine scans remain
+		if began.Before(next) && free >= minFree {
+			continue
+		}
+		w.forgetRemoved()
+		dirs, pids := w.owners()
+		usage := quota.Files(x.Dir.Path, dirs, pids)
+		usage.Add(wire.JobID{}, quota.Disk, -x.programSize())
+		x.enforce(1, usage, nil, evicted)
+		minFree = free - max(0, w.limits[quota.Disk]-usage.Total(quota.Disk))
+		next = time.Now().Add(max(maxWatchInterval, watchFactor*time.Since(began)))
+	}
+}
+
+// programSize returns the size of the pilot's copy of its binary. The session does not cause that file, so it does
+// not count.
+func (x *Executor) programSize() int64 {
+	path, err := x.programFile()
+	if err != nil {
+		return 0
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// enforce acts on one measurement. Its source is an index of [watchdog.exceeded]. If the host has a shortage that
+// no job's usage explains, all jobs are evicted.
+func (x *Executor) enforce(source int, usage quota.Usage, shortage *quota.Excess, evicted func(wire.JobID, error)) {
+	w := x.watchdog
+	w.mu.Lock()
+	jobs := maps.Clone(w.jobs)
+	for job := range usage {
+		if job != (wire.JobID{}) { // a dropped job's processes and files are about to disappear
+			jobs[job] = w.jobs[job]
+		}
+	}
+	excess, stop := w.limits.Check(usage, jobs)
+	if excess == nil && shortage != nil {
+		excess, stop = shortage, slices.Collect(maps.Keys(jobs))
+	}
+	wasExceeded := w.exceeded[source]
+	w.exceeded[source] = excess != nil
+	w.mu.Unlock()
+	if excess == nil && !wasExceeded {
+		return
+	}
+	if !wasExceeded {
+		x.Log.Warn("a limit is exceeded, offering no slots", "error", excess, "used", excess.Used)
+	}
+	stop = slices.DeleteFunc(stop, func(job wire.JobID) bool { return !jobs[job] })
+	x.Agent.Do(func(now time.Duration, n *core.Node) {
+		n.Occupy(now, w.withheld(x.Offer), 0)
+		for _, job := range stop {
+			n.Evict(now, job, wire.ReasonOf(excess))
+		}
+	})
+	for _, job := range stop {
+		evicted(job, excess)
+	}
+}
+
+// withheld returns the number of slots that the pilot must not offer.
+func (w *watchdog) withheld(offer wire.Offer) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if slices.Contains(w.exceeded[:], true) {
+		return int(offer.Slots)
+	}
+	return 0
+}

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package quota
+
+import "github.com/zorilla-grid/zorilla/overlay/wire"
+
+// Processes needs Linux, as guests do.
+func Processes(map[int]wire.JobID, int64) Usage { return nil }
+
+// Files needs Linux, as guests do.
+func Files(string, map[string]wire.JobID, map[int]wire.JobID) Usage { return nil }
+
+// Reserves needs Linux, as guests do.
+func Reserves(string) *Excess { return nil }
