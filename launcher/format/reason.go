@@ -144,6 +144,10 @@ func Reason(r wire.Reason) string {
 		return "the task's results could not be downloaded: " + r.Detail
 	case wire.ReasonRetry:
 		return "the task failed and will be retried"
+	case wire.ReasonFailedAtGuest:
+		return "the task failed at a guest, so it runs again at your own sites"
+	case wire.ReasonGuestOverdue:
+		return "it took so long for a task that your own sites finished that task first"
 	case wire.ReasonHostBroken:
 		return "tasks keep failing on this host"
 	case wire.ReasonFirstTasksFailed:

@@ -339,6 +339,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if j.sweep != nil {
 		j.sweep.freezeSiteInputs(spec.Program.SiteInputs)
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
+		spec.Want += j.sweep.spareWorkers()
 		if err := j.sweep.manage(&spec); err != nil {
 			return err
 		}

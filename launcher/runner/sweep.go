@@ -195,6 +195,7 @@ func (s *sweepRun) spec() *sweep.Spec {
 		MaxFails:    s.tasks.MaxFails,
 		Retries:     s.j.job.Retries,
 		Verify:      s.verifySpec(),
+		OwnSites:    s.hasOwnSites(),
 		AwaitRecord: true,
 	}
 }
@@ -253,6 +254,7 @@ func (s *sweepRun) processEvents() {
 		case <-tick.C:
 			s.logTable(s.dir.SaveDue())
 			s.requireOwnSites()
+			s.watchOwnSites()
 		case <-s.over:
 			over = true
 		}
@@ -471,6 +473,9 @@ func splitEnded(e record.TasksEnded) (parts []record.TasksEnded) {
 const maxEventNumbers = 100_000
 
 func (s *sweepRun) requeue(e core.TasksAgain) {
+	if e.Reason.Code == wire.ReasonFailedAtGuest {
+		s.warnFailedAtGuest(e)
+	}
 	event := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {

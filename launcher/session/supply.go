@@ -152,7 +152,7 @@ func (u *Supply) full() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, d := range u.demands {
-		if !d.over && d.count(job.Running, job.Exited, job.Done) < d.job.Workers {
+		if !d.over && d.count(job.Running, job.Exited, job.Done) < d.job.Workers || d.lacksOwnPilot() {
 			return false
 		}
 	}
@@ -174,6 +174,9 @@ func (u *Supply) Short(site string) (bool, <-chan struct{}) {
 	defer u.mu.Unlock()
 	part := 0.0 // the fraction of all pilots' capacity that the jobs need
 	for _, d := range u.demands {
+		if d.lacksOwnPilot() && d.needs.AllowsSite(site) {
+			return true, u.changed
+		}
 		if !d.over && d.needs.AllowsSite(site) {
 			part += float64(d.job.Workers) / float64(d.room())
 		}
@@ -235,6 +238,9 @@ func (d *Demand) allowsAny(match func(source) bool) bool {
 // unpaidRoom returns the number of workers that fit on the pilots that cost nothing, without the slots that
 // other users occupy. The caller must hold the supply's mutex.
 func (d *Demand) unpaidRoom() (room int) {
+	if d.lacksOwnPilot() {
+		return 0
+	}
 	for id, p := range d.u.peers {
 		r := named(d.u.sites, p.Site)
 		unpaid := r != nil && !r.Paid() || wire.IsGuest(p.Site)

@@ -96,6 +96,9 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 		if !d.opened || d.over || want <= 0 {
 			continue
 		}
+		if d.lacksOwnPilot() && d.mayFit(site) {
+			return true, 0
+		}
 		room, late := 0, 0
 		safe := d.job.Walltime > 0 && placed >= work // all remaining work runs on pilots with enough time left
 		for id, p := range u.peers {

@@ -201,6 +201,8 @@ const (
 	ReasonRetry             ReasonCode = "retry"              // the task failed and has a retry left
 	ReasonHostBroken        ReasonCode = "host-broken"        // tasks have failed on the pilot's host before
 	ReasonFirstTasksFailed  ReasonCode = "first-tasks-failed" // the first tasks failed on this host, but not on other hosts; Reason.Number counts them
+	ReasonFailedAtGuest     ReasonCode = "failed-at-guest"    // the task failed at a guest, and runs again at the user's own sites
+	ReasonGuestOverdue      ReasonCode = "guest-overdue"      // a task that the guest had for too long was finished elsewhere first
 )
 
 // Reasons why a sweep starts no more tasks.

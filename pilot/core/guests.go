@@ -34,3 +34,13 @@ func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m w
 	p.AddGuest(now, from, site)
 	return true
 }
+
+// SetOwnSites records whether the user's own sites can run the tasks of a sweep that this node manages, now
+// or later. Guests can then neither fail its tasks nor keep them forever.
+func (n *Node) SetOwnSites(now time.Duration, id wire.JobID, available bool) {
+	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
+		p.Sweep().SetOwnSites(available)
+		n.jobs.tickSoon(now)
+	}
+	n.settle(now)
+}

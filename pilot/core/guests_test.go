@@ -252,3 +252,37 @@ func TestGuestCannotEndJob(t *testing.T) {
 		}
 	}
 }
+
+// Guests cannot take the last rank of a sweep while the user's own sites can run it.
+func TestGuestLeavesOneRank(t *testing.T) {
+	for own, want := range map[bool]int{true: 3, false: 4} {
+		l := newInviter(t, job.Spec{Want: 4, Needs: forGuests, Sweep: &sweep.Spec{Tasks: 100}})
+		l.SetOwnSites(l.now, jobID("J"), own)
+		if got := len(l.claim(rogueGuest, 4)) + len(l.claim(rogueGuest, 4)); got != want {
+			t.Errorf("with own sites: %v, the guest got %d workers, want %d", own, got, want)
+		}
+	}
+}
+
+// A guest that has all tasks of a sweep cannot stall it: the launcher asks for another worker, and gives it
+// one of those tasks.
+func TestOverdueTaskGetsWorker(t *testing.T) {
+	l := newInviter(t, job.Spec{Want: 3, Needs: forGuests, Sweep: &sweep.Spec{Tasks: 2, OwnSites: true}})
+	workers := l.claim(rogueGuest, 4)
+	if len(workers) != 2 || len(l.claim(pilotA, 1)) != 0 {
+		t.Fatalf("the guest got %d workers, want one for each task", len(workers))
+	}
+	for range 10 {
+		for _, a := range workers {
+			l.receive(rogueGuest, &wire.Report{Job: jobID("J"), Epoch: 1, Workers: []wire.Status{{Attempt: a, State: wire.WorkerRunning}}})
+		}
+		l.wait(10 * time.Second)
+	}
+	if n := len(l.claim(rogueGuest, 1)); n > 0 {
+		t.Error("the guest got the worker for the backup")
+	}
+	fx := l.receive(pilotA, &wire.Claim{Job: jobID("J"), Epoch: 1, Seq: l.seq, Workers: 1})
+	if tasks := sentTo[*wire.Tasks](fx.Sends, pilotA); len(tasks) != 1 || tasks[0].Batches[0].Attempt != 2 {
+		t.Errorf("the user's pilot got %+v, want the second attempt of a task", tasks)
+	}
+}

@@ -73,7 +73,7 @@ func (c *GuestsConfig) validate() error {
 }
 
 func (c *GuestsConfig) sweep() *sweep.Spec {
-	return &sweep.Spec{Tasks: c.Tasks, AwaitRecord: true, Verify: sweep.Verify{Percent: c.Verify}}
+	return &sweep.Spec{Tasks: c.Tasks, OwnSites: true, AwaitRecord: true, Verify: sweep.Verify{Percent: c.Verify}}
 }
 
 // ownSlots returns the slots of the user's own pilot, which are enough for the checks.

@@ -49,7 +49,20 @@ func (s *pilotSet) guestOf(m *member) *guest {
 func (p *Primary) guestRoom(now time.Duration, m *member) int {
 	recent := max(0, p.pilots.guestOf(m).startsFull-now) / guestStartInterval
 	room := min(MaxGuestWorkers-p.WorkersAt(m.site), guestStartBurst-int(recent))
+	if s := p.Sweep(); s != nil && s.tasks.HasOwnSites() { // leave one rank, in which the user's sites can run backups
+		room = min(room, p.spec.Want-1-p.guestWorkers())
+	}
 	return max(0, room)
+}
+
+// guestWorkers returns the number of the job's workers for which guests reserve slots.
+func (p *Primary) guestWorkers() (n int) {
+	for _, m := range p.pilots.sorted {
+		if m.isGuest() {
+			n += m.claimed() + len(m.live)
+		}
+	}
+	return n
 }
 
 // countStarts counts n new workers of the guest.

@@ -104,7 +104,11 @@ func (s Spec) Complete() (Spec, error) {
 		if s.Program.Table == "" {
 			return s, errors.New("the sweep has no task table")
 		}
-		s.Want, s.Min, s.OnFailure = min(s.Want, s.Sweep.Tasks), 1, Replace
+		useful := s.Sweep.Tasks
+		if s.Needs.Guests {
+			useful++ // for a backup while guests have all tasks
+		}
+		s.Want, s.Min, s.OnFailure = min(s.Want, useful), 1, Replace
 	}
 	if s.Min == 0 {
 		s.Min = s.Want

@@ -43,6 +43,9 @@ func (s *Sweep) Spare(now time.Duration, id wire.NodeID) {
 	s.p.replan(now)
 }
 
+// SetOwnSites calls [sweep.Dispatcher.SetOwnSites].
+func (s *Sweep) SetOwnSites(available bool) { s.tasks.SetOwnSites(available) }
+
 // Report handles a report about tasks. If a hub reports for pilots that had to leave, hubSite is
 // the hub's site. If a pilot reports for itself, hubSite is empty.
 func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep *wire.TaskReport, fx *Effects) {
@@ -140,7 +143,7 @@ func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 // that running workers get their ranks first.
 func (s *Sweep) acceptsClaims() bool { return !s.tasks.InRollCall() }
 
-func (s *Sweep) needsOwnSite() bool { return s.tasks.OnlyChecksWait() }
+func (s *Sweep) needsOwnSite() bool { return s.tasks.OnlyOwnTasksWait() }
 
 func (s *Sweep) remaining() int {
 	if !s.tasks.Stopped().IsZero() {

@@ -175,8 +175,13 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 		m.site = site
 		m.involved = true
 		m.claim = max(m.claim, r.Claim, 1)
-		if !m.shunned {
-			s.adopt(m, r.Claim, min(int(r.Workers), room(), len(p.ranks.open)), fx)
+		workers := min(int(r.Workers), room(), len(p.ranks.open))
+		if m.isGuest() {
+			workers = min(workers, p.guestRoom(now, m))
+			p.pilots.guestOf(m).countStarts(now, workers)
+		}
+		if _, unfit := p.pilots.unfitSites[site]; !m.shunned && !(unfit && m.isGuest()) {
+			s.adopt(m, r.Claim, workers, fx)
 		}
 	}
 	fx.send(from, &wire.Rejoined{Job: p.spec.ID, Life: r.Life, Term: term, Workers: m.adopted})

@@ -78,12 +78,15 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	if !long {
 		least = max(least+1, p.slots)
 	}
+	if p.guest { // a guest prefetches only to avoid round trips, because its tasks would become overdue
+		most = min(most, 2*least)
+	}
 	return most, min(least, most)
 }
 
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.queueFor(p).n == 0 || d.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
+	if d.queueFor(p).n+len(d.overdue) == 0 || d.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
 		return
 	}
 	most, least := d.prefetch(now, p)
@@ -91,12 +94,13 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if n <= 0 || p.assigned >= p.slots+least && n < most/2 {
 		return
 	}
+	d.queueBackups(now, p, min(n, p.slots))
 	for n > 0 && d.queueFor(p).n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
 		most := n
 		if d.spec.Inputs {
 			most = min(n, p.slots) // small batches let the first tasks start soon
 		}
-		b := d.next(p, most)
+		b := d.next(now, p, most)
 		n -= count(b.Ranges)
 		p.batches = append(p.batches, batch{Batch: b, preparing: d.spec.Inputs})
 		if d.spec.Inputs {
@@ -114,7 +118,7 @@ func count(list []wire.Range) (n int) {
 
 // next assigns up to n waiting tasks to p and returns them as a batch. All tasks of a batch have the same
 // attempt number.
-func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
+func (d *Dispatcher) next(now time.Duration, p *pilot, n int) wire.Batch {
 	d.seq++
 	b := wire.Batch{Seq: d.seq}
 	from := d.queueFor(p)
@@ -142,6 +146,11 @@ func (d *Dispatcher) next(p *pilot, n int) wire.Batch {
 			t.earlier, t.owner = t.attempt, t.pilot
 		}
 		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.heldByHub = taskAssigned, p.index, b.Attempt, b.Attempt, false, false, false
+		t.since = seconds(now)
+		t.reserved = t.reserved || p.guest && b.Attempt >= maxGuestAttempts
+		if p.guest {
+			t.race = noRace
+		}
 		p.order = append(p.order, i)
 		p.assigned++
 		d.moved++
@@ -209,12 +218,12 @@ func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
 	if n <= 0 {
 		return 0
 	}
-	// A surplus check is not recalled, because the pilots that lack tasks may all be guests.
-	keepChecks := d.stopped.IsZero() && d.canRun(p)
+	// A surplus check or reserved task is not recalled, because the pilots that lack tasks may all be guests.
+	keepOwn := d.stopped.IsZero() && d.canRun(p)
 	var list []uint32
 	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
 		i := p.order[at]
-		if t := &d.tasks[i]; d.has(p, i) && !t.recalled && (!t.check || !keepChecks) {
+		if t := &d.tasks[i]; d.has(p, i) && !t.recalled && (!t.check && !t.reserved || !keepOwn) {
 			list = append(list, i)
 		}
 	}

@@ -28,6 +28,8 @@ type Dispatcher struct {
 	openChecks int     // number of checks among the tasks that are not done
 	sampler    sampler
 
+	guestState
+
 	pilots      []*pilot // indexed by pilot.index
 	active      []*pilot // the pilots that are not dormant, in the same order; see [Dispatcher.activate]
 	index       map[wire.NodeID]*pilot
@@ -43,8 +45,7 @@ type Dispatcher struct {
 	took    time.Duration // average duration of a task; 0 until one has ended
 	seq     uint64        // sequence number of the newest batch
 
-	collectQueue []BundleCollect // requests to download results that wait until earlier ones are answered
-	collecting   int             // number of unanswered requests to download results
+	fromOwn, fromGuests collector // separate, so that guests cannot delay the results of other pilots
 
 	unrecorded int // number of result bundles, of all pilots, that are downloaded but not yet on the launcher's disk
 
@@ -74,7 +75,10 @@ type task struct {
 	pilot     int32
 	earlier   uint32 // attempt on a lost pilot, which may still return a result first; 0 means none
 	owner     int32  // index of the lost pilot that has the attempt in the field earlier
+	since     uint32 // when the task was assigned, or its result was reported, in seconds
 	state     taskState
+	race      race
+	reserved  bool // guests get the task only if the user's own sites cannot run it
 	recalled  bool
 	check     bool            // a guest has finished the task, and it runs again at a site of the user
 	lost      bool            // the task's pilot was lost before it answered
@@ -115,6 +119,7 @@ type pilot struct {
 	obsolete       []uint32 // tasks that another pilot has finished in the meantime
 	order          []uint32 // tasks in order of assignment, including some that have ended
 
+	races   []uint32        // on a guest: the tasks that have a backup; see [Dispatcher.isRacing]
 	excused map[uint32]bool // on a guest: the tasks that it has lost once; see [pilot.excuses]
 
 	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
@@ -152,6 +157,8 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 	}
 	d := &Dispatcher{job: job, spec: spec, lease: lease, tasks: make([]task, spec.Tasks), wait: newPending(spec.Tasks),
 		index: make(map[wire.NodeID]*pilot), hosts: make(map[string]*host), sites: make(map[wire.NodeID]string), siteBits: make(map[string]uint32)}
+	d.ownSites = spec.OwnSites
+	d.reserved = newPending(spec.Tasks)
 	run := spec.Run
 	if run == nil && !spec.Manager {
 		run = []wire.Range{{Count: uint32(spec.Tasks)}}
@@ -181,6 +188,9 @@ func (d *Dispatcher) queueOf(i uint32) *pending {
 	if d.tasks[i].check {
 		return &d.checks
 	}
+	if d.tasks[i].reserved {
+		return &d.reserved
+	}
 	return &d.wait
 }
 
@@ -189,11 +199,14 @@ func (d *Dispatcher) queueFor(p *pilot) *pending {
 	if d.checks.n > 0 && !p.guest {
 		return &d.checks
 	}
+	if d.reserved.n > 0 && !d.distrusts(p) {
+		return &d.reserved
+	}
 	return &d.wait
 }
 
 // waiting returns the number of tasks that wait for a pilot.
-func (d *Dispatcher) waiting() int { return d.wait.n + d.checks.n }
+func (d *Dispatcher) waiting() int { return d.wait.n + d.checks.n + d.reserved.n }
 
 // countLeft adds n to the counts of unfinished tasks that include task i.
 func (d *Dispatcher) countLeft(i uint32, n int) {
@@ -217,6 +230,9 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 	more := slots > p.slots
 	d.slots += slots - p.slots
 	p.host.slots += slots - p.slots
+	if p.guest {
+		d.guestSlots += slots - p.slots
+	}
 	p.slots = slots
 	switch {
 	case more && p.host.broken:
@@ -231,6 +247,7 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots
 
 func (d *Dispatcher) add(id wire.NodeID, h *host) *pilot {
 	p := &pilot{id: id, index: int32(len(d.pilots)), term: 1, host: h, guest: wire.IsGuest(d.sites[id])}
+	h.guest = p.guest
 	if !p.guest { // a guest has no share of the tasks, and thousands of guests would share all bits with other sites
 		p.site = d.siteBit(d.sites[id])
 	}
@@ -309,6 +326,7 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 		d.roll.until, d.roll.absent = 0, nil
 	}
 	d.checkHosts(fx)
+	d.findOverdue(now)
 	d.estimate(now)
 	for _, p := range d.active {
 		d.feed(now, p, fx)
@@ -382,7 +400,7 @@ func (d *Dispatcher) Wanted(most int) int {
 	if !d.stopped.IsZero() {
 		return 0
 	}
-	n := d.waiting()
+	n := d.waiting() + len(d.overdue)
 	for i := 0; i < len(d.active) && n < most; i++ {
 		n += max(0, d.active[i].assigned-d.active[i].slots)
 	}
@@ -394,7 +412,7 @@ func (d *Dispatcher) Wanted(most int) int {
 func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
 	for _, p := range d.active {
 		switch {
-		case p.slots == 0 || p.assigned > 0 || d.stopped.IsZero() && (d.queueFor(p).n > 0 || p.host.suspect()):
+		case p.slots == 0 || p.assigned > 0 || d.stopped.IsZero() && (d.queueFor(p).n > 0 || p.host.suspect() || d.isRacing(p)):
 			p.idleAt = 0
 		case p.guest && d.OnlyChecksLeft(): // the job may have no other workers to give to the checks
 			list = append(list, p.id)

@@ -26,6 +26,7 @@
 // Dispatcher collects no results. It records which node has each result, and runs the task again if that
 // node dies.
 //
+// A guest can neither fail a task nor keep it forever while the user's own sites can run it; see guests.go.
 // A share of the tasks that guests have finished may run again at the user's own sites; see [Verify].
 //
 // The executor's contract is as follows. A [TaskBatch] is a batch of tasks that the job's workers on the

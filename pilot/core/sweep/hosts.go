@@ -21,6 +21,7 @@ type host struct {
 	succeeded bool     // a task has succeeded on the host
 	failed    []uint32 // failed tasks, recorded until the first success
 	broken    bool
+	guest     bool
 }
 
 func (d *Dispatcher) hostOf(name string) *host {
@@ -34,8 +35,14 @@ func (d *Dispatcher) hostOf(name string) *host {
 
 func (h *host) suspect() bool { return !h.succeeded && !h.broken && len(h.failed) >= suspectAfter }
 
-// isOnlyHost reports whether no other host has workers.
-func (d *Dispatcher) isOnlyHost(h *host) bool { return h.slots == d.slots }
+// isOnlyHost reports whether no other host has workers. The user's hosts do not rely on guests, which may
+// never finish a task. A guest is never the only host while the user's own sites can run tasks.
+func (d *Dispatcher) isOnlyHost(h *host) bool {
+	if !d.ownSites {
+		return h.slots == d.slots
+	}
+	return !h.guest && h.slots == d.slots-d.guestSlots
+}
 
 // mayRun reports whether h may receive tasks.
 func (d *Dispatcher) mayRun(h *host) bool { return !h.broken && (!h.suspect() || d.isOnlyHost(h)) }
@@ -75,6 +82,7 @@ func (d *Dispatcher) checkHosts(fx *Effects) {
 				d.breakHost(p, fx)
 			}
 		}
+	case d.ownSites && d.slots == d.guestSlots: // guests alone cannot stop the sweep
 	case slots == d.slots && slots > 0 && (suspects > 1 || d.failedAlone()):
 		d.Stop(wire.Reason{Code: wire.ReasonAllHostsFailed})
 	}

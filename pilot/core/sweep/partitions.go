@@ -22,12 +22,9 @@ func (d *Dispatcher) siteBit(site string) uint32 {
 
 // mayHave reports whether the site of p was ever given task t, either to run or as part of its share for
 // when the launcher is offline. A dispatcher that has taken over from another node cannot know, and
-// reports true. A guest never has a check.
+// reports true. A guest is never believed, because it could then take any task.
 func (d *Dispatcher) mayHave(p *pilot, t *task) bool {
-	if t.check && p.guest {
-		return false
-	}
-	return d.successor || t.sites&p.site != 0
+	return !p.guest && (d.successor || t.sites&p.site != 0)
 }
 
 // Partitions divides the unfinished tasks among the named sites, which must be in the same order in every

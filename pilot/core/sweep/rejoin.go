@@ -49,7 +49,9 @@ func (d *Dispatcher) InRollCall() bool { return d.roll.until != 0 }
 
 // Gathering reports whether results are being collected, or nodes are still reporting them after a
 // takeover.
-func (d *Dispatcher) Gathering() bool { return d.collecting > 0 || d.unrecorded > 0 || d.InRollCall() }
+func (d *Dispatcher) Gathering() bool {
+	return d.fromOwn.running+d.fromGuests.running > 0 || d.unrecorded > 0 || d.InRollCall()
+}
 
 // extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
 // are assigned.
@@ -76,14 +78,16 @@ func (d *Dispatcher) Rejoin(now time.Duration, id wire.NodeID, host string, m *w
 	if m.Life < p.incarnation {
 		return 0, false
 	}
-	d.extendRollCall(now)
+	if !p.guest {
+		d.extendRollCall(now)
+	}
 	d.roll.absent = slices.DeleteFunc(d.roll.absent, func(site string) bool { return site == d.sites[id] })
 	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
 	}
 	d.Lost(id)
 	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
-	p.rejoined, p.obsolete = true, nil
+	p.rejoined, p.obsolete = !p.guest, nil
 	if d.spec.Manager {
 		for _, r := range m.Done.Ranges() {
 			d.each(r, d.markDelivered)

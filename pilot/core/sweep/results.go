@@ -77,8 +77,8 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	for i := range rep.Bundles {
 		if b := &rep.Bundles[i]; b.Seq == p.known+1 {
 			p.known = b.Seq
-			d.take(p, b.Shifted(p.clock.offset, now), fx)
-			if b.Seq <= p.replay {
+			d.take(now, p, b.Shifted(p.clock.offset, now), fx)
+			if b.Seq <= p.replay && !p.guest {
 				d.extendRollCall(now)
 			}
 		}
@@ -107,8 +107,8 @@ func mean(old, v time.Duration) time.Duration {
 }
 
 // take records the ended tasks of bundle b, and requests the results that count.
-func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
-	var want, again []wire.TaskEnd
+func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effects) {
+	var want, again, reserved []wire.TaskEnd
 	at := p // the node that stores the results
 	p = d.ranBy(at, b)
 	if p == nil {
@@ -127,7 +127,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
 			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
 		}
-		if t.state != taskAssigned && t.state != taskWaiting || t.check && p.guest {
+		if t.state != taskAssigned && t.state != taskWaiting || d.ignores(p, t, &e) {
 			continue
 		}
 		switch old := b.Seq <= at.replay; {
@@ -149,11 +149,18 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 			continue
 		}
 		p.took, d.took = max(mean(p.took, e.Took), 1), max(mean(d.took, e.Took), 1)
+		excused := p.excuses(e.Index, e.Exit.Reason)
+		if d.distrusts(p) && !excused && (!e.Exit.OK() || e.Missing > 0) {
+			d.failedAt(p.host, e.Index)
+			d.reserve(e.Index)
+			reserved = append(reserved, e)
+			continue
+		}
 		if e.Exit.OK() {
-			p.host.markSucceeded()
+			d.succeededAt(p, t, e.Took, fx)
 		} else {
 			d.failedAt(p.host, e.Index)
-			if p.excuses(e.Index, e.Exit.Reason) || d.retry(t, e.Exit.Reason) {
+			if excused || d.retry(t, e.Exit.Reason) {
 				t.retried |= attemptBit(e.Attempt)
 				d.queue(e.Index)
 				again = t.appendAgain(again, e)
@@ -163,6 +170,7 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		}
 		d.queueOf(e.Index).remove(e.Index)
 		t.state, t.reason, t.status = taskCollecting, e.Exit.Reason, statusOf(e.Exit)
+		t.since = seconds(now)
 		if d.spec.Manager {
 			t.setHolder(at)
 		}
@@ -170,6 +178,9 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 	}
 	if len(again) > 0 {
 		fx.Again = append(fx.Again, Again{p.id, again, wire.Reason{Code: wire.ReasonRetry}})
+	}
+	if len(reserved) > 0 {
+		fx.Again = append(fx.Again, Again{p.id, reserved, wire.Reason{Code: wire.ReasonFailedAtGuest}})
 	}
 	if len(want) == 0 {
 		return
@@ -181,17 +192,43 @@ func (d *Dispatcher) take(p *pilot, b *wire.Bundle, fx *Effects) {
 		return
 	}
 	at.gathers = append(at.gathers, g)
-	d.collectQueue = append(d.collectQueue, BundleCollect{d.job, at.id, g.bundle})
-	d.requestCollects(fx)
+	c := d.collectorOf(at)
+	c.queue = append(c.queue, BundleCollect{d.job, at.id, g.bundle})
+	c.request(fx)
 }
 
-// requestCollects emits the queued requests to download results, with at most maxCollecting outstanding.
-// Thousands of result bundles may wait after the launcher was offline overnight.
-func (d *Dispatcher) requestCollects(fx *Effects) {
-	for len(d.collectQueue) > 0 && d.collecting < maxCollecting {
-		fx.BundleCollects = append(fx.BundleCollects, d.collectQueue[0])
-		d.collectQueue = d.collectQueue[1:]
-		d.collecting++
+// succeededAt records that an attempt of t has succeeded on p.
+func (d *Dispatcher) succeededAt(p *pilot, t *task, took time.Duration, fx *Effects) {
+	p.host.markSucceeded()
+	if p.guest {
+		return
+	}
+	d.ownTook = max(mean(d.ownTook, took), 1)
+	if guest := d.rival(t); guest != nil {
+		d.dismissGuest(guest, fx)
+	}
+}
+
+// A collector limits the concurrent downloads of results.
+type collector struct {
+	queue   []BundleCollect // requests that wait until earlier ones are answered
+	running int             // number of unanswered requests
+}
+
+func (d *Dispatcher) collectorOf(p *pilot) *collector {
+	if p.guest {
+		return &d.fromGuests
+	}
+	return &d.fromOwn
+}
+
+// request emits the queued requests to download results, with at most maxCollecting outstanding. Thousands
+// of result bundles may wait after the launcher was offline overnight.
+func (c *collector) request(fx *Effects) {
+	for len(c.queue) > 0 && c.running < maxCollecting {
+		fx.BundleCollects = append(fx.BundleCollects, c.queue[0])
+		c.queue = c.queue[1:]
+		c.running++
 	}
 }
 
@@ -320,8 +357,9 @@ func (d *Dispatcher) Gathered(now time.Duration, node wire.NodeID, seq uint64, e
 		return
 	}
 	if i := slices.IndexFunc(p.gathers, func(g gather) bool { return g.bundle.Seq == seq }); i >= 0 {
-		d.collecting--
-		d.requestCollects(fx)
+		c := d.collectorOf(p)
+		c.running--
+		c.request(fx)
 		d.gathered(p, &p.gathers[i], err, fx)
 		p.settle(now)
 	}
@@ -334,6 +372,9 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	var done, again []wire.TaskEnd
 	for _, e := range g.bundle.Ended {
 		t := &d.tasks[e.Index]
+		if err == "" {
+			d.cancelBackup(ran, &e)
+		}
 		if t.pilot != ran.index || t.attempt != e.Attempt || t.state != taskCollecting {
 			continue // the task is running again
 		}
@@ -343,7 +384,13 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		t.state = taskDone
 		if err != "" {
 			d.uncountFailure(e.Index)
-			if p.excuses(e.Index, wire.ExitLost) || d.retry(t, wire.ExitLost) {
+			excused := p.excuses(e.Index, wire.ExitLost)
+			if d.distrusts(p) && !excused {
+				d.reserve(e.Index)
+				again = append(again, e)
+				continue
+			}
+			if excused || d.retry(t, wire.ExitLost) {
 				d.queue(e.Index)
 				again = t.appendAgain(again, e)
 				continue

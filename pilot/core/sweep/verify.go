@@ -139,8 +139,5 @@ func (d *Dispatcher) IsCheck(index uint32) bool {
 	return int(index) < len(d.tasks) && d.tasks[index].check
 }
 
-// OnlyChecksWait reports whether tasks wait for a pilot, and guests may run none of them.
-func (d *Dispatcher) OnlyChecksWait() bool { return d.wait.n == 0 && d.checks.n > 0 }
-
 // OnlyChecksLeft reports whether the sweep has unfinished tasks, and guests may run none of them.
 func (d *Dispatcher) OnlyChecksLeft() bool { return d.left > 0 && d.left == d.openChecks }

@@ -27,6 +27,7 @@ type world struct {
 	took    func(h *machine, task uint32) time.Duration             // duration of a task
 	exit    func(h *machine, task uint32, attempt uint32) wire.Exit // exit of a task; nil means success
 	fetch   func(h *machine) string                                 // error of a fetch; nil means success
+	stalls  *machine                                                // downloads from this pilot never end
 	nodes   []*machine
 	hub     *machine // stores the results of pilots that had to leave; nil until one has
 	orders  int      // messages from the primary
@@ -190,6 +191,9 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 
 func (w *world) gather(g sweep.BundleCollect) {
 	m := w.nodes[int(g.Node[0])+int(g.Node[1])<<8-1]
+	if m == w.stalls {
+		return
+	}
 	if w.coming++; w.coming > 64 {
 		w.t.Errorf("%v: %d bundles are fetched at once", w.now, w.coming)
 	}
