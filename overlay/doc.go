@@ -313,6 +313,54 @@
 //
 // These rules protect the session from a guest, in addition to the rules for any site.
 //
+// A guest gets only jobs with --guests. It sees no advert of another job, and its messages about one are
+// answered as if the job did not exist. A job that would let its sites run code on the user's machine
+// needs --trust-guests: a Python pool, "zorilla slurm", "--out ." and --share.
+//
+//	pilot/core TestJobWithoutGuestsIgnoresGuest
+//	launcher/workload TestTrustingGuestsNeedsConsent
+//	launcher/workload TestPoolWithholdsSecretsFromGuests
+//
+// A guest takes no part in gossip, routing, the tables of free slots or the detection of other nodes'
+// failures. No node punches a hole to a guest, so a guest neither learns addresses in that way nor chooses
+// any that a node dials. A guest's host name is reduced to harmless characters.
+//
+//	pilot/core TestHubIsolatesGuest
+//	overlay/transport TestNoPunchWithGuest
+//	pilot/core TestGuestNameIsPlain
+//
+// No other site depends on a guest. A guest is never a manager or a holder of checkpoints, and it exchanges
+// pieces only with other guests. It cannot make a hub store results or checkpoints. Its checkpoints are
+// restored elsewhere only with --trust-guests.
+//
+//	pilot/core TestGuestIsNoManager
+//	launcher/results/checkpoints TestGuestHoldsNoCheckpoints
+//	staging/swarm/picker TestGuestsHaveTheirOwnSwarm
+//	overlay/transport TestStreamsClosedToGuests
+//	launcher/results/checkpoints TestGuestCheckpointStaysAtGuest
+//
+// A guest gets at most 256 workers of a job, and one new worker a second after the first 1,024. A guest at
+// which workers do not start or get lost is excluded from the job, also if it joins again, and the job
+// waits for other sites. All guests share one quota of warnings.
+//
+//	pilot/core TestGuestWorkersAreBounded
+//	pilot/core TestGuestCannotEndJob
+//	launcher/record TestGuestsShareOneQuota
+//
+// While the user's own sites can run a sweep, guests can neither fail nor stall it. They leave one rank to
+// those sites. A task that fails at a guest runs again there. So does a task that a guest has had for a
+// minute plus ten times the usual duration, and the first result counts. After a takeover, a guest's
+// reports about earlier tasks are ignored.
+//
+//	pilot/core/sweep TestHostileGuestCannotSpoilSweep
+//	pilot/core/sweep TestGuestRacesBackup
+//	pilot/core TestGuestLeavesOneRank
+//	pilot/core TestOverdueTaskGetsWorker
+//	pilot/core/sweep TestGuestCannotClaimTasksByRejoining
+//
+// A guest that runs a worker of a parallel job can still fail that job or keep it running. It can also
+// connect to the job's other workers. Like any site, a guest can fill the user's disk with results.
+//
 // With --verify, a share of each guest's tasks runs again at the user's own sites. The launcher chooses them
 // with a secret, after their results have arrived. No guest can run such a check or supply its result. The
 // run fails if a result differs or a check does not run. A guest that fakes few results may go unnoticed.
