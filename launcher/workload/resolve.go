@@ -284,7 +284,7 @@ func (r *resolver) findPackages() (err error) {
 		Build:     r.spec.Build,
 		Variables: variableNames(j.Env),
 		Sites:     r.target.PackageSites,
-		MoreSites: r.target.MoreSites || r.spec.Guests || r.spec.TrustGuests,
+		MoreSites: r.target.MoreSites,
 	}
 	if j.Project != nil {
 		query.Root = j.Project.Root
