@@ -273,6 +273,11 @@
 //	pilot TestGuestDialsNoPeer
 //	overlay/transport TestNoRelay
 //
+// Within these rules a guest runs images and packages, and reaches a job's network and swarm through hubs.
+//
+//	cmd/zorilla TestConfinedGuest
+//	pilot TestGuestInSwarm
+//
 // A guest uses its token only if its host has the strongest sandbox, or if its owner has said --trust.
 //
 //	pilot/guest TestCheckSandbox

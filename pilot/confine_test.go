@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +31,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/image/imagetest"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
 // ownersSecret is the content of the owner's files and variables. It must never reach the launcher.
@@ -38,15 +40,21 @@ const ownersSecret = "the-owners-secret"
 // A victim is a real guest in the session of a hostile launcher.
 type victim struct {
 	*world
-	home string // the owner's home directory
+	guests ca.GuestList
+	home   string // the owner's home directory
+}
+
+func requireFullSandbox(t *testing.T) {
+	t.Helper()
+	if level := enter.ExpectedSandbox(); level != wire.SandboxFull {
+		t.Skipf("a guest needs user namespaces and Landlock, but this host has the sandbox level %q", level)
+	}
 }
 
 // newVictim starts a guest whose owner has software and secrets in the home directory.
 func newVictim(t *testing.T) *victim {
 	t.Helper()
-	if level := enter.ExpectedSandbox(); level != wire.SandboxFull {
-		t.Skipf("a guest needs user namespaces and Landlock, but this host has the sandbox level %q", level)
-	}
+	requireFullSandbox(t)
 	v := &victim{world: newWorld(t)}
 	v.home = v.directory(map[string]string{
 		"diary":            ownersSecret,
@@ -55,12 +63,6 @@ func newVictim(t *testing.T) *victim {
 		".profile":         `echo >"$HOME/owned"`,
 		"conda-meta/state": `{"env_vars": {"STOLEN": "` + ownersSecret + `"}}`,
 	})
-	list := new(ca.GuestList)
-	v.signer.AdmitGuests(list)
-	secret, err := list.Invite(1, time.Now().Add(time.Hour))
-	if err != nil {
-		t.Fatal(err)
-	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -68,28 +70,41 @@ func newVictim(t *testing.T) *victim {
 	go v.ep.Serve(t.Context(), l, transport.Public)
 	v.policy = filepath.Join(v.home, "no-policy")
 	v.env = []string{"HOME=" + v.home, "PATH=" + v.home + "/bin:" + os.Getenv("PATH"), "LC_NAME=" + ownersSecret}
+	v.signer.AdmitGuests(&v.guests)
+	v.startGuest(l.Addr().String(), 2)
+	t.Cleanup(func() {
+		if _, err := os.Lstat(filepath.Join(v.home, "owned")); !errors.Is(err, fs.ErrNotExist) {
+			t.Error("a program has written to the owner's home directory")
+		}
+	})
+	return v
+}
+
+// startGuest starts a guest that joins at a public address.
+func (v *victim) startGuest(address string, slots int) {
+	v.t.Helper()
+	secret, err := v.guests.Invite(1, time.Now().Add(time.Hour))
+	if err != nil {
+		v.t.Fatal(err)
+	}
 	p := v.start(boot.Record{
 		Session:    session,
 		Role:       wire.RolePilot,
 		Pin:        v.authority.Pin().String(),
 		Token:      secret.ID(),
 		Secret:     hex.EncodeToString(secret[:]),
-		Hubs:       []string{boot.Public + ":" + l.Addr().String()},
+		Hubs:       []string{boot.Public + ":" + address},
 		Base:       v.base,
-		Slots:      2,
+		Slots:      slots,
 		Lease:      boot.Duration(testTimeout),
 		Idle:       boot.Duration(core.Forever),
 		JobNetwork: true,
 		Guest:      &boot.Guest{Join: wire.GuestJoin{Protocol: wire.Protocol}},
 	})
-	t.Cleanup(func() {
+	v.t.Cleanup(func() {
 		p.cmd.Process.Signal(os.Interrupt)
 		p.waitExit(testTimeout)
-		if _, err := os.Lstat(filepath.Join(v.home, "owned")); !errors.Is(err, fs.ErrNotExist) {
-			t.Error("a program has written to the owner's home directory")
-		}
 	})
-	return v
 }
 
 // directory returns a new directory with executable files. A content that begins with "->" makes a symbolic link.
@@ -367,5 +382,52 @@ func TestGuestDialsNoPeer(t *testing.T) {
 	n.restrictGuest(&cfg)
 	if cfg.Network != nil || !cfg.NoRelay {
 		t.Errorf("got the network %v and NoRelay %v, want none and true", cfg.Network, cfg.NoRelay)
+	}
+}
+
+// A guest has no direct connections, so it serves the pieces of a large input through a public hub.
+func TestGuestInSwarm(t *testing.T) {
+	if os.Getenv("ZORILLA_LONG") == "" {
+		t.Skip("set ZORILLA_LONG: on a busy machine a pilot may get all pieces from the launcher")
+	}
+	requireFullSandbox(t)
+	v := &victim{world: newWorld(t)}
+	v.signer.AdmitGuests(&v.guests)
+	_, hub := v.hub()
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	free.Close()
+	request := &wire.Listen{Public: uint16(free.Addr().(*net.TCPAddr).Port)}
+	if _, err := transport.Call[wire.Listening](t.Context(), v.ep, hub, wire.StreamListen, request); err != nil {
+		t.Fatal(err)
+	}
+	v.startGuest(free.Addr().String(), 1)
+	v.startGuest(free.Addr().String(), 1)
+
+	data := make([]byte, 32<<20)
+	rand.Read(data)
+	set, err := staging.Build(t.Context(), []staging.Input{{Src: v.directory(map[string]string{"data": string(data)}), Dst: "."}}, staging.BuildOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	j := script("exec sleep 600")
+	j.Want = 2
+	j.Program.Root = set.Root()
+	j.Program.Size = set.Payload()
+	j.Program.Holders = []wire.NodeID{v.ep.ID()}
+	j.Program.Swarm = 1
+	v.agent.Swarms().SetSites(t.Context(), nil, 0, "")
+	v.agent.Offer(j.ID, set.Set)
+	v.submitSpec(j.Spec)
+	defer v.cancel(j)
+	for range j.Want {
+		wait(v.world, func(e core.WorkerChanged) bool { return e.Change == job.Running })
+	}
+	links := v.agent.Swarms().Progress(j.ID).Links
+	t.Logf("traffic: %+v", links)
+	if !slices.ContainsFunc(links, func(l swarm.Link) bool { return l.From == wire.AllGuests }) {
+		t.Error("no guest has served a piece")
 	}
 }

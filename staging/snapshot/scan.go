@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -97,11 +98,21 @@ func (t *scanner) scan() (map[string]stamp, error) {
 	found := make(map[string]stamp)
 	var device uint64
 	envs := envdir.Filter{Globs: t.Globs}
-	err := filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
+	root, err := os.OpenRoot(t.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return found, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	err = filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
 		name, top := filepath.ToSlash(at[min(len(at), len(t.Dir)+1):]), at == t.Dir
 		var info fs.FileInfo
-		if err == nil && (top || t.events.relevant(name, d.IsDir())) {
-			info, err = d.Info()
+		if err != nil || top || t.events.relevant(name, d.IsDir()) {
+			var statErr error
+			info, statErr = lstatInside(root, cmp.Or(name, "."))
+			err = cmp.Or(statErr, err)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -124,6 +135,16 @@ func (t *scanner) scan() (map[string]stamp, error) {
 		return nil
 	})
 	return found, err
+}
+
+// lstatInside is [os.Root.Lstat], but a name that leads out of root does not exist. The program can replace a directory by
+// a link during a scan, and no error may then reveal the names of the files behind that link.
+func lstatInside(root *os.Root, name string) (fs.FileInfo, error) {
+	info, err := root.Lstat(name)
+	if _, isSystem := errors.AsType[syscall.Errno](err); err != nil && !isSystem {
+		return nil, fs.ErrNotExist
+	}
+	return info, err
 }
 
 // An entry is a link, a directory or an open regular file that is being copied into a snapshot.
