@@ -328,10 +328,12 @@
 //
 // A guest takes no part in gossip, routing, the tables of free slots or the detection of other nodes'
 // failures. No node punches a hole to a guest, so a guest neither learns addresses in that way nor chooses
-// any that a node dials. A guest's host name is reduced to harmless characters.
+// any that a node dials. The roster of a job shows a guest the names of sites and hosts, but no addresses.
+// A guest's host name is reduced to harmless characters.
 //
 //	pilot/core TestHubIsolatesGuest
 //	overlay/transport TestNoPunchWithGuest
+//	pilot/agent/roster TestGuestGetsNoAddresses
 //	pilot/core TestGuestNameIsPlain
 //
 // No other site depends on a guest. A guest is never a manager or a holder of checkpoints, and it exchanges

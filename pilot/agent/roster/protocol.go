@@ -61,7 +61,7 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		j.send(ctx, s)
+		j.send(ctx, s, wire.IsGuest(s.Peer().Site))
 	}()
 	_, _ = s.Read(make([]byte, 1)) // blocks until the stream ends
 	cancel()
@@ -93,11 +93,16 @@ func (j *Roster) recordHello(node wire.NodeID, h hello) (known bool) {
 	return known
 }
 
-func (j *Roster) send(ctx context.Context, w io.Writer) {
+// send writes the table, and then each change of it, until ctx ends. A guest gets no addresses.
+func (j *Roster) send(ctx context.Context, w io.Writer, toGuest bool) {
 	sentTable := new(Table)
 	for {
 		t, changed := j.Table()
-		for list := difference(sentTable, t); len(list) > 0; {
+		list := difference(sentTable, t)
+		if toGuest {
+			hideAddresses(list)
+		}
+		for len(list) > 0 {
 			n := min(len(list), maxEntries)
 			if wire.WriteValue(w, update{t.Network, uint32(len(t.Members)), list[:n], n < len(list)}) != nil {
 				return
@@ -110,6 +115,18 @@ func (j *Roster) send(ctx context.Context, w io.Writer) {
 		case <-changed:
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// hideAddresses removes the addresses that pilots have in the networks of their sites. The job's private
+// network does not use them.
+func hideAddresses(list []entry) {
+	for i, e := range list {
+		if e.Pilot != nil && e.Pilot.Address != "" {
+			hidden := *e.Pilot
+			hidden.Address = netip.IPv4Unspecified().String()
+			list[i].Pilot = &hidden
 		}
 	}
 }

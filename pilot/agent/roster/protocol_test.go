@@ -1,6 +1,8 @@
 package roster
 
 import (
+	"bytes"
+	"context"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,6 +23,23 @@ func TestPilotWithoutNameAtItsGrant(t *testing.T) {
 	for rank, m := range table.Members {
 		if m.Host != "node1" {
 			t.Errorf("worker %d is on host %q, want node1", rank, m.Host)
+		}
+	}
+}
+
+func TestGuestGetsNoAddresses(t *testing.T) {
+	const address = "10.1.2.3"
+	j := &Roster{pilots: make(map[wire.NodeID]*Pilot)}
+	pilot := wire.Peer{ID: wire.NodeID{1}, Site: "das"}
+	j.granted(core.WorkerChanged{Key: wire.Key{Attempt: 1}, Peer: pilot, Placement: job.Placement{Network: wire.NetworkJob, Size: 1}})
+	j.recordHello(pilot.ID, hello{Address: address})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // send returns after its first update
+	for _, toGuest := range []bool{true, false} {
+		var sent bytes.Buffer
+		j.send(ctx, &sent, toGuest)
+		if revealed := bytes.Contains(sent.Bytes(), []byte(address)); revealed == toGuest {
+			t.Errorf("to a guest: %v, the address is revealed: %v", toGuest, revealed)
 		}
 	}
 }
