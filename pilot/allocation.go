@@ -124,6 +124,9 @@ func (a allocation) check(ctx context.Context, b *boot.Record, env *executor.Env
 // gpus returns the devices that the pilot offers. It returns an error if the startup configuration b
 // requests a GPU model that the host does not have.
 func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, error) {
+	if b.Guest != nil && b.GPUs == 0 {
+		return nil, nil // a guest lends only the GPUs that its owner has asked for
+	}
 	all := a.devices("/", os.LookupEnv, b.GPUs)
 	if b.GPUModel == "" {
 		return all, nil

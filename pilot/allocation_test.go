@@ -147,3 +147,13 @@ func TestDevices(t *testing.T) {
 		t.Errorf("parseGPUs returned %d devices, want 1", len(got))
 	}
 }
+
+func TestGuestLendsNoGPUByDefault(t *testing.T) {
+	t.Setenv("GAT_GPUS", "0,1")
+	for want := range 3 {
+		got, err := allocation{}.gpus(t.Context(), &boot.Record{GPUs: want, Guest: &boot.Guest{}})
+		if len(got) != want || err != nil {
+			t.Errorf("--gpus %d: got %v and %v", want, got, err)
+		}
+	}
+}
