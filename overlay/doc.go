@@ -302,7 +302,7 @@
 // connections count against its bandwidth.
 //
 //	cmd/zorilla TestScripts
-//	pilot TestGuestRefusesJobs
+//	pilot TestGuestKeepsLimits
 //	pilot/core TestScenarios
 //	pilot/enter TestLimits
 //	pilot/host/quota TestCheck

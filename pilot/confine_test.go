@@ -42,6 +42,8 @@ type victim struct {
 	*world
 	guests ca.GuestList
 	home   string // the owner's home directory
+
+	memory, disk int64 // the limits of each guest; 0 means the host's capacity
 }
 
 func requireFullSandbox(t *testing.T) {
@@ -54,8 +56,14 @@ func requireFullSandbox(t *testing.T) {
 // newVictim starts a guest whose owner has software and secrets in the home directory.
 func newVictim(t *testing.T) *victim {
 	t.Helper()
+	return newVictimWithin(t, 0, 0)
+}
+
+// newVictimWithin is like newVictim, for a guest with limits in bytes.
+func newVictimWithin(t *testing.T, memory, disk int64) *victim {
+	t.Helper()
 	requireFullSandbox(t)
-	v := &victim{world: newWorld(t)}
+	v := &victim{world: newWorld(t), memory: memory, disk: disk}
 	v.home = v.directory(map[string]string{
 		"diary":            ownersSecret,
 		"bin/tool":         "#!/bin/sh\necho " + ownersSecret,
@@ -96,6 +104,8 @@ func (v *victim) startGuest(address string, slots int) {
 		Hubs:       []string{boot.Public + ":" + address},
 		Base:       v.base,
 		Slots:      slots,
+		Memory:     v.memory,
+		Disk:       v.disk,
 		Lease:      boot.Duration(testTimeout),
 		Idle:       boot.Duration(core.Forever),
 		JobNetwork: true,

@@ -174,6 +174,9 @@ func New(cfg Config) (*Executor, error) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
+	if x.watchdog != nil {
+		x.diskFree = x.watchdog.diskFree
+	}
 	x.sandbox = sync.OnceValues(x.probeSandbox)
 	x.programFile = sync.OnceValues(x.copyProgram)
 	x.privateFiles = sync.OnceValue(findPrivateFiles)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -27,17 +28,27 @@ const (
 	watchFactor      = 20                     // the pause after a poll or scan is this multiple of its duration
 )
 
+// A measurement is one of the two kinds of polls.
+type measurement int
+
+const (
+	processPoll measurement = iota
+	diskScan
+	measurements
+)
+
 // A watchdog enforces a guest's limits on all jobs together; see package quota. It is safe for concurrent use. On
 // other pilots it is nil, and records nothing.
 type watchdog struct {
-	limits quota.Limits
+	limits   quota.Limits
+	diskUsed atomic.Int64 // bytes at the last scan
 
 	mu       sync.Mutex
 	jobs     map[wire.JobID]bool
 	dirs     map[string]wire.JobID
 	slots    map[int]wire.JobID // the job that has used each slot last
 	guards   map[int]int        // the process ID of each slot's guard, from which all processes of the slot descend
-	exceeded [2]bool            // whether the last poll of the processes and the last scan of the disk found an excess
+	exceeded [measurements]bool // whether the last measurement of each kind found an excess
 }
 
 func newWatchdog(cfg *Config) *watchdog {
@@ -156,7 +167,7 @@ func (x *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, e
 	for pause := watchInterval; backoff.Sleep(ctx, pause); {
 		began := time.Now()
 		_, pids := x.watchdog.owners()
-		x.enforce(0, quota.Processes(pids, x.watchdog.limits[quota.Memory]), quota.Reserves(x.Dir.Path), evicted)
+		x.enforce(processPoll, quota.Processes(pids, x.watchdog.limits[quota.Memory]), quota.Reserves(x.Dir.Path), evicted)
 		pause = min(max(watchInterval, watchFactor*time.Since(began)), maxWatchInterval)
 	}
 }
@@ -177,10 +188,20 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 		dirs, pids := w.owners()
 		usage := quota.Files(x.Dir.Path, dirs, pids)
 		usage.Add(wire.JobID{}, quota.Disk, -x.programSize())
-		x.enforce(1, usage, nil, evicted)
-		minFree = free - max(0, w.limits[quota.Disk]-usage.Total(quota.Disk))
+		w.diskUsed.Store(usage.Total(quota.Disk))
+		x.enforce(diskScan, usage, nil, evicted)
+		minFree = free - max(0, w.limits[quota.Disk]-w.diskUsed.Load())
 		next = time.Now().Add(max(maxWatchInterval, watchFactor*time.Since(began)))
 	}
+}
+
+// diskFree is like [disk.Free], but reports a full disk when three quarters of the limit are in use. A sweep then
+// waits for its results to be delivered, and is not evicted.
+func (w *watchdog) diskFree(path string) (int64, error) {
+	if w.diskUsed.Load() > w.limits[quota.Disk]/4*3 {
+		return 0, nil
+	}
+	return disk.Free(path)
 }
 
 // programSize returns the size of the pilot's copy of its binary. The session does not cause that file, so it does
@@ -197,9 +218,9 @@ func (x *Executor) programSize() int64 {
 	return info.Size()
 }
 
-// enforce acts on one measurement. Its source is an index of [watchdog.exceeded]. If the host has a shortage that
-// no job's usage explains, all jobs are evicted.
-func (x *Executor) enforce(source int, usage quota.Usage, shortage *quota.Excess, evicted func(wire.JobID, error)) {
+// enforce acts on one measurement. If the host has a shortage that no job's usage explains, all jobs are
+// evicted.
+func (x *Executor) enforce(source measurement, usage quota.Usage, shortage *quota.Excess, evicted func(wire.JobID, error)) {
 	w := x.watchdog
 	w.mu.Lock()
 	jobs := maps.Clone(w.jobs)

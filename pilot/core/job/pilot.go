@@ -287,6 +287,9 @@ func (c *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effec
 	if w.killed != 0 && r.Exit.Reason == wire.ExitKilled {
 		r.Exit.Reason = w.killed
 		r.Exit.Why = cmp.Or(r.Exit.Why, w.why)
+		if c.evictedAt != 0 { // the executor only knows that it was told to stop the worker
+			r.Exit.Why = w.why
+		}
 	}
 	w.ended = now
 	c.exited(w, r, fx)
