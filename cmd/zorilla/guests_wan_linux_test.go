@@ -20,7 +20,7 @@ import (
 // commands:
 //
 //	join FILE   starts zorilla join on flat1, with the token that zorilla invite has written to FILE
-//	guestexit   waits until zorilla join has exited with status 0, and prints its output
+//	guestexit   waits until zorilla join has exited with status 0, or with another if negated, and prints its output
 func TestGuestBehindNAT(t *testing.T) {
 	if !e2e.Long() {
 		t.Skip("slow: set ZORILLA_LONG=1")
@@ -45,10 +45,13 @@ func TestGuestBehindNAT(t *testing.T) {
 		guest.Stdin, guest.Stdout, guest.Stderr = strings.NewReader(token+"\n"), &output, &output
 		ts.Check(flat.Start(flat.User, guest))
 	}
-	p.Cmds["guestexit"] = func(ts *testscript.TestScript, _ bool, _ []string) {
+	p.Cmds["guestexit"] = func(ts *testscript.TestScript, neg bool, _ []string) {
 		err := guest.Wait()
 		fmt.Fprint(ts.Stdout(), output.String())
-		ts.Check(err)
+		output.Reset()
+		if neg != (err != nil) {
+			ts.Fatalf("zorilla join has ended with the error %v", err)
+		}
 	}
 	sites := fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%[2]s'\nuse = 'all'\nslots = 1\npublic = '%[2]s:7420'\n", lab.User, lab.Addr)
 	sites += fmt.Sprintf("[site.das]\nurl = %q\npilots = 1\nslots = 1\n", e2e.QueueURL(das))
