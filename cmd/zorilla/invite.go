@@ -219,9 +219,9 @@ func revokeGuests(ctx context.Context, launcher *control.RunClient, o inviteOpti
 			Removed []string `json:"removed"`
 		}{jsonVersion, notNull(guests)})
 	case slices.Contains(guests, o.revoke):
-		printLine(stderr, "removed %s", o.revoke)
+		printLine(stderr, "revoked %s", o.revoke)
 	default:
-		printLine(stderr, "revoked token %s, and removed %d %s", o.revoke, len(guests), format.Plural(len(guests), "guest"))
+		printLine(stderr, "revoked token %s and its %d %s", o.revoke, len(guests), format.Plural(len(guests), "guest"))
 	}
 	return nil
 }

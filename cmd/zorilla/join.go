@@ -12,6 +12,7 @@ import (
 	"os/user"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -191,7 +192,7 @@ func join(ctx context.Context, cfg guest.Config, stdout, stderr *os.File) (err e
 
 // ownName returns USER@HOST.
 func ownName() string {
-	name := os.Getenv("USER")
+	name := cmp.Or(os.Getenv("USER"), strconv.Itoa(os.Getuid()))
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}

@@ -47,7 +47,7 @@ func (v *guestView) show(now time.Time, e guest.Event) {
 	case e.Activity != nil:
 		v.showActivity(now, e.Activity)
 	case e.Paused != nil && *e.Paused:
-		v.printf("your programs need the processor; stopping the jobs and handing their tasks back")
+		v.printf("your programs need the processor; no jobs run until this machine is idle again")
 	case e.Paused != nil:
 		v.printf("this machine is idle again, and takes jobs")
 	case e.Rejoining:
@@ -145,7 +145,7 @@ func (v *guestView) explain(f *guest.Failure) error {
 		v.printf("the session has ended")
 		return nil
 	case f.Kind == guest.Closed:
-		return hint.Errorf(fmt.Errorf("the session of this token has ended: it no longer listens at %s", strings.Join(v.hubs, " or ")), askForToken)
+		return hint.Errorf(fmt.Errorf("the session of this token has ended or was interrupted: it does not listen at %s", strings.Join(v.hubs, " or ")), askForToken)
 	case f.Kind == guest.Unreachable:
 		return hint.Errorf(fmt.Errorf("cannot reach the session: %s", detail), "check your network, and ask the inviter whether the session is still up")
 	}

@@ -142,7 +142,13 @@ func (s *sweepRun) open() (err error) {
 		return nil
 	}
 	if len(s.run) == 0 {
-		return fmt.Errorf("all %d tasks are done, so there is nothing to run again", s.tasks.Count())
+		err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", s.tasks.Count())
+		for i := range s.tasks.Count() {
+			if site := s.dir.Row(i).Site; wire.IsGuest(site) {
+				return hint.Errorf(err, "to repeat the tasks that a guest ran, use zorilla rerun --distrust %s", site)
+			}
+		}
+		return err
 	}
 	return nil
 }

@@ -182,10 +182,11 @@ func (s *sweepRun) concludeVerify() error {
 	slices.Sort(guests)
 	var errs []error
 	var distrusted []string
-	verified, total, missing := 0, 0, 0
+	verified, different, total, missing := 0, 0, 0, 0
 	for _, guest := range slices.Compact(guests) {
 		count, others := s.verified.Guests[guest], unverified[guest]
 		verified += count.Verified
+		different += count.Different
 		total += count.Verified + len(others)
 		lacking := max(0, sweep.ChecksFor(percent, count.Verified+len(others))-count.Verified)
 		missing += lacking
@@ -197,6 +198,9 @@ func (s *sweepRun) concludeVerify() error {
 		}
 	}
 	text := fmt.Sprintf("verified %d of %d %s of guests", verified, total, format.Plural(total, "task"))
+	if different > 0 {
+		text += fmt.Sprintf(", of which %d differed", different)
+	}
 	if s.before > 0 && !s.j.job.Resume {
 		text += ", not counting the tasks of earlier runs"
 	}

@@ -129,13 +129,17 @@ func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role == wire.RoleLauncher {
 		return
 	}
+	text := format.Reason(reason)
+	if wire.IsGuest(p.Site) && reason.Code == wire.ReasonSignal {
+		text = "its owner has left the session"
+	}
 	s.cfg.Events.Emit(record.PilotChanged{
 		Site:   p.Site,
 		Node:   p.ID.String(),
 		Name:   p.Name,
 		Role:   p.Role,
 		State:  record.PilotGone,
-		Reason: format.Reason(reason),
+		Reason: text,
 		Code:   reason.Code,
 	})
 }

@@ -91,7 +91,7 @@ func (r *resolver) decideGuests() {
 		text := "guests can read these variables, which may be secret: " + strings.Join(names, ", ")
 		j.Warnings = append(j.Warnings, hint.Add(text, "remove them from --env, or remove --guests"))
 	}
-	if j.Sweep == nil && j.Workers > 1 {
+	if j.Sweep == nil && j.Workers > 1 && !j.Sandbox {
 		text := "guests can connect to the job's workers at your own sites; if the workers run each other's code, as in Dask and Ray, a guest can run code there"
 		j.Warnings = append(j.Warnings, hint.Add(text, "add --sandbox to confine your own workers, or --trust-guests to accept this"))
 	}

@@ -177,7 +177,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 		s := &r.Sites[i]
 		r.Total.add(s.Usage)
 		for _, sandbox := range use.sandboxes {
-			if sandbox.Site == s.Site {
+			if sandbox.Site == s.Site && !slices.Contains(s.Sandboxes, sandbox) { // a launcher that takes over reports it again
 				s.Sandboxes = append(s.Sandboxes, sandbox)
 			}
 		}

@@ -480,6 +480,8 @@ func (w *receiptWriter) total(r Receipt) {
 		w.row(0, "Left", "nothing known, but see \"Missing\" above")
 	case slices.ContainsFunc(r.Sites, func(s Site) bool { return len(s.Unchecked) > 0 }):
 		w.row(0, "Left", "nothing known, but see \"Unchecked\" above")
+	case slices.ContainsFunc(r.Sites, func(s Site) bool { return s.Guest != "" }):
+		w.row(0, "Left", "nothing at your own sites; guests were not checked")
 	default:
 		w.row(0, "Left", "nothing")
 	}
