@@ -264,6 +264,7 @@
 //	pilot/executor TestTaskTableBelowLink
 //	pilot/executor/inventory TestReadWithin
 //	staging TestResetRemovesNothingThroughLinks
+//	staging TestChangesFollowNoLink
 //
 // A guest connects only to the addresses in its token. It accepts no connection, relays for no node, and
 // publishes no local address. Forwarded and shared ports end in a worker's own network namespace. A guest

@@ -273,12 +273,22 @@ func (c *changeList) write(dir string) error {
 		text = fmt.Appendln(text, change)
 	}
 	path := filepath.Join(dir, ChangesName)
-	os.Remove(path) // the program may have put a link there
-	err := os.WriteFile(path, text, 0o644)
-	if errors.Is(err, fs.ErrPermission) && os.Chmod(dir, 0o700) == nil {
-		err = os.WriteFile(path, text, 0o644)
+	err := replaceFile(path, text)
+	if err != nil && os.Chmod(dir, 0o700) == nil { // the program may have made its directory read-only
+		err = replaceFile(path, text)
 	}
 	return err
+}
+
+// replaceFile writes a new file at path. It never writes to an existing file, which may be a link to any other.
+func replaceFile(path string, data []byte) error {
+	os.Remove(path) // OpenFile fails if the file remains
+	f, err := os.OpenFile(path, disk.CreateFlags, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Close())
 }
 
 // isChanges reports whether a path in a set of results names a file [ChangesName]. In a file set with

@@ -178,3 +178,30 @@ func FuzzReadChanges(f *testing.F) {
 		}
 	})
 }
+
+// A program can leave a link with the name of the changes file, in a directory where it cannot be removed.
+func TestChangesFollowNoLink(t *testing.T) {
+	dir, outside := t.TempDir(), filepath.Join(t.TempDir(), "file")
+	write(t, outside, nil, 0o600)
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	before, err := staging.TakeBaseline(t.Context(), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	symlink(t, outside, filepath.Join(dir, staging.ChangesName))
+	shell(t, dir, "touch new; chmod 200 new; chmod 555 .")
+	defer os.Chmod(dir, 0o700)
+	if err := before.WriteChanges(t.Context(), root); err != nil {
+		t.Error(err)
+	}
+	if data, err := os.ReadFile(outside); err != nil || len(data) > 0 {
+		t.Errorf("the file outside the directory has the content %q (%v)", data, err)
+	}
+	if diff := cmp.Diff([]string{`mode 0200 "new"`}, changesIn(t, dir)); diff != "" {
+		t.Error(diff)
+	}
+}

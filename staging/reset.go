@@ -224,7 +224,10 @@ func (r *reset) makeDirs(name string) error {
 		r.createdDirs = make(map[string]bool)
 	}
 	r.createdDirs[name] = true
-	return cmp.Or(os.Mkdir(r.target(name), 0o700), os.Chmod(r.target(name), info.Mode().Perm()|0o700))
+	if err := os.Mkdir(r.target(name), 0o700); err != nil { // Chmod would follow a link that is already there
+		return err
+	}
+	return os.Chmod(r.target(name), info.Mode().Perm()|0o700)
 }
 
 // target returns the path in the results directory for a name in the workspace.

@@ -89,7 +89,7 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 			return f.err
 		}
 		if f.info.IsDir() {
-			if w.before.files[f.path].mode.IsDir() {
+			if info, err := w.root.Lstat(f.path); err == nil && info.IsDir() { // files must not be moved through a link
 				return nil
 			}
 			w.taskInputs[f.path] = stampOf(f.info)
