@@ -254,6 +254,7 @@
 // searches for them once, when it starts. A job can still learn whether a path of the owner exists.
 //
 //	pilot TestGuestHidesOwnersFiles
+//	pilot TestGuestMountsNothingOfOtherJobs
 //	pilot/executor TestPrivateFiles
 //	pilot/executor TestGuestDevices
 //

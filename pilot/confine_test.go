@@ -441,3 +441,26 @@ func TestGuestInSwarm(t *testing.T) {
 		t.Error("no guest has served a piece")
 	}
 }
+
+// A running installer can replace its directories by links at any time, so no other job's path may pass through them.
+func TestGuestMountsNothingOfOtherJobs(t *testing.T) {
+	t.Parallel()
+	v := newVictim(t)
+	other := script(`echo "$TREE"`)
+	steps := []install.Step{{Argv: []string{"sh", "-c", `mkdir "$0/dir"; ln -s /usr "$0/link"`, install.Tree}}}
+	v.addLayer(other, "", install.Recipe{Steps: steps, Env: []string{"TREE=" + install.Tree}}, map[string]string{})
+	tree, refusal := v.run(other)
+	if refusal != "" {
+		t.Fatal(refusal)
+	}
+	for _, name := range []string{"dir", "link"} {
+		j := script("echo done")
+		j.Program.Script = &wire.Script{Scheduler: wire.Slurm, Submitted: &wire.Submitted{Root: "/project", From: "/project", Inputs: []string{"/stolen"}}}
+		inputs := v.addFiles(j, map[string]string{wire.InputName(0): "->" + filepath.Join(strings.TrimSpace(tree), name)})
+		v.mu.Lock()
+		v.inputs = inputs
+		v.mu.Unlock()
+		_, refusal := v.run(j)
+		golden.Check(t, name, refusal)
+	}
+}

@@ -40,6 +40,9 @@ func (t *attempt) installFallback(ctx context.Context, i *installation, wanted *
 	f := &fallback{attempt: t, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, t.start.Program.Env)}
 	for _, l := range earlier {
 		f.env = install.Environ(f.env, l.env)
+		if t.installer != nil { // the pilot inspects only the files that the worker can see
+			t.installer.exposeLayer(l)
+		}
 	}
 	supply := f.supplyLibraries
 	switch {

@@ -193,15 +193,8 @@ func (l *launch) mayInspect(path string) bool {
 	if l.x.Guest == nil || l.entry.Sandbox == "" {
 		return true
 	}
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return false
-	}
-	contains := func(b mountns.Bind) bool { return isBelow(real, b.Real) }
-	if l.isJobFile(real) {
-		return slices.ContainsFunc(l.entry.Mounts, contains) || l.x.Packages.Dir != "" && isBelow(real, realPath(l.x.Packages.Dir))
-	}
-	return slices.ContainsFunc(l.entry.System, contains) && !l.isHidden(real)
+	_, visible := l.resolveVisible(path)
+	return visible
 }
 
 // checkStartable is [process.Startable] for the launch. On a guest, a program outside the sandbox does not exist.

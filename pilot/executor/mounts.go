@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -149,10 +150,9 @@ func (l *launch) exposeLayer(layer layer) {
 
 // bind makes a directory appear at another path, in the worker's root directory if it has one, and otherwise in a
 // mount namespace that the caller must have tested. Only a directory inside the workers' directories is writable
-// for an isolated worker.
+// for an isolated worker. For such a worker, b.Real must have no symbolic links.
 func (l *launch) bind(b mountns.Bind) {
 	if l.isolated() {
-		b.Real = realPath(b.Real)
 		b.ReadOnly = !isBelow(b.Real, realPath(l.x.workersDir()))
 	}
 	others := func(binds []mountns.Bind) []mountns.Bind {
@@ -211,6 +211,53 @@ func (l *launch) prependLine(dir, name, known, line string) error {
 	}
 	l.mount(mountns.Bind{Path: "/etc/" + name, Real: realPath(file), ReadOnly: true})
 	return nil
+}
+
+// maxLinks limits the symbolic links in the resolution of one path, as in Linux.
+const maxLinks = 40
+
+// resolveVisible returns an absolute path without its symbolic links, and reports whether it leads to a file that the
+// sandboxed worker can read. The path must not pass through /proc or the directories of other workers and installers.
+// Those can change at any time, so the path could lead elsewhere when it is used.
+func (l *launch) resolveVisible(path string) (real string, visible bool) {
+	if !filepath.IsAbs(path) {
+		return "", false
+	}
+	jobDirs := []string{realPath(l.x.Dir.Path)}
+	if l.x.Packages.Dir != "" {
+		jobDirs = append(jobDirs, realPath(l.x.Packages.Dir))
+	}
+	inJobDir := func() bool { return slices.ContainsFunc(jobDirs, func(dir string) bool { return isBelow(real, dir) }) }
+	contains := func(b mountns.Bind) bool { return isBelow(real, b.Real) }
+	// A directory of the pilot on the way to a mount is safe, because no job can write to it.
+	isOnWay := func(b mountns.Bind) bool { return contains(b) || isBelow(b.Real, real) }
+	real = "/"
+	names := strings.Split(path, "/")
+	for links := 0; len(names) > 0; {
+		parent := real
+		real = filepath.Join(parent, names[0])
+		names = names[1:]
+		if real == "/proc" || links > maxLinks || inJobDir() && !slices.ContainsFunc(l.entry.Mounts, isOnWay) {
+			return "", false
+		}
+		target, err := os.Readlink(real)
+		if errors.Is(err, syscall.EINVAL) { // the file is not a link
+			continue
+		}
+		if err != nil {
+			return "", false
+		}
+		links++
+		names = append(strings.Split(target, "/"), names...)
+		real = parent
+		if filepath.IsAbs(target) {
+			real = "/"
+		}
+	}
+	if inJobDir() {
+		return real, slices.ContainsFunc(l.entry.Mounts, contains)
+	}
+	return real, slices.ContainsFunc(slices.Concat(l.entry.System, l.entry.Mounts), contains) && !l.isHidden(real)
 }
 
 // realPath returns path without symbolic links, or unchanged if it does not exist.

@@ -222,7 +222,6 @@ func (l *launch) exposeProgram(path string) {
 		return
 	}
 	program := realPath(path)
-	const maxLinks = 40 // as in Linux
 	for range maxLinks {
 		if l.isJobFile(path) {
 			return

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -62,11 +63,8 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		return nil, err
 	}
 	for i, b := range binds {
-		if l.x.Guest != nil {
-			binds[i].Real = realPath(b.Real) // resolved once, so that the path that is checked is the one that is mounted
-		}
-		if !l.mayInspect(binds[i].Real) {
-			return nil, unfit(refusedPath)
+		if binds[i].Real, err = l.resolveSource(b); err != nil {
+			return nil, unfit(err)
 		}
 		if strings.HasPrefix(l.x.Dir.Path, b.Path+"/") {
 			err := fmt.Errorf("the pilot's scratch directory is inside %s, and mounting the job's files there would hide it", b.Path)
@@ -98,6 +96,31 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	return undo.run, err
 }
 
+// resolveSource returns the directory to mount for b. A sandbox must already contain it, because the job's links and
+// installers can name any path. The exception is an environment that the user has on this host.
+func (l *launch) resolveSource(b mountns.Bind) (string, error) {
+	inPlace := slices.DeleteFunc(slices.Clone(l.layers), func(l layer) bool { return l.dir != "" })
+	switch {
+	case !l.isolated():
+		return b.Real, nil
+	case l.entry.Sandbox == "" || l.x.Guest == nil && b.Real == environmentPrefix(inPlace):
+		return realPath(b.Real), nil
+	}
+	real, visible := l.resolveVisible(b.Real)
+	switch {
+	case visible:
+		return real, nil
+	case l.x.Guest != nil:
+		return "", refusedPath
+	}
+	return "", hint.Errorf(fmt.Errorf("%s leads out of the sandbox", b.Path), "if you trust the job with its target, add that with --bind")
+}
+
+// environmentPrefix returns the directory of the Python environment that the layers activate, or "".
+func environmentPrefix(layers []layer) string {
+	return cmp.Or(packagesVariable(layers, "VIRTUAL_ENV"), packagesVariable(layers, "CONDA_PREFIX"))
+}
+
 // submitBinds lists the directories that a job from zorilla's sbatch must see. The project comes last,
 // because it may be inside the Python environment.
 func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error) {
@@ -106,7 +129,7 @@ func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error
 		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(dir, wire.InputName(i))})
 	}
 	if s.Environment != "" {
-		prefix := cmp.Or(packagesVariable(l.layers, "VIRTUAL_ENV"), packagesVariable(l.layers, "CONDA_PREFIX"))
+		prefix := environmentPrefix(l.layers)
 		relative, inProject := strings.CutPrefix(s.Environment, s.Root+"/")
 		switch {
 		case prefix == "":

@@ -247,7 +247,7 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 // listPackages returns the packages in the tree.
 func (p *Place) listPackages() inventory.List {
 	if p.store.Untrusted {
-		return inventory.ReadWithin(p.store.Dir, p.Tree())
+		return inventory.ReadWithin(p.path, p.Tree()) // other installers may be changing the rest of the store
 	}
 	return inventory.Read(p.Tree())
 }

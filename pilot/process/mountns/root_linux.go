@@ -183,7 +183,7 @@ func (b *builder) addBind(bind Bind) error {
 		b.entries = append(b.entries, entry{path: bind.Path, link: real})
 		return nil
 	}
-	return fmt.Errorf("%s has been replaced by a link to %s", bind.Real, real)
+	return fmt.Errorf("%s has been replaced by a link", bind.Real) // the link's target may be secret
 }
 
 // addMasks covers the hidden paths inside the newest entry, which is the given bind, with an empty directory or with
