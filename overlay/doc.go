@@ -266,6 +266,15 @@
 //	pilot/executor/inventory TestReadWithin
 //	staging TestResetRemovesNothingThroughLinks
 //	staging TestChangesFollowNoLink
+//	pilot/executor/runtimes TestPreferredJavaIsNotRun
+//
+// The pilot waits for no named pipe of a job, and limits the size of the job's files that it holds in memory. It
+// leaves if its own memory exceeds the guest's limit nevertheless.
+//
+//	pilot TestGuestReadsOnlySmallFiles
+//	pilot TestGuestLeavesAboveItsMemory
+//	pilot/executor/install TestInstallerForgesReady
+//	staging/disk TestOpenRegular
 //
 // A guest connects only to the addresses in its token. It accepts no connection, relays for no node, and
 // publishes no local address. Forwarded and shared ports end in a worker's own network namespace. A guest

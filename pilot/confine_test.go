@@ -41,7 +41,8 @@ const ownersSecret = "the-owners-secret"
 type victim struct {
 	*world
 	guests ca.GuestList
-	home   string // the owner's home directory
+	home   string        // the owner's home directory
+	pilot  *pilotProcess // the guest that was started last
 
 	memory, disk int64 // the limits of each guest; 0 means the host's capacity
 }
@@ -111,6 +112,7 @@ func (v *victim) startGuest(address string, slots int) {
 		JobNetwork: true,
 		Guest:      &boot.Guest{Join: wire.GuestJoin{Protocol: wire.Protocol}},
 	})
+	v.pilot = p
 	v.t.Cleanup(func() {
 		p.cmd.Process.Signal(os.Interrupt)
 		p.waitExit(testTimeout)
@@ -462,5 +464,32 @@ func TestGuestMountsNothingOfOtherJobs(t *testing.T) {
 		v.mu.Unlock()
 		_, refusal := v.run(j)
 		golden.Check(t, name, refusal)
+	}
+}
+
+// The pilot neither waits for a named pipe that a job has left, nor reads a file of any size into its memory.
+func TestGuestReadsOnlySmallFiles(t *testing.T) {
+	t.Parallel()
+	v := newVictim(t)
+	step := func(text string) []install.Step {
+		return []install.Step{{Argv: []string{"sh", "-c", text, install.Tree}}}
+	}
+
+	j := script("echo done")
+	java := step(`cd "$0"; mkdir bin; touch bin/java; chmod +x bin/java; mkfifo release`)
+	v.addLayer(j, "", install.Recipe{Steps: java, Env: []string{"PATH=" + install.Tree + "/bin:{PATH}"}}, map[string]string{})
+	j.Program.Packages = append(j.Program.Packages, wire.Layer{Except: true, Needs: &wire.Needs{Java: 999, Lenient: true}})
+	v.succeeds("the release file of Java", j)
+
+	j = script("echo done")
+	conda := step(`cd "$0"; mkdir -p etc/conda; mkfifo etc/conda/activate.d`)
+	v.addLayer(j, "", install.Recipe{Steps: conda, Activate: install.Tree + "/etc/conda/activate.d"}, map[string]string{})
+	v.succeeds("the directory of activation scripts", j)
+
+	large := strings.Repeat("x", 5<<20)
+	j = script("echo done")
+	v.addLayer(j, "", install.Recipe{Steps: []install.Step{{Argv: []string{"true"}, Lacks: large}}}, map[string]string{})
+	if _, refusal := v.run(j); refusal == "" {
+		t.Error("the guest has read a recipe of 5 MiB")
 	}
 }

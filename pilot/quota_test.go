@@ -33,3 +33,9 @@ func TestGuestKeepsLimits(t *testing.T) {
 	}
 	v.succeeds("a later job", script("echo done"))
 }
+
+// No eviction frees the pilot's own memory, so the pilot leaves if that exceeds the limit.
+func TestGuestLeavesAboveItsMemory(t *testing.T) {
+	t.Parallel()
+	newVictimWithin(t, 100_000, 0).pilot.waitExit(testTimeout)
+}

@@ -96,7 +96,7 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 		n.background.Go(func() { c.follow(ctx, n.agent, w) })
 	}
 	if g := n.boot.Guest; g != nil {
-		n.background.Go(func() { w.executor.EnforceLimits(ctx, n.owner.Refused) })
+		n.background.Go(func() { w.executor.EnforceLimits(ctx, n.owner.Refused, n.abandon) })
 		if g.WhenIdle {
 			n.background.Go(func() { n.giveWay(ctx, load.NewDemand()) })
 		}

@@ -181,7 +181,7 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	}
 	slots := len(l.attempt.start.Slots)
 	app := runtimes.App{Kind: kind, Path: argv[0], Java: int(p.Java)}
-	command, err := l.x.finder.Prepare(ctx, app, runtimes.Options{
+	command, err := l.attempt.runtimeFinder().Prepare(ctx, app, runtimes.Options{
 		Dir:     l.dir.Path(),
 		Temp:    l.tempDir,
 		App:     argv[0],

@@ -74,24 +74,25 @@ type Executor struct {
 	running    sync.WaitGroup // goroutines that Close waits for
 
 	// Resources that all workers share.
-	slotMemory   int64 // bytes per slot
-	gpus         *gpuAllocator
-	temps        tempDirs
-	files        fileSets
-	finder       *runtimes.Finder
-	installs     installs
-	engines      engineCache
-	membership   *server.Server
-	reversePorts access.ReversePorts
-	submitPaths  submitPaths
-	channels     channels
-	kvm          kvmTrials
-	shellSlots   chan int                     // the numbers of the free slots for "zorilla shell" sessions
-	programFile  func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
-	sandbox      func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
-	privateFiles func() []string              // returns the files that a guest hides; calls findPrivateFiles once
-	parked       *sessiondir.Results
-	watchdog     *watchdog // nil unless the host is a guest
+	slotMemory    int64 // bytes per slot
+	gpus          *gpuAllocator
+	temps         tempDirs
+	files         fileSets
+	finder        *runtimes.Finder
+	sandboxFinder *runtimes.Finder // for sandboxed jobs; it runs none of their programs
+	installs      installs
+	engines       engineCache
+	membership    *server.Server
+	reversePorts  access.ReversePorts
+	submitPaths   submitPaths
+	channels      channels
+	kvm           kvmTrials
+	shellSlots    chan int                     // the numbers of the free slots for "zorilla shell" sessions
+	programFile   func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
+	sandbox       func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
+	privateFiles  func() []string              // returns the files that a guest hides; calls findPrivateFiles once
+	parked        *sessiondir.Results
+	watchdog      *watchdog // nil unless the host is a guest
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
 	// pilot supplied Apptainer.
@@ -152,7 +153,10 @@ func New(cfg Config) (*Executor, error) {
 			log:  cfg.Log,
 		},
 		features: native.Features,
-		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv, NoRun: cfg.Guest != nil},
+		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv},
+
+		sandboxFinder: &runtimes.Finder{Getenv: cfg.Environment.getenv, NoRun: cfg.Guest != nil, NoRunPreferred: true},
+
 		installs: installs{
 			store:   &cfg.Packages,
 			timeout: install.MaxTime,

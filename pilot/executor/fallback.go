@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A fallback is the state of checking the needs of one layer on this host; see [wire.Needs].
@@ -89,7 +89,7 @@ func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
 	if isJar {
 		preferred = packagesVariable(f.earlier, "PATH")
 	}
-	java, err := f.x.finder.Java(ctx, release, f.trustedJavaPath(preferred))
+	java, err := f.runtimeFinder().Java(ctx, release, f.trustedJavaPath(preferred))
 	if errors.Is(err, runtimes.ErrNoJava) {
 		return f.requestJava(ctx, release, err)
 	}
@@ -216,15 +216,18 @@ func checkShadows(files []string, dir string) error {
 	return nil
 }
 
-// fileDigest returns the SHA-256 of a file, or nil if the file cannot be read.
+// maxLibrary is more than the size of any shared library, in bytes. A sparse file could take days to read.
+const maxLibrary = 8 << 30
+
+// fileDigest returns the SHA-256 of a library, or nil if the file cannot be read.
 func fileDigest(path string) []byte {
-	f, err := os.Open(path)
+	f, err := disk.OpenRegular(path)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
 	h := sha256.New()
-	if _, err := io.Copy(h, f); err != nil {
+	if n, err := io.Copy(h, io.LimitReader(f, maxLibrary)); err != nil || n == maxLibrary {
 		return nil
 	}
 	return h.Sum(nil)

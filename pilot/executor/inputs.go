@@ -66,7 +66,7 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 		return nil, nil
 	}
 	p, root := *l.program, l.dir.Root()
-	data, err := root.ReadFile(p.ArgumentsFile)
+	data, err := disk.ReadSmallFile(l.dir.Path(), p.ArgumentsFile)
 	if err == nil {
 		err = root.Remove(p.ArgumentsFile)
 	}

@@ -332,7 +332,7 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 		}
 		installer.expose(in.dir, readOnly)
 	}
-	data, err := workDir.Root().ReadFile(install.RecipeName)
+	data, err := disk.ReadSmallFile(workDir.Path(), install.RecipeName)
 	if err != nil {
 		return err
 	}

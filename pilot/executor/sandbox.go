@@ -301,14 +301,19 @@ func (l *launch) isOnHostPath(program string) bool {
 	return mountns.Bind{Path: dir, Real: realPath(dir), ReadOnly: true}.CoveredBy(l.entry.System)
 }
 
-// trustedJavaPath returns the job's list of directories for [runtimes.Finder.Java], or "" if that method would run a
-// sandboxed job's program to learn its version.
+// runtimeFinder returns the finder for the attempt's job.
+func (t *attempt) runtimeFinder() *runtimes.Finder {
+	if t.isSandboxed() {
+		return t.x.sandboxFinder
+	}
+	return t.x.finder
+}
+
+// trustedJavaPath returns the job's list of directories for [runtimes.Finder.Java], or "" if the pilot must not
+// examine the java in them.
 func (t *attempt) trustedJavaPath(path string) string {
 	java, err := runtimes.FindProgram("java", path)
 	if t.x.Guest != nil && (err != nil || t.installer != nil && !t.installer.mayInspect(java)) {
-		return ""
-	}
-	if err == nil && t.isSandboxed() && runtimes.ReleaseVersion(filepath.Dir(filepath.Dir(realPath(java)))) == 0 {
 		return ""
 	}
 	return path

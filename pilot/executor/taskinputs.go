@@ -83,7 +83,7 @@ func (in *taskInputs) addTo(ctx context.Context, index uint32, space *staging.Wo
 		return fmt.Errorf("download the task's input files: %w", in.err)
 	}
 	dir := filepath.Join(in.dir, strconv.FormatUint(uint64(index), 10))
-	if reason, err := os.ReadFile(filepath.Join(dir, sweep.RefusalName)); err == nil {
+	if reason, err := disk.ReadSmallFile(dir, sweep.RefusalName); err == nil {
 		return refusal(reason)
 	}
 	err := space.AddTaskInputs(ctx, dir)

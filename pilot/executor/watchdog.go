@@ -160,14 +160,19 @@ func (w *watchdog) forgetRemoved() {
 
 // EnforceLimits polls the usage of a guest until ctx ends. While a limit is exceeded, it evicts the jobs that use
 // most and offers no slots. It calls evicted for each of those jobs, possibly several times and concurrently.
-func (x *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, error)) {
+// It calls leave while the pilot alone exceeds the limit of memory, because no eviction may free that memory.
+func (x *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, error), leave func(wire.Reason)) {
 	var disks sync.WaitGroup
 	defer disks.Wait()
 	disks.Go(func() { x.watchDisk(ctx, evicted) }) // a scan of many files is slow
 	for pause := watchInterval; backoff.Sleep(ctx, pause); {
 		began := time.Now()
 		_, pids := x.watchdog.owners()
-		x.enforce(processPoll, quota.Processes(pids, x.watchdog.limits[quota.Memory]), quota.Reserves(x.Dir.Path), evicted)
+		limit := x.watchdog.limits[quota.Memory]
+		x.enforce(processPoll, quota.Processes(pids, limit), quota.Reserves(x.Dir.Path), evicted)
+		if own := quota.Processes(map[int]wire.JobID{os.Getpid(): {}}, limit).Total(quota.Memory); own > limit {
+			leave(wire.ReasonOf(&quota.Excess{Resource: quota.Memory, Used: own, Limit: limit}))
+		}
 		pause = min(max(watchInterval, watchFactor*time.Since(began)), maxWatchInterval)
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Supervisor runs the workers of one pilot. It is safe for concurrent use.
@@ -413,7 +414,7 @@ func Startable(name, dir string, env []string) error {
 
 // interpreter returns the program that the #! line of a script names, or "" if the file has no such line.
 func interpreter(script string) string {
-	f, err := os.Open(script)
+	f, err := disk.OpenRegular(script)
 	if err != nil {
 		return ""
 	}

@@ -34,3 +34,23 @@ func ReadSmallFile(dir, name string) ([]byte, error) {
 	}
 	return io.ReadAll(io.LimitReader(f, maxSmallFile))
 }
+
+var errNotRegular = errors.New("not a regular file")
+
+// OpenRegular opens a regular file for reading, at a path that an untrusted process may have chosen. It follows
+// symbolic links. Unlike [os.Open], it never waits for the writer of a named pipe, and returns no endless device.
+func OpenRegular(path string) (*os.File, error) {
+	refusal := &fs.PathError{Op: "open", Path: path, Err: errNotRegular}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a device can have effects
+		return nil, refusal
+	}
+	f, err := os.OpenFile(path, ReadFlags, 0)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() { // the file may have been replaced
+		f.Close()
+		return nil, refusal
+	}
+	return f, nil
+}

@@ -32,3 +32,22 @@ func TestReadSmallFile(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenRegular(t *testing.T) {
+	dir := t.TempDir()
+	err := errors.Join(
+		os.WriteFile(dir+"/file", nil, 0o600),
+		os.Symlink("file", dir+"/link"),
+		os.Symlink("/dev/zero", dir+"/device"),
+		syscall.Mkfifo(dir+"/pipe", 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"file": true, "link": true, "device": false, "pipe": false, ".": false} {
+		f, err := disk.OpenRegular(dir + "/" + name)
+		if (err == nil) != want {
+			t.Errorf("%s: got the error %v, want success %v", name, err, want)
+		}
+		f.Close()
+	}
+}

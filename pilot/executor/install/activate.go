@@ -129,7 +129,14 @@ func (p *Place) readDir(dir string) ([]fs.DirEntry, error) {
 		return nil, err
 	}
 	defer root.Close()
-	return fs.ReadDir(root.FS(), filepath.ToSlash(name))
+	f, err := root.OpenFile(name, disk.ReadFlags, 0) // the installer may have left a named pipe
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	entries, err := f.ReadDir(-1)
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	return entries, err
 }
 
 // readFile returns the content of a file. A path below the place's directory must not lead out of it, because an

@@ -3,9 +3,13 @@ package install
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // libraries lists glob patterns for the C library of a Linux host.
@@ -50,7 +54,7 @@ func PlatformOf(root string) string {
 	for _, pattern := range libraries {
 		found, _ := fs.Glob(system, pattern[1:])
 		for _, path := range found {
-			data, err := readLibrary(system, path)
+			data, err := readLibrary(filepath.Join(root, path))
 			if major, minor, ok := glibcVersion(data); err == nil && ok {
 				return fmt.Sprintf("manylinux_%d_%d_%s", major, minor, machine)
 			}
@@ -62,10 +66,12 @@ func PlatformOf(root string) string {
 	return "manylinux_2_17_" + machine // the platform that most wheels are built for
 }
 
-// readLibrary reads a regular file of a plausible size. In an image, the path may be a link to a device.
-func readLibrary(system fs.FS, path string) ([]byte, error) {
-	if info, err := fs.Stat(system, path); err != nil || !info.Mode().IsRegular() || info.Size() > 64<<20 {
-		return nil, fs.ErrInvalid
+// readLibrary reads at most 64 MiB of a regular file. In an image, the path may be a link to a device.
+func readLibrary(path string) ([]byte, error) {
+	f, err := disk.OpenRegular(path)
+	if err != nil {
+		return nil, err
 	}
-	return fs.ReadFile(system, path)
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, 64<<20))
 }

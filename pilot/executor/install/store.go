@@ -139,7 +139,7 @@ func (p *Place) read() *ready {
 	if disk.CheckDir(p.path) != nil {
 		return nil
 	}
-	data, err := os.ReadFile(filepath.Join(p.path, readyName))
+	data, err := disk.ReadSmallFile(p.path, readyName) // a running installer can create this file
 	r := new(ready)
 	if err != nil || json.Unmarshal(data, r) != nil || p.store.MaxAge > 0 && time.Since(r.Made) > p.store.MaxAge {
 		return nil

@@ -38,6 +38,23 @@ func newStore(t *testing.T) *install.Store {
 	return s
 }
 
+// A sandboxed installer can write to the directory with the file that marks its tree as complete.
+func TestInstallerForgesReady(t *testing.T) {
+	s := newStore(t)
+	p := open(t, s, "name")
+	defer p.Close()
+	err := p.Install(t.Context(), &install.Recipe{Steps: []install.Step{{Argv: []string{"forge"}}}}, t.TempDir(), func(context.Context, []string, []string) error {
+		err := os.WriteFile(filepath.Join(p.Dir(), "ready"), []byte("{}"+strings.Repeat(" ", 5<<20)), 0o600)
+		if s.Has("name") {
+			t.Error("the store has read an installer's file of 5 MiB")
+		}
+		return err
+	})
+	if err != nil || !s.Has("name") {
+		t.Errorf("the installation has not finished: %v", err)
+	}
+}
+
 func open(t *testing.T, s *install.Store, name string) *install.Place {
 	t.Helper()
 	p, err := s.Open(t.Context(), name)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -285,10 +287,10 @@ func (r reader) names(dir string) (list []string) {
 // be read.
 func (r reader) readText(elements ...string) string {
 	path := filepath.Join(elements...)
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || !r.mayRead(path) {
+	if !r.mayRead(path) {
 		return ""
 	}
-	f, err := os.Open(path)
+	f, err := disk.OpenRegular(path)
 	if err != nil {
 		return ""
 	}

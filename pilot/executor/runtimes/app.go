@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Kind is a way to run an application.
@@ -133,7 +134,7 @@ func InspectAs(path string, kind Kind) (App, error) {
 	case fi.Size() == 0:
 		return App{}, fmt.Errorf("%s: %w", path, ErrEmpty)
 	}
-	f, err := os.Open(path)
+	f, err := disk.OpenRegular(path)
 	if err != nil {
 		return App{}, hint.Errorf(fmt.Errorf("%s: %w: %w", path, ErrUnreadable, err), "run chmod +r %s", path)
 	}

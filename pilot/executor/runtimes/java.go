@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // ErrNoJava is wrapped by the error of Prepare when no Java runtime of the
@@ -69,6 +70,8 @@ type Finder struct {
 	Dirs []string
 	// NoRun skips the runtimes that have no release file. Otherwise they are run to learn their version.
 	NoRun bool
+	// NoRunPreferred is like NoRun, but applies only to the preferred directories of [Finder.Java].
+	NoRunPreferred bool
 
 	mu       sync.Mutex
 	found    []Java
@@ -80,7 +83,7 @@ type Finder struct {
 // because an application was probably tested on the version that it was built for.
 func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, error) {
 	if path, err := FindProgram("java", preferred); err == nil {
-		s := search{seen: make(map[string]bool), noRun: f.NoRun}
+		s := search{seen: make(map[string]bool), noRun: f.NoRun || f.NoRunPreferred}
 		s.add(ctx, path, "PATH")
 		if j, ok := choose(s.found, needed); ok {
 			return j, nil
@@ -216,7 +219,7 @@ func (s *search) add(ctx context.Context, path, from string) {
 // It returns 0 if it finds no version.
 func ReleaseVersion(home string) int {
 	for _, dir := range []string{home, filepath.Dir(home)} { // up to Java 8, a JRE is inside its JDK
-		f, err := os.Open(filepath.Join(dir, "release"))
+		f, err := disk.OpenRegular(filepath.Join(dir, "release"))
 		if err != nil {
 			continue
 		}

@@ -107,6 +107,17 @@ func TestFindJava(t *testing.T) {
 }
 
 // The result of a cancelled search is not cached.
+// The preferred java may belong to a sandboxed job, which can remove its release file at any time.
+func TestPreferredJavaIsNotRun(t *testing.T) {
+	java := fakeJava(t, t.TempDir(), "17.0.1", false)
+	for _, noRun := range []bool{false, true} {
+		f := &runtimes.Finder{Getenv: env(), Dirs: []string{}, NoRunPreferred: noRun}
+		if _, err := f.Java(t.Context(), 17, filepath.Dir(java)); errors.Is(err, runtimes.ErrNoJava) != noRun {
+			t.Errorf("NoRunPreferred %v: got the error %v", noRun, err)
+		}
+	}
+}
+
 func TestSearchCancelled(t *testing.T) {
 	dir := t.TempDir()
 	fakeJava(t, dir, "21.0.1", true)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A File is an ELF program or shared library on this machine.
@@ -26,11 +27,15 @@ const maxSegment = 4096
 
 // Read reads the headers of the ELF file at path. It does not set the Name field.
 func Read(path string) (*File, error) {
-	e, err := elf.Open(path)
+	file, err := disk.OpenRegular(path)
 	if err != nil {
 		return nil, err
 	}
-	defer e.Close()
+	defer file.Close()
+	e, err := elf.NewFile(file)
+	if err != nil {
+		return nil, err
+	}
 	if e.Type != elf.ET_EXEC && e.Type != elf.ET_DYN {
 		return nil, fmt.Errorf("%s is neither a program nor a shared library", path)
 	}
