@@ -23,7 +23,7 @@ func TestFlagsAreBound(t *testing.T) {
 				set := flag.NewFlagSet("", flag.ContinueOnError)
 				return one[0].Apply(set) == nil && set.Set(f.name(), value) == nil && one.apply(cli.NewContext(nil, set, nil)) == nil
 			}
-			if !slices.ContainsFunc([]string{"1", "1h", "1GB", "1MB/s", "."}, accepts) {
+			if !slices.ContainsFunc([]string{"1", "1h", "1GB", "1MB/s", "5%", "."}, accepts) {
 				t.Errorf("--%s accepts none of the sample values", f.name())
 			}
 			if slices.ContainsFunc(seen, func(other workload.Request) bool { return reflect.DeepEqual(r, other) }) {
