@@ -31,7 +31,13 @@ func (l *launch) observeStart(argv []string) {
 }
 
 // ProbeSandbox returns the sandbox that workers get on this host.
-func (x *Executor) ProbeSandbox() (wire.Sandbox, error) { return x.sandbox() }
+func (x *Executor) ProbeSandbox() (wire.Sandbox, error) {
+	sandbox, err := x.sandbox()
+	if err == nil && !sandbox.Level.HasNamespaces() && !x.worksInSharedMemory() {
+		sandbox.Gaps |= wire.GapSharedMemory
+	}
+	return sandbox, err
+}
 
 // SetSite replaces Config.Site, for a pilot that learns its site when it joins. It must be called before the
 // agent runs.

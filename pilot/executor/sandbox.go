@@ -79,11 +79,15 @@ func (l *launch) hideHome() {
 	}
 }
 
+const sharedMemory = "/dev/shm"
+
+// worksInSharedMemory reports whether the pilot's own files are in /dev/shm.
+func (x *Executor) worksInSharedMemory() bool { return isBelow(realPath(x.Dir.Path), sharedMemory) }
+
 // shareMemory gives a sandbox without namespaces the host's /dev/shm. Python's multiprocessing needs that directory,
 // and only a mount namespace can give a worker its own.
 func (l *launch) shareMemory() {
-	const sharedMemory = "/dev/shm"
-	if !l.entry.HasRoot() && !isBelow(realPath(l.x.Dir.Path), sharedMemory) {
+	if !l.entry.HasRoot() && !l.x.worksInSharedMemory() {
 		l.entry.Unlisted = []string{sharedMemory}
 		l.sandbox.Gaps |= wire.GapSharedMemory
 	}
