@@ -465,6 +465,20 @@ func TestGuestMountsNothingOfOtherJobs(t *testing.T) {
 		_, refusal := v.run(j)
 		golden.Check(t, name, refusal)
 	}
+
+	// A job's own input and environment are still mounted. The hook fails in order to show them.
+	j := script("")
+	j.once = true
+	submitted := &wire.Submitted{Root: "/project", From: "/project", Inputs: []string{"/input"}, Environment: "/env"}
+	j.Program.Script = &wire.Script{Scheduler: wire.Slurm, Submitted: submitted}
+	inputs := v.addFiles(j, map[string]string{wire.InputName(0) + "/file": ""})
+	v.mu.Lock()
+	v.inputs = inputs
+	v.mu.Unlock()
+	v.addLayer(j, "", install.Recipe{Steps: steps, Env: []string{"VIRTUAL_ENV=" + install.Tree}}, map[string]string{})
+	j.Program.Packages[0].Hook = []string{"/bin/sh", "-c", "echo /input/* /env/* >&2; exit 1"}
+	_, refusal = v.run(j)
+	golden.Check(t, "own files", refusal)
 }
 
 // The pilot neither waits for a named pipe that a job has left, nor reads a file of any size into its memory.
