@@ -227,6 +227,12 @@ func (l *launch) resolveVisible(path string) (real string, visible bool) {
 	if l.x.Packages.Dir != "" {
 		jobDirs = append(jobDirs, realPath(l.x.Packages.Dir))
 	}
+	own := slices.Clone(l.entry.Mounts)
+	for _, layer := range l.layers {
+		if layer.dir != "" { // a layer inside a system directory has no mount of its own
+			own = append(own, mountns.Bind{Real: realPath(layer.dir)})
+		}
+	}
 	inJobDir := func() bool { return slices.ContainsFunc(jobDirs, func(dir string) bool { return isBelow(real, dir) }) }
 	contains := func(b mountns.Bind) bool { return isBelow(real, b.Real) }
 	// A directory of the pilot on the way to a mount is safe, because no job can write to it.
@@ -237,7 +243,7 @@ func (l *launch) resolveVisible(path string) (real string, visible bool) {
 		parent := real
 		real = filepath.Join(parent, names[0])
 		names = names[1:]
-		if real == "/proc" || links > maxLinks || inJobDir() && !slices.ContainsFunc(l.entry.Mounts, isOnWay) {
+		if real == "/proc" || links > maxLinks || inJobDir() && !slices.ContainsFunc(own, isOnWay) {
 			return "", false
 		}
 		target, err := os.Readlink(real)
@@ -255,7 +261,7 @@ func (l *launch) resolveVisible(path string) (real string, visible bool) {
 		}
 	}
 	if inJobDir() {
-		return real, slices.ContainsFunc(l.entry.Mounts, contains)
+		return real, slices.ContainsFunc(own, contains)
 	}
 	return real, slices.ContainsFunc(slices.Concat(l.entry.System, l.entry.Mounts), contains) && !l.isHidden(real)
 }
