@@ -33,6 +33,7 @@ func (s Spec) enterRoot() (*initProcess, error) {
 		}
 		pid1 = new(initProcess)
 		root.MountProc = pid1.start
+		root.HiddenProc = s.hiddenProc()
 	}
 	if err := root.Enter(); err != nil {
 		return nil, err
@@ -41,6 +42,16 @@ func (s Spec) enterRoot() (*initProcess, error) {
 		return nil, fmt.Errorf("change to the directory %s: %w", dir, err)
 	}
 	return pid1, nil
+}
+
+// hiddenProc returns the paths in /proc that belong to no namespace, and that the sandbox must hide. The names of the
+// user's keys are always hidden. A guest also hides its owner's disks, network shares and peripherals.
+func (s Spec) hiddenProc() []string {
+	paths := []string{"/proc/keys"}
+	if s.Limits != (Limits{}) {
+		paths = append(paths, "/proc/cmdline", "/proc/fs", "/proc/scsi", "/proc/interrupts", "/proc/bus/input", "/proc/asound")
+	}
+	return paths
 }
 
 // unshare creates the IPC and network namespaces of the calling thread, and the PID namespace of its children.

@@ -46,6 +46,8 @@ type Root struct {
 	// host do not appear in it. The function must mount /proc. A root that is not private has the host's /dev
 	// and /proc.
 	MountProc func() error
+	// HiddenProc lists paths below /proc that are covered after MountProc, if they exist.
+	HiddenProc []string
 }
 
 // staging is where the new root is built. All sources are open by then, so any directory would do.
@@ -98,6 +100,7 @@ type builder struct {
 	entries   []entry
 	maxBytes  int64 // see [Root.MaxBytes]
 	oldRoot   int
+	null      int // descriptor of /dev/null
 	opened    []int
 	protected []string // tmpfs mounts that become read-only once their mount points exist
 }
@@ -141,13 +144,14 @@ func (r *Root) newBuilder() (b *builder, err error) {
 	if b.oldRoot, err = b.open("/"); err != nil {
 		return nil, err
 	}
+	if b.null, err = b.open(os.DevNull); err != nil {
+		return nil, err
+	}
 	for _, bind := range append(binds, r.Binds...) {
 		if err := b.addBind(bind); err != nil {
 			return nil, err
 		}
-		if err := b.addMasks(bind, r.Hidden); err != nil {
-			return nil, err
-		}
+		b.addMasks(bind, r.Hidden)
 	}
 	if r.Image != "" && !r.Overlay {
 		needed := []string{"/proc"}
@@ -186,28 +190,26 @@ func (b *builder) addBind(bind Bind) error {
 	return fmt.Errorf("%s has been replaced by a link", bind.Real) // the link's target may be secret
 }
 
-// addMasks covers the hidden paths inside the newest entry, which is the given bind, with an empty directory or with
-// /dev/null.
-func (b *builder) addMasks(bind Bind, hidden []string) error {
+// addMasks covers the hidden paths inside the newest entry, which is the given bind.
+func (b *builder) addMasks(bind Bind, hidden []string) {
 	parent := &b.entries[len(b.entries)-1]
 	for _, path := range hidden {
 		rest, inside := strings.CutPrefix(path, bind.Real+"/")
 		if !inside {
 			continue
 		}
-		info, err := os.Lstat(path)
-		if err != nil {
-			continue
+		if info, err := os.Lstat(path); err == nil {
+			parent.masks = append(parent.masks, b.mask(rest, info))
 		}
-		mask := entry{path: rest, dir: info.IsDir(), readOnly: true}
-		if !mask.dir {
-			if mask.source, err = b.open(os.DevNull); err != nil {
-				return err
-			}
-		}
-		parent.masks = append(parent.masks, mask)
 	}
-	return nil
+}
+
+// mask returns the entry that covers a file with an empty directory or with /dev/null.
+func (b *builder) mask(path string, info fs.FileInfo) entry {
+	if info.IsDir() {
+		return entry{path: path, dir: true, readOnly: true}
+	}
+	return entry{path: path, source: b.null, readOnly: true}
 }
 
 // addImage adds read-only binds for the entries of the directory at in an image. A directory that lacks one of the
@@ -296,6 +298,15 @@ func (b *builder) mountAll(r *Root) error {
 		}
 		if err := r.MountProc(); err != nil {
 			return fmt.Errorf("mount /proc: %w", err)
+		}
+	}
+	for _, path := range r.HiddenProc {
+		info, err := os.Lstat(path)
+		if err != nil {
+			continue
+		}
+		if err := b.mount(b.mask(path, info)); err != nil {
+			return fmt.Errorf("hide %s: %w", path, err)
 		}
 	}
 	for _, path := range b.protected {
