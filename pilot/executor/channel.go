@@ -33,15 +33,15 @@ func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "chann
 
 // openChannel returns the worker's end of its channel to the launcher. The channel outlives the
 // attempt, so that the last bytes arrive.
-func (t *attempt) openChannel(ctx context.Context) (*os.File, error) {
+func (l *launch) openChannel(ctx context.Context) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, access.ChannelTimeout)
 	defer cancel()
-	x := t.x
+	t, x := l.attempt, l.x
 	stream, err := transport.Send(ctx, x.Agent, t.start.Primary, wire.StreamChannel, &t.start.Key)
 	if err != nil {
 		return nil, err
 	}
-	ours, theirs, err := access.ChannelPair()
+	ours, theirs, err := l.channelPair()
 	if err != nil {
 		stream.Reset()
 		return nil, err
@@ -52,4 +52,15 @@ func (t *attempt) openChannel(ctx context.Context) (*os.File, error) {
 		x.channels.add(-1, x.channelDir())
 	})
 	return theirs, nil
+}
+
+// channelPair returns the two ends of a channel on this host. A guest creates them in the worker's own network.
+func (l *launch) channelPair() (access.ChannelConn, *os.File, error) {
+	if l.x.Guest == nil || !l.entry.HasRoot() {
+		return access.ChannelPair()
+	}
+	if l.network == nil {
+		return nil, nil, unfit(refusedHostNetwork)
+	}
+	return l.network.SocketPair()
 }

@@ -29,7 +29,7 @@ var guestFields = map[string]string{
 		Once.MPI Once.Threads`,
 	"checkGuestProgram refuses some values": "Program.Network Layer.Name Layer.Image",
 	"it is refused in any sandbox":          "Needs.Apptainer",
-	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.Channel
+	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
 		Script.Withheld Submitted.From Link.Target`,
@@ -39,7 +39,7 @@ var guestFields = map[string]string{
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path`,
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
 		Batch.Times Task.Inputs From.Root From.Times SiteInput.Root SiteInput.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
-	"it has an effect only in a network namespace":                          "ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
+	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
 	"only the offered resources can be reserved":                            "Program.GPUs Script.Exclusive",
 	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size

@@ -110,7 +110,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 		}
 	case l.program.Channel:
 		l.openStdin = func(ctx context.Context, spec *process.Spec) (err error) {
-			spec.Stdin, err = l.attempt.openChannel(ctx)
+			spec.Stdin, err = l.openChannel(ctx)
 			if err != nil {
 				return fmt.Errorf("open a channel to the launcher: %w", err)
 			}

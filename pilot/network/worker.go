@@ -24,7 +24,7 @@ import (
 const flushTimeout = 10 * time.Second
 
 // A Worker is one attempt's endpoint in its job's network. A nil Worker represents the host's network, and
-// supports all methods except Serve, DialPilot, ServePilots, BeforeAccept and Hosts.
+// supports all methods except SocketPair, Serve, DialPilot, ServePilots, BeforeAccept and Hosts.
 type Worker struct {
 	job      *job
 	self     wire.Attempt
@@ -173,6 +173,29 @@ func (w *Worker) Dial(ctx context.Context, port uint16) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", "localhost:"+strconv.Itoa(int(port)))
 	}
 	return w.driver.DialOwn(ctx, port)
+}
+
+// SocketPair returns two connected Unix sockets of the worker's network namespace, one of them as a file for the
+// worker. It needs [Options.Namespaces]. Through a socket of the host's namespace, a program could list the host's
+// addresses and take the name of an abstract socket.
+func (w *Worker) SocketPair() (*net.UnixConn, *os.File, error) {
+	driver, ok := w.driver.(interface {
+		SocketPair() (a, b *os.File, err error)
+	})
+	if !ok {
+		return nil, nil, ErrNoNamespaces
+	}
+	ours, theirs, err := driver.SocketPair()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer ours.Close()
+	c, err := net.FileConn(ours)
+	if err != nil {
+		theirs.Close()
+		return nil, nil, err
+	}
+	return c.(*net.UnixConn), theirs, nil
 }
 
 // Serve routes the worker's connections to host and port to s. host must be "zorilla" or "localhost".

@@ -62,20 +62,43 @@ func Helper(rank int, device string) error {
 	return nil
 }
 
-// serveSockets answers each byte that it reads from conn by sending a new TCP socket of this thread's
-// namespace.
+// The requests that the helper answers with new sockets.
+const (
+	requestTCP  = iota // one TCP socket
+	requestPair        // two connected Unix sockets
+)
+
+// serveSockets answers each request that it reads from conn by sending new sockets of this thread's namespace.
 func serveSockets(conn uintptr) {
 	f, request := os.NewFile(conn, "pilot"), make([]byte, 1)
 	for {
 		if _, err := f.Read(request); err != nil {
 			return
 		}
-		fd, err := sock.Host()
-		if err != nil || unix.Sendmsg(int(conn), request, unix.UnixRights(fd), nil, 0) != nil {
+		fds := newSockets(request[0])
+		if fds == nil || unix.Sendmsg(int(conn), request, unix.UnixRights(fds...), nil, 0) != nil {
 			_, _ = f.Write(request)
 		}
-		unix.Close(fd)
+		for _, fd := range fds {
+			unix.Close(fd)
+		}
 	}
+}
+
+// newSockets returns the sockets for a request, or nil if they cannot be created.
+func newSockets(request byte) []int {
+	if request == requestPair {
+		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return nil
+		}
+		return pair[:]
+	}
+	fd, err := sock.Host()
+	if err != nil {
+		return nil
+	}
+	return []int{fd}
 }
 
 func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {

@@ -147,6 +147,15 @@ func (w *Worker) DialOwn(ctx context.Context, port uint16) (net.Conn, error) {
 	return inner.Dial(ctx, netip.AddrPortFrom(w.addr, 0), netip.AddrPortFrom(w.addr, port))
 }
 
+// SocketPair returns two connected Unix sockets of the worker's network namespace.
+func (w *Worker) SocketPair() (a, b *os.File, err error) {
+	fds, err := w.inner.ask(requestPair, 2)
+	if err != nil {
+		return nil, nil, err
+	}
+	return os.NewFile(uintptr(fds[0]), "socket"), os.NewFile(uintptr(fds[1]), "socket"), nil
+}
+
 // Divert passes the worker's connections to a port of localhost to the router.
 func (w *Worker) Divert(port uint16) error {
 	w.mu.Lock()
@@ -262,16 +271,22 @@ func (c *channel) close() {
 
 // socket returns a TCP socket of the thread's namespace.
 func (c *channel) socket() (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, err := c.conn.Write([]byte{0}); err != nil {
-		return -1, err
-	}
-	_, fds, err := c.receive(1)
+	fds, err := c.ask(requestTCP, 1)
 	if err != nil {
 		return -1, err
 	}
 	return fds[0], nil
+}
+
+// ask sends a request, and returns the want descriptors of its answer.
+func (c *channel) ask(request byte, want int) ([]int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, err := c.conn.Write([]byte{request}); err != nil {
+		return nil, err
+	}
+	_, fds, err := c.receive(want)
+	return fds, err
 }
 
 // receive reads a message with a number and exactly want descriptors.
