@@ -252,9 +252,11 @@
 // variable or link of a job adds to that. Workers get none of the owner's variables, and no login shell runs.
 // Sockets, and files that not all users can read, are hidden in /etc, /opt and /usr/local. The guest
 // searches for them once, when it starts. A job can still learn whether a path of the owner exists.
+// Its /proc hides the owner's processes, keys and input devices, but has the host's counters, such as /proc/stat.
 //
 //	pilot TestGuestHidesOwnersFiles
 //	pilot TestGuestMountsNothingOfOtherJobs
+//	pilot TestGuestHidesHostsProc
 //	pilot/executor TestPrivateFiles
 //	pilot/executor TestGuestDevices
 //
@@ -278,9 +280,11 @@
 //
 // A guest connects only to the addresses in its token. It accepts no connection, relays for no node, and
 // publishes no local address. Forwarded and shared ports end in a worker's own network namespace. A guest
-// opens no shell, sends no log, and holds no results or checkpoints for later.
+// opens no shell, sends no log, and holds no results or checkpoints for later. A sandbox gets no socket of the
+// host's network namespace.
 //
 //	pilot TestGuestServesOnlyItsWorkers
+//	pilot TestGuestHidesHostsNetwork
 //	pilot TestGuestDialsNoPeer
 //	overlay/transport TestNoRelay
 //
@@ -314,9 +318,11 @@
 //
 //	cmd/zorilla TestScripts
 //	pilot TestGuestKeepsLimits
+//	pilot TestGuestLimitsJobNetwork
 //	pilot/core TestScenarios
 //	pilot/enter TestLimits
 //	pilot/host/quota TestCheck
+//	pilot/host/quota TestShortage
 //	pilot/host/quota TestFiles
 //	pilot/host/quota TestProcesses
 //	overlay/transport/throttle TestConn

@@ -45,6 +45,7 @@ type victim struct {
 	pilot  *pilotProcess // the guest that was started last
 
 	memory, disk int64 // the limits of each guest; 0 means the host's capacity
+	bandwidth    int64 // bytes per second; 0 means no limit
 }
 
 func requireFullSandbox(t *testing.T) {
@@ -110,7 +111,7 @@ func (v *victim) startGuest(address string, slots int) {
 		Lease:      boot.Duration(testTimeout),
 		Idle:       boot.Duration(core.Forever),
 		JobNetwork: true,
-		Guest:      &boot.Guest{Join: wire.GuestJoin{Protocol: wire.Protocol}},
+		Guest:      &boot.Guest{Bandwidth: v.bandwidth, Join: wire.GuestJoin{Protocol: wire.Protocol}},
 	})
 	v.pilot = p
 	v.t.Cleanup(func() {

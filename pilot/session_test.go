@@ -87,6 +87,7 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	cfg.Handlers[wire.StreamOutput] = w.output
 	cfg.Handlers[wire.StreamPackages] = transport.Handle(servePackagesByName)
 	cfg.Handlers[wire.StreamInputs] = transport.Handle(w.serveInputs)
+	cfg.Handlers[wire.StreamChannel] = transport.HandleStream(func(_ context.Context, s *transport.Stream, _ *wire.Key) { s.Close() })
 	if w.ep, err = transport.New(cfg); err != nil {
 		t.Fatal(err)
 	}

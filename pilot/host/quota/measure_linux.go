@@ -211,14 +211,17 @@ const (
 // Reserves returns an Excess if the host is nearly out of memory, or the file system of dir is nearly full.
 // Otherwise it returns nil.
 func Reserves(dir string) *Excess {
-	var s unix.Statfs_t
-	if unix.Statfs(dir, &s) == nil {
-		block := uint64(s.Bsize)
-		if s.Bavail*block < min(diskReserve, s.Blocks*block/20) || s.Ffree < min(inodeReserve, s.Files/20) {
-			return &Excess{Resource: Disk, Host: true}
-		}
+	var disk unix.Statfs_t
+	_ = unix.Statfs(dir, &disk) // a file system without a size needs no reserve
+	return shortage(&disk, readSizes("/proc/meminfo"))
+}
+
+// shortage is [Reserves] for the figures of a file system and of /proc/meminfo.
+func shortage(disk *unix.Statfs_t, memory map[string]int64) *Excess {
+	block := uint64(disk.Bsize)
+	if disk.Bavail*block < min(diskReserve, disk.Blocks*block/20) || disk.Ffree < min(inodeReserve, disk.Files/20) {
+		return &Excess{Resource: Disk, Host: true}
 	}
-	memory := readSizes("/proc/meminfo")
 	if memory["MemAvailable"] < min(memoryReserve, memory["MemTotal"]/20) {
 		return &Excess{Resource: Memory, Host: true}
 	}
