@@ -324,6 +324,7 @@
 //	pilot/host/quota TestCheck
 //	pilot/host/quota TestShortage
 //	pilot/host/quota TestFiles
+//	pilot/host/quota TestDiskLoss
 //	pilot/host/quota TestProcesses
 //	overlay/transport/throttle TestConn
 //

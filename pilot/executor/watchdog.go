@@ -123,6 +123,12 @@ func (w *watchdog) apply(fx core.Effects) {
 	}
 }
 
+func (w *watchdog) hasJobs() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.jobs) > 0
+}
+
 // owners returns the job of each directory, and of each process of the pilot.
 func (w *watchdog) owners() (dirs map[string]wire.JobID, pids map[int]wire.JobID) {
 	w.mu.Lock()
@@ -183,9 +189,10 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 	w := x.watchdog
 	var next time.Time
 	var minFree int64
+	var loss quota.DiskLoss
 	for backoff.Sleep(ctx, watchInterval) {
 		began := time.Now()
-		free, _ := disk.Free(x.Dir.Path) // without this figure only the routine scans remain
+		free, freeErr := disk.Free(x.Dir.Path) // without this figure only the routine scans remain
 		if began.Before(next) && free >= minFree {
 			continue
 		}
@@ -194,7 +201,11 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 		usage := quota.Files(x.Dir.Path, dirs, pids)
 		usage.Add(wire.JobID{}, quota.Disk, -x.programSize())
 		w.diskUsed.Store(usage.Total(quota.Disk))
-		x.enforce(diskScan, usage, nil, evicted)
+		var shortage *quota.Excess
+		if freeErr == nil {
+			shortage = loss.Check(free, usage.Total(quota.Disk), w.limits[quota.Disk], w.hasJobs())
+		}
+		x.enforce(diskScan, usage, shortage, evicted)
 		minFree = free - max(0, w.limits[quota.Disk]-w.diskUsed.Load())
 		next = time.Now().Add(max(maxWatchInterval, watchFactor*time.Since(began)))
 	}

@@ -11,7 +11,7 @@
 //   - deleted files that are only mapped, or whose descriptor is not in a process's main table;
 //   - files that it moves between directories during each scan.
 //
-// [Reserves] covers these cases. It reports when the host itself is nearly out of memory or disk space.
+// [DiskLoss] limits the hidden disk space. [Reserves] reports when the host itself is nearly out of memory or disk space.
 //
 // Package enter applies the limits that the kernel can enforce for each worker.
 package quota

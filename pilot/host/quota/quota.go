@@ -71,6 +71,7 @@ type Excess struct {
 	Resource    Resource
 	Used, Limit int64
 	Host        bool // the host itself is nearly out of the resource; Used and Limit are not set
+	Lost        bool // Used is the loss of free space, to which the owner may have contributed
 }
 
 func (e *Excess) Error() string {
@@ -78,6 +79,8 @@ func (e *Excess) Error() string {
 	switch {
 	case e.Host:
 		return "the guest's machine is nearly out of " + name
+	case e.Lost:
+		return fmt.Sprintf("the guest's disk has lost %s of free space during the job, which is more than its limit", bytesize.Format(e.Used))
 	case e.Resource == Unreadable:
 		return "the guest cannot measure its disk use, because a directory or process is unreadable"
 	case e.Resource == Memory || e.Resource == Disk:
@@ -104,4 +107,26 @@ func (l Limits) Check(u Usage, jobs map[wire.JobID]bool) (*Excess, []wire.JobID)
 		return &Excess{Resource: r, Used: used, Limit: l[r]}, largest[:n]
 	}
 	return nil, nil
+}
+
+// MinDiskLoss is the loss of free space, in bytes, that a [DiskLoss] always tolerates. The owner's programs write
+// to the same file system.
+const MinDiskLoss = 4 << 30
+
+// A DiskLoss limits the disk space that jobs hide from the scans, for example in deleted files. It cannot tell that
+// space from the owner's own writes, and counts both. The zero value is ready for use.
+type DiskLoss struct {
+	room int64 // the largest sum of free and visibly used bytes since the guest last had no jobs
+}
+
+// Check takes the free bytes of the file system, and the bytes that a scan has found. It returns an excess if
+// the free space has shrunk by more than limit and [MinDiskLoss] while the guest has had jobs.
+func (d *DiskLoss) Check(free, used, limit int64, hasJobs bool) *Excess {
+	if !hasJobs || free+used > d.room {
+		d.room = free + used
+	}
+	if lost := d.room - free; hasJobs && lost > max(limit, MinDiskLoss) {
+		return &Excess{Resource: Disk, Used: lost, Limit: limit, Lost: true}
+	}
+	return nil
 }

@@ -33,3 +33,27 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestDiskLoss(t *testing.T) {
+	const gib = 1 << 30
+	var loss quota.DiskLoss
+	for _, step := range []struct {
+		name              string
+		free, used, limit int64
+		hasJobs, exceeded bool
+	}{
+		{"start", 100, 0, 10, false, false},
+		{"the owner writes between jobs", 50, 0, 10, false, false},
+		{"a job writes visible files", 44, 6, 10, true, false},
+		{"it hides a little", 41, 6, 10, true, false},
+		{"it hides too much", 39, 6, 10, true, true},
+		{"it is gone", 50, 0, 10, false, false},
+		{"the owner writes more than a small limit", 47, 0, 1, true, false},
+		{"the owner frees space", 80, 0, 10, true, false},
+		{"a job hides files in that space", 69, 0, 10, true, true},
+	} {
+		if got := loss.Check(step.free*gib, step.used*gib, step.limit*gib, step.hasJobs); (got != nil) != step.exceeded {
+			t.Errorf("%s: got the excess %v, want one: %t", step.name, got, step.exceeded)
+		}
+	}
+}
