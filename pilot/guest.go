@@ -111,7 +111,7 @@ func joinFailure(err error) *guest.Failure {
 
 // isClosed reports whether every error in err means that the session no longer has its port.
 func isClosed(err error) bool {
-	joined, ok := err.(interface{ Unwrap() []error }) //nolint:errorlint // only the outermost list has one error for each address
+	joined, ok := err.(interface{ Unwrap() []error }) // only the outermost list has one error for each address
 	if !ok {
 		return isRefused(err) || errors.Is(err, ca.ErrUntrusted)
 	}
