@@ -83,3 +83,19 @@ func TestSandboxInheritsNoDescriptors(t *testing.T) {
 		t.Errorf("%v: %s", err, output)
 	}
 }
+
+// Process 1 has directories of the host open, and the helper's capabilities would let it follow the links to them in /proc.
+func TestSandboxStartsInNoDirectoryOfHost(t *testing.T) {
+	needNamespaces(t)
+	spec := enter.Spec{Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	if _, err := spec.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
+		t.Skip(err)
+	}
+	work := directoryFrom(t, "mkdir start")
+	for script, allowed := range map[string]bool{"ln -s /usr start": true, "ln -s /proc/1/cwd start": false} {
+		spec.Mounts = []mountns.Bind{{Path: work, Real: directoryFrom(t, script)}}
+		if _, err := spec.Output(t.Context(), work+"/start", nil, "/bin/sh", "-c", ":"); (err == nil) != allowed {
+			t.Errorf("%s: got the error %v, want success %v", script, err, allowed)
+		}
+	}
+}

@@ -18,7 +18,8 @@ import (
 )
 
 // enterRoot gives this process the root directory of s, and keeps its working directory. For a sandbox it first
-// creates the other namespaces. The result is nil unless there is a new PID namespace.
+// creates the other namespaces. It drops the calling thread's capabilities. The result is nil unless there is a new
+// PID namespace.
 func (s Spec) enterRoot() (*initProcess, error) {
 	dir, err := unix.Getwd()
 	if err != nil {
@@ -36,6 +37,10 @@ func (s Spec) enterRoot() (*initProcess, error) {
 		root.HiddenProc = s.hiddenProc()
 	}
 	if err := root.Enter(); err != nil {
+		return nil, err
+	}
+	// The job's links decide where dir leads. With capabilities they could lead through /proc/1 to the old root.
+	if err := dropCapabilities(); err != nil {
 		return nil, err
 	}
 	if err := unix.Chdir(dir); err != nil {
