@@ -220,6 +220,9 @@ func (r *reset) makeDirs(name string) error {
 	if err != nil {
 		return err
 	}
+	if !info.IsDir() { // a path of the baseline may now lead through a link to any file of the host
+		return fmt.Errorf("%s is no longer a directory", name)
+	}
 	if r.createdDirs == nil {
 		r.createdDirs = make(map[string]bool)
 	}

@@ -163,3 +163,30 @@ func TestResetRemovesNothingThroughLinks(t *testing.T) {
 		t.Errorf("a file outside the workspace was removed: %v", err)
 	}
 }
+
+// A package's hook changes the directory before the baseline is taken, so a restored input can differ from the
+// baseline. The baseline can then list a hard link whose path leads out of the workspace.
+func TestResetMovesNothingThroughLinks(t *testing.T) {
+	src, outside := t.TempDir(), t.TempDir()
+	write(t, outside+"/x", nil, 0o600)
+	symlink(t, "b", src+"/a")
+	symlink(t, outside, src+"/b")
+	set := build(t, staging.Input{Src: src, Dst: "."})
+	store := openStore(t, 0)
+	must(t, store.Fetch(t.Context(), request(serving(t, set), set.Name())))
+	dir := t.TempDir()
+	shell(t, dir, "mkdir a c; touch a/x c/x; ln c/x y; ln -s c b")
+	w, err := staging.NewWorkspace(t.Context(), dir, nil, set.Name(), store)
+	must(t, err)
+	defer w.Close()
+	for _, task := range []string{"rm -r a", "rm b; ln -s / b", "echo >>y"} {
+		shell(t, dir, task)
+		if _, err := w.Reset(t.Context(), t.TempDir()); err != nil {
+			t.Logf("%s: %v", task, err)
+			break
+		}
+	}
+	if _, err := os.Stat(outside + "/x"); err != nil {
+		t.Errorf("a file outside the workspace was moved: %v", err)
+	}
+}
