@@ -106,8 +106,11 @@ func (t *scanner) scan() (map[string]stamp, error) {
 		return nil, err
 	}
 	defer root.Close()
-	err = filepath.WalkDir(t.Dir, func(at string, d fs.DirEntry, err error) error {
-		name, top := filepath.ToSlash(at[min(len(at), len(t.Dir)+1):]), at == t.Dir
+	err = fs.WalkDir(confinedFS{root.FS(), root}, ".", func(name string, d fs.DirEntry, err error) error {
+		at, top := filepath.Join(t.Dir, name), name == "."
+		if top {
+			name = ""
+		}
 		var info fs.FileInfo
 		if err != nil || top || t.events.relevant(name, d.IsDir()) {
 			var statErr error
@@ -137,8 +140,37 @@ func (t *scanner) scan() (map[string]stamp, error) {
 	return found, err
 }
 
-// lstatInside is [os.Root.Lstat], but a name that leads out of root does not exist. The program can replace a directory by
-// a link during a scan, and no error may then reveal the names of the files behind that link.
+// A confinedFS lists only the directories inside a root. The program can replace a directory by a link during a scan, and
+// no error may then reveal the names of the files behind that link.
+type confinedFS struct {
+	fs.FS
+	root *os.Root
+}
+
+// ReadDir implements [fs.ReadDirFS]. The directory is opened by its path, because [os.Root] would examine every entry.
+func (c confinedFS) ReadDir(name string) ([]fs.DirEntry, error) {
+	dir, err := os.Open(filepath.Join(c.root.Name(), name) + "/") // with the slash, opening a named pipe fails at once
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	opened, err := dir.Stat()
+	if err != nil {
+		return nil, err
+	}
+	inside, err := lstatInside(c.root, name)
+	if err != nil {
+		return nil, err
+	}
+	if !os.SameFile(opened, inside) {
+		return nil, fs.ErrNotExist
+	}
+	entries, err := dir.ReadDir(-1)
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	return entries, err
+}
+
+// lstatInside is [os.Root.Lstat], but a name that leads out of root does not exist.
 func lstatInside(root *os.Root, name string) (fs.FileInfo, error) {
 	info, err := root.Lstat(name)
 	if _, isSystem := errors.AsType[syscall.Errno](err); err != nil && !isSystem {
