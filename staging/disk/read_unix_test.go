@@ -51,3 +51,14 @@ func TestOpenRegular(t *testing.T) {
 		f.Close()
 	}
 }
+
+// A task can replace the directory of its inputs by a named pipe. Opening that would wait for a writer.
+func TestRemoveBelowNamedPipe(t *testing.T) {
+	pipe := t.TempDir() + "/pipe"
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := disk.Remove(pipe + "/file"); !errors.Is(err, syscall.ENOTDIR) {
+		t.Errorf("got %v, want ENOTDIR", err)
+	}
+}

@@ -29,7 +29,7 @@ var errCrossing = errors.New("the path is a mount point")
 // continues after errors, and then returns a [*Leftover].
 func Remove(path string) error {
 	path = filepath.Clean(path)
-	dir, err := os.Open(filepath.Dir(path))
+	dir, err := os.OpenFile(filepath.Dir(path), os.O_RDONLY|unix.O_DIRECTORY, 0) // a named pipe would block
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
