@@ -257,6 +257,7 @@
 //	pilot TestGuestHidesOwnersFiles
 //	pilot TestGuestMountsNothingOfOtherJobs
 //	pilot TestGuestHidesHostsProc
+//	pilot/enter TestSandboxStartsInNoDirectoryOfHost
 //	pilot/executor TestPrivateFiles
 //	pilot/executor TestGuestDevices
 //
@@ -267,7 +268,9 @@
 //	pilot/executor TestTaskTableBelowLink
 //	pilot/executor/inventory TestReadWithin
 //	staging TestResetRemovesNothingThroughLinks
+//	staging TestResetMovesNothingThroughLinks
 //	staging TestChangesFollowNoLink
+//	staging/snapshot TestScanListsNothingThroughLinks
 //	pilot/executor/runtimes TestPreferredJavaIsNotRun
 //
 // The pilot waits for no named pipe of a job, and limits the size of the job's files that it holds in memory. It
@@ -277,6 +280,7 @@
 //	pilot TestGuestLeavesAboveItsMemory
 //	pilot/executor/install TestInstallerForgesReady
 //	staging/disk TestOpenRegular
+//	staging/disk TestRemoveBelowNamedPipe
 //
 // A guest connects only to the addresses in its token. It accepts no connection, relays for no node, and
 // publishes no local address. Forwarded and shared ports end in a worker's own network namespace. A guest
