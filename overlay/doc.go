@@ -258,6 +258,7 @@
 //	pilot TestGuestMountsNothingOfOtherJobs
 //	pilot TestGuestHidesHostsProc
 //	pilot/enter TestSandboxStartsInNoDirectoryOfHost
+//	pilot/enter TestSandboxCannotExecuteHelper
 //	pilot/executor TestPrivateFiles
 //	pilot/executor TestGuestDevices
 //

@@ -99,3 +99,27 @@ func TestSandboxStartsInNoDirectoryOfHost(t *testing.T) {
 		}
 	}
 }
+
+// A script can name /proc/self/exe as its interpreter. That is the helper's binary on a writable mount of the host, so a
+// program that ran from it could change its mode. Landlock prevents that unless a rule covers the binary's directory.
+func TestSandboxCannotExecuteHelper(t *testing.T) {
+	needNamespaces(t)
+	spec := enter.Spec{Sandbox: wire.SandboxFull, System: enter.SystemMounts()}
+	if _, err := spec.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
+		t.Skip(err)
+	}
+	helper, err := filepath.EvalSymlinks("/proc/self/exe")
+	if err != nil {
+		t.Fatal(err)
+	}
+	scripts := directoryFrom(t, `echo '#!/bin/sh' >sh; echo '#!/proc/self/exe -test.list=none' >helper; chmod +x *`)
+	spec.Mounts = []mountns.Bind{
+		{Path: "/scripts", Real: scripts},
+		{Path: "/tmp", Real: filepath.Dir(helper), ReadOnly: true},
+	}
+	for name, allowed := range map[string]bool{"sh": true, "helper": false} {
+		if _, err := spec.Output(t.Context(), "/", nil, "/scripts/"+name); (err == nil) != allowed {
+			t.Errorf("%s: got the error %v, want success %v", name, err, allowed)
+		}
+	}
+}

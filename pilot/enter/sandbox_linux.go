@@ -140,7 +140,17 @@ func (s Spec) landlockFiles() restrict.Files {
 			files.Write = append(files.Write, b.Path)
 		}
 	}
+	if s.Sandbox.HasNamespaces() {
+		// A job can make these paths lead to a read-only mount. A rule for that would also apply to the same files on
+		// the host's writable mount, such as /proc/self/exe.
+		files.Write = slices.DeleteFunc(files.Write, isOnReadOnlyMount)
+	}
 	return files
+}
+
+func isOnReadOnlyMount(path string) bool {
+	var stat unix.Statfs_t
+	return unix.Statfs(path, &stat) == nil && stat.Flags&unix.ST_RDONLY != 0
 }
 
 // An initProcess is process 1 of a PID namespace. It mounts /proc, reaps orphans, and exits when this process
