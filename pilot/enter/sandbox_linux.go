@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -246,10 +247,14 @@ func forkInit(s *initState) (pid uintptr, errno syscall.Errno) {
 		s.arguments[i] = 0
 	}
 	// The child keeps its capabilities, so the program cannot inspect it, or use the descriptors that it inherits.
+	// Some of those are directories of the host, so the child also closes them. That needs Linux 5.9.
 	_, _, _ = syscall.RawSyscall6(unix.SYS_CLOSE, s.ours, 0, 0, 0, 0, 0)
+	_, _, _ = syscall.RawSyscall6(unix.SYS_CLOSE_RANGE, 3, s.theirs-1, 0, 0, 0, 0)
+	_, _, _ = syscall.RawSyscall6(unix.SYS_CLOSE_RANGE, s.theirs+1, math.MaxInt32, 0, 0, 0, 0)
 	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(unix.SIGCHLD), uintptr(unsafe.Pointer(&s.ignore)), 0, sigsetBytes, 0, 0)
 	_, _, errno = syscall.RawSyscall6(unix.SYS_MOUNT, uintptr(unsafe.Pointer(&s.proc[1])), uintptr(unsafe.Pointer(&s.proc[0])), uintptr(unsafe.Pointer(&s.proc[1])), flags, 0, 0)
 	s.result = byte(errno)
+	_, _, _ = syscall.RawSyscall6(unix.SYS_CHDIR, uintptr(unsafe.Pointer(&s.proc[0])), 0, 0, 0, 0, 0) // leave the host's /proc
 	_, _, _ = syscall.RawSyscall6(unix.SYS_WRITE, s.theirs, uintptr(unsafe.Pointer(&s.result)), 1, 0, 0, 0)
 	_, _, _ = syscall.RawSyscall6(unix.SYS_READ, s.theirs, uintptr(unsafe.Pointer(&s.result)), 1, 0, 0, 0)
 	for {
