@@ -66,7 +66,7 @@ func inPool(options, code string) string {
 func TestPythonPoolOnHosts(t *testing.T) {
 	u := pythonUser(t)
 	const where = `hosts = set()
-while not (hosts and pool._scheduler._unfit):
+while not (hosts and pool._scheduler._unusable):
     hosts.update(pool.map(lambda _: time.sleep(0.2) or socket.gethostname(), range(4)))
 print(hosts)`
 
