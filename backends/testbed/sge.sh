@@ -14,9 +14,11 @@ if [ $# -gt 0 ]; then
 		"$spool/qmaster" "$spool/qmaster/job_scripts" "$spool/spooldb"
 	install -m 644 -o sgeadmin -g sgeadmin /usr/share/gridengine/default-bootstrap "$common/bootstrap"
 	hostname | as tee "$common/act_qmaster" >/dev/null
-	# Shorten the intervals and timeouts from minutes to seconds.
-	sed -e 's/^load_report_time .*/load_report_time 00:00:03/' \
-		-e 's/^max_unheard .*/max_unheard 00:00:12/' \
+	# Shorten the intervals and timeouts from minutes to seconds. Keep load_report_time above 10 s.
+	# The first SIGKILL of a job that is deleted while it starts can be lost. The controller repeats it
+	# with each load report, but the shepherd ignores a SIGKILL within 10 s of the previous one.
+	sed -e 's/^load_report_time .*/load_report_time 00:00:12/' \
+		-e 's/^max_unheard .*/max_unheard 00:00:26/' \
 		-e 's/^reschedule_unknown .*/reschedule_unknown 00:00:08/' \
 		-e 's/^reporting_params .*/reporting_params accounting=true reporting=false flush_time=00:00:01 joblog=false sharelog=00:00:00/' \
 		-e 's/^mailer .*/mailer \/bin\/true/' \
