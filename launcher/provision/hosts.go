@@ -111,7 +111,6 @@ func newHostsDriver(s *Site) *hostsDriver {
 
 // deploy logs in, uploads the pilot binary, and starts the hub and the pilots.
 func (d *hostsDriver) deploy(ctx context.Context) error {
-	d.deps.Binaries.Prefetch(host.UsualPlatform)
 	d.status.set(record.SiteConnecting)
 	if err := d.login.Login(ctx); err != nil {
 		return err

@@ -169,6 +169,10 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 
 // announce reports a site to the observer, and returns the function that deploys it.
 func (p *Provisioner) announce(pending *pendingSite) (start func()) {
+	if traits := TraitsOf(pending.request.Site); traits.Remote && !traits.Deferred {
+		// A program from a clone has to compile the pilot. Let that overlap with the login.
+		p.deps.Binaries.Prefetch(host.UsualPlatform)
+	}
 	var detect func(context.Context, sites.Needs) error
 	switch site := pending.request.Site; {
 	case site.MayHaveScheduler:

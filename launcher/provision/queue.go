@@ -121,7 +121,6 @@ func newQueueDriver(s *Site) *queueDriver {
 // deploy logs in, prepares the head node if there is one, and lets the loop submit pilots
 // until ctx ends.
 func (d *queueDriver) deploy(ctx context.Context) error {
-	d.deps.Binaries.Prefetch(host.UsualPlatform)
 	if err := checkPublicHub(d.cfg.Listen, d.owner.Requests(), d.config); err != nil {
 		return gat.AtSite(d.Name(), err)
 	}

@@ -105,6 +105,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	s.Agent.Swarms().SetSites(s.life, nil, cfg.UploadLimit, "")
 	binaries := cfg.Pilots.Binary
 	binaries.Log = func(text string) { cfg.Events.Emit(record.Warned{Text: text}) }
+	binaries.Progress = cfg.Events.Progress
 	s.binaries = binary.New(binaries)
 	var network record.Overlay
 	if cfg.Resumed != "" {

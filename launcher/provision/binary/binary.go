@@ -26,6 +26,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 )
 
 const (
@@ -51,6 +53,9 @@ type Options struct {
 
 	// Log receives a one-line message for the user when a slow step begins. It may be nil.
 	Log func(text string)
+
+	// Progress receives the progress of a build of the pilot, in bytes of source code. It may be nil.
+	Progress func(progress.Update)
 }
 
 // Binary is a pilot binary that was found and inspected.

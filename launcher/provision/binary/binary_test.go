@@ -212,6 +212,21 @@ func TestHostileCache(t *testing.T) {
 	}
 }
 
+// The log of a build counts the packages and stores the compiler's errors, however the writes are split.
+func TestCompileLog(t *testing.T) {
+	const stderr = "net\nexample.com/a\n# example.com/a\na.go:1: undefined: net\nkilled"
+	for size := 1; size <= len(stderr); size++ {
+		var done int64
+		log := binary.CompileLog(map[string]int64{"net": 100, "example.com/a": 20, "os": 3}, func(n int64) { done += n })
+		for chunk := range slices.Chunk([]byte(stderr), size) {
+			log.Write(chunk)
+		}
+		if want := "# example.com/a\na.go:1: undefined: net\nkilled"; done != 120 || log.String() != want {
+			t.Errorf("writes of %d bytes: %d bytes done, log %q; want 120 and %q", size, done, log, want)
+		}
+	}
+}
+
 // A pilot that is built from source is static, small and cached. Concurrent searches share one build.
 func TestBuild(t *testing.T) {
 	if testing.Short() {

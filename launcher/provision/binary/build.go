@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
@@ -51,7 +53,7 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	defer os.Remove(tmp)
 	out := filepath.Join(tmp, LocalName)
 	defer os.Remove(out)
-	if err := f.build(ctx, gocmd, dir, platform, out); err != nil {
+	if err := f.build(ctx, gocmd, dir, platform, quickFlags(), out); err != nil {
 		return nil, err
 	}
 	if _, err := accept(inspectFile(out, platform)); err != nil {
@@ -72,8 +74,8 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	return inspectFile(path, platform)
 }
 
-// BuildPilot builds the pilot for a platform and writes it to the file out. Unlike [Finder.Find], it never
-// uses an existing binary, and has no timeout of its own.
+// BuildPilot builds the pilot for a platform with [Flags], and writes it to the file out. Unlike
+// [Finder.Find], it never uses an existing binary, and has no timeout of its own.
 func (f *Finder) BuildPilot(ctx context.Context, platform, out string) error {
 	gocmd, err := f.goCommand()
 	if err != nil {
@@ -83,57 +85,162 @@ func (f *Finder) BuildPilot(ctx context.Context, platform, out string) error {
 	if err != nil {
 		return err
 	}
-	return f.build(ctx, gocmd, dir, platform, out)
+	return f.build(ctx, gocmd, dir, platform, Flags(), out)
 }
 
-func (f *Finder) build(ctx context.Context, gocmd, dir, platform, out string) error {
+// build compiles the pilot from the module in dir, and reports its progress in bytes of source code.
+func (f *Finder) build(ctx context.Context, gocmd, dir, platform string, flags []string, out string) error {
 	if f.opts.Log != nil {
 		f.opts.Log("building the pilot for " + platform)
 	}
+	if f.opts.Progress != nil {
+		ctx = progress.WithReporter(ctx, f.opts.Progress)
+	}
+	step := progress.Start(ctx, "compiling the pilot for "+platform, 0)
+	defer step.End()
+
 	goos, goarch, _ := strings.Cut(platform, "/")
 	// Ignore the user's flags: -race or a C linker would make the binary unusable. Set GOAMD64=v1 and
 	// GOARM64=v8.0 because pilots may run on machines older than this one.
-	args := append([]string{"build"}, Flags()...)
-	_, err := run(ctx, dir, []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
-		"GOFLAGS=-buildvcs=false", "GOWORK=off"},
-		gocmd, append(args, "-o", out, pilotPackage)...)
-	return err
+	env := []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
+		"GOFLAGS=-buildvcs=false", "GOWORK=off"}
+	var sizes map[string]int64
+	if f.opts.Progress != nil {
+		sizes = uncompiled(ctx, gocmd, dir, env, flags)
+	}
+	if len(sizes) > 0 {
+		flags = append([]string{"-v"}, flags...)
+	}
+	for _, size := range sizes {
+		step.Add(0, size)
+	}
+	log := &compileLog{sizes: sizes, started: func(size int64) { step.Add(size, 0) }}
+	cmd := goCmd(ctx, dir, env, gocmd, slices.Concat([]string{"build"}, flags, []string{"-o", out, pilotPackage})...)
+	cmd.Stderr = log
+	if err := cmd.Run(); err != nil {
+		return goError(ctx, cmd, err, log.String())
+	}
+	return nil
 }
 
-// Flags returns the go build flags for a pilot. The pilot is uploaded to every site, so the flags make it
-// small: no symbols, less padding between functions, and inlining only in the runtime and in cryptography,
-// where speed matters. They make it 8 % smaller.
+// uncompiled returns the size in bytes of the source code of each package that the pilot imports, by import
+// path. The size is 0 if Go's build cache has the package. After an error the map is empty, and the build
+// reports the same error.
+func uncompiled(ctx context.Context, gocmd, dir string, env, flags []string) map[string]int64 {
+	args := slices.Concat([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,Stale"}, flags, []string{pilotPackage})
+	out, _ := run(ctx, dir, env, gocmd, args...)
+	sizes := make(map[string]int64)
+	for list := json.NewDecoder(bytes.NewReader(out)); ; {
+		var pkg struct {
+			ImportPath, Dir string
+			GoFiles         []string
+			Stale           bool
+		}
+		if list.Decode(&pkg) != nil {
+			return sizes
+		}
+		sizes[pkg.ImportPath] = 0
+		if !pkg.Stale {
+			continue
+		}
+		for _, name := range pkg.GoFiles {
+			if info, err := os.Stat(filepath.Join(pkg.Dir, name)); err == nil {
+				sizes[pkg.ImportPath] += info.Size()
+			}
+		}
+	}
+}
+
+// A compileLog receives the standard error of go build -v, which prints the import path of each package
+// when it starts to compile it. The log stores all other lines.
+type compileLog struct {
+	sizes   map[string]int64 // see [uncompiled]
+	started func(size int64) // called for each package in sizes
+	partial string           // the last line, while it is incomplete
+	other   strings.Builder
+}
+
+func (l *compileLog) Write(p []byte) (int, error) {
+	text := l.partial + string(p)
+	end := strings.LastIndexByte(text, '\n') + 1
+	l.partial = text[end:]
+	for line := range strings.Lines(text[:end]) {
+		if size, ok := l.sizes[strings.TrimSpace(line)]; ok {
+			l.started(size)
+		} else {
+			l.other.WriteString(line)
+		}
+	}
+	return len(p), nil
+}
+
+// String returns the lines that did not name a package.
+func (l *compileLog) String() string { return l.other.String() + l.partial }
+
+// quickFlags returns the go build flags for a pilot that a run is waiting for. Most packages get the same
+// compiler options as in the build of this program, so Go's build cache already has them.
+//
+// The packages that depend on net are compiled again in any case, because net uses cgo in this program and
+// must not in the pilot. They and Zorilla's other packages are compiled without inlining and debugging
+// information, which is faster and keeps the pilot within its size limit.
+func quickFlags() []string {
+	flags := []string{linkerFlags}
+	for _, pattern := range []string{"net", "crypto/tls", "crypto/x509", "archive/tar", modulePath + "/..."} {
+		flags = append(flags, "-gcflags="+pattern+"=-l -dwarf=false")
+	}
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"}) {
+		flags = append(flags, "-trimpath")
+	}
+	return flags
+}
+
+const linkerFlags = "-ldflags=-s -w -funcalign=16"
+
+// Flags returns the go build flags for the pilot of a release. The pilot is uploaded to every site, so the
+// flags make it small: no symbols, less padding between functions, and inlining only in the runtime and in
+// cryptography, where speed matters. They make it 8 % smaller.
 func Flags() []string {
-	return []string{"-trimpath", "-ldflags=-s -w -funcalign=16", "-gcflags=all=-l",
+	return []string{"-trimpath", linkerFlags, "-gcflags=all=-l",
 		"-gcflags=runtime/...=", "-gcflags=internal/runtime/...=", "-gcflags=crypto/internal/...="}
 }
 
 // run runs a go command and returns its stdout. On failure, the error includes the end of its stderr.
 func run(ctx context.Context, dir string, env []string, name string, args ...string) ([]byte, error) {
+	cmd := goCmd(ctx, dir, env, name, args...)
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); err != nil {
+		return nil, goError(ctx, cmd, err, stderr.String())
+	}
+	return stdout.Bytes(), nil
+}
+
+// goCmd prepares a go command that runs in dir, with env added to the environment.
+func goCmd(ctx context.Context, dir string, env []string, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), env...)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if runtime.GOOS != "windows" {
 		// On an interrupt, the go command stops its child processes and removes its temporary files.
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	}
 	cmd.WaitDelay = 5 * time.Second
-	if err := cmd.Run(); err != nil {
-		if ctx.Err() != nil {
-			err = ctx.Err()
-		}
-		output := strings.TrimSpace(stderr.String())
-		if len(output) > 2000 {
-			output = "..." + output[len(output)-2000:]
-		}
-		if output != "" {
-			return nil, fmt.Errorf("go %s: %w: %s", args[0], err, strings.ReplaceAll(output, "\n", "\n    "))
-		}
-		return nil, fmt.Errorf("go %s: %w", args[0], err)
+	return cmd
+}
+
+// goError returns the error for a go command that failed with err. It includes the end of stderr.
+func goError(ctx context.Context, cmd *exec.Cmd, err error, stderr string) error {
+	if ctx.Err() != nil {
+		err = ctx.Err()
 	}
-	return stdout.Bytes(), nil
+	output := strings.TrimSpace(stderr)
+	if len(output) > 2000 {
+		output = "..." + output[len(output)-2000:]
+	}
+	if output != "" {
+		return fmt.Errorf("go %s: %w: %s", cmd.Args[1], err, strings.ReplaceAll(output, "\n", "\n    "))
+	}
+	return fmt.Errorf("go %s: %w", cmd.Args[1], err)
 }
 
 // goCommand returns the path of the go command.
