@@ -17,35 +17,55 @@ const condaRoot = "/opt/zorilla-testbed"
 // every login on the machine. Hosts that start afterwards can use the environment.
 func Conda(t testing.TB, name string, packages ...string) string {
 	t.Helper()
+	dir, err := TryConda(t, name, packages...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// TryConda is like [Conda], but returns an error if the environment is unavailable.
+func TryConda(t testing.TB, name string, packages ...string) (string, error) {
+	t.Helper()
 	return ensureDir(t, name, `micromamba create -y -q -p "$0" -c conda-forge "$@"`, packages...)
 }
 
 // ensureDir returns the directory for name in condaRoot. If it is missing, ensureDir creates it by running the
 // shell command line with the directory as $0.
-func ensureDir(t testing.TB, name, line string, args ...string) string {
+func ensureDir(t testing.TB, name, line string, args ...string) (string, error) {
 	t.Helper()
 	Require(t)
 	dir := filepath.Join(condaRoot, name)
 	marker := filepath.Join(dir, ".whole")
 	if _, err := os.Stat(marker); err == nil {
-		return dir
+		return dir, nil
 	}
 	if os.Getenv(Env) != "install" {
-		t.Fatalf("%s is missing; set %s=install to create it", dir, Env)
+		return "", fmt.Errorf("%s is missing; set %s=install to create it", dir, Env)
 	}
 	out, err := exec.CommandContext(t.Context(), "sh", append([]string{"-c", line, dir}, args...)...).CombinedOutput()
 	if err == nil {
 		err = os.WriteFile(marker, nil, 0o644)
 	}
 	if err != nil {
-		t.Fatalf("create %s: %v\n%s", dir, err, out)
+		return "", fmt.Errorf("create %s: %w\n%s", dir, err, out)
 	}
-	return dir
+	return dir, nil
 }
 
 // Venv is like [Conda], but creates a virtual environment of the system's Python and installs the packages
 // with pip.
 func Venv(t testing.TB, name string, packages ...string) string {
+	t.Helper()
+	dir, err := TryVenv(t, name, packages...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// TryVenv is like [Venv], but returns an error if the environment is unavailable.
+func TryVenv(t testing.TB, name string, packages ...string) (string, error) {
 	t.Helper()
 	return ensureDir(t, name, `/usr/bin/python3 -m venv --without-pip "$0" && python3 -m pip --python "$0/bin/python" install -q pip "$@"`, packages...)
 }
@@ -55,5 +75,9 @@ func Maven(t testing.TB, group, artefact, version string) string {
 	t.Helper()
 	pom := fmt.Sprintf(`<project><modelVersion>4.0.0</modelVersion><groupId>test</groupId><artifactId>test</artifactId><version>1</version>
 <dependencies><dependency><groupId>%s</groupId><artifactId>%s</artifactId><version>%s</version></dependency></dependencies></project>`, group, artefact, version)
-	return ensureDir(t, artefact, `mkdir -p "$0" && cd "$0" && echo "$1" >pom.xml && mvn -q -B dependency:copy-dependencies -DoutputDirectory=.`, pom)
+	dir, err := ensureDir(t, artefact, `mkdir -p "$0" && cd "$0" && echo "$1" >pom.xml && mvn -q -B dependency:copy-dependencies -DoutputDirectory=.`, pom)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }

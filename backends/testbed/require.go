@@ -46,7 +46,6 @@ func Require(t testing.TB, more ...string) {
 // require implements [Require].
 func require(t testing.TB, more ...string) {
 	t.Helper()
-	wanted := append(packages(), more...)
 	mode := os.Getenv(Env)
 	switch mode {
 	case "":
@@ -61,21 +60,34 @@ func require(t testing.TB, more ...string) {
 	if os.Geteuid() != 0 {
 		t.Fatalf("%s=%s: only root can create namespaces and mounts; run the tests as root or unset %s", Env, mode, Env)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), installTimeout)
+	if err := ensurePackages(t.Context(), append(packages(), more...)); err != nil {
+		t.Fatalf("%s=%s: %v", Env, mode, err)
+	}
+}
+
+// TryRequire is like [Require], but returns an error if only packages in more are unavailable.
+func TryRequire(t testing.TB, more ...string) error {
+	t.Helper()
+	Require(t)
+	return ensurePackages(t.Context(), more)
+}
+
+// ensurePackages returns an error unless the Debian packages are installed. It installs them if [Env]
+// allows that.
+func ensurePackages(ctx context.Context, wanted []string) error {
+	ctx, cancel := context.WithTimeout(ctx, installTimeout)
 	defer cancel()
 	absent, err := missing(ctx, wanted)
-	if err == nil && len(absent) > 0 && mode == "install" {
+	if err == nil && len(absent) > 0 && os.Getenv(Env) == "install" {
 		err = install(ctx, wanted)
 		if err == nil {
 			absent, err = missing(ctx, wanted)
 		}
 	}
-	if err != nil {
-		t.Fatalf("%s=%s: %v", Env, mode, err)
+	if err == nil && len(absent) > 0 {
+		return fmt.Errorf("missing Debian packages: %s", strings.Join(absent, " "))
 	}
-	if len(absent) > 0 {
-		t.Fatalf("%s=%s: missing Debian packages: %s", Env, mode, strings.Join(absent, " "))
-	}
+	return err
 }
 
 // missing lists the packages that are not completely installed.

@@ -22,7 +22,7 @@ func TestEngines(t *testing.T) {
 	}
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle", "podman", "runc", "uidmap", "docker.io")
 	apptainer := testbed.Conda(t, "apptainer", "apptainer")
-	bin, image := e2e.BuildPrograms(t), debianArchive(t)
+	bin, image := e2e.BuildPrograms(t), e2e.DebianImage(t)
 	own, _ := filepath.Glob("testdata/engines/*.sh") // fails only for an invalid pattern
 	features, _ := filepath.Glob("testdata/features/*.sh")
 	all := slices.Concat(own, features)

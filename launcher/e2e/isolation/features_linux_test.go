@@ -25,7 +25,7 @@ func TestFeatures(t *testing.T) {
 	}
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle")
 	b := sandboxHosts(t)
-	bin, debian := e2e.BuildPrograms(t), debianArchive(t)
+	bin, debian := e2e.BuildPrograms(t), e2e.DebianImage(t)
 	scripts, err := filepath.Glob("testdata/features/*.sh")
 	if err != nil {
 		t.Fatal(err)
@@ -105,19 +105,4 @@ func runScript(t *testing.T, b *e2e.Bench, bin, script string, env []string) {
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, output)
 	}
-}
-
-// debianArchive returns the path of an image with this machine's release of Debian, Python and Open MPI. It is cached
-// for later tests.
-func debianArchive(t testing.TB) string {
-	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	archive := filepath.Join(cache, "zorilla-testbed", "debian-image.tar")
-	if output, err := exec.CommandContext(t.Context(), "sh", "testdata/debian.sh", archive).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	return archive
 }

@@ -2,6 +2,7 @@ package numbers_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,17 +24,15 @@ import (
 )
 
 // BenchmarkNumbers measures the figures for which the programs have targets. Each measurement alternates
-// with that of its baseline.
+// with that of its baseline. [BenchmarkTable] has the comparisons with other tools.
 func BenchmarkNumbers(b *testing.B) {
 	testbed.Require(b)
 	p := buildPrograms(b)
 	b.Setenv("ZORILLA_PILOT", p.pilot)
 	b.Run("local-first-output", p.localFirstOutput)
 	b.Run("job-script-first-output", p.jobScript)
-	b.Run("ssh-first-output-kept", p.sshKept)
-	b.Run("ssh-first-output-cold", p.sshCold)
 	b.Run("projects", p.projects)
-	b.Run("sessions", p.sessions)
+	b.Run("slurm-commands", p.slurmCommands)
 	b.Run("worker-launches", p.launches)
 	b.Run("local-output", BenchmarkLocalOutput)
 	b.Run("ssh-output", BenchmarkSSHOutput)
@@ -52,7 +51,7 @@ func buildPrograms(b *testing.B) *programs {
 	dir := b.TempDir()
 	p := &programs{dir: dir, zorilla: filepath.Join(dir, "zorilla"), pilot: filepath.Join(dir, "zorilla-pilot")}
 	for path, pkg := range map[string]string{p.zorilla: "zorilla", p.pilot: "zorilla-pilot"} {
-		flags := []string{"-trimpath", "-ldflags=-s -w"}
+		flags := []string{"-ldflags=-s -w"} // -trimpath would only compile everything again
 		if path == p.pilot {
 			flags = binary.Flags()
 		}
@@ -72,26 +71,19 @@ func (p *programs) run(b *testing.B, h *e2e.Bench, args ...string) *exec.Cmd {
 	return p.command(h, append([]string{p.zorilla, "run", "--quiet", "--out", filepath.Join(b.TempDir(), "out")}, args...)...)
 }
 
-// firstByte runs a command to its end, and returns the time until its first byte of output.
+// firstByte runs a command to its end, and returns the time until its first byte of output. The output
+// also goes to cmd.Stdout, if that is set.
 func firstByte(b *testing.B, cmd *exec.Cmd) time.Duration {
 	b.Helper()
+	var first time.Time
 	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		b.Fatal(err)
-	}
+	stopwatch := onWrite(sync.OnceFunc(func() { first = time.Now() }))
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(stopwatch, cmp.Or(cmd.Stdout, io.Discard)), &stderr
 	start := time.Now()
-	if err := cmd.Start(); err != nil {
-		b.Fatal(err)
+	if err := cmd.Run(); err != nil || first.IsZero() {
+		b.Fatalf("%v: no output, or error %v: %s", cmd.Args, err, stderr.String())
 	}
-	_, err = out.Read(make([]byte, 1))
-	took := time.Since(start)
-	io.Copy(io.Discard, out)
-	if werr := cmd.Wait(); werr != nil || err != nil {
-		b.Fatalf("%v: %v, %v: %s", cmd.Args, err, werr, stderr.String())
-	}
-	return took
+	return first.Sub(start)
 }
 
 func median(list []time.Duration) time.Duration {
@@ -131,17 +123,6 @@ func (p *programs) jobScript(b *testing.B) {
 	}
 }
 
-// sshTrue returns the time that ssh takes to run true.
-func sshTrue(b *testing.B, farm *testbed.Farm) time.Duration {
-	b.Helper()
-	cmd := farm.Command(b.Context(), "ssh", "-F", farm.SSHConfig, "bastion", "true")
-	start := time.Now()
-	if err := cmd.Run(); err != nil {
-		b.Fatal(err)
-	}
-	return time.Since(start)
-}
-
 func (p *programs) siteFile(b *testing.B, h *e2e.Bench, extra string) string {
 	b.Helper()
 	path := filepath.Join(b.TempDir(), "sites.toml")
@@ -150,52 +131,6 @@ func (p *programs) siteFile(b *testing.B, h *e2e.Bench, extra string) string {
 		b.Fatal(err)
 	}
 	return path
-}
-
-// sshKept measures the time to the first output if the host has the pilot. The target is 1.5 times the
-// time of ssh, plus 200 ms.
-func (p *programs) sshKept(b *testing.B) {
-	farm := testbed.SSH(b)
-	h := e2e.NewBench(b, farm)
-	app, sites := h.Script("echo here\n"), p.siteFile(b, h, "keep = true\n")
-	firstByte(b, p.run(b, h, "--sites", sites, app))
-	for b.Loop() {
-		var ours, ssh []time.Duration
-		for range rounds {
-			ssh = append(ssh, sshTrue(b, farm))
-			ours = append(ours, firstByte(b, p.run(b, h, "--sites", sites, app)))
-		}
-		target := median(ssh)*3/2 + 200*time.Millisecond
-		b.ReportMetric(ms(median(ours)), "ms")
-		b.ReportMetric(ms(median(ssh)), "ms-ssh-true")
-		b.ReportMetric(median(ours).Seconds()/target.Seconds(), "x-reach")
-	}
-}
-
-// sshCold measures the time to the first output if the pilot must be uploaded. The target is that of
-// sshKept, plus 1.3 times the time that scp takes to copy the pilot.
-func (p *programs) sshCold(b *testing.B) {
-	farm := testbed.SSH(b)
-	h := e2e.NewBench(b, farm)
-	app, sites := h.Script("echo here\n"), p.siteFile(b, h, "")
-	for b.Loop() {
-		var ours, ssh, scp []time.Duration
-		for range rounds {
-			ssh = append(ssh, sshTrue(b, farm))
-			cmd := farm.Command(b.Context(), "scp", "-q", "-F", farm.SSHConfig, p.pilot, "bastion:/var/tmp/copy")
-			start := time.Now()
-			if err := cmd.Run(); err != nil {
-				b.Fatal(err)
-			}
-			scp = append(scp, time.Since(start))
-			ours = append(ours, firstByte(b, p.run(b, h, "--sites", sites, app)))
-		}
-		target := median(ssh)*3/2 + 200*time.Millisecond + median(scp)*13/10
-		b.ReportMetric(ms(median(ours)), "ms")
-		b.ReportMetric(ms(median(ssh)), "ms-ssh-true")
-		b.ReportMetric(ms(median(scp)), "ms-scp")
-		b.ReportMetric(median(ours).Seconds()/target.Seconds(), "x-reach")
-	}
 }
 
 func (p *programs) launches(b *testing.B) {

@@ -10,9 +10,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,7 +23,6 @@ import (
 
 // projects runs the benchmarks of projects and sweeps.
 func (p *programs) projects(b *testing.B) {
-	b.Run("sweep-rate", p.sweepRate)
 	b.Run("sweep-simulated", sweepSimulated)
 	b.Run("sweep-100ms-away", sweepFar)
 	b.Run("packages-second-run", p.packages)
@@ -42,52 +38,6 @@ func (p *programs) projects(b *testing.B) {
 
 // longRounds is the number of rounds for measurements that take seconds.
 const longRounds = 5
-
-// sweepRate measures a whole run of 2,000 empty tasks. The baseline is a loop that starts the same program
-// on all cores, each time with a directory and two output files. The target is 0.8 times its rate.
-func (p *programs) sweepRate(b *testing.B) {
-	const n = 2000
-	h := e2e.NewBench(b, nil)
-	for b.Loop() {
-		var ours, bare []time.Duration
-		for range longRounds {
-			bare = append(bare, bareLoop(b, n))
-			cmd, start := p.run(b, h, "--array", fmt.Sprintf("1-%d", n), "/bin/true"), time.Now()
-			if out, err := cmd.CombinedOutput(); err != nil {
-				b.Fatalf("%v: %s", err, out)
-			}
-			ours = append(ours, time.Since(start))
-		}
-		b.ReportMetric(n/median(ours).Seconds(), "tasks/s")
-		b.ReportMetric(n/median(bare).Seconds(), "tasks/s-bare")
-		b.ReportMetric(median(bare).Seconds()/median(ours).Seconds(), "x-bare")
-	}
-}
-
-func bareLoop(b *testing.B, n int64) time.Duration {
-	b.Helper()
-	top, start := b.TempDir(), time.Now()
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range runtime.GOMAXPROCS(0) {
-		wg.Go(func() {
-			for i := next.Add(1); i <= n; i = next.Add(1) {
-				cmd := exec.Command("/bin/true")
-				cmd.Dir = filepath.Join(top, strconv.FormatInt(i, 10))
-				err := os.Mkdir(cmd.Dir, 0o700)
-				stdout, err1 := os.Create(filepath.Join(cmd.Dir, "stdout"))
-				stderr, err2 := os.Create(filepath.Join(cmd.Dir, "stderr"))
-				cmd.Stdout, cmd.Stderr = stdout, stderr
-				if err := errors.Join(err, err1, err2, cmd.Run(), stdout.Close(), stderr.Close()); err != nil {
-					b.Error(err)
-					return
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return time.Since(start)
-}
 
 // sweepSimulated simulates 100,000 tasks on 1,000 slots, on one core. The targets are 10,000 tasks per
 // second and fewer than 0.2 messages per task.

@@ -1,17 +1,13 @@
 package numbers_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
@@ -25,12 +21,6 @@ func (p *programs) command(h *e2e.Bench, args ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), "HOME="+h.Home, "XDG_STATE_HOME="+filepath.Join(h.Dir, "xdg"), "ZORILLA_PILOT="+p.pilot, "SSH_AUTH_SOCK=")
 	cmd.Dir = h.Dir
 	return cmd
-}
-
-func (p *programs) sessions(b *testing.B) {
-	b.Run("first-output", p.sessionFirstOutput)
-	b.Run("python-pool", p.pythonPool)
-	b.Run("slurm-commands", p.slurmCommands)
 }
 
 // reportSeconds runs a command that prints a number and its unit on each line, and reports them as
@@ -63,41 +53,5 @@ func (p *programs) slurmCommands(b *testing.B) {
 		cmd := p.command(h, p.zorilla, "slurm", "-q", "bash", "-ec", script)
 		cmd.Dir, cmd.Stderr = b.TempDir(), os.Stderr
 		reportSeconds(b, cmd)
-	}
-}
-
-// pythonPool compares empty function calls in the Python pool with those in dask.distributed.
-func (p *programs) pythonPool(b *testing.B) {
-	env, h := testbed.Venv(b, "dask", "distributed"), e2e.NewBench(b, nil)
-	source, _ := filepath.Abs("../../python")
-	for b.Loop() {
-		cmd := p.command(h, filepath.Join(env, "bin", "python"), "-B", filepath.Join(source, "tests", "beside_dask.py"))
-		cmd.Env, cmd.Stderr = append(cmd.Env, "PYTHONPATH="+source, "PATH="+p.dir+":"+os.Getenv("PATH")), os.Stderr
-		reportSeconds(b, cmd)
-	}
-}
-
-// sessionFirstOutput compares a run in a session with ssh over an open connection. The target is at most
-// 100 ms more.
-func (p *programs) sessionFirstOutput(b *testing.B) {
-	farm := testbed.SSH(b)
-	h := e2e.NewBench(b, farm)
-	ssh := func(args ...string) *exec.Cmd {
-		return p.command(h, append([]string{"ssh", "-F", farm.SSHConfig, "-S", "master", "bastion"}, args...)...)
-	}
-	if err := errors.Join(ssh("-MNf").Run(), p.command(h, p.zorilla, "up", "--sites", p.siteFile(b, h, "")).Run()); err != nil {
-		b.Fatal(err)
-	}
-	defer ssh("-O", "exit").Run()
-	defer p.command(h, p.zorilla, "down", "--yes").Run()
-	app := h.Script("echo here\n")
-	for b.Loop() {
-		var ours, theirs []time.Duration
-		for range 3 * rounds {
-			theirs, ours = append(theirs, firstByte(b, ssh("echo", "here"))), append(ours, firstByte(b, p.run(b, h, app)))
-		}
-		b.ReportMetric(ms(median(ours)), "ms")
-		b.ReportMetric(ms(slices.Max(ours)), "ms-at-worst")
-		b.ReportMetric(ms(median(theirs)), "ms-ssh")
 	}
 }

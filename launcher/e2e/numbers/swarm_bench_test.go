@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,28 @@ const (
 	swarmLAN  = "40mbit"
 )
 
+// openPorts is a site without a firewall. BitTorrent needs that, and the other tools do not.
+var openPorts = testbed.Place{Outbound: testbed.Routed, Inbound: testbed.Anything}
+
+// fileToHosts is the table's row for the transfer of [twentyHosts]. Each tool gets a new network.
+func (t *tableRun) fileToHosts(b *testing.B) []timing {
+	in := func(place testbed.Place, send func(*fanOut) time.Duration) func() time.Duration {
+		return func() time.Duration {
+			f := newFanOut(b, place)
+			defer f.wan.Close()
+			return send(f)
+		}
+	}
+	list := []contender{{zorilla, in(testbed.Place{}, (*fanOut).zorilla)}}
+	if t.debian(b, "aria2", "aria2", "mktorrent") {
+		list = append(list, contender{"BitTorrent (aria2)", in(openPorts, (*fanOut).aria2)})
+	}
+	if t.debian(b, "rsync", "rsync") {
+		list = append(list, contender{"rsync", in(testbed.Place{}, (*fanOut).rsync)})
+	}
+	return compete(b, 1, list)
+}
+
 // twentyHosts sends one file from the launcher to twenty hosts. The lower bound is the time of one copy at
 // the rate that iperf3 reaches on such a link. The number of copies is the bytes that the router has
 // forwarded, including headers and acknowledgements, divided by the bytes that the link carries in that
@@ -40,7 +63,7 @@ func twentyHosts(b *testing.B) {
 		send  func(*fanOut) time.Duration
 	}{
 		{"zorilla", testbed.Place{}, (*fanOut).zorilla},
-		{"aria2-with-open-ports", testbed.Place{Outbound: testbed.Routed, Inbound: testbed.Anything}, (*fanOut).aria2},
+		{"aria2-with-open-ports", openPorts, (*fanOut).aria2},
 		{"rsync-by-the-heads", testbed.Place{}, (*fanOut).rsync},
 		{"scp-in-a-loop", testbed.Place{}, (*fanOut).scp},
 	} {
@@ -68,6 +91,7 @@ type fanOut struct {
 	all    []*testbed.Site // also includes the launcher's site, and a site that is used only for iperf3
 	hosts  []*testbed.Host
 	file   string
+	sum    string // the output of cksum for the file
 	before map[[2]*testbed.Site]int64
 }
 
@@ -82,7 +106,8 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 		b.Logf("the links will be slower while the hosts are busy: %v", err)
 	}
 	f := &fanOut{Bench: e2e.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Local}, w.Sites...)}
-	f.file = f.File("data", swarmSize)
+	f.file = f.File("data", int64(scaled(swarmSize)))
+	f.sum = strings.TrimSpace(output(b, exec.Command("sh", "-c", `cksum <"$0"`, f.file)))
 	for i, s := range f.all {
 		for _, other := range f.all[:i] {
 			w.SetRTT(s, other, 20*time.Millisecond)
@@ -134,7 +159,7 @@ func (f *fanOut) carried() (into, fromLauncher float64) {
 func (f *fanOut) baseline() (seconds, bytes float64) {
 	meter := f.wan.Sites[0]
 	meter.SetLines(testbed.Line{}, testbed.Line{Rate: swarmWAN})
-	seconds = 8 * swarmSize / iperfRate(f.b, f.sites[0].Head, meter.Head, "-P", "4", "-O", "1", "-t", "4")
+	seconds = 8 * float64(scaled(swarmSize)) / iperfRate(f.b, f.sites[0].Head, meter.Head, "-P", "4", "-O", "1", "-t", "4")
 	return seconds, seconds * swarmWAN / 8
 }
 
@@ -149,7 +174,7 @@ func (f *fanOut) zorilla() time.Duration {
 		byName[s.Name] = s
 	}
 	var first, last time.Time
-	r, _ := f.Run(workload.Job{App: f.Script("test -s data\n"), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
+	r, _ := f.Run(workload.Job{App: f.Script(f.checkScript("data")), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
 		e2e.AddListener(o, func(e record.Event) {
 			usualPriority(f.b, byName, e)
 			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {
@@ -171,6 +196,20 @@ func (f *fanOut) zorilla() time.Duration {
 	return last.Sub(first)
 }
 
+// checkScript returns a shell command that fails unless path is a copy of the file.
+func (f *fanOut) checkScript(path string) string {
+	return fmt.Sprintf(`test "$(cksum <%s)" = %q`, path, f.sum)
+}
+
+// end returns the time since began, and then checks the copy on each host.
+func (f *fanOut) end(began time.Time) time.Duration {
+	took := time.Since(began)
+	for _, h := range f.hosts {
+		e2e.OnHost(f.b, h, f.checkScript("/tmp/data"))
+	}
+	return took
+}
+
 func (f *fanOut) runOnLauncher(ctx context.Context, argv ...string) error {
 	if out, err := f.wan.Command(ctx, argv...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", argv[0], err, out)
@@ -189,7 +228,7 @@ func (f *fanOut) scp() time.Duration {
 	for _, h := range f.hosts {
 		must(f.b, f.runOnLauncher(f.b.Context(), "scp", "-o", "ConnectTimeout=300", "-o", "HostKeyAlias="+h.Name, "-F", f.wan.SSHConfig, f.file, h.Name+":/tmp/data"))
 	}
-	return time.Since(began)
+	return f.end(began)
 }
 
 // rsync copies the file to one head node after the other. Meanwhile each head node copies it to its inner
@@ -210,7 +249,7 @@ func (f *fanOut) rsync() time.Duration {
 		}
 	}
 	must(f.b, g.Wait())
-	return time.Since(began)
+	return f.end(began)
 }
 
 // aria2 uses BitTorrent, with the same piece size as Zorilla and a tracker that lists all hosts from the
@@ -261,5 +300,5 @@ func (f *fanOut) aria2() time.Duration {
 		return f.runOnLauncher(ctx, append(aria2, "--bt-seed-unverified", "-d", f.Dir, "-T", torrent)...)
 	})
 	await("completed")
-	return time.Since(began)
+	return f.end(began)
 }
