@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,14 +69,15 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 				screen: terminal.NewScreen(stdout, stderr, false),
 				run:    info,
 				prefix: c.Bool("prefix"),
+				json:   c.Bool("json"),
 			}
-			if c.Bool("json") {
-				p.events = stdout
-			}
+			p.stdout = bufio.NewWriterSize(p.screen.Stdout(), 64<<10)
 			if isSweep(info) {
-				return p.printTasks(c.Context, number)
+				err = p.printTasks(c.Context, number)
+			} else {
+				err = p.printWorkers(number)
 			}
-			return p.printWorkers(number)
+			return cmp.Or(err, p.stdout.Flush())
 		},
 	}
 }
@@ -84,20 +87,37 @@ type logPrinter struct {
 	screen *terminal.Screen
 	run    record.RunInfo
 	prefix bool
-	events io.Writer // receives the output as JSON events; nil without --json
+	json   bool
+	stdout *bufio.Writer // buffered, because a sweep may have a million short outputs
+}
+
+// afterFlush is a writer that flushes a buffer first, so that two streams appear in the order of the writes.
+type afterFlush struct {
+	buffer *bufio.Writer
+	w      io.Writer
+}
+
+func (a afterFlush) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	if err := a.buffer.Flush(); err != nil {
+		return 0, err
+	}
+	return a.w.Write(p)
 }
 
 // open returns the writer for one stream of a worker or task, and the function that flushes it. Several is
 // true if the output of other workers or tasks is shown too.
 func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.Writer, flush func() error) {
-	if p.events != nil {
+	if p.json {
 		head := record.OutputWritten{Rank: number, Stream: stream, Task: isSweep(p.run)}
-		events := &outputEvents{out: p.events, run: p.run.Header.Run, head: head}
+		events := &outputEvents{out: p.stdout, run: p.run.Header.Run, head: head}
 		return events, events.Close
 	}
-	w, tty := p.screen.Stdout(), p.screen.OutTTY
+	w, tty := io.Writer(p.stdout), p.screen.OutTTY
 	if stream == record.Stderr {
-		w, tty = p.screen.Stderr(), p.screen.ErrTTY
+		w, tty = afterFlush{p.stdout, p.screen.Stderr()}, p.screen.ErrTTY
 	}
 	if !several && !p.prefix {
 		return w, func() error { return nil } // the output is copied unchanged, as "zorilla run" does
@@ -198,6 +218,7 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
 	}
+	defer r.Close()
 	indices := make([]int, 0, len(r.Numbers))
 	output := r.Output
 	if arg != "" {

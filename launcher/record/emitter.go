@@ -53,19 +53,28 @@ func (e *Emitter) Emit(d EventData) {
 // Progress queues the update of a slow step. It is a reporter for [progress.WithReporter].
 func (e *Emitter) Progress(u progress.Update) { e.Emit(Progressed(u)) }
 
-// Output queues a piece of output and waits until it is delivered.
-func (e *Emitter) Output(d OutputWritten) {
+// Output queues pieces of output and waits until they are delivered.
+func (e *Emitter) Output(pieces ...OutputWritten) {
+	if len(pieces) == 0 {
+		return
+	}
+	now := time.Now()
+	list := make([]queuedEvent, len(pieces))
+	for i, d := range pieces {
+		list[i].event = Event{Time: now, Run: e.run, Data: d}
+	}
 	delivered := make(chan struct{})
-	e.put(queuedEvent{event: Event{Time: time.Now(), Run: e.run, Data: d}, delivered: delivered})
+	list[len(list)-1].delivered = delivered
+	e.put(list...)
 	select {
 	case <-delivered:
 	case <-e.done:
 	}
 }
 
-func (e *Emitter) put(t queuedEvent) {
+func (e *Emitter) put(list ...queuedEvent) {
 	e.mu.Lock()
-	e.queue = append(e.queue, t)
+	e.queue = append(e.queue, list...)
 	e.mu.Unlock()
 	select {
 	case e.wake <- struct{}{}:

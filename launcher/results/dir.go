@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -38,24 +39,44 @@ type Dir struct {
 	outputs *os.File // shared file with the output of tasks that have no directory; nil until it is first written
 	packed  *Packed  // index of outputs; nil until [Dir.Version] needs it
 	unsaved bool
+	toEnd   int       // number of tasks that were not done at Open, minus those that have ended since
 	due     time.Time // earliest time at which tasks.csv is written again
 }
 
 // Open opens the results directory of a sweep. It loads the results of any earlier run of the sweep.
 func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
-	table, unsaved, err := readTable(path, s)
+	table, err := ReadTable(path, s)
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{path: path, sweep: s, umask: umask, table: table, unsaved: unsaved}
-	err = d.recover()
+	return table.Open(path, umask)
+}
+
+// Open is like the function [Open], but reads the rows again only if their files have changed. The caller
+// must not use t afterwards.
+func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
+	if !isUnchanged(t.csv, statIn(path, tasks.TableName)) || !isUnchanged(t.log, statIn(path, logName)) {
+		var err error
+		if t, err = ReadTable(path, t.sweep); err != nil {
+			return nil, err
+		}
+	}
+	d := &Dir{
+		path:    path,
+		sweep:   t.sweep,
+		umask:   umask,
+		table:   t.Table,
+		unsaved: t.csv == nil || t.log != nil && t.log.Size() > 0,
+		toEnd:   t.sweep.Count() - t.Count(tasks.Done),
+	}
+	err := d.recover()
 	if err == nil {
 		err = os.MkdirAll(filepath.Join(path, partName), 0o700)
 	}
 	if err == nil {
 		d.log, err = umask.OpenFile(disk.Paths{}, filepath.Join(path, logName), os.O_WRONLY|os.O_APPEND, 0o666)
 	}
-	if err == nil {
+	if err == nil && d.unsaved {
 		err = d.save()
 	}
 	if err != nil {
@@ -65,54 +86,61 @@ func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
 	return d, nil
 }
 
-// Remaining returns how many tasks of a sweep are not done in its results directory. It changes nothing.
-func Remaining(path string, s *tasks.Sweep) (int, error) {
-	table, _, err := readTable(path, s)
-	if err != nil {
-		return 0, err
-	}
-	return s.Count() - table.Count(tasks.Done), nil
+// A SavedTable holds the rows that were read from a sweep's results directory.
+type SavedTable struct {
+	*tasks.Table
+	sweep    *tasks.Sweep
+	csv, log fs.FileInfo // the two files before they were read; nil for one that did not exist
 }
 
 // ReadTable returns the rows of a sweep's results directory, including those that are not yet in tasks.csv.
 // It changes nothing, and may be called while the sweep runs. If the directory has no table, all tasks are
 // waiting.
-func ReadTable(path string, s *tasks.Sweep) (*tasks.Table, error) {
+func ReadTable(path string, s *tasks.Sweep) (*SavedTable, error) {
 	// If the launcher replaces tasks.csv and empties the log between the two reads, rows are missing.
 	const tries = 5
 	for range tries {
-		before := tableTime(path)
-		table, _, err := readTable(path, s)
-		if tableTime(path).Equal(before) {
-			return table, err
+		t := &SavedTable{Table: tasks.NewTable(s), sweep: s, csv: statIn(path, tasks.TableName), log: statIn(path, logName)}
+		err := t.read(filepath.Join(path, tasks.TableName))
+		if err == nil {
+			err = t.read(filepath.Join(path, logName))
 		}
+		if !isUnchanged(t.csv, statIn(path, tasks.TableName)) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("results in %s: %w", path, err)
+		}
+		return t, nil
 	}
 	return nil, fmt.Errorf("results in %s: %s changed each time it was read", path, tasks.TableName)
 }
 
-// tableTime returns the modification time of tasks.csv, or the zero time if it is unknown.
-func tableTime(path string) time.Time {
-	info, err := os.Stat(filepath.Join(path, tasks.TableName))
-	if err != nil {
-		return time.Time{}
+// read adds the rows of a file, if it exists.
+func (t *SavedTable) read(path string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return info.ModTime()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return t.Read(f)
 }
 
-// readTable reads tasks.csv and the log of newer rows. It reports whether the log has any rows.
-func readTable(path string, s *tasks.Sweep) (table *tasks.Table, unsaved bool, err error) {
-	table = tasks.NewTable(s)
-	for _, name := range []string{tasks.TableName, logName} {
-		data, err := os.ReadFile(filepath.Join(path, name))
-		if err == nil {
-			err = table.Read(data)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, false, fmt.Errorf("results in %s: %w", path, err)
-		}
-		unsaved = unsaved || name == logName && len(data) > 0
+// statIn describes a file in a directory. It returns nil if that fails.
+func statIn(dir, name string) fs.FileInfo {
+	info, _ := os.Stat(filepath.Join(dir, name))
+	return info
+}
+
+// isUnchanged compares two results of [statIn].
+func isUnchanged(a, b fs.FileInfo) bool {
+	if a == nil || b == nil {
+		return a == nil && b == nil
 	}
-	return table, unsaved, nil
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 // recover repairs a sweep's results directory after its launcher was killed.
@@ -167,6 +195,21 @@ func repairOutputs(path string) error {
 // Part creates a temporary directory for incoming results.
 func (d *Dir) Part() (string, error) {
 	return os.MkdirTemp(filepath.Join(d.path, partName), "")
+}
+
+// MayHaveTaskDirs reports false if no task has a directory. Most tasks of a large sweep have none, so one
+// call saves a system call for each of them.
+func (d *Dir) MayHaveTaskDirs() bool { return mayHaveTaskDirs(d.path) }
+
+func mayHaveTaskDirs(path string) bool {
+	const maxNames = 64 // more than the other files in an output directory
+	f, err := os.Open(path)
+	if err != nil {
+		return true
+	}
+	defer f.Close()
+	names, err := f.Readdirnames(maxNames)
+	return err != nil || len(names) == maxNames || slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "task-") })
 }
 
 // Place moves the directory from into place as a task's results, replacing any older results. It must be
@@ -226,9 +269,13 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	for index, row := range rows {
 		d.table.Set(index, row)
 		lines = d.table.AppendRow(lines, index)
+		if row.State != tasks.Waiting {
+			d.toEnd--
+		}
 	}
 	d.unsaved = true
-	if d.table.Count(tasks.Waiting) == 0 {
+	// In a rerun of failed tasks, no row is waiting from the start.
+	if d.toEnd <= 0 && d.table.Count(tasks.Waiting) == 0 {
 		return d.save() // all tasks have ended: write tasks.csv now, while the caller can still wait for free disk space
 	}
 	end, err := d.log.Seek(0, io.SeekEnd)
@@ -241,8 +288,11 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 	return disk.Sync(d.log.Name())
 }
 
-// saveFraction limits the periodic rewriting of tasks.csv to 1/saveFraction of the run's time.
-const saveFraction = 50
+// Limits on the periodic rewriting of tasks.csv.
+const (
+	saveFraction = 50                    // it takes at most 1/saveFraction of the run's time
+	savePause    = 60 * time.Microsecond // the pause for each row: a minute for a million rows
+)
 
 // SaveDue writes tasks.csv if it has changed and was not written recently.
 func (d *Dir) SaveDue() error {
@@ -253,7 +303,7 @@ func (d *Dir) SaveDue() error {
 		return nil
 	}
 	err := d.save()
-	d.due = time.Now().Add(max(time.Second, saveFraction*time.Since(began)))
+	d.due = time.Now().Add(max(time.Second, saveFraction*time.Since(began), time.Duration(d.sweep.Count())*savePause))
 	return err
 }
 
@@ -309,7 +359,7 @@ func (d *Dir) Missing() (list []wire.Range) {
 	defer d.mu.Unlock()
 	for i := range d.sweep.Count() {
 		switch n := len(list) - 1; {
-		case d.table.Row(i).State == tasks.Done:
+		case d.table.State(i) == tasks.Done:
 		case n >= 0 && int(list[n].First+list[n].Count) == i:
 			list[n].Count++
 		default:

@@ -44,6 +44,7 @@ func printed(t *testing.T, path string, index int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer r.Close()
 	var out, errs strings.Builder
 	if err := r.Output(index, &out, &errs); err != nil {
 		t.Fatal(err)
@@ -104,6 +105,73 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	if len(list) != 3 { // task-6 task-7 tasks.csv
 		t.Errorf("the directory has %v", list)
 	}
+}
+
+// Another run may add rows between the reading of a table and the opening of its directory.
+func TestOpenAfterTableHasChanged(t *testing.T) {
+	path, s := t.TempDir(), sweepOf(t, "1-3")
+	other, err := results.Open(path, s, 0)
+	must(t, err)
+	table, err := results.ReadTable(path, s)
+	must(t, err)
+	must(t, other.Set(map[int]tasks.Row{1: {State: tasks.Done}}))
+	d, err := table.Open(path, 0)
+	must(t, err)
+	if got := d.Count(tasks.Done); got != 1 {
+		t.Errorf("%d tasks are done, want 1", got)
+	}
+	must(t, d.Close())
+}
+
+// A rerun of failed tasks must not write the whole table for each bundle of results.
+func TestRerunWritesTableAtEnd(t *testing.T) {
+	path, s := t.TempDir(), sweepOf(t, "1-2")
+	d, err := results.Open(path, s, 0)
+	must(t, err)
+	must(t, d.Set(map[int]tasks.Row{0: {State: tasks.Failed}, 1: {State: tasks.Failed}}))
+	must(t, d.Close())
+	d, err = results.Open(path, s, 0)
+	must(t, err)
+	for index, want := range []int{0, 2} {
+		must(t, d.Set(map[int]tasks.Row{index: {State: tasks.Done}}))
+		table, err := os.ReadFile(filepath.Join(path, tasks.TableName))
+		must(t, err)
+		if got := strings.Count(string(table), string(tasks.Done)); got != want {
+			t.Errorf("after %d results, the table has %d, want %d", index+1, got, want)
+		}
+	}
+	must(t, d.Close())
+}
+
+// Many packed outputs of all sizes are read correctly if no task has a directory.
+func TestPackedWithoutDirs(t *testing.T) {
+	const n = 100
+	path := t.TempDir()
+	d, err := results.Open(path, sweepOf(t, "1-100"), 0)
+	must(t, err)
+	text := func(i int) string { return strings.Repeat(string(rune('a'+i%26)), i*i) }
+	for i := range n {
+		index := i * 37 % n
+		must(t, d.AddOutputs((&sweep.Output{Index: uint32(index), Attempt: 1, Stdout: []byte(text(index)), Stderr: []byte("e")}).Append(nil)))
+	}
+	if d.MayHaveTaskDirs() {
+		t.Error("MayHaveTaskDirs is true before any task has a directory")
+	}
+	r, err := results.Read(path)
+	must(t, err)
+	defer r.Close()
+	for i := range n {
+		var got strings.Builder
+		must(t, r.Output(i, &got, &got))
+		if got.String() != text(i)+"e" {
+			t.Errorf("task %d printed %d bytes, %.20q", i+1, got.Len(), got.String())
+		}
+	}
+	must(t, d.Place(1, write(t, d, "long")))
+	if !d.MayHaveTaskDirs() {
+		t.Error("MayHaveTaskDirs is false although a task has a directory")
+	}
+	must(t, d.Close())
 }
 
 // The short outputs of many tasks share one file. A later record of a task replaces an earlier one.

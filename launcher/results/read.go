@@ -18,12 +18,14 @@ import (
 type Reader struct {
 	Numbers []int // task numbers, by index
 
-	path   string
-	packed *Packed
+	path    string
+	packed  *Packed
+	outputs *readAhead // the file of packed; nil if it has no records
+	hasDirs bool       // some task may have a directory
 }
 
 // Read opens the results of a sweep in a directory. Its error matches [fs.ErrNotExist] if the directory
-// has none.
+// has none. The caller must close the Reader.
 func Read(path string) (*Reader, error) {
 	f, err := os.Open(filepath.Join(path, tasks.TableName))
 	if err != nil {
@@ -47,7 +49,26 @@ func Read(path string) (*Reader, error) {
 			return nil, fmt.Errorf("%s: invalid task number %q", f.Name(), fields[0])
 		}
 	}
-	return r, r.packed.update()
+	if err := r.packed.update(); err != nil {
+		return nil, err
+	}
+	r.hasDirs = mayHaveTaskDirs(path) // after update, because a task's directory is in place before its record
+	if r.packed.size > 0 {
+		outputs, err := os.Open(r.packed.path)
+		if err != nil {
+			return nil, err
+		}
+		r.outputs = &readAhead{file: outputs}
+	}
+	return r, nil
+}
+
+// Close releases the Reader's files.
+func (r *Reader) Close() error {
+	if r.outputs == nil {
+		return nil
+	}
+	return r.outputs.file.Close()
 }
 
 // HasOutput reports whether the task with the given index has a directory, or a record in the shared
@@ -56,15 +77,23 @@ func (r *Reader) HasOutput(index int) bool {
 	if _, err := os.Lstat(filepath.Join(r.path, tasks.Name(r.Numbers[index]))); err == nil {
 		return true
 	}
-	_, ok := r.packed.at[index]
+	_, ok := r.packed.offset(index)
 	return ok
 }
 
 // Output copies the stdout and stderr of the task with the given index.
 func (r *Reader) Output(index int, stdout, stderr io.Writer) error {
-	packed, err := r.packed.read(index)
-	if err != nil {
-		return err
+	packed := new(sweep.Output)
+	if at, ok := r.packed.offset(index); ok {
+		var err error
+		if packed, err = sweep.OutputAt(r.outputs, at); err != nil {
+			return err
+		}
+	}
+	if !r.hasDirs {
+		_, errOut := stdout.Write(packed.Stdout)
+		_, errErr := stderr.Write(packed.Stderr)
+		return errors.Join(errOut, errErr)
 	}
 	dir := filepath.Join(r.path, tasks.Name(r.Numbers[index]))
 	return errors.Join(show(filepath.Join(dir, "stdout"), packed.Stdout, stdout), show(filepath.Join(dir, "stderr"), packed.Stderr, stderr))
@@ -85,17 +114,41 @@ func show(path string, text []byte, w io.Writer) error {
 	return err
 }
 
+// A readAhead saves system calls if most reads of a file are small and near the previous one.
+type readAhead struct {
+	file  *os.File
+	buf   [4 << 10]byte
+	start int64 // offset of buf in the file
+	size  int   // number of valid bytes in buf
+}
+
+// ReadAt implements [io.ReaderAt], but is not safe for concurrent use.
+func (r *readAhead) ReadAt(p []byte, at int64) (int, error) {
+	if len(p) > len(r.buf) {
+		return r.file.ReadAt(p, at)
+	}
+	if at < r.start || at+int64(len(p)) > r.start+int64(r.size) {
+		var err error
+		r.start = at
+		r.size, err = r.file.ReadAt(r.buf[:], at)
+		if r.size < len(p) {
+			return copy(p, r.buf[:r.size]), err
+		}
+	}
+	return copy(p, r.buf[at-r.start:r.size]), nil
+}
+
 // Packed reads the file in which a large sweep stores the short outputs of all its tasks. A launcher may be
 // appending to the file. A Packed is not safe for concurrent use.
 type Packed struct {
 	path string
-	at   map[int]int64 // offset of each task's newest record, by index
-	size int64         // bytes of the records that are in at
+	at   []int64 // 1 + offset of each task's newest record, by index; 0 if it has none
+	size int64   // bytes of the records that are in at
 }
 
 // NewPacked returns a reader for the results of a sweep in a directory. The file need not exist.
 func NewPacked(dir string) *Packed {
-	return &Packed{path: filepath.Join(dir, outputsName), at: make(map[int]int64)}
+	return &Packed{path: filepath.Join(dir, outputsName)}
 }
 
 // Output returns the newest record of the task with the given index. It is empty if the file has none.
@@ -103,7 +156,20 @@ func (p *Packed) Output(index int) (sweep.Output, error) {
 	if err := p.update(); err != nil {
 		return sweep.Output{}, err
 	}
-	return p.read(index)
+	at, ok := p.offset(index)
+	if !ok {
+		return sweep.Output{}, nil
+	}
+	f, err := os.Open(p.path)
+	if err != nil {
+		return sweep.Output{}, err
+	}
+	defer f.Close()
+	o, err := sweep.OutputAt(f, at)
+	if err != nil {
+		return sweep.Output{}, err
+	}
+	return *o, nil
 }
 
 // update indexes the records that were appended since the last call.
@@ -123,25 +189,19 @@ func (p *Packed) update() error {
 		if err != nil {
 			break // the last record is incomplete
 		}
-		p.at[int(o.Index)] = p.size
+		if missing := int(o.Index) + 1 - len(p.at); missing > 0 {
+			p.at = append(p.at, make([]int64, missing)...)
+		}
+		p.at[o.Index] = 1 + p.size
 		p.size += o.Size()
 	}
 	return nil
 }
 
-func (p *Packed) read(index int) (sweep.Output, error) {
-	at, ok := p.at[index]
-	if !ok {
-		return sweep.Output{}, nil
+// offset returns the position of a task's newest record, and reports whether it has one.
+func (p *Packed) offset(index int) (int64, bool) {
+	if index >= len(p.at) || p.at[index] == 0 {
+		return 0, false
 	}
-	f, err := os.Open(p.path)
-	if err != nil {
-		return sweep.Output{}, err
-	}
-	defer f.Close()
-	o, err := sweep.OutputAt(f, at)
-	if err != nil {
-		return sweep.Output{}, err
-	}
-	return *o, nil
+	return p.at[index] - 1, true
 }

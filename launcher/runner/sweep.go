@@ -38,7 +38,8 @@ type sweepRun struct {
 	remaining int          // number of tasks that an earlier run left unfinished, at least 1; 0 in a first run
 	before    int          // number of tasks that an earlier run completed
 
-	discarded map[int]tasks.Row // new rows for the tasks of the guests that a rerun distrusts
+	saved     *results.SavedTable // the rows of an earlier run, until dir is opened; nil in a first run
+	discarded map[int]tasks.Row   // new rows for the tasks of the guests that a rerun distrusts
 
 	files  map[string]ownFile // the files that are sent only to their own tasks, by the --each value that names them
 	shared map[string]string  // for --each files that every task gets, the argument that refers to the file, by --each value
@@ -86,14 +87,13 @@ func (j *jobRun) checkSweep() (err error) {
 		}
 	}
 	if want.EarlierRun != "" {
-		remaining, err := results.Remaining(want.Out, s.tasks)
-		if err != nil {
+		if s.saved, err = results.ReadTable(want.Out, s.tasks); err != nil {
 			return err
 		}
 		if s.discarded, err = s.distrusted(); err != nil {
 			return err
 		}
-		s.remaining = max(1, remaining+len(s.discarded))
+		s.remaining = max(1, s.tasks.Count()-s.saved.Count(tasks.Done)+len(s.discarded))
 		// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original
 		// ranks.
 		if !want.Resume {
@@ -124,7 +124,13 @@ func (j *jobRun) checkSweep() (err error) {
 // open opens the results directory, which may hold results of an earlier run, and determines which tasks
 // to run.
 func (s *sweepRun) open() (err error) {
-	if s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask); err != nil {
+	if s.saved != nil {
+		s.dir, err = s.saved.Open(s.j.out.Path, s.j.job.Umask)
+		s.saved = nil
+	} else {
+		s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask)
+	}
+	if err != nil {
 		return err
 	}
 	if len(s.discarded) > 0 {
@@ -323,7 +329,7 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 		names = append(names, bundles[i].placed...)
 	}
 	syncErr := s.j.sink.Sync(names...)
-	rows := make(map[int]tasks.Row)
+	rows := make(map[int]tasks.Row, len(list[0].Bundle.Ended))
 	events := make([]record.TasksEnded, len(list))
 	for i, b := range bundles {
 		if syncErr != nil {
@@ -376,7 +382,7 @@ func (s *sweepRun) attempt(t *wire.TaskEnd) record.TaskEnded {
 // ended adds the task table rows for a bundle of results to rows, and returns the event that reports those
 // tasks. If the results could not be downloaded and remain on another host, it adds no rows.
 func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks.Row) record.TasksEnded {
-	event := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: []record.TaskEnded{}}
+	event := record.TasksEnded{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: make([]record.TaskEnded, 0, len(e.Bundle.Ended))}
 	if e.Peer.Role == wire.RoleHub { // the hub only held the results; the tasks ran elsewhere
 		event.Host = e.Bundle.Host
 	}

@@ -216,9 +216,13 @@ func readPack(path string, all map[uint32]taskOutput) error {
 }
 
 // placeTask moves or creates a task's directory in the output directory, and reports whether the task has
-// a directory. It may be called again after an error.
-func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber) (bool, error) {
-	one, dir, umask := b.outputs[t.Index], b.taskDir(t.Index), s.j.job.Umask
+// a directory. If mayExist is false, the task has no older directory. It may be called again after an error.
+func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber, mayExist bool) (bool, error) {
+	one := b.outputs[t.Index]
+	if s.packs() && !one.hasDir && !mayExist {
+		return false, nil
+	}
+	dir, umask := b.taskDir(t.Index), s.j.job.Umask
 	if s.packs() || one.Attempt == 0 { // a task that did not start has no packed outputs
 		return one.hasDir, s.dir.Place(int(t.Index), dir)
 	}
@@ -283,10 +287,11 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	b.set.Tasks = s.numbers(e.Bundle.Ended)
 	rest := b.set.Tasks
 	err := s.j.sink.Retry(s.j.work, func() (int64, error) {
+		mayExist := !s.packs() || s.dir.MayHaveTaskDirs()
 		for ; len(rest) > 0; rest = rest[1:] {
 			t := rest[0]
 			s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
-			hasDir, err := s.placeTask(b, t)
+			hasDir, err := s.placeTask(b, t, mayExist)
 			if err != nil {
 				return 0, staging.DestinationError(err)
 			}
@@ -384,26 +389,37 @@ func lastLine(path string) (line string, any bool) {
 // print emits the stdout and stderr of the tasks, one complete task after another. It skips the checks of
 // --verify, because the guest's output of those tasks was printed.
 func (s *sweepRun) print(e core.TasksDone, b *receivedBundle) {
-	ended := e.Bundle.Ended
-	for i := range ended {
-		one := b.outputs[ended[i].Index]
-		if !one.printed || slices.Contains(e.Checks, ended[i].Index) {
+	var short []record.OutputWritten // emitted together, because each call waits for another goroutine
+	for _, t := range e.Bundle.Ended {
+		one := b.outputs[t.Index]
+		if !one.printed || slices.Contains(e.Checks, t.Index) {
 			continue
 		}
-		number := s.tasks.Number(int(ended[i].Index))
-		for _, out := range []struct {
-			name record.Stream
-			text []byte
-		}{{record.Stdout, one.Stdout}, {record.Stderr, one.Stderr}} {
-			w := taskWriter{s.j.events, number, out.name}
-			if len(out.text) > 0 {
-				w.Write(out.text) //nolint:errcheck // it never fails
-			} else if f, err := os.Open(filepath.Join(s.j.out.Path, tasks.Name(number), string(out.name))); err == nil {
-				io.Copy(w, f) //nolint:errcheck // the user has the file
-				f.Close()
+		number := s.tasks.Number(int(t.Index))
+		for _, out := range []record.OutputWritten{
+			{Rank: number, Task: true, Stream: record.Stdout, Data: one.Stdout},
+			{Rank: number, Task: true, Stream: record.Stderr, Data: one.Stderr},
+		} {
+			if len(out.Data) > 0 {
+				short = append(short, out)
+			} else if one.hasDir {
+				s.j.events.Output(short...)
+				short = short[:0]
+				s.printFile(number, out.Stream)
 			}
 		}
 	}
+	s.j.events.Output(short...)
+}
+
+// printFile emits an output of a task from the task's directory, if it is there.
+func (s *sweepRun) printFile(number int, stream record.Stream) {
+	f, err := os.Open(filepath.Join(s.j.out.Path, tasks.Name(number), string(stream)))
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	io.Copy(taskWriter{s.j.events, number, stream}, f) //nolint:errcheck // the user has the file
 }
 
 // A taskWriter emits the data written to it as output events of a task.

@@ -81,8 +81,11 @@ func (s *sweepRun) unverified() map[string][]uint32 {
 func (s *sweepRun) verify(e core.TasksDone, b *receivedBundle) {
 	for i := range e.Bundle.Ended {
 		t := &e.Bundle.Ended[i]
+		if !slices.Contains(e.Checks, t.Index) {
+			continue
+		}
 		row := s.dir.Row(int(t.Index))
-		if !slices.Contains(e.Checks, t.Index) || !wire.IsGuest(row.Site) {
+		if !wire.IsGuest(row.Site) {
 			continue
 		}
 		again := record.TasksAgain{Site: row.Site, Host: row.Host, Tasks: 1, Numbers: []int{s.tasks.Number(int(t.Index))}, Reason: "--verify", Verify: true}
@@ -233,13 +236,9 @@ func (s *sweepRun) distrusted() (map[int]tasks.Row, error) {
 	if len(s.j.job.Distrust) == 0 {
 		return nil, nil
 	}
-	table, err := results.ReadTable(s.j.job.Out, s.tasks)
-	if err != nil {
-		return nil, err
-	}
 	bySite := make(map[string][]int)
 	for i := range s.tasks.Count() {
-		site := table.Row(i).Site
+		site := s.saved.Row(i).Site
 		bySite[site] = append(bySite[site], i)
 	}
 	rows := make(map[int]tasks.Row)

@@ -101,10 +101,12 @@ func (b *Binary) gzip() ([]byte, error) {
 		return nil, err
 	}
 	defer r.Close()
-	content, err := io.ReadAll(io.LimitReader(r, maxSize+1))
-	if err != nil {
+	// The buffers are allocated once, because growing them would triple the launcher's peak memory.
+	buf := bytes.NewBuffer(make([]byte, 0, min(b.Size, maxSize)+bytes.MinRead))
+	if _, err := buf.ReadFrom(io.LimitReader(r, maxSize+1)); err != nil {
 		return nil, fmt.Errorf("read pilot binary %s: %w", b.Path, err)
 	}
+	content := buf.Bytes()
 	sum := sha256.Sum256(content)
 	if hex.EncodeToString(sum[:]) != b.Digest {
 		return nil, fmt.Errorf("pilot binary %s changed while it was in use", b.Path)
@@ -125,6 +127,7 @@ func (b *Binary) gzip() ([]byte, error) {
 // compress returns content in the gzip format.
 func compress(content []byte) []byte {
 	var out bytes.Buffer
+	out.Grow(len(content) / 2)
 	// Use the fastest compression level, because the first worker waits for the compression. For a pilot
 	// that compresses to 8 MB, BestSpeed takes 0.2 s. Level 6 takes 0.8 s and saves 6 % of the bytes,
 	// which pays off only on links slower than 6 Mbit/s.

@@ -64,7 +64,7 @@ func cacheDir(dir string) (string, error) {
 func storeCompressed(path string, packed []byte) {
 	sum := sha256.Sum256(packed)
 	_ = store(path, func(w io.Writer) error { // best effort: the next run compresses the binary again
-		_, err := w.Write(slices.Concat(sum[:], packed))
+		_, err := io.Copy(w, io.MultiReader(bytes.NewReader(sum[:]), bytes.NewReader(packed)))
 		return err
 	})
 }

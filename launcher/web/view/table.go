@@ -82,7 +82,7 @@ func (in *interner[T]) id(value T) int32 {
 type table struct {
 	sweep   *tasks.Sweep
 	rows    []row
-	indices map[int]int // by task number; built only if the numbers are not consecutive
+	index   func(number int) int // returns the index of the task with a number, or -1
 	count   [stateCount]int
 	retries map[int]int // number of discarded attempts, by index
 	params  []*param
@@ -128,6 +128,7 @@ const (
 func newTable(sweep *tasks.Sweep) *table {
 	t := &table{
 		sweep:    sweep,
+		index:    sweep.Indexer(),
 		rows:     make([]row, sweep.Count()),
 		places:   newInterner[Place](),
 		reasons:  newInterner[string](),
@@ -171,27 +172,6 @@ func parseNumber(text string) float64 {
 		return math.NaN()
 	}
 	return x
-}
-
-// index returns the index of the task with the given number, or -1.
-func (t *table) index(number int) int {
-	numbers := t.sweep.Numbers
-	if len(numbers) == 0 {
-		return t.sweep.Index(number)
-	}
-	if i := number - numbers[0]; i >= 0 && i < len(numbers) && numbers[i] == number {
-		return i
-	}
-	if t.indices == nil {
-		t.indices = make(map[int]int, len(numbers))
-		for i, n := range numbers {
-			t.indices[n] = i
-		}
-	}
-	if i, ok := t.indices[number]; ok {
-		return i
-	}
-	return -1
 }
 
 // set replaces the row of a task. It does nothing if index is negative.

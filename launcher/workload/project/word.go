@@ -18,7 +18,14 @@ func (p *Project) AddArg(word string) string { return p.word(word, p.path) }
 
 // Existing is like [Project.AddArg], but it only recognizes the paths of existing files. For an argument
 // without a directory it makes no system call, so it can be called for each of many tasks.
-func (p *Project) Existing(word string) string { return p.word(word, p.existing) }
+func (p *Project) Existing(word string) string {
+	// Most arguments of a sweep's tasks are plain values, and there may be millions of them.
+	isSeparator := func(r rune) bool { return r == '=' || r == ',' || r == '/' || r == '.' }
+	if !strings.ContainsFunc(word, isSeparator) && !p.existsLocally(word) {
+		return word
+	}
+	return p.word(word, p.existing)
+}
 
 // pathPrefix matches a prefix, such as @ or -I, that may come directly before a path.
 var pathPrefix = lazyregexp.New(`^(@|-[A-Za-z])[^/.]*[/.]`)

@@ -149,9 +149,12 @@ func (c *Command) Varies() bool {
 	return slices.ContainsFunc(c.words, func(w []part) bool { return len(w) > 1 || w[0].placeholder != noPlaceholder })
 }
 
-var pathLike = lazyregexp.New(`/|\.[A-Za-z]`)
+var extension = lazyregexp.New(`\.[A-Za-z]`)
 
-func mayBePath(text string) bool { return pathLike.MatchString(text) }
+// mayBePath is called for each task, so it avoids the regular expression where it can.
+func mayBePath(text string) bool {
+	return strings.Contains(text, "/") || strings.Contains(text, ".") && extension.MatchString(text)
+}
 
 // Unused returns the parameters of --grid that the command does not use.
 func (c *Command) Unused() (names []string) {
@@ -174,20 +177,20 @@ func (c *Command) Args(index int) []string {
 }
 
 func (c *Command) word(i, index int, values []string) string {
-	var b strings.Builder
+	text := "" // most arguments have one part, which is then not copied
 	for _, p := range c.words[i] {
 		switch p.placeholder {
 		case noPlaceholder:
-			b.WriteString(p.text)
+			text += p.text
 		case numberPlaceholder:
-			b.WriteString(strconv.Itoa(c.sweep.Number(index)))
+			text += strconv.Itoa(c.sweep.Number(index))
 		case arrayPlaceholder:
-			b.WriteString(c.sweep.paddedNumber(index))
+			text += c.sweep.paddedNumber(index)
 		default:
-			b.WriteString(values[p.placeholder])
+			text += values[p.placeholder]
 		}
 	}
-	return b.String()
+	return text
 }
 
 // Task returns the number, arguments and inputs that are specific to the task with the given index, for

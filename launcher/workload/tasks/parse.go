@@ -129,17 +129,24 @@ func (s *Sweep) array(text string) error {
 	if err := checkTaskCount(n); err != nil {
 		return fmt.Errorf("%s: %w", text, err)
 	}
-	seen := make(map[int]bool, n.Int64())
+	var seen map[int]bool // nil if no number can be repeated
+	if len(s.Numbers) > 0 || len(spans) > 1 {
+		seen = make(map[int]bool, n.Int64())
+	}
 	for _, n := range s.Numbers {
 		seen[n] = true
 	}
+	s.Numbers = slices.Grow(s.Numbers, int(n.Int64())-len(s.Numbers))
 	for _, one := range spans {
 		for n := int(one.first); n <= int(one.last); n += int(one.step) {
-			if !seen[n] { // as in batch schedulers, a repeated number is one task
-				seen[n] = true
-				s.Numbers = append(s.Numbers, n)
-				s.pad(one.width)
+			if seen[n] { // as in batch schedulers, a repeated number is one task
+				continue
 			}
+			if seen != nil {
+				seen[n] = true
+			}
+			s.Numbers = append(s.Numbers, n)
+			s.pad(one.width)
 		}
 	}
 	return nil

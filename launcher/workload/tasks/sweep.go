@@ -82,6 +82,30 @@ func (s *Sweep) Index(number int) int {
 	return number - 1
 }
 
+// Indexer returns a function like [Sweep.Index] that is fast if it is called for many tasks. The function is
+// not safe for concurrent use.
+func (s *Sweep) Indexer() func(number int) int {
+	if len(s.Numbers) == 0 {
+		return s.Index
+	}
+	var indices map[int]int // only needed if the numbers are not consecutive
+	return func(number int) int {
+		if i := number - s.Numbers[0]; i >= 0 && i < len(s.Numbers) && s.Numbers[i] == number {
+			return i
+		}
+		if indices == nil {
+			indices = make(map[int]int, len(s.Numbers))
+			for i, n := range s.Numbers {
+				indices[n] = i
+			}
+		}
+		if i, ok := indices[number]; ok {
+			return i
+		}
+		return -1
+	}
+}
+
 // Values returns the values of a task's parameters, in the order of Params.
 func (s *Sweep) Values(index int) []string {
 	values := make([]string, len(s.Params))

@@ -56,38 +56,48 @@ type Row struct {
 // A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
 // CSV. Each line has all values of its task, so a single line can replace an older one.
 type Table struct {
-	sweep *Sweep
-	rows  []Row // one row for each task, by task index
-	count map[State]int
+	sweep      *Sweep
+	rows       rows
+	done       int
+	failed     int
+	hasObjects bool // some result may be a JSON object
 }
 
 // NewTable returns the table of a sweep in which no task has run.
-func NewTable(s *Sweep) *Table {
-	return &Table{sweep: s, rows: make([]Row, s.Count()), count: map[State]int{}}
-}
+func NewTable(s *Sweep) *Table { return &Table{sweep: s, rows: newRows(s.Count())} }
 
 // Row returns the outcome of the task with the given index.
-func (t *Table) Row(index int) Row {
-	r := t.rows[index]
-	if r.State == "" {
-		r.State = Waiting
-	}
-	return r
-}
+func (t *Table) Row(index int) Row { return t.rows.get(index) }
+
+// State returns the state of the task with the given index. It is faster than [Table.Row].
+func (t *Table) State(index int) State { return t.rows.state(index) }
 
 // Set replaces the row of the task with the given index.
 func (t *Table) Set(index int, r Row) {
-	t.count[t.rows[index].State]--
-	t.count[r.State]++
-	t.rows[index] = r
+	t.count(t.State(index), -1)
+	t.count(r.State, +1)
+	t.rows.set(index, r)
+	t.hasObjects = t.hasObjects || strings.Contains(r.Result, "{")
+}
+
+func (t *Table) count(s State, n int) {
+	switch s {
+	case Done:
+		t.done += n
+	case Failed:
+		t.failed += n
+	}
 }
 
 // Count returns the number of tasks in state s.
 func (t *Table) Count(s State) int {
-	if s == Waiting {
-		return len(t.rows) - t.count[Done] - t.count[Failed]
+	switch s {
+	case Done:
+		return t.done
+	case Failed:
+		return t.failed
 	}
-	return t.count[s]
+	return t.sweep.Count() - t.done - t.failed
 }
 
 // head returns the column names, without those for keys.
@@ -107,9 +117,12 @@ func (t *Table) head() []string {
 // are ordered by the first task that has them, so the order does not depend on when the tasks ended. Keys
 // also reports whether it omitted any, because of [MaxKeys] or [MaxKeyLength].
 func (t *Table) Keys() (keys []string, omitted bool) {
+	if !t.hasObjects {
+		return nil, false
+	}
 	seen := make(map[string]bool)
-	for i := range t.rows {
-		for _, f := range Fields(t.rows[i].Result) {
+	for i := range t.sweep.Count() {
+		for _, f := range Fields(t.Row(i).Result) {
 			switch {
 			case seen[f.Key]:
 			case len(keys) == MaxKeys || len(f.Key) > MaxKeyLength:
@@ -133,46 +146,63 @@ func (t *Table) appendHead(b []byte, keys []string) []byte {
 		}
 		head = append(head, name)
 	}
-	return appendLine(b, head)
+	return append(appendCells(appendCell(b, head[0]), head[1:]...), '\n')
 }
 
 // AppendRow appends the CSV line of the task with the given index to b. The line lacks the columns for keys,
 // whose values are all in the column "result".
-func (t *Table) AppendRow(b []byte, index int) []byte { return appendLine(b, t.cells(nil, index)) }
-
-// cells appends a task's values for the columns that [Table.head] returns.
-func (t *Table) cells(list []string, index int) []string {
-	r := t.Row(index)
-	var exit, seconds, cpu, memory string
-	if r.State != Waiting {
-		exit, seconds = strconv.Itoa(r.Exit), strconv.FormatFloat(r.Seconds, 'f', 3, 64)
-	}
-	if r.CPU > 0 {
-		cpu = strconv.FormatFloat(r.CPU, 'f', -1, 64)
-	}
-	if r.Memory > 0 {
-		memory = strconv.FormatInt(r.Memory, 10)
-	}
-	list = append(list, strconv.Itoa(t.sweep.Number(index)))
-	list = append(list, t.sweep.Values(index)...)
-	return append(list, string(r.State), exit, seconds, r.Site, r.Host, r.Result, cpu, memory)
+func (t *Table) AppendRow(b []byte, index int) []byte {
+	return append(t.appendRow(b, index, t.Row(index)), '\n')
 }
 
-// appendLine appends one line of CSV, quoted according to RFC 4180.
-func appendLine(b []byte, fields []string) []byte {
-	for i, f := range fields {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		if f == "" || !strings.ContainsAny(f, "\",\r\n") && f[0] != ' ' && f[len(f)-1] != ' ' {
-			b = append(b, f...)
-			continue
-		}
-		b = append(b, '"')
-		b = append(b, strings.ReplaceAll(f, `"`, `""`)...)
-		b = append(b, '"')
+// appendRow appends a task's values for the columns that [Table.head] returns.
+func (t *Table) appendRow(b []byte, index int, r Row) []byte {
+	b = strconv.AppendInt(b, int64(t.sweep.Number(index)), 10)
+	b = appendCells(b, t.sweep.Values(index)...)
+	b = append(append(b, ','), r.State...)
+	if r.State == Waiting {
+		b = append(b, ",,"...)
+	} else {
+		b = strconv.AppendInt(append(b, ','), int64(r.Exit), 10)
+		b = strconv.AppendFloat(append(b, ','), r.Seconds, 'f', 3, 64)
 	}
-	return append(b, '\n')
+	b = append(appendCells(b, r.Site, r.Host, r.Result), ',')
+	if r.CPU > 0 {
+		b = strconv.AppendFloat(b, r.CPU, 'f', -1, 64)
+	}
+	b = append(b, ',')
+	if r.Memory > 0 {
+		b = strconv.AppendInt(b, r.Memory, 10)
+	}
+	return b
+}
+
+// appendCells appends cells to a line of CSV, each after a comma.
+func appendCells(b []byte, cells ...string) []byte {
+	for _, cell := range cells {
+		b = appendCell(append(b, ','), cell)
+	}
+	return b
+}
+
+// appendCell appends one cell, quoted according to RFC 4180.
+func appendCell(b []byte, cell string) []byte {
+	if !needsQuotes(cell) {
+		return append(b, cell...)
+	}
+	b = append(b, '"')
+	b = append(b, strings.ReplaceAll(cell, `"`, `""`)...)
+	return append(b, '"')
+}
+
+func needsQuotes(cell string) bool {
+	for i := range len(cell) { // several times faster than strings.ContainsAny for short cells
+		switch cell[i] {
+		case '"', ',', '\r', '\n':
+			return true
+		}
+	}
+	return strings.HasPrefix(cell, " ") || strings.HasSuffix(cell, " ")
 }
 
 // Write writes the whole table.
@@ -183,17 +213,16 @@ func (t *Table) Write(w io.Writer) error {
 	for i, key := range keys {
 		position[key] = i
 	}
-	var cells []string
 	values := make([]string, len(keys))
-	for i := range t.rows {
+	for i := range t.sweep.Count() {
+		row := t.Row(i)
 		clear(values)
-		for _, f := range Fields(t.rows[i].Result) {
+		for _, f := range Fields(row.Result) {
 			if at, ok := position[f.Key]; ok {
 				values[at] = f.Value
 			}
 		}
-		cells = append(t.cells(cells[:0], i), values...)
-		b = appendLine(b, cells)
+		b = append(appendCells(t.appendRow(b, i, row), values...), '\n')
 		if len(b) > 64<<10 {
 			if _, err := w.Write(b); err != nil {
 				return err
@@ -208,19 +237,13 @@ func (t *Table) Write(w io.Writer) error {
 // Read parses the rows of a table, with or without the header line. A later row of a task replaces an
 // earlier one. A last line without a newline comes from an interrupted write and is ignored. The columns
 // for keys are ignored too, because they repeat the column "result".
-func (t *Table) Read(data []byte) error {
-	data = data[:bytes.LastIndexByte(data, '\n')+1]
-	r := csv.NewReader(bytes.NewReader(data))
+func (t *Table) Read(in io.Reader) error {
+	r := csv.NewReader(&completeLines{r: in})
 	head := t.head()
 	r.FieldsPerRecord = -1
 	r.ReuseRecord = true
 	state := 1 + len(t.sweep.Params)
-	indices := make(map[int]int)
-	if t.sweep.Numbers != nil {
-		for i, n := range t.sweep.Numbers {
-			indices[n] = i
-		}
-	}
+	indexOf := t.sweep.Indexer()
 	for {
 		f, err := r.Read()
 		if errors.Is(err, io.EOF) {
@@ -241,15 +264,8 @@ func (t *Table) Read(data []byte) error {
 			return fmt.Errorf("%s: task %q: %w", TableName, f[0], csv.ErrFieldCount)
 		}
 		number, err := strconv.Atoi(f[0])
-		index := number - 1
-		if t.sweep.Numbers != nil {
-			i, ok := indices[number]
-			index = i
-			if !ok {
-				index = -1
-			}
-		}
-		if err != nil || index < 0 || index >= len(t.rows) {
+		index := indexOf(number)
+		if err != nil || index < 0 {
 			return fmt.Errorf("%s: the sweep has no task %q", TableName, f[0])
 		}
 		row := Row{State: State(f[state]), Site: f[state+3], Host: f[state+4], Result: f[state+5]}
@@ -265,6 +281,26 @@ func (t *Table) Read(data []byte) error {
 		}
 		t.Set(index, row)
 	}
+}
+
+// completeLines is a reader that omits the bytes after the last newline of r.
+type completeLines struct {
+	r        io.Reader
+	buf      bytes.Buffer
+	complete int // bytes at the start of buf that end with a newline
+}
+
+func (c *completeLines) Read(p []byte) (int, error) {
+	for c.complete == 0 {
+		n, err := io.CopyN(&c.buf, c.r, 64<<10)
+		if n == 0 || err != nil && !errors.Is(err, io.EOF) {
+			return 0, err
+		}
+		c.complete = bytes.LastIndexByte(c.buf.Bytes(), '\n') + 1
+	}
+	n := copy(p, c.buf.Next(min(len(p), c.complete)))
+	c.complete -= n
+	return n, nil
 }
 
 // parseNumbers sets the numeric fields of r. The cells start at the column "state".

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -151,14 +152,14 @@ func TestTable(t *testing.T) {
 
 	// The last row of a task wins, and a truncated line is ignored.
 	again := tasks.NewTable(s)
-	if err := again.Read([]byte(want)); err != nil {
+	if err := again.Read(strings.NewReader(want)); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := again.Row(1), table.Row(1); got != want {
 		t.Errorf("got row %+v, want %+v", got, want)
 	}
 	// Earlier versions wrote no columns after "result".
-	if err := again.Read([]byte("task,lr,note,state,exit,seconds,site,host,result\n3,0.2,plain,done,0,2.000,lab,pc2,0.7\n4,0.2,plain,fail")); err != nil {
+	if err := again.Read(strings.NewReader("task,lr,note,state,exit,seconds,site,host,result\n3,0.2,plain,done,0,2.000,lab,pc2,0.7\n4,0.2,plain,fail")); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := again.Row(2), (tasks.Row{State: tasks.Done, Seconds: 2, Site: "lab", Host: "pc2", Result: "0.7"}); got != want {
@@ -168,9 +169,42 @@ func TestTable(t *testing.T) {
 		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
 	}
 	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c\n", "1,0.1,plain,lost,0,1,a,b,c\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c\n"} {
-		if err := again.Read([]byte(bad)); err == nil {
+		if err := again.Read(strings.NewReader(bad)); err == nil {
 			t.Errorf("Read(%q) succeeded, want an error", bad)
 		}
+	}
+}
+
+// A large table has many blocks of rows, and is read in many pieces.
+func TestLargeTable(t *testing.T) {
+	s, err := tasks.Parse(tasks.Flags{Array: []string{"9000-11999,1-6000:2"}}, tasks.Files{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := func(i int) tasks.Row {
+		r := tasks.Row{State: tasks.Done, Seconds: float64(i) / 8, Site: "lab", Host: strconv.Itoa(i % 7), Result: strings.Repeat("x\n", i%50), Memory: int64(i) << 24}
+		if i%1000 == 0 {
+			r.State, r.Exit, r.Result = tasks.Failed, -i, strings.Repeat("y", 70*i)
+		}
+		return r
+	}
+	table := tasks.NewTable(s)
+	for i := range s.Count() {
+		table.Set(i, tasks.Row{State: tasks.Failed, Result: "replaced"})
+		table.Set(i, row(i))
+	}
+	var b strings.Builder
+	again := tasks.NewTable(s)
+	if err := errors.Join(table.Write(&b), again.Read(strings.NewReader(b.String()+"1,waiting,,,,,,,"))); err != nil {
+		t.Fatal(err)
+	}
+	for i := range s.Count() {
+		if got := again.Row(i); got != row(i) {
+			t.Fatalf("row %d is %.200v, want %.200v", i, got, row(i))
+		}
+	}
+	if got := table.Count(tasks.Failed); got != 6 {
+		t.Errorf("%d tasks have failed, want 6", got)
 	}
 }
 
@@ -207,13 +241,13 @@ func FuzzTable(f *testing.F) {
 	f.Add(`5,done,0,1.000,a,b,"{""task"":""\n""}",0.5,1000,x` + "\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		one := tasks.NewTable(s)
-		if one.Read([]byte(text)) != nil {
+		if one.Read(strings.NewReader(text)) != nil {
 			return
 		}
 		var b, c strings.Builder
 		one.Write(&b)
 		two := tasks.NewTable(s)
-		if err := two.Read([]byte(b.String())); err != nil {
+		if err := two.Read(strings.NewReader(b.String())); err != nil {
 			t.Fatalf("%q: %v", b.String(), err)
 		}
 		if two.Write(&c); b.String() != c.String() {

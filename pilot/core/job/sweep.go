@@ -149,8 +149,7 @@ func (s *Sweep) remaining() int {
 	if !s.tasks.Stopped().IsZero() {
 		return 0
 	}
-	sum := s.tasks.Summary()
-	return min(s.p.spec.Want, sum.Waiting+sum.Assigned)
+	return min(s.p.spec.Want, s.tasks.Unanswered())
 }
 
 func (s *Sweep) uses(node wire.NodeID) bool { return s.tasks.Busy(node) }

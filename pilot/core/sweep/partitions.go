@@ -49,7 +49,6 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 	// A task stays in its site's share if there is room, because its input files may already be at that
 	// site.
 	room := Divide(free, weights)
-	var rest []*task
 	for i := len(d.tasks) - 1; i >= 0; i-- {
 		switch t := &d.tasks[i]; {
 		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
@@ -59,12 +58,18 @@ func (d *Dispatcher) Partitions(names []string, weights []int, near []string) []
 		case t.partition > 0 && room[t.partition-1] > 0:
 			room[t.partition-1]--
 		default:
-			t.partition, rest = 0, append(rest, t)
+			t.partition = 0
 		}
 	}
+	next := len(d.tasks) - 1
 	for site, n := range room {
-		for ; n > 0 && len(rest) > 0; n-- {
-			rest[0].partition, rest = uint16(site+1), rest[1:]
+		for ; n > 0 && next >= 0; next-- {
+			t := &d.tasks[next]
+			isFree := t.state == taskWaiting || t.state == taskAssigned && sites[t.pilot] == stopsWithLauncher
+			if isFree && t.partition == 0 {
+				t.partition = uint16(site + 1)
+				n--
+			}
 		}
 	}
 	var bits []uint32

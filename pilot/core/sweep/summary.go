@@ -14,6 +14,16 @@ func (d *Dispatcher) uncountFailure(i uint32) {
 	}
 }
 
+// Unanswered returns the number of tasks that wait or are assigned. Unlike [Dispatcher.Summary], it does not
+// visit every task.
+func (d *Dispatcher) Unanswered() int {
+	n := d.waiting()
+	for _, p := range d.active {
+		n += p.assigned
+	}
+	return n
+}
+
 // Summary counts the tasks of a sweep by state.
 type Summary struct {
 	Tasks      int // total number of tasks to run
