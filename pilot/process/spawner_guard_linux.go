@@ -1,6 +1,7 @@
 package process
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -145,17 +146,36 @@ func closeAll(files []*os.File) {
 
 // replyWait is how long awaitBriefly waits for a new worker's first reply. Most programs of large sweeps
 // have exited by then.
-const replyWait = 2 * time.Millisecond
+const replyWait = startReportDelay
 
 // awaitBriefly waits briefly for a reply while bypassing the Go scheduler; see [wait]. The runtime's
-// poller is slower, and would account for a quarter of all the work for a short worker.
-func (g *guard) awaitBriefly() {
+// poller is slower, and would account for a quarter of all the work for a short worker. awaitBriefly
+// reports whether a read would not block.
+func (g *guard) awaitBriefly() (ready bool) {
 	rc, err := g.replies.SyscallConn()
-	if err == nil {
-		rc.Control(func(fd uintptr) { //nolint:errcheck // the next read reports any error
-			wait([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, replyWait) //nolint:errcheck // the next read reports any error
-		})
+	if err != nil {
+		return false
 	}
+	rc.Control(func(fd uintptr) { //nolint:errcheck // the next read reports any error
+		n, _ := wait([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, replyWait)
+		ready = n > 0
+	})
+	return ready
+}
+
+// awaitStart reads replies until the guard has reported that p has started or was refused. It kills the
+// guard if ctx ends first. The caller holds g.reading.
+func (g *guard) awaitStart(ctx context.Context, p *Process, timeout time.Duration) (err error) {
+	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })
+	g.replies.SetReadDeadline(time.Now().Add(timeout))
+	defer g.replies.SetReadDeadline(time.Time{})
+	for !p.link.reported && err == nil {
+		err = g.read(p)
+	}
+	if !stop() && err == nil && !p.link.ended {
+		return ctx.Err()
+	}
+	return err
 }
 
 // read waits for replies and handles them. The caller holds g.reading.

@@ -95,14 +95,11 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 
 	// This goroutine now holds g.reading. It reads the replies itself, because passing them on from
 	// another goroutine would wake a thread.
-	stop := context.AfterFunc(ctx, func() { g.end(ctx.Err()) })
-	g.replies.SetReadDeadline(time.Now().Add(k.sup.cfg.StartTimeout))
-	g.awaitBriefly()
-	for !p.link.reported && err == nil {
+	if g.awaitBriefly() {
 		err = g.read(p)
 	}
-	if !stop() && err == nil && !p.link.ended {
-		err = ctx.Err()
+	if err == nil && !p.link.reported {
+		err = g.awaitStart(ctx, p, k.sup.cfg.StartTimeout)
 	}
 	switch {
 	case err != nil:
@@ -129,7 +126,6 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 
 // follow reads the guard's replies until the process has ended.
 func (k *spawner) follow(g *guard, p *Process) {
-	g.replies.SetReadDeadline(time.Time{})
 	for !p.link.ended {
 		if err := g.read(p); err != nil {
 			g.end(err)
@@ -225,13 +221,15 @@ type outputPipe struct {
 	to io.Writer
 }
 
-var drainBuffers = sync.Pool{New: func() any { return new([pipeMin]byte) }}
+type outputBuffer [32 << 10]byte
+
+var outputBuffers = sync.Pool{New: func() any { return new(outputBuffer) }}
 
 // drain copies the data that is in the pipe after the process has ended. It does not wait for the
 // end of the file, because an unrelated process may have received the write end.
 func (o outputPipe) drain() {
-	buf := drainBuffers.Get().(*[pipeMin]byte)
-	defer drainBuffers.Put(buf)
+	buf := outputBuffers.Get().(*outputBuffer)
+	defer outputBuffers.Put(buf)
 	left, err := unix.IoctlGetInt(o.fd, unix.TIOCINQ)
 	for err == nil && left > 0 {
 		n, _ := unix.Read(o.fd, buf[:])
@@ -252,11 +250,20 @@ func (o outputPipe) copyUntilDone(p *Process) *os.File {
 	})
 	p.copying.Go(func() {
 		defer f.Close()
-		if _, err := io.Copy(o.to, f); errors.Is(err, os.ErrDeadlineExceeded) {
+		if errors.Is(copyOutput(o.to, f), os.ErrDeadlineExceeded) {
 			o.drain()
 		}
 	})
 	return f
+}
+
+// copyOutput is like [io.Copy], but reuses its buffer. New buffers for each task would make the garbage
+// collector run every few tasks.
+func copyOutput(to io.Writer, from *os.File) error {
+	buf := outputBuffers.Get().(*outputBuffer)
+	defer outputBuffers.Put(buf)
+	_, err := io.CopyBuffer(to, struct{ io.Reader }{from}, buf[:]) // hide WriteTo, which allocates its own buffer
+	return err
 }
 
 // duplicate returns a copy of f's descriptor in blocking mode, which a child expects.
