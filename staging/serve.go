@@ -54,7 +54,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 		most     uint32
 	}
 	var outstanding atomic.Int64
-	wants := make(chan want, maxOutstanding)
+	wants := make(chan *want, maxOutstanding) // pointers, because every stream allocates the whole queue
 	g, ctx := errgroup.WithContext(ctx)
 	w := Watch(ctx, s, ServeIdle)
 	defer w.Stop()
@@ -77,7 +77,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			for _, d := range m.Digests {
 				// Never blocks, because the number of unanswered requests was just checked against the
 				// channel's capacity.
-				wants <- want{m.Job, d, m.Compress, m.MaxSize}
+				wants <- &want{m.Job, d, m.Compress, m.MaxSize}
 			}
 		}
 	})
@@ -91,7 +91,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			lookupErr error = ErrNotHeld
 		)
 		for {
-			var q want
+			var q *want
 			var ok bool
 			if out != nil && len(wants) == 0 {
 				if err := out.Flush(); err != nil {
