@@ -90,7 +90,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	}
 	job := submission.Resolved()
 	if job.Sweep != nil && job.Sweep.Count() > largeSweep {
-		debug.SetGCPercent(25)
+		debug.SetGCPercent(15)
 	}
 	stop := interrupts(screen, asker)
 	defer stop.close()

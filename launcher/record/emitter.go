@@ -61,6 +61,7 @@ func (e *Emitter) Output(pieces ...OutputWritten) {
 	now := time.Now()
 	list := make([]queuedEvent, len(pieces))
 	for i, d := range pieces {
+		d.More = i < len(pieces)-1
 		list[i].event = Event{Time: now, Run: e.run, Data: d}
 	}
 	delivered := make(chan struct{})

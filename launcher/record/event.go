@@ -132,6 +132,7 @@ type OutputWritten struct {
 	Stream  Stream
 	Data    []byte
 	Task    bool // Rank is a task number; a task's output arrives in one piece
+	More    bool // the next event is output too and follows at once, so a writer need not flush; not in the JSON form
 }
 
 // EventType implements [EventData].

@@ -363,8 +363,8 @@ func (s *sweepRun) setRows(rows map[int]tasks.Row) {
 	s.logTable(s.j.sink.Retry(s.j.work, func() (int64, error) { return 0, destinationError(s.dir.Set(rows)) }))
 }
 
-// attempt describes the end of one attempt of a task, without its output.
-func (s *sweepRun) attempt(t *wire.TaskEnd) record.TaskEnded {
+// attempt describes the end of one attempt of a task, without its output. Origin is [clock.Origin].
+func (s *sweepRun) attempt(t *wire.TaskEnd, origin time.Time) record.TaskEnded {
 	one := record.TaskEnded{
 		Task:    s.tasks.Number(int(t.Index)),
 		Exit:    exitOf(t.Exit),
@@ -374,7 +374,7 @@ func (s *sweepRun) attempt(t *wire.TaskEnd) record.TaskEnded {
 		Code:    t.Exit.Why.Code,
 	}
 	if t.Start != 0 {
-		one.Started = roundedSeconds(time.Duration(clock.Origin().Add(t.Start).UnixNano()))
+		one.Started = roundedSeconds(time.Duration(origin.Add(t.Start).UnixNano()))
 	}
 	return one
 }
@@ -391,10 +391,11 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		event.Undelivered = len(e.Bundle.Ended)
 		return event
 	}
+	origin := clock.Origin()
 	for i := range e.Bundle.Ended {
 		t := &e.Bundle.Ended[i]
 		index, text := int(t.Index), b.outputs[t.Index]
-		one := s.attempt(t)
+		one := s.attempt(t, origin)
 		one.Result = text.result
 		row := tasks.Row{
 			State:   tasks.Done,
@@ -500,7 +501,7 @@ func (s *sweepRun) requeue(e core.TasksAgain) {
 			event.Failed++
 		}
 		if e.Reason.Code == wire.ReasonRetry {
-			event.Attempts = append(event.Attempts, s.attempt(&e.Ended[i]))
+			event.Attempts = append(event.Attempts, s.attempt(&e.Ended[i], clock.Origin()))
 		}
 		rows[index] = tasks.Row{State: tasks.Waiting}
 	}

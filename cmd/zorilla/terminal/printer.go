@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -68,7 +69,7 @@ func NewPrinter(s *Screen, o PrinterOptions) *Printer {
 		running:    make(map[int]bool),
 	}
 	p.output = newOutput(s, o.Workers, o.Prefix, p.check)
-	p.tasks = &taskOutput{screen: s, prefix: o.Prefix, failed: p.check}
+	p.tasks = &taskOutput{screen: s, prefix: o.Prefix, failed: p.check, stdout: bufio.NewWriterSize(s.Stdout(), 64<<10)}
 	s.setView(func() []string {
 		p.mu.Lock()
 		defer p.mu.Unlock()

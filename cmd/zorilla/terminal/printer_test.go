@@ -2,6 +2,7 @@ package terminal
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,5 +132,31 @@ func TestSiteLineShowsBusySlots(t *testing.T) {
 	line := p.siteLine(record.SiteChanged{Site: "lab", State: record.SiteUp, Up: 1, Slots: 8, Busy: 7}, false)
 	if !strings.Contains(line, "7") {
 		t.Errorf("got %q, want the number of busy slots", line)
+	}
+}
+
+// writeList is a writer that stores each write.
+type writeList []string
+
+func (l *writeList) Write(p []byte) (int, error) {
+	*l = append(*l, string(p))
+	return len(p), nil
+}
+
+// The outputs of tasks that arrive together are written at once, but never overtaken by standard error.
+func TestTaskOutputsAreJoined(t *testing.T) {
+	var got writeList
+	p := NewPrinter(&Screen{stdout: &got, stderr: &got}, PrinterOptions{Workers: 1})
+	for _, o := range []record.OutputWritten{
+		{Rank: 1, Stream: record.Stdout, Data: []byte("a"), More: true},
+		{Rank: 2, Stream: record.Stdout, Data: []byte("b\n"), More: true},
+		{Rank: 2, Stream: record.Stderr, Data: []byte("c\n"), More: true},
+		{Rank: 3, Stream: record.Stdout, Data: []byte("d\n")},
+	} {
+		o.Task = true
+		p.Event(record.Event{Data: o})
+	}
+	if want := []string{"a\nb\n", "c\n", "d\n"}; !slices.Equal(got, want) {
+		t.Errorf("got the writes %q, want %q", got, want)
 	}
 }

@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"bufio"
 	"cmp"
 	"fmt"
 	"io"
@@ -25,6 +26,7 @@ type taskOutput struct {
 
 	mu      sync.Mutex
 	streams map[record.Stream]*taskStream
+	stdout  *bufio.Writer // joins the outputs of tasks that arrive together
 }
 
 // taskStream is the standard output or standard error of the task that printed last.
@@ -47,15 +49,19 @@ func (o *taskOutput) shows(stream record.Stream) bool {
 }
 
 func (o *taskOutput) Write(e record.OutputWritten) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !e.More {
+		defer o.flush()
+	}
 	if !o.shows(e.Stream) {
 		return
 	}
-	w := o.screen.Stdout()
+	var w io.Writer = o.stdout
 	if e.Stream == record.Stderr {
+		o.flush()
 		w = o.screen.Stderr()
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	s := o.streams[e.Stream]
 	if s == nil || s.task != e.Rank {
 		s.end()
@@ -71,6 +77,14 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 	}
 	s.midLine = e.Data[len(e.Data)-1] != '\n'
 	if _, err := s.Write(e.Data); err != nil && e.Stream == record.Stdout {
+		o.failed(err)
+	}
+}
+
+// flush writes the buffered standard output. The caller must hold o.mu.
+func (o *taskOutput) flush() {
+	if err := o.stdout.Flush(); err != nil {
+		o.stdout.Reset(o.screen.Stdout()) // later writes may succeed
 		o.failed(err)
 	}
 }
@@ -93,6 +107,7 @@ func (o *taskOutput) Close() {
 		s.end()
 	}
 	clear(o.streams)
+	o.flush()
 }
 
 // maxFailures is the number of failed tasks that are reported individually.
