@@ -168,7 +168,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 }
 
 // largeSweep is the number of tasks above which the garbage collector runs more often. By default the heap
-// grows to twice the live data, which is about 100 bytes for each task. That data has few pointers, so
+// grows to twice the live data, which is about 90 bytes for each task. That data has few pointers, so
 // collections are cheap.
 const largeSweep = 250_000
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// rows stores the rows of a table in about 35 bytes each, plus the length of the result. A slice of [Row]
-// would take three times as much, and the garbage collector would scan all of it. The memory of a row that
-// is replaced is not reused.
+// rows stores the rows of a table in about 15 bytes each, plus the length of the result. A slice of [Row]
+// would take six times as much, and the garbage collector would scan all of it. The memory of a row that
+// is replaced is not reused. Times are rounded to microseconds.
 type rows struct {
 	refs   []rowRef // by task index
 	blocks [][]byte // the encoded rows, in the order in which they were set
@@ -39,7 +39,7 @@ func (s *rows) set(index int, r Row) {
 		s.refs[index] = rowRef{}
 		return
 	}
-	const maxNumbers = 4*binary.MaxVarintLen64 + 2*8
+	const maxNumbers = 6 * binary.MaxVarintLen64
 	size := maxNumbers + len(r.Result)
 	if len(s.blocks) == 0 || len(s.blocks[len(s.blocks)-1])+size > blockSize {
 		s.blocks = append(s.blocks, nil)
@@ -49,12 +49,20 @@ func (s *rows) set(index int, r Row) {
 	}
 	b := s.blocks[len(s.blocks)-1]
 	s.refs[index] = rowRef{uint32(len(s.blocks)), uint16(len(b)), uint8(max(0, slices.Index(states[:], r.State)))}
-	for _, n := range [...]int64{int64(r.Exit), r.Memory, int64(s.placeID(place{r.Site, r.Host})), int64(len(r.Result))} {
+	at := s.placeID(place{r.Site, r.Host})
+	for _, n := range [...]int64{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory, int64(at), int64(len(r.Result))} {
 		b = binary.AppendVarint(b, n)
 	}
-	b = binary.LittleEndian.AppendUint64(b, math.Float64bits(r.Seconds))
-	b = binary.LittleEndian.AppendUint64(b, math.Float64bits(r.CPU))
 	s.blocks[len(s.blocks)-1] = append(b, r.Result...)
+}
+
+// toMicros converts seconds to microseconds. It returns 0 for a time that is negative or absurdly long.
+func toMicros(seconds float64) int64 {
+	const maxSeconds = 1e9 // up to here, a float64 has room for six decimals
+	if seconds > 0 && seconds <= maxSeconds {
+		return int64(math.Round(seconds * 1e6))
+	}
+	return 0
 }
 
 func (s *rows) placeID(p place) int {
@@ -78,15 +86,16 @@ func (s *rows) get(index int) Row {
 		b = b[size:]
 		return n
 	}
-	exit, memory, at, length := next(), next(), s.places[next()], next()
+	exit, seconds, cpu, memory := next(), next(), next(), next()
+	at, length := s.places[next()], next()
 	return Row{
 		State:   states[ref.state],
 		Exit:    int(exit),
-		Seconds: math.Float64frombits(binary.LittleEndian.Uint64(b)),
+		Seconds: float64(seconds) / 1e6,
 		Site:    at.site,
 		Host:    at.host,
-		Result:  string(b[16 : 16+length]),
-		CPU:     math.Float64frombits(binary.LittleEndian.Uint64(b[8:])),
+		Result:  string(b[:length]),
+		CPU:     float64(cpu) / 1e6,
 		Memory:  memory,
 	}
 }
