@@ -88,7 +88,7 @@ func firstByte(b *testing.B, cmd *exec.Cmd) time.Duration {
 
 func median(list []time.Duration) time.Duration {
 	list = slices.Sorted(slices.Values(list))
-	return list[len(list)/2]
+	return (list[(len(list)-1)/2] + list[len(list)/2]) / 2
 }
 
 func ms(d time.Duration) float64 { return d.Seconds() * 1e3 }
