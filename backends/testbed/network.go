@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -46,6 +47,11 @@ type port struct {
 	peer   string // interface name at the bridge
 	bridge string
 	addr   netip.Prefix
+}
+
+// mac returns a locally administered hardware address that contains the port's IPv4 address.
+func (p port) mac() net.HardwareAddr {
+	return append(net.HardwareAddr{2, 0}, p.addr.Addr().AsSlice()...)
 }
 
 // on returns a port on the bridge of a segment.
@@ -111,12 +117,14 @@ func (n *Net) connect(ctx context.Context, client port, bridges int) error {
 // wiring collects ip commands: first for the namespace that has the bridges, and then for each namespace
 // that is connected to them.
 type wiring struct {
-	lines strings.Builder
-	ends  []wireEnd
+	staticARP bool // see [Place.StaticARP]
+	lines     strings.Builder
+	ends      []wireEnd
 }
 
 type wireEnd struct {
 	ns    *os.File
+	ports []port
 	lines string
 }
 
@@ -131,12 +139,34 @@ func (w *wiring) plug(ns *os.File, gateway netip.Addr, ports ...port) {
 	for _, p := range ports {
 		fmt.Fprintf(&w.lines, "link add %s type veth peer name %s netns %s\n", p.peer, p.device, descriptorPath(ns))
 		fmt.Fprintf(&w.lines, "link set %s master %s up\n", p.peer, p.bridge)
+		if w.staticARP {
+			lines += fmt.Sprintf("link set %s address %s addrgenmode none\n", p.device, p.mac())
+		}
 		lines += fmt.Sprintf("addr add %s dev %s\nlink set %s up\n", p.addr, p.device, p.device)
 	}
 	if gateway.IsValid() {
 		lines += fmt.Sprintf("route add default via %s\n", gateway)
 	}
-	w.ends = append(w.ends, wireEnd{ns, lines})
+	w.ends = append(w.ends, wireEnd{ns, ports, lines})
+}
+
+// neighbours returns the commands that add a permanent neighbour entry for every other port on the bridges
+// of end. It returns "" unless w.staticARP is set.
+func (w *wiring) neighbours(end wireEnd) string {
+	if !w.staticARP {
+		return ""
+	}
+	var lines strings.Builder
+	for _, own := range end.ports {
+		for _, other := range w.ends {
+			for _, p := range other.ports {
+				if p.bridge == own.bridge && p != own {
+					fmt.Fprintf(&lines, "neigh add %s lladdr %s dev %s nud permanent\n", p.addr.Addr(), p.mac(), own.device)
+				}
+			}
+		}
+	}
+	return lines.String()
 }
 
 // make runs the collected commands. The bridges are created in ns.
@@ -146,7 +176,7 @@ func (w *wiring) make(ctx context.Context, ns *os.File) error {
 	}
 	var g errgroup.Group
 	for _, end := range w.ends {
-		g.Go(func() error { return ip(ctx, end.ns, end.lines) })
+		g.Go(func() error { return ip(ctx, end.ns, end.lines+w.neighbours(end)) })
 	}
 	if err := g.Wait(); err != nil {
 		return fmt.Errorf("assign addresses: %w", err)

@@ -33,6 +33,10 @@ type Place struct {
 	Inbound Inbound
 	// NoUDP makes the border router drop all UDP packets.
 	NoUDP bool
+	// StaticARP gives the site's hosts permanent neighbour entries for each other, and no IPv6 addresses.
+	// All namespaces share the kernel's limit on dynamic entries, by default 1,024, which a few dozen hosts
+	// exceed. A connection to a dead host then times out instead of failing with "no route to host".
+	StaticARP bool
 	// Up and Down are the site's uplink and downlink.
 	Up, Down Line
 	// Cluster, if its System is set, runs a scheduler on the head node with the inner hosts as compute
@@ -283,7 +287,7 @@ func (w *WAN) connect(ctx context.Context) error {
 
 func (s *Site) connect(ctx context.Context, number int) error {
 	p, border := s.place, s.wan.routers[number]
-	var wires wiring
+	wires := wiring{staticARP: p.StaticARP}
 	wires.bridge("br0")
 	wires.bridge("br1")
 	at := func(a netip.Addr, bits int, device string) {

@@ -58,6 +58,20 @@ const (
 
 // NewSession starts a launcher, and a hub and pilots at each site. Log may be nil.
 func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Session, error) {
+	l := closedLayout(sites)
+	if err := l.validate(); err != nil {
+		return nil, err
+	}
+	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Log: log})
+	w.session = &Session{w: w, pilots: make(map[*node]*membershipPilot)}
+	w.build(5 * time.Second)
+	w.watch()
+	w.k.Run(sessionStart)
+	return w.session, nil
+}
+
+// closedLayout returns the layout of sites that reach each other only through the launcher.
+func closedLayout(sites []Site) layout {
 	var l layout
 	for _, s := range sites {
 		l.Sites = append(l.Sites, site{Name: s.Name, Hubs: 1, Reach: closed, Behind: -1, LAN: sessionLAN,
@@ -68,15 +82,7 @@ func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Se
 		}
 		l.LauncherRTT, l.WAN = append(l.LauncherRTT, s.RTT), append(l.WAN, row)
 	}
-	if err := l.validate(); err != nil {
-		return nil, err
-	}
-	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Log: log})
-	w.session = &Session{w: w, pilots: make(map[*node]*membershipPilot)}
-	w.build(5 * time.Second)
-	w.watch()
-	w.k.Run(sessionStart)
-	return w.session, nil
+	return l
 }
 
 // Run runs the job for at most limit, and then ends the session. It calls start for each worker process
