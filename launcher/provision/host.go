@@ -3,6 +3,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"path"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,15 +71,45 @@ func (h *siteHost) dir() string { return h.SessionDir(h.site.cfg.Session) }
 func (h *siteHost) hubSocket() string             { return h.site.fileName("hub.sock") }
 func (h *siteHost) pilotSocket(number int) string { return h.site.fileName("pilot-%d.sock", number) }
 
-// prepare registers the host for the cleanup, creates the session's directory and uploads the pilot.
-func (h *siteHost) prepare(ctx context.Context) error {
+// prepare registers the host for the cleanup, creates the session's directory and uploads the pilot. The
+// argument head is the login host that h is behind, or nil if h is the login host.
+func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 	s := h.site
 	s.addHost(h)
-	if err := s.installer.Equip(ctx, h.Host, s.config.Keep); err != nil {
+	if head == nil {
+		s.status.set(record.SiteProbing)
+	}
+	err := s.installer.Probe(ctx, h.Host, s.config.Scratch)
+	if err == nil {
+		if head != nil {
+			h.useHub(ctx, head)
+		}
+		err = s.installer.Upload(ctx, h.Host, s.config.Keep)
+	}
+	if err != nil {
 		s.installer.SkipSurvey()
 		return err
 	}
 	return s.installer.HasPaths(ctx, h.Host)
+}
+
+// useHub makes the hub of the login host listen for this host, which then downloads the pilot binary and
+// joins there. Without such a hub, the launcher connects to the host's pilots itself.
+func (h *siteHost) useHub(ctx context.Context, head *siteHost) {
+	s := h.site
+	if head.hubID().IsZero() || h.From == "" {
+		return
+	}
+	address, err := head.listen(ctx, wire.Listen{Host: h.From})
+	if err != nil {
+		s.log.Info("the hub cannot listen", "address", h.From, "error", err)
+		return
+	}
+	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
+	head.addHubAddresses(address)
+	if h.Platform == head.Platform {
+		h.Hub = host.Program{Hubs: []string{address}, Name: path.Join(s.cfg.BinaryName, h.Platform)}
+	}
 }
 
 // clean removes the session's processes and files from the host and updates the run's resource ledger. It

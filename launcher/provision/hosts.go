@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -49,8 +50,11 @@ func hostsPollEvery(site *sites.Site) time.Duration {
 // size leaves the request unchanged, because pilots offer all resources that their hosts have.
 func (hostsKind) size(*sites.PilotRequest, sizing) {}
 
-func (hostsKind) configure(rec *boot.Record, _ *Config, site *sites.Site) {
+func (hostsKind) configure(rec *boot.Record, cfg *Config, site *sites.Site) {
 	rec.Free = rec.Role == wire.RolePilot && !site.UseAll
+	if rec.Role == wire.RoleHub && len(site.Hosts) > 0 {
+		rec.Program = cfg.BinaryName
+	}
 }
 
 func (hostsKind) describe(p *sitePlanner) error {
@@ -70,7 +74,7 @@ func (hostsKind) describe(p *sitePlanner) error {
 		p.port("none permanently; connections use Unix sockets in the run's directory")
 	case !p.traits.LoginRunsPilots:
 		p.step("start a hub on the login host at the lowest priority, and %s on the hosts behind it", p.pilotsText())
-		p.port("one TCP port of the hub, on the address that faces the hosts, for their pilots")
+		p.port("one TCP port of the hub, on the address that faces the hosts, for their pilots and the download of the pilot binary")
 		p.hub(1)
 	default:
 		p.step("start a hub at the lowest priority, and %s", p.pilotsText())
@@ -96,6 +100,7 @@ func (hostsKind) newDriver(s *Site) driver { return newHostsDriver(s) }
 type hostsDriver struct {
 	*Site
 	noteSlowSetup func()
+	loginsNeedHub atomic.Bool // the login to a host behind the login host runs through the hub
 
 	// The site's mutex guards the following fields.
 	starts    map[uint32]*pilotStart // the pilots that were started, by pilotStart.number
@@ -121,7 +126,7 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 		maintainer: remoteMaintainer{},
 		upWithHub:  true,
 	}
-	if err := head.prepare(ctx); err != nil {
+	if err := head.prepare(ctx, nil); err != nil {
 		return err
 	}
 	d.status.set(record.SiteStarting)
@@ -249,20 +254,7 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 		return nil, err
 	}
 	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, site: d.Site, maintainer: head.maintainer}
-	if err := h.prepare(ctx); err != nil {
-		return nil, err
-	}
-	if head.hubID().IsZero() || h.From == "" {
-		return h, nil
-	}
-	address, err := head.listen(ctx, wire.Listen{Host: h.From})
-	if err != nil {
-		d.log.Info("the hub cannot listen", "address", h.From, "error", err)
-		return h, nil // not fatal: the launcher connects to this host's pilots itself
-	}
-	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
-	head.addHubAddresses(address)
-	return h, nil
+	return h, h.prepare(ctx, head)
 }
 
 // loginBehind logs in to a host behind the login host. If the server does not forward connections, it
@@ -275,6 +267,7 @@ func (d *hostsDriver) loginBehind(ctx context.Context, head *siteHost, name stri
 	if head.hubID().IsZero() {
 		return d.login.Inner(ctx, name, host.RelayThrough(d.login.Site))
 	}
+	d.loginsNeedHub.Store(true)
 	return d.login.Inner(ctx, name, head.dialThroughHub)
 }
 
@@ -295,5 +288,13 @@ func (d *hostsDriver) capacity(fit func(cores int) int) (workers int, known bool
 	return workers, workers > 0
 }
 
-// finish cleans the hosts, which also ends the pilots.
-func (d *hostsDriver) finish(ctx context.Context, failed bool) { d.cleaner.run(ctx, failed, nil) }
+// finish ends the pilots and cleans the hosts. It first asks the hub and the pilots to leave, unless the hub
+// is needed to reach the hosts. The cleanup of each host then signals its pilots after leaveTimeout.
+func (d *hostsDriver) finish(ctx context.Context, failed bool) {
+	d.cleaner.run(ctx, failed, func(ctx context.Context) error {
+		if !d.loginsNeedHub.Load() {
+			d.retire(ctx)
+		}
+		return nil
+	})
+}

@@ -42,6 +42,7 @@ func slowSetupNote(s *Site) func() {
 type pilotStart struct {
 	host   *siteHost
 	number uint32
+	up     chan struct{} // closed when the pilot joins
 
 	submitted bool // the pilot is counted in the site's status
 	joined    bool
@@ -145,7 +146,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 // of its host. The number that identifies the pilot is random, since pilots of a previous launcher may
 // still exist.
 func (d *hostsDriver) newStart(h *siteHost) (start *pilotStart, position int) {
-	start = &pilotStart{host: h}
+	start = &pilotStart{host: h, up: make(chan struct{})}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for start.number == 0 || d.starts[start.number] != nil {
@@ -174,7 +175,8 @@ func (d *hostsDriver) deadline(start *pilotStart, began time.Time) (time.Time, b
 	return deadline, d.awaited(start)
 }
 
-// watchStart handles a pilot that exits before it joins, or that never joins.
+// watchStart handles a pilot that exits before it joins, or that never joins. It polls the host only until
+// the pilot has joined.
 func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agentProcess) {
 	h := start.host
 	ctx, cancel := context.WithCancel(ctx)
@@ -188,6 +190,8 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 	for began, wait := time.Now(), joinTimeout; ; {
 		select {
 		case <-ctx.Done():
+			return
+		case <-start.up:
 			return
 		case exit := <-exited:
 			if _, awaited := d.deadline(start, began); awaited {
@@ -283,6 +287,9 @@ func (d *hostsDriver) pilotUp(p wire.Peer) {
 	if start := d.starts[p.Start]; start != nil {
 		if start.missed { // the pilot has joined after its timeout
 			d.missed--
+		}
+		if !start.joined {
+			close(start.up)
 		}
 		start.joined, start.missed = true, false
 	}

@@ -92,7 +92,7 @@ func newWorld(t *testing.T) *world {
 		},
 		machines: make(gatmem.Backend),
 		queues:   make(map[string]*scheduler),
-		binary:   &binary.Binary{Path: filepath.Join(t.TempDir(), "pilot"), Digest: strings.Repeat("0", 64)},
+		binary:   &binary.Binary{Path: filepath.Join(t.TempDir(), "pilot"), Size: 5, Digest: strings.Repeat("0", 64)},
 		tokens:   make(map[string]bool),
 		wanted:   true,
 		workload: provision.Workload{Jobs: 1},

@@ -31,7 +31,7 @@ var (
 	cleanText string
 
 	ProbeScript  = gat.ScratchScript + guardScript + probeText
-	UploadScript = guardScript + uploadText
+	UploadScript = guardScript + downloadText + uploadText
 	CleanScript  = gat.RemoveScript + cleanText
 )
 
@@ -47,9 +47,10 @@ guard_text=` + shellquote.Word(gat.RemoveScript+guardText) + "\n"
 
 // Limits for scripts that run on a host.
 const (
-	probeTimeout  = 30 * time.Second
-	uploadTimeout = 10 * time.Minute
-	maxAnswer     = 64 << 10 // maximum number of bytes read from each output stream of a script
+	probeTimeout    = 30 * time.Second
+	uploadTimeout   = 10 * time.Minute
+	downloadTimeout = 2 * time.Minute
+	maxAnswer       = 64 << 10 // maximum number of bytes read from each output stream of a script
 )
 
 // A Host is a machine of a site that the launcher can log in to. A site has one login host, and may have
@@ -63,6 +64,10 @@ type Host struct {
 	Facts
 	Binary string // path of the pilot binary on the host
 	Beside string // if not empty, this host's session directory is retained while the directory Beside exists
+
+	// Hub, if it has an address, is where the host tries to download the pilot binary before it is uploaded.
+	// Only its fields Hubs and Name are used.
+	Hub Program
 }
 
 // SessionDir returns the path of the session's directory on the host.

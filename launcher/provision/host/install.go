@@ -2,9 +2,9 @@ package host
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"path"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -20,6 +20,10 @@ const MaxHosts = 10
 // maxUploads limits how many hosts behind a login host receive the pilot binary at a time. All uploads
 // share one login, and they delay the messages of running pilots.
 const maxUploads = 2
+
+// maxFailedDownloads is the number of failed downloads from the hub after which a site's remaining hosts get an
+// upload at once. A failure can take several seconds.
+const maxFailedDownloads = 3
 
 // InstallConfig configures the [Installer] of a site.
 type InstallConfig struct {
@@ -69,23 +73,13 @@ type Progress interface {
 type Installer struct {
 	cfg     InstallConfig
 	uploads chan struct{} // semaphore that limits concurrent uploads to maxUploads
+
+	failedDownloads atomic.Int32
 }
 
 // NewInstaller returns the installer of a site.
 func NewInstaller(cfg InstallConfig) *Installer {
 	return &Installer{cfg: cfg, uploads: make(chan struct{}, maxUploads)}
-}
-
-// Equip finds scratch space on a host and uploads the pilot binary. If keep is set, the binary
-// outlives the session.
-func (in *Installer) Equip(ctx context.Context, h *Host, keep bool) error {
-	if h.Behind == "" {
-		in.cfg.Progress.State(record.SiteProbing)
-	}
-	if err := in.Probe(ctx, h, in.cfg.Site.Scratch); err != nil {
-		return err
-	}
-	return in.Upload(ctx, h, keep)
 }
 
 // Probe inspects a host and creates the session's directory there, below scratch if that is set.
@@ -115,7 +109,9 @@ const UsualPlatform = "linux/amd64"
 // Platforms returns the platforms of remote hosts on which pilots run.
 func Platforms() []string { return []string{UsualPlatform, "linux/arm64"} }
 
-// Upload copies the pilot binary to a host, unless an earlier run has left it there.
+// Upload copies the pilot binary to a host, unless an earlier run has left it there. If keep is set, the
+// binary outlives the session. A host with a [Host.Hub] downloads it from there if it can, so that the binary
+// crosses the link to a site only once.
 func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	if h.CachedPilot != "" {
 		h.Binary = h.CachedPilot
@@ -145,13 +141,16 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 	if h.Behind == "" {
 		in.cfg.Progress.State(record.SiteUploading)
 	}
-	data, err := readBinary(b)
-	if err != nil {
-		return err
+	x := installation{host: h, binary: b, session: in.cfg.Session, lease: in.cfg.Lease, keep: keep}
+	if len(h.Hub.Hubs) > 0 && in.failedDownloads.Load() < maxFailedDownloads {
+		err := x.download(ctx)
+		if err == nil {
+			return nil
+		}
+		in.failedDownloads.Add(1)
+		in.cfg.Log.Info("cannot download the pilot from the hub", "host", h.Name, "error", err)
 	}
-	if in.cfg.Site.Kind.Here && h.Behind == "" {
-		data.Gzip = nil // on this machine, compressing takes much longer than copying
-	}
+	here := in.cfg.Site.Kind.Here && h.Behind == "" // on this machine, compressing takes much longer than copying
 	if h.Behind != "" {
 		select {
 		case in.uploads <- struct{}{}:
@@ -161,7 +160,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		}
 	}
 	return in.cfg.Retry(ctx, h, "uploading the pilot to "+h.Name, func() error {
-		return h.upload(ctx, in.cfg.Session, in.cfg.Lease, data, keep, in.cfg.Progress.Sent)
+		return x.upload(ctx, h.Gzip && !here, in.cfg.Progress.Sent)
 	})
 }
 
@@ -174,16 +173,6 @@ func (in *Installer) readyBinary(ctx context.Context, platform string) *binary.B
 		return nil
 	}
 	return b
-}
-
-func readBinary(b *binary.Binary) (pilotBinary, error) {
-	f, err := b.Open()
-	if err != nil {
-		return pilotBinary{}, err
-	}
-	defer f.Close()
-	raw, err := io.ReadAll(f)
-	return pilotBinary{Raw: raw, Digest: b.Digest, Gzip: b.Gzip}, err
 }
 
 // permitted returns an error if a host's policy forbids the hub or pilots that would run

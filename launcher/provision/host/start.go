@@ -9,8 +9,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-//go:embed start.sh
-var text string
+var (
+	//go:embed download.sh
+	downloadText string
+	//go:embed start.sh
+	startText string
+)
 
 // StartScript returns the start script, without the first lines, which differ between runs.
 //
@@ -18,7 +22,7 @@ var text string
 // Schedulers limit the size of a job script (Slurm to 4 MiB), so the job cannot contain the binary itself.
 // The script needs only sh, a tool for SHA-256, and one of curl, wget, python3, perl, bash and nc. It
 // contains the binary's digest, so an attacker cannot make the job run a different program.
-func StartScript() string { return strings.TrimPrefix(text, "\n") }
+func StartScript() string { return downloadText + "\n" + startText }
 
 // Names of files in the start script's directory.
 const (
@@ -49,5 +53,5 @@ func (p Program) File() gat.JobFile {
 	}
 	head := fmt.Sprintf("#!/bin/sh\nzorilla_hubs='%s' zorilla_name='%s' zorilla_lease=%d\nzorilla_digest=%s\n",
 		strings.Join(p.Hubs, " "), p.Name, int(p.Wait.Seconds()), p.Digest)
-	return gat.JobFile{Name: StartName, Mode: 0o700, Data: []byte(head + text)}
+	return gat.JobFile{Name: StartName, Mode: 0o700, Data: []byte(head + "\n" + StartScript())}
 }

@@ -138,3 +138,21 @@ func TestStartRejectsWrongDigest(t *testing.T) {
 		t.Errorf("stdout %q, error %v, stderr %q; want exit status %d and the hubs' addresses", out, err, errOut, host.ExitNoProgram)
 	}
 }
+
+// The upload script installs a download only if it has the right digest, and leaves no other file.
+func TestUploadScriptDownloads(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("perl"); err != nil {
+		t.Skip("this machine has no perl")
+	}
+	for served, want := range map[string]int{program: 1, strings.ToUpper(program): 0} {
+		dir := filepath.Join(t.TempDir(), "session")
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", host.UploadScript, "zorilla", dir, "pilot", "hub", fmt.Sprint(len(program)), dir, "0", "")
+		cmd.Stdin = strings.NewReader(hub(t, served) + "\n" + name + "\n" + digest(program) + "\n")
+		out, err := cmd.CombinedOutput()
+		files, _ := os.ReadDir(dir)
+		if (err == nil) != (want == 1) || len(files) != want {
+			t.Errorf("the hub serves %q: got the files %v, error %v and output %q; want %d files", served, files, err, out, want)
+		}
+	}
+}

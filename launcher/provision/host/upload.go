@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"path"
 	"strconv"
@@ -12,37 +13,58 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pilotBinary is a pilot for one platform.
-type pilotBinary struct {
-	Raw    []byte
-	Digest string                 // SHA-256, hexadecimal
-	Gzip   func() ([]byte, error) // nil to send the binary uncompressed
+// An installation copies the pilot binary into the session's directory on a host.
+type installation struct {
+	host    *Host
+	binary  *binary.Binary
+	session wire.SessionID
+	lease   time.Duration
+	keep    bool // copy the binary next to the session's directory instead, so that later runs can use it
 }
 
-// upload copies the pilot binary into the session's directory on the host. If keep is set, it copies the
-// binary next to that directory instead, so that later runs can use it. It reports the bytes sent by
-// calling sent.
-func (h *Host) upload(ctx context.Context, session wire.SessionID, lease time.Duration, b pilotBinary, keep bool, sent func(int)) error {
-	dir, name := h.SessionDir(session), "zorilla-pilot"
-	if keep {
-		dir, name = h.Base, "pilot-"+b.Digest
+// download makes the host fetch the binary from its hub, and verify its digest.
+func (x installation) download(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
+	defer cancel()
+	hub := x.host.Hub
+	return x.install(ctx, "hub", strings.NewReader(fmt.Sprintf("%s\n%s\n%s\n", strings.Join(hub.Hubs, " "), hub.Name, x.binary.Digest)))
+}
+
+// upload sends the binary over the login. It reports the bytes sent by calling sent.
+func (x installation) upload(ctx context.Context, compress bool, sent func(int)) error {
+	file, err := x.binary.Open()
+	if err != nil {
+		return err
 	}
-	data, mode, err := b.Raw, "raw", error(nil)
-	if h.Gzip && b.Gzip != nil {
-		mode = "gzip"
-		if data, err = b.Gzip(); err != nil {
+	defer file.Close()
+	data, size, mode := io.Reader(file), x.binary.Size, "raw"
+	if compress {
+		packed, err := x.binary.Gzip()
+		if err != nil {
 			return err
 		}
+		data, size, mode = bytes.NewReader(packed), int64(len(packed)), "gzip"
 	}
 	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
 	defer cancel()
-	step := progress.Start(ctx, "uploading the pilot to "+h.Name, int64(len(data)))
+	step := progress.Start(ctx, "uploading the pilot to "+x.host.Name, size)
 	defer step.End()
-	out, err := h.Script(ctx, UploadScript, &countingReader{io.TeeReader(bytes.NewReader(data), step), sent},
-		dir, name, mode, strconv.Itoa(len(b.Raw)), h.SessionDir(session), seconds(lease), h.Beside)
+	return x.install(ctx, mode, &countingReader{io.TeeReader(data, step), sent})
+}
+
+// install runs the upload script in the given mode, and sets the host's Binary.
+func (x installation) install(ctx context.Context, mode string, stdin io.Reader) error {
+	h := x.host
+	dir, name := h.SessionDir(x.session), "zorilla-pilot"
+	if x.keep {
+		dir, name = h.Base, "pilot-"+x.binary.Digest
+	}
+	out, err := h.Script(ctx, UploadScript, stdin,
+		dir, name, mode, strconv.FormatInt(x.binary.Size, 10), h.SessionDir(x.session), seconds(x.lease), h.Beside)
 	if err != nil {
 		return uploadError(h.Name, err)
 	}

@@ -1,8 +1,10 @@
 # Installs the pilot binary that it reads from standard input.
-# Arguments: directory, file name, "gzip" or "raw", the binary's size in bytes, the
+# Arguments: directory, file name, "gzip", "raw" or "hub", the binary's size in bytes, the
 # session's directory (which holds the partial file, so that it is always cleaned up),
-# the lease in seconds, the BESIDE argument of guard (may be empty). The function guard
-# is defined above. The exit status is 28 if the disk is full.
+# the lease in seconds, the BESIDE argument of guard (may be empty). The functions guard
+# and zorilla_fetch are defined above. The exit status is 28 if the disk is full.
+# With "hub", the script downloads the binary. Standard input then has three lines: the
+# hub's addresses, the binary's secret name there, and its SHA-256.
 umask 077
 dir=$1 name=$2 mode=$3 size=$4 session=$5 lease=$6 beside=$7
 mkdir "${session%/*}" 2>/dev/null
@@ -14,8 +16,8 @@ drwx------*) ;;
 *) echo "$dir is not a private directory (${1:-missing})" >&2; exit 1 ;;
 esac
 [ "$3" = "$(id -u)" ] || { echo "$dir belongs to another user (uid $3)" >&2; exit 1; }
-new=$session/.new.$$
-trap 'rm -f "$new"' 0
+new=$session/.new.$(uname -n).$$ # hosts may share the directory
+trap 'rm -f "$new" "$new.d/pilot" "$new.d/request"; rmdir "$new.d" 2>/dev/null' 0
 trap 'exit 143' HUP INT PIPE TERM
 fail() { # WHY STATUS [EXIT]
 	[ "$2" -le 128 ] || exit "$2" # the writing command was killed
@@ -23,7 +25,12 @@ fail() { # WHY STATUS [EXIT]
 	case $1 in *"No space left"* | *"quota exceeded"*) exit 28 ;; esac
 	exit "${3:-1}"
 }
-if [ "$mode" = gzip ]; then
+if [ "$mode" = hub ]; then
+	read -r zorilla_hubs && read -r zorilla_name && read -r zorilla_digest || exit 1
+	zorilla_wait=2 # seconds to connect; bash and nc are not tried, because they have no such timeout
+	(mkdir "$new.d" && cd "$new.d" && zorilla_fetch curl wget python3 perl) 2>/dev/null && mv "$new.d/pilot" "$new" ||
+		{ echo "cannot download the pilot from $zorilla_hubs" >&2; exit 1; }
+elif [ "$mode" = gzip ]; then
 	why=$(LC_ALL=C gzip -dc 2>&1 >"$new") || fail "$why" $?
 else
 	why=$(LC_ALL=C cat 2>&1 >"$new") || fail "$why" $?
