@@ -40,7 +40,7 @@ func pythonTests(t *testing.T, file string, debs ...string) {
 
 func TestPythonPool(t *testing.T) {
 	t.Parallel()
-	pythonTests(t, "test_pool.py")
+	pythonTests(t, "test_pool.py", "python3-numpy")
 }
 
 func TestPythonPoolPassesCPythonTests(t *testing.T) {

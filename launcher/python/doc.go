@@ -17,6 +17,9 @@
 // machine before their results are returned. The Pool only lists the files. The Executor and the workers
 // send each other the changes: see _files.py and _directory.py.
 //
+// Workers on the user's machine exchange large buffers with the Executor in shared memory, so those bytes
+// do not pass through the Pool: see _buffers.py.
+//
 // Workers send pickles, which can run code in the user's Python process. A user who opens a pool therefore
 // trusts its sites with access to this machine.
 package python

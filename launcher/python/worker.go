@@ -10,6 +10,14 @@ import (
 	"time"
 )
 
+const (
+	// maxFrame is the size limit of a frame from a worker. Large results arrive in frames of 1 MiB, so the
+	// largest frame is a call's output or traceback, which has at most 16 Mi characters of 4 bytes.
+	maxFrame = 128 << 20
+	// maxReused is the size limit of the buffer that a worker's connection keeps between frames.
+	maxReused = 2 << 20
+)
+
 // A worker is the pool's connection to one Python worker process.
 type worker struct {
 	number int
@@ -17,7 +25,7 @@ type worker struct {
 	wake   chan struct{} // signals that there are frames to send; capacity 1
 
 	mu     sync.Mutex
-	frames net.Buffers // messages waiting to be sent; the Python side limits them to the worker's queued calls and one large data object
+	frames net.Buffers // messages waiting to be sent; the Python side limits them to the worker's queued calls and their arguments
 }
 
 func (p *Pool) add(c net.Conn) *worker {
@@ -66,18 +74,22 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 		case <-done:
 		}
 	})
+	var data bytes.Buffer // grows as data arrives, since the length is not trusted
 	for in := bufio.NewReaderSize(w.conn, 32<<10); ; {
 		var length int64
-		var data bytes.Buffer // grows as data arrives, since the length is not trusted
-		if binary.Read(in, binary.LittleEndian, &length) != nil || length < 0 {
+		if binary.Read(in, binary.LittleEndian, &length) != nil || length < 0 || length > maxFrame {
 			break
 		}
-		data.Grow(int(min(length, 4<<20)) + bytes.MinRead)
+		data.Grow(int(min(length, maxReused)) + bytes.MinRead)
 		if _, err := io.CopyN(&data, in, length); err != nil {
 			break
 		}
 		next, _ := in.Peek(in.Buffered())
 		p.write(w.number, data.Bytes(), len(next) < 8 || uint64(len(next)-8) < binary.LittleEndian.Uint64(next))
+		data.Reset()
+		if data.Cap() > maxReused {
+			data = bytes.Buffer{}
+		}
 	}
 	close(done)
 	w.conn.Close()

@@ -24,7 +24,7 @@ func TestHostileFrames(t *testing.T) {
 		return string(binary.LittleEndian.AppendUint32(nil, worker)) + frame(uint64(len(data)), data)
 	}
 	forged := from(0, `["ended",0,""]`)
-	for _, length := range []uint64{uint64(len(forged)) + 1, 1 << 62, 1 << 63} {
+	for _, length := range []uint64{uint64(len(forged)) + 1, maxFrame + 1, 1 << 62, 1 << 63} {
 		var got bytes.Buffer
 		p := &Pool{out: bufio.NewWriter(&got), workers: make(map[int]*worker)}
 		j := &job{pool: p, attempts: make(map[[2]int]*attempt)}

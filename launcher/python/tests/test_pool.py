@@ -15,7 +15,8 @@ import traceback
 import unittest
 from unittest import mock
 
-from zorilla_grid import BrokenPool, Executor, WorkerDied, WriteError, _files, _program
+import numpy
+from zorilla_grid import BrokenPool, Executor, WorkerDied, WriteError, _buffers, _files, _program
 
 LONG = bool(os.environ.get("ZORILLA_LONG"))
 
@@ -23,6 +24,14 @@ LONG = bool(os.environ.get("ZORILLA_LONG"))
 def await_file(path):
     while not os.path.exists(path):
         time.sleep(0.01)
+
+
+@contextlib.contextmanager
+def sent_sizes():
+    """Yields a list of the sizes of the frames that pools send."""
+    send, sizes = _program.Program.send, []
+    with mock.patch.object(_program.Program, "send", lambda p, w, data: (sizes.append(len(data)), send(p, w, data))):
+        yield sizes
 
 
 class Calls(unittest.TestCase):
@@ -77,14 +86,6 @@ class Calls(unittest.TestCase):
             self.call(lambda: [print("x" * 999_999) for _ in range(1000)])
         self.assertLess(len(out.getvalue()), 20e6)
         self.assertIn("983222784 more characters", errors.getvalue())
-
-    def test_large_arguments_are_sent_once(self):
-        send, sent = _program.Program.send, []
-        with mock.patch.object(_program.Program, "send", lambda p, w, data: (sent.append(len(data)), send(p, w, data))):
-            for large in os.urandom(10**6), [os.urandom(1000) for _ in range(1000)]:
-                self.assertEqual(set(self.pool.map(len, itertools.repeat(large, 50))), {len(large)})
-                self.assertEqual(self.call(lambda x: x, large), large)
-        self.assertLess(sum(sent), 2.1e6)
 
     def test_calls_do_not_wait_behind_a_long_one(self):
         gate = pathlib.Path("gate").absolute()
@@ -144,6 +145,184 @@ class Calls(unittest.TestCase):
         with mock.patch("zorilla_grid._scheduler.is_lost", lambda path, modified: _files.is_lost(path + "-there", modified)):
             self.assertRaisesRegex(WriteError, "relative path", self.call, pathlib.Path("absolute").absolute().write_text, "x")
         self.assertFalse(_files.is_lost("/only-at-the-site/file", 0))
+
+
+class LargeValues:
+    """Tests that must pass both with shared memory and with the channel alone."""
+
+    LENGTHS = 10, 100_000, 700_000, 2_200_000  # of arrays that are in the pickle, copied, and mapped in two ways
+
+    @classmethod
+    def setUpClass(cls):
+        cls.pool = Executor(1, quiet=True)
+        cls.addClassCleanup(cls.pool.shutdown)
+
+    def call(self, fn, *args, **kwargs):
+        return self.pool.submit(fn, *args, **kwargs).result()
+
+    def test_layouts(self):
+        def layouts():
+            a = numpy.arange(120_000.0).reshape(300, 400)
+            frozen = numpy.frombuffer(a.tobytes())
+            others = numpy.broadcast_to(a[0], a.shape), a.astype("M8[s]"), a[:30].astype(object), frozen[:5], a[:0]
+            return [a, a.T, a[::2, ::-1], frozen, *others]
+
+        def same(arrays):
+            return [a.flags.writeable and a.flags.aligned and a.dtype == b.dtype and numpy.array_equal(a, b) for a, b in zip(arrays, layouts())]
+
+        self.assertEqual(self.call(same, arrays=layouts()), [True] * 9)
+        self.assertEqual(same(self.call(layouts)), [True] * 9)
+        data = os.urandom(3 << 20)
+        for value in data, bytearray(data), data.hex(), [data, bytearray(data)]:
+            echo = self.call(lambda _, x: x, numpy.ones(10**5), value)
+            self.assertTrue(type(echo) is type(value) and echo == value, type(value))
+        self.assertTrue(self.pool.submit(lambda: {}[data]).exception().args == (data,))
+
+    def test_changes_are_private(self):
+        def increment(a):
+            a += 1
+            return a
+
+        for length in self.LENGTHS:
+            a = numpy.zeros(length)
+            results = list(self.pool.map(increment, [a] * 3))
+            results[0] += 1
+            self.assertEqual([{x.min(), x.max()} for x in (a, *results)], [{0}, {2}, {1}, {1}])
+
+    def test_kept_arguments_do_not_change(self):
+        def keep(a):
+            vars(sys).setdefault("kept", []).append(a)
+
+        for length in self.LENGTHS:
+            a = numpy.zeros(length)
+            for i in range(3):
+                a[:] = i
+                self.call(keep, a)
+            self.assertEqual(self.call(lambda: [{a.min(), a.max()} for a in vars(sys).pop("kept")]), [{0}, {1}, {2}])
+
+    def test_results_of_a_forked_child_do_not_change(self):
+        a = self.call(numpy.full, 10**6, 1.0)
+        gate, opener = os.pipe()
+        if not (child := os.fork()):
+            os.read(gate, 1)
+            os._exit(int(a.max()))
+        del a
+        self.call(numpy.full, 10**6, 2.0)
+        os.write(opener, b"x")
+        self.assertEqual(os.waitpid(child, 0)[1] >> 8, 1)
+
+    def test_retry_gets_the_original_argument(self):
+        def attempt(a, mark, gate):
+            a += 1
+            if not os.path.exists(mark):
+                os.mkdir(mark)
+                await_file(gate)
+                os._exit(75)  # the pool treats this status as a lost connection
+            return a
+
+        a, mark, gate = numpy.zeros(10**6), *(os.path.abspath(f"{type(self).__name__}-{name}") for name in ("mark", "gate"))
+        future = self.pool.submit(attempt, a, mark, gate)
+        await_file(mark)
+        a[:] = 5
+        os.mkdir(gate)
+        self.assertTrue((future.result() == 1).all())
+
+    def test_crash_fails_only_its_own_call(self):
+        arrays = [numpy.full(10**6, i) for i in range(6)]
+        futures = [self.pool.submit(lambda a: os.kill(os.getpid(), 9) if a[0] == 3 else a, a) for a in arrays]
+        self.assertRaises(WorkerDied, futures.pop(3).result)
+        self.assertEqual([f.result().mean() for f in futures], [0, 1, 2, 4, 5])
+
+    def test_more_buffers_than_segments(self):
+        before = len(os.listdir("/proc/self/fd"))
+        with mock.patch.object(_buffers, "MAX_SEGMENTS", 20):
+            echo = self.call(lambda x: x, [numpy.full(10**4, i) for i in range(100)])
+        self.assertEqual([a.mean() for a in echo], list(range(100)))
+        self.assertLessEqual(len(os.listdir("/proc/self/fd")), before + 20)
+
+
+class SharedMemory(LargeValues, unittest.TestCase):
+    def test_buffers_bypass_the_channel(self):
+        with sent_sizes() as sizes, mock.patch.object(_program, "allocate", side_effect=MemoryError):
+            self.assertEqual(self.call(lambda a: a, numpy.ones(10**6)).sum(), 10**6)
+        self.assertLess(sum(sizes), 10**5)
+
+    def test_segments_are_reused_and_expire(self):
+        segments = _buffers.Segments()
+        self.addCleanup(segments.close)
+        first = segments.lease(10**7).address
+        second = segments.lease(10**7).address
+        self.assertEqual(first[0], second[0])
+        self.assertRaises(OSError, _buffers.write, first, b"late")
+        _buffers.write(second, b"data")
+        mapped = _buffers.read(second, 10**7)
+        self.assertNotEqual(segments.lease(10**7).address[0], second[0])
+        with mock.patch.object(_buffers, "SPARE_TIMEOUT", -1):
+            segments.trim()
+        self.assertRaises(OSError, _buffers.read, second, 4)
+        self.assertEqual(mapped[:4], b"data")
+        self.assertIsNone(segments.lease(1 << 50))
+
+    def test_only_a_few_calls_are_copied(self):
+        lease, paths = _buffers.Segments.lease, set()
+
+        def record(segments, size):
+            result = lease(segments, size)
+            paths.add(result.address[0])
+            return result
+
+        with mock.patch.object(_buffers.Segments, "lease", record):
+            list(self.pool.map(len, [numpy.empty(10**5) for _ in range(100)]))
+        self.assertLess(len(paths), 20)
+
+    def test_kill_leaves_nothing(self):
+        script = """if True:
+            import os, time, zorilla_grid
+            def work(_): print(os.getpid()); time.sleep(1000)
+            zorilla_grid.Executor(1, quiet=True).submit(work, bytes(10**7)).result()
+        """
+        with subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE) as p:
+            worker = int(p.stdout.readline())
+            links = {fd: os.readlink(fd) for fd in pathlib.Path(f"/proc/{p.pid}/fd").iterdir() if fd.is_file()}
+            names = [fd.stat().st_nlink for fd, link in links.items() if _buffers.SEGMENT_NAME in link and fd.stat().st_size > 10**7]
+            p.kill()
+        self.assertEqual(names, [0])  # the kernel frees a file without a name when its last user has exited
+        while os.path.exists(f"/proc/{worker}/cwd"):
+            time.sleep(0.01)
+
+
+class ChannelOnly(LargeValues, unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        patch = mock.patch.object(_buffers.Segments, "probe", lambda _: ("/proc/self/fd/0", b"another host"))
+        patch.start()
+        cls.addClassCleanup(patch.stop)
+        super().setUpClass()
+
+    def test_large_arguments_are_sent_once(self):
+        with Executor(2, quiet=True) as pool, sent_sizes() as sizes:
+            for large in os.urandom(10**6), [os.urandom(1000) for _ in range(1000)]:
+                self.assertEqual(set(pool.map(len, itertools.repeat(large, 50))), {len(large)})
+                self.assertEqual(pool.submit(lambda x: x, large).result(), large)
+        self.assertAlmostEqual(sum(sizes), 2.05e6, delta=0.05e6)
+
+    def test_full_disk(self):
+        def limit_files():
+            import resource
+
+            resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
+
+        with Executor(1, quiet=True, initializer=limit_files) as pool:
+            self.assertEqual(list(pool.map(numpy.mean, [numpy.full(10**6, i) for i in range(4)])), [0, 1, 2, 3])
+
+    def test_false_sizes_fail_only_their_own_call(self):
+        def announce(size):
+            sys.stdout._channel.send("pieces", size)
+            sys.stdout._channel._socket.sendall((9).to_bytes(8, "little") + bytes(9))
+
+        for size in 1 << 62, 4:
+            self.assertRaisesRegex(WorkerDied, "invalid message", self.call, announce, size)
+        self.assertEqual(self.call(abs, -1), 1)
 
 
 class Lifecycle(unittest.TestCase):

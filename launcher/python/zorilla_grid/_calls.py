@@ -1,10 +1,11 @@
 """Calls, and how they and their results are pickled."""
 
+import contextlib
 import hashlib
-import pickle
 from concurrent.futures import BrokenExecutor, Future
 
-LARGE = 64 << 10  # data of this many bytes or more is a blob, which each host downloads only once
+from . import _buffers
+
 PLAIN = (int, float, bool, type(None))
 
 
@@ -24,33 +25,34 @@ class RemoteTraceback(Exception):
     """The worker's traceback. It is the __cause__ of an exception that a call raised."""
 
 
-def _pack(value):
-    """Returns the serialized form of a value, and the blobs that it refers to, keyed by digest."""
-    import cloudpickle  # imported late, so that the command line works without cloudpickle
+class Blob:
+    """A copy of a large buffer in an argument. The caller may change the original afterwards."""
 
-    blobs, buffers = {}, []
+    def __init__(self, view, segments):
+        self.size, self._digest = len(view), None
+        self._lease = self._data = None
+        if lease := segments.lease(self.size):
+            with contextlib.suppress(OSError):
+                _buffers.write(lease.address, view)
+                self._lease = lease
+        if not self._lease:
+            self._data = view.obj if type(view.obj) is bytes and len(view.obj) == self.size else bytes(view)
 
-    def blob(data):
-        name = hashlib.sha256(data).hexdigest()
-        blobs[name] = data
-        return name, len(data)
+    def data(self):
+        return self._data or _buffers.read(self._lease.address, self.size)
 
-    def in_band(buffer):
-        if buffer.raw().nbytes < LARGE:
-            return True
-        buffers.append(blob(bytes(buffer.raw())))  # copy, because the caller may change the array later
-        return False
-
-    if type(value) is bytes and len(value) >= LARGE:
-        return (None, [blob(value)]), blobs
-    data = cloudpickle.dumps(value, protocol=5, buffer_callback=in_band)
-    return (data if len(data) < LARGE else blob(data), buffers), blobs
+    def describe(self, shares_memory):
+        """Returns the size, and either the address of the segment or the digest by which a host caches the blob."""
+        if shares_memory and self._lease:
+            return self.size, self._lease.address, None
+        self._digest = self._digest or hashlib.sha256(self.data()).hexdigest()
+        return self.size, None, self._digest
 
 
 class Call:
     """One call of a function. It is pickled when a worker has room for it."""
 
-    __slots__ = ("future", "values", "keywords", "memo", "packed", "blobs", "losses", "version")
+    __slots__ = ("future", "values", "keywords", "memo", "packed", "blobs", "copied", "losses", "version")
 
     def __init__(self, fn, args, kwargs, memo=None):
         """The calls of one map share a memo, so that common arguments are pickled only once."""
@@ -58,24 +60,28 @@ class Call:
         self.values, self.keywords = (fn, *args, *kwargs.values()), tuple(kwargs)
         self.memo = memo
         self.packed = self.blobs = None
+        self.copied = 0  # bytes of the blobs that were made for this call, and not taken from the memo
         self.losses = 0
         self.version = None  # version of the files that the call needs; None until the files are checked
 
-    def start(self):
+    def start(self, segments):
         """Pickles the call if necessary. Returns False if it was cancelled or cannot be pickled."""
         if self.packed is not None:
             return True
         if not self.future.set_running_or_notify_cancel():
             return False
         memo = {} if self.memo is None else self.memo
-        self.packed, self.blobs = [], {}
+        self.packed, self.blobs = [], []
         try:
             for place, value in enumerate(self.values):
                 if type(value) not in PLAIN:
                     if place not in memo or memo[place][0] is not value:
-                        memo[place] = (value, *_pack(value))
-                    _, value, blobs = memo[place]
-                    self.blobs.update(blobs)
+                        data, views = _buffers.dumps(value)
+                        memo[place] = value, data, [Blob(view, segments) for view in views]
+                        self.copied += sum(map(len, views))
+                    _, data, blobs = memo[place]
+                    value = data, len(self.blobs), len(blobs)
+                    self.blobs += blobs
                 self.packed.append(value)
         except BaseException as e:
             self.future.set_exception(e)
@@ -84,10 +90,10 @@ class Call:
             self.values = self.memo = None
         return True
 
-    def finish(self, data, traceback, where):
+    def finish(self, data, buffers, traceback, where):
         """Completes the future. data is a pickled result, or a pickled exception if traceback is not None."""
         try:
-            value = pickle.loads(data)
+            value = _buffers.loads(data, buffers)
         except BaseException as e:
             value = e
         else:

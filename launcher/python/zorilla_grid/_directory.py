@@ -83,6 +83,8 @@ class Directory:
             path = os.path.realpath(os.fsdecode(path))
         except (OSError, ValueError):  # the call gets the error of its own operation
             return
+        if path.startswith("/memfd:"):  # shared memory, such as the segment for a result
+            return
         self._dirty = True
         if not _inside(self._root, path):
             self._elsewhere.add(path)

@@ -13,6 +13,8 @@ import sys
 import sysconfig
 import threading
 
+from ._buffers import PIECE, PIECE_MARK, allocate
+
 HEADER = struct.Struct("<IQ")  # the worker's number (0 for the zorilla process) and the length of the data
 HERE = os.path.dirname(os.path.abspath(__file__))
 MODULES_DIR = ".zorilla-pool"  # holds the pool's modules in a worker's directory
@@ -47,13 +49,24 @@ def _command(flags):
     return [find_program(), "__pool", "--python", sys.executable, *flags, "--", python, "-B", script, os.path.basename(python)]
 
 
+def _enlarge(pipe):
+    """Lets a pipe hold a whole piece of a buffer, where the system allows that."""
+    with contextlib.suppress(ImportError, AttributeError, OSError):
+        import fcntl
+
+        fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, PIECE)
+
+
 class Program:
     """Runs the zorilla process. Prints the workers' output, and passes other messages to deliver(name, *arguments)."""
 
     def __init__(self, flags, deliver):
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(_command(flags), stdin=pipe, stdout=pipe, stderr=pipe, bufsize=1 << 16)
+        _enlarge(self._process.stdin)
+        _enlarge(self._process.stdout)
         self._deliver = deliver
+        self._incoming = {}  # maps a worker to the part of its buffer that has not arrived yet
         self._stderr_tail = ""
         self._errors = threading.Thread(target=self._read_errors, name="zorilla-stderr", daemon=True)
         self._reader = threading.Thread(target=self._read, name="zorilla-reader", daemon=True)
@@ -92,16 +105,34 @@ class Program:
             with self._process.stdout as frames:
                 while len(header := frames.read(HEADER.size)) == HEADER.size:
                     worker, length = HEADER.unpack(header)
-                    self._dispatch(worker, frames.read(length))
+                    if worker in self._incoming and length and frames.peek(1)[:1] == PIECE_MARK:
+                        self._read_piece(worker, frames, length - 1)
+                    else:
+                        self._dispatch(worker, frames.read(length))
         except Exception as e:
             self._deliver("failure", f"invalid message from the zorilla process: {e!r}")
         status = self._process.wait()
         self._errors.join(5)
         self._deliver("failure", f"the zorilla process exited with status {status}: {self._stderr_tail.strip()}")
 
+    def _read_piece(self, worker, frames, length):
+        """Reads the next piece of a worker's buffer into its place, and delivers the buffer when it is complete."""
+        rest = self._incoming.pop(worker)
+        frames.read(1)
+        if length > len(rest):
+            frames.read(length)
+            self._deliver("message", worker, "invalid", [])
+        elif frames.readinto(rest[:length]) < len(rest):
+            self._incoming[worker] = rest[length:]
+        else:
+            self._deliver("message", worker, "buffer", [rest.obj])
+
     def _dispatch(self, worker, data):
         try:
             name, *arguments = pickle.loads(data) if worker else json.loads(data)
+            if name == "pieces":
+                self._incoming[worker] = memoryview(allocate(*arguments))
+                return
         except Exception:
             if not worker:
                 raise
@@ -111,4 +142,6 @@ class Program:
         elif worker:
             self._deliver("message", worker, name, arguments)
         else:
+            if name == "closed":
+                self._incoming.pop(arguments[0], None)
             self._deliver(name, *arguments)

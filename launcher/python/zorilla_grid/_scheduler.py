@@ -10,6 +10,7 @@ import threading
 import time
 from concurrent.futures import CancelledError
 
+from . import _buffers
 from ._calls import BrokenPool, Call, RemoteTraceback, WorkerDied, WriteError
 from ._files import Conflict, Files, is_lost, new_content
 from ._program import Program, show
@@ -18,7 +19,9 @@ from ._sources import Sources
 FIRST_WORKERS = 64  # initial limit without max_workers; it grows to twice the number of running workers
 AHEAD = 0.3  # seconds of work to queue at a worker, which hides the network latency
 MAX_AHEAD = 256  # limit on the calls queued at one worker
-MAX_AHEAD_LARGE = 4  # the same limit for calls with blobs, which are held in memory until the call ends
+MAX_AHEAD_LARGE = 16  # the same limit for calls with large buffers, which are held in memory until the call ends
+MAX_AHEAD_SHARED = 4  # replaces MAX_AHEAD_LARGE for a worker that shares memory with the pool
+AHEAD_BYTES = 16 << 20  # limit on the large buffers of those calls, except that two calls are always allowed
 MAX_LOSSES = 5  # limit on the lost hosts of one call, and on consecutive workers that fail to start
 IDLE_TIMEOUT = 600  # seconds without a call, after which the workers end
 MAX_WRITE_ERRORS = 5  # limit on the failed writes that are reported for one call
@@ -32,6 +35,9 @@ class Worker:
         self.capacity = 0  # how many calls the worker may hold; 0 until it is ready
         self.retired = False  # the worker will be closed when its calls have ended
         self.version = 0  # version of the worker's files
+        self.shares_memory = False  # the worker can open the pool's segments
+        self.leases = []  # segments for the buffers of the next result; None for a buffer that got no segment
+        self.buffers = []  # buffers of the next result that arrived over the channel
         self.content = None  # buffer for the file that the worker is sending
         self.content_error = None
         self.lost = []  # errors for the current call's writes that could not be applied
@@ -45,6 +51,12 @@ class Worker:
 
     def takes_calls(self):
         return self.capacity > 0 and not self.retired
+
+    def most_calls(self, size):
+        """Returns how many calls the worker may hold, if each has size bytes in large buffers."""
+        if not size:
+            return MAX_AHEAD
+        return max(2, min(AHEAD_BYTES // size, MAX_AHEAD_SHARED if self.shares_memory else MAX_AHEAD_LARGE))
 
 
 class Scheduler:
@@ -75,6 +87,7 @@ class Scheduler:
         self._check = self._closing = False
         self._used = time.monotonic()
         self._program = Program(flags, self.post)
+        self._segments = _buffers.Segments()
         self.thread = threading.Thread(target=self._run, name="zorilla-scheduler", daemon=True)
         self.thread.start()
 
@@ -95,6 +108,7 @@ class Scheduler:
                 self.on_failure(f"the pool's scheduler thread failed: {e!r}", e)
             self._program.flush()
         self.has_status.set()
+        self._segments.close()
         self._program.close()
         self._program = None  # break the reference cycle
 
@@ -174,12 +188,13 @@ class Scheduler:
         return self._waiting and self._waiting[0].version is not None
 
     def _start(self, w, call):
-        if call.start():
+        if call.start(self._segments):
             number = next(self._numbers)
             w.calls[number] = call
-            if call.blobs:
-                w.capacity = min(w.capacity, MAX_AHEAD_LARGE)
-            self._send(w, "call", number, call.packed, call.keywords)
+            self._send(w, "call", number, call.packed, call.keywords, [blob.describe(w.shares_memory) for blob in call.blobs])
+            if call.copied:
+                w.capacity = min(w.capacity, w.most_calls(call.copied))
+                self._program.flush()  # the worker need not wait until the next call is copied
 
     def _grow(self):
         while self._waiting and self._waiting[0].future.cancelled():
@@ -247,6 +262,7 @@ class Scheduler:
 
     def on_status(self, status):
         self.status = status
+        self._segments.trim()
         self.has_status.set()
         for w in list(self._workers.values()):
             if w.last_call and time.monotonic() - w.last_data_at > FINAL_CALL_TIMEOUT:
@@ -333,16 +349,26 @@ class Scheduler:
                 path.append(below)
             if self.status["local"]:
                 path.append(os.path.abspath(entry))
-        self._send(w, "setup", path, self._initializer)
+        self._send(w, "setup", path, self._initializer, self._segments.probe())
 
-    def worker_ready(self, w, traceback):
+    def worker_ready(self, w, traceback, shares_memory):
         if traceback:
             self.on_failure(f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
-        w.capacity, self._failures = 1, 0
+        w.capacity, w.shares_memory, self._failures = 1, shares_memory, 0
 
-    def worker_need(self, w, number, name):
-        self._send(w, "blob")
-        self._program.send(w.number, w.calls[number].blobs[name])
+    def worker_need(self, w, number, index):
+        blob = w.calls[number].blobs[index]
+        self._send(w, "blob", number, index, blob.size)
+        for piece in _buffers.pieces(blob.data()):
+            self._program.send(w.number, piece)
+
+    def worker_lease(self, w, sizes):
+        w.leases = [self._segments.lease(size) for size in sizes]
+        self._send(w, "leased", [lease and lease.address for lease in w.leases])
+        self._program.flush()
+
+    def worker_buffer(self, w, buffer):
+        w.buffers.append(buffer)
 
     def worker_back(self, w, numbers):
         w.capacity = 1
@@ -372,9 +398,16 @@ class Scheduler:
         if is_lost(path, modified):
             w.lost.append(f"a call wrote {path} on {w.where}, and the file is not on this machine\nhint: use a relative path in the project")
 
-    def worker_result(self, w, number, data, traceback, seconds):
+    def worker_result(self, w, number, data, shared, traceback, seconds):
+        """Finishes a call. shared has a flag for each buffer of the result, which is true if the buffer is in its segment."""
         call = w.calls.pop(number)
-        w.capacity = min(w.capacity + 1, 1 + int(AHEAD / max(seconds, 1e-6)), MAX_AHEAD_LARGE if call.blobs else MAX_AHEAD)
+        buffers, size = (), call.copied
+        if shared:
+            leases, sent = w.leases, iter(w.buffers)
+            size += sum(lease.size for lease in leases if lease) + sum(map(len, w.buffers))
+            buffers = (_buffers.read(leases[i].address, leases[i].size) if flag else next(sent) for i, flag in enumerate(shared))
+            w.leases, w.buffers = [], []
+        w.capacity = min(w.capacity + 1, 1 + int(AHEAD / max(seconds, 1e-6)), w.most_calls(size))
         lost, w.lost = w.lost, []
         if lost and call is not w.last_call and traceback is None:
             call.fail(WriteError("\n".join(lost[:MAX_WRITE_ERRORS])))
@@ -383,4 +416,4 @@ class Scheduler:
             show("stderr", f"zorilla: error: {text}\n")
         if call is w.last_call:
             self.lost += lost[:MAX_WRITE_ERRORS]
-        call.finish(data, traceback, w.where)
+        call.finish(data, buffers, traceback, w.where)

@@ -3,20 +3,25 @@
 This file runs as a script. Up to its first message it must work in any Python 3, so that it can report
 a version mismatch.
 
-    worker                                     pool
-    hello VERSION FILES                  -->
-                                         <--   setup PATH INITIALIZER
-    ready TRACEBACK                      -->
-                                         <--   call NUMBER VALUES KEYWORDS
-                                         <--   update VERSION ENTRIES
-    need NUMBER NAME                     -->
-                                         <--   blob, and a frame with its bytes
-    print STREAM TEXT                    -->
-    data BYTES, of the next file         -->
-    wrote NAME HOW DETAIL VERSION        -->
-    elsewhere PATH MODIFIED              -->
-    back NUMBERS                         -->
-    result NUMBER DATA TRACEBACK SECONDS -->
+    worker                                            pool
+    hello VERSION FILES                         -->
+                                                <--   setup PATH INITIALIZER PROBE
+    ready TRACEBACK SHARES_MEMORY               -->
+                                                <--   call NUMBER VALUES KEYWORDS BLOBS
+                                                <--   update VERSION ENTRIES
+    need NUMBER INDEX                           -->
+                                                <--   blob NUMBER INDEX SIZE, and frames with its bytes
+    print STREAM TEXT                           -->
+    data BYTES, of the next file                -->
+    wrote NAME HOW DETAIL VERSION               -->
+    elsewhere PATH MODIFIED                     -->
+    back NUMBERS                                -->
+    lease SIZES, of the result's buffers        -->
+                                                <--   leased ADDRESSES
+    pieces SIZE, and frames with a buffer       -->
+    result NUMBER DATA SHARED TRACEBACK SECONDS -->
+
+A blob is a large buffer in an argument. _buffers.py explains how buffers are passed in shared memory.
 """
 
 import collections
@@ -36,11 +41,15 @@ import threading
 import time
 import traceback
 
+_buffers = None  # the module, which main imports when the version of Python is known to match
+
 LENGTH = struct.Struct("<Q")
 DISCONNECTED = 75  # exit status when the channel closes; the pool does not blame a call for it
 SLOW = 0.3  # seconds after which the calls queued behind a running call are returned to the pool
-MAX_PRINTED = 16 << 20  # limit on the characters that one call prints
+MAX_PRINTED = 16 << 20  # limit on the characters that one call prints, and on those of its traceback
 MAX_CACHED = 256 << 20  # bytes of blobs that a worker caches in addition to those of its latest calls
+MAX_DOWNLOADS = 64  # limit on the blobs that a worker requests in advance; each takes a file descriptor
+CACHE_PAUSE = 60  # seconds for which a worker caches nothing after a write has failed
 MAX_FILES = 5000  # limit on the project's Python files that the pool watches
 
 
@@ -53,14 +62,29 @@ class Channel:
 
     def send(self, *message):
         data = pickle.dumps(message, 4)
+        self._write(LENGTH.pack(len(data)) + data)
+
+    def send_buffer(self, view):
+        self.send("pieces", len(view))
+        for piece in _buffers.pieces(view):
+            self._write(LENGTH.pack(1 + len(piece)) + _buffers.PIECE_MARK, piece)
+
+    def _write(self, *parts):
         try:
             with self._lock:
-                self._socket.sendall(LENGTH.pack(len(data)) + data)
+                for part in parts:
+                    self._socket.sendall(part)
         except OSError:
             os._exit(DISCONNECTED)
 
     def receive(self):
         return self._read(*LENGTH.unpack(self._read(LENGTH.size)))
+
+    def receive_pieces(self, size):
+        while size:
+            piece = self.receive()
+            size -= len(piece)
+            yield piece
 
     def _read(self, length):
         with contextlib.suppress(OSError):
@@ -110,55 +134,108 @@ class Printer(io.TextIOBase):
 
 
 class Blobs:
-    """A cache of large arguments that the workers of a host share. The first worker to lock a missing blob downloads it."""
+    """Downloads blobs into a cache that the workers of a host share. The first worker to lock a missing blob downloads it."""
 
-    def __init__(self):
-        self._dir = os.environ["ZORILLA_CHANNEL_DIR"]
-        self._own = collections.OrderedDict()  # sizes of the blobs that this worker wrote, least recently used first
+    def __init__(self, channel):
+        self._channel, self._dir = channel, os.environ["ZORILLA_CHANNEL_DIR"]
+        self._uncached = queue.SimpleQueue()  # the blob that get has requested without a cache file
+        self._running = 0  # number of the latest call that has asked for a blob
+        self._lock = threading.Lock()
+        self._downloads = {}  # locked cache files by call number and index
+        self._own = collections.OrderedDict()  # size and latest call of each blob that this worker wrote, least recently used first
         self._bytes = 0
+        self._paused_until = 0
 
-    def get(self, name, size, fetch):
-        """Returns a private copy of a blob."""
-        data = None
-        if name in self._own:
-            self._own.move_to_end(name)
-        try:
-            os.makedirs(self._dir, 0o700, exist_ok=True)
-            with open(os.path.join(self._dir, name), "a+b") as f:
-                fcntl.flock(f, fcntl.LOCK_EX)
+    def prefetch(self, number, blobs):
+        """Starts the downloads for a queued call, so that the link stays busy while earlier calls run."""
+        for index, (size, _, digest) in enumerate(blobs):
+            if digest and len(self._downloads) < MAX_DOWNLOADS:
+                self._request(number, index, size, digest)
+
+    def get(self, number, index, size, address, digest):
+        """Returns a private, writable copy of a blob."""
+        self._running = number
+        with contextlib.suppress(OSError):
+            if address:
+                return _buffers.read(address, size)
+            self._request(number, index, size, digest)
+            with open(os.path.join(self._dir, digest), "rb") as f:
+                fcntl.flock(f, fcntl.LOCK_SH)  # waits for the download
+                fcntl.flock(f, fcntl.LOCK_UN)  # a memory map would hold the file open, and with it the lock
                 if os.fstat(f.fileno()).st_size == size:
-                    fcntl.flock(f, fcntl.LOCK_UN)  # a memory map would hold the file open, and with it the lock
                     if size > 16 << 20:
                         return mmap.mmap(f.fileno(), size, access=mmap.ACCESS_COPY)
-                    f.seek(0)
-                    return f.read(size)
-                data = fetch(name)
-                self._make_room(name, size)
-                if os.fstat(f.fileno()).st_size:  # an earlier writer was killed
-                    f.truncate(0)
-                f.write(data)
-        except OSError:  # on a full disk, the blob is used without caching
-            pass
-        return data or fetch(name)
+                    buffer = bytearray(size)
+                    f.readinto(buffer)
+                    return buffer
+        self._channel.send("need", number, index)  # the disk is full, or the worker that was downloading it has died
+        return self._uncached.get()
 
-    def _make_room(self, name, size):
-        while self._bytes > MAX_CACHED and len(self._own) > 8:
-            old, freed = self._own.popitem(last=False)
+    def receive(self, number, index, size):
+        """Reads a requested blob from the channel."""
+        pieces = self._channel.receive_pieces(size)
+        f = self._downloads.pop((number, index), None)
+        if f is None:
+            buffer, start = _buffers.allocate(size), 0
+            for piece in pieces:
+                buffer[start : start + len(piece)] = piece
+                start += len(piece)
+            self._uncached.put(buffer)
+            return
+        with f:
+            try:
+                for piece in pieces:
+                    while piece:
+                        piece = piece[f.write(piece) :]
+            except OSError:
+                self._paused_until = time.monotonic() + CACHE_PAUSE
+                collections.deque(pieces, 0)  # discard the rest
+                with contextlib.suppress(OSError):
+                    f.truncate(0)
+            fcntl.flock(f, fcntl.LOCK_UN)  # a forked child may have the file open too
+
+    def _request(self, number, index, size, digest):
+        """Requests a blob for the cache, unless it is there or a worker is downloading it."""
+        with self._lock, contextlib.suppress(OSError), contextlib.ExitStack() as opened:
+            if digest in self._own:
+                self._own[digest] = size, max(number, self._own.pop(digest)[1])
+            if time.monotonic() < self._paused_until or (number, index) in self._downloads:
+                return
+            os.makedirs(self._dir, 0o700, exist_ok=True)
+            f = opened.enter_context(open(os.path.join(self._dir, digest), "ab", 0))
+            if os.fstat(f.fileno()).st_size == size:
+                return
+            fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            opened.callback(fcntl.flock, f, fcntl.LOCK_UN)
+            written = os.fstat(f.fileno()).st_size
+            if written == size:
+                return
+            if written:  # an earlier writer was killed
+                f.truncate(0)
+            self._make_room(number, size, digest)
+            self._downloads[number, index] = f
+            opened.pop_all()
+            self._channel.send("need", number, index)
+
+    def _make_room(self, number, size, digest):
+        while self._bytes > MAX_CACHED and len(self._own) > 8 and next(iter(self._own.values()))[1] < self._running:
+            old, (freed, _) = self._own.popitem(last=False)
             self._bytes -= freed
             with contextlib.suppress(OSError):
                 os.remove(os.path.join(self._dir, old))
-        self._bytes += size - self._own.get(name, 0)
-        self._own[name] = size
+        if digest not in self._own:
+            self._bytes += size
+            self._own[digest] = size, number
 
 
 class Worker:
-    def __init__(self, channel, directory):
-        self._channel, self._directory = channel, directory
+    def __init__(self, channel, directory, shares_memory):
+        self._channel, self._directory, self._shares_memory = channel, directory, shares_memory
         self._updates = collections.deque()
-        self._calls, self._arrived = queue.SimpleQueue(), queue.SimpleQueue()
-        self._blobs = Blobs()
+        self._calls, self._leased = queue.SimpleQueue(), queue.SimpleQueue()
+        self._blobs = Blobs(channel)
         self._printers = sys.stdout, sys.stderr = Printer(channel, "stdout"), Printer(channel, "stderr")
-        self._began = None  # start time of the running call, or None
+        self._began = None  # time at which the running call had its arguments, or None
         self._returning = threading.Lock()  # no call may start while calls are returned: the pool blames a crash on the first call
         for target in self._read, self._return_queued_calls:
             threading.Thread(target=target, daemon=True).start()
@@ -166,13 +243,17 @@ class Worker:
     def _read(self):
         try:
             while True:
-                name, *call = pickle.loads(self._channel.receive())
-                if name == "blob":
-                    self._arrived.put(self._channel.receive())
-                elif name == "update":
-                    self._updates.append(call)
+                name, *fields = pickle.loads(self._channel.receive())
+                if name == "call":
+                    if fields[-1]:
+                        self._blobs.prefetch(fields[0], fields[-1])
+                    self._calls.put(fields)
+                elif name == "blob":
+                    self._blobs.receive(*fields)
+                elif name == "leased":
+                    self._leased.put(*fields)
                 else:
-                    self._calls.put(call)
+                    self._updates.append(fields)
         finally:  # out of memory
             traceback.print_exc()
             os._exit(1)
@@ -187,38 +268,39 @@ class Worker:
                 if numbers:
                     self._channel.send("back", numbers)
 
-    def _unpack(self, number, value):
-        def fetch(name):
-            self._channel.send("need", number, name)
-            return self._arrived.get()
-
-        if type(value) is not tuple:
-            return value
-        data, buffers = value[0], [self._blobs.get(*blob, fetch) for blob in value[1]]
-        if data is None:
-            return bytes(buffers[0])
-        if type(data) is tuple:
-            data = self._blobs.get(*data, fetch)
-        return pickle.loads(data, buffers=[bytearray(b) if type(b) is bytes else b for b in buffers])
-
-    def _call(self, number, values, keywords):
-        """Returns the pickle of a result, or that of an exception with its traceback."""
-        import cloudpickle
-
+    def _call(self, number, values, keywords, blobs):
+        """Returns the pickle and the buffers of a result, or those of an exception and its traceback."""
         try:
-            fn, *args = [self._unpack(number, value) for value in values]
+            buffers = [self._blobs.get(number, index, *blob) for index, blob in enumerate(blobs)]
+            self._began = time.monotonic()
+            fn, *args = [_buffers.loads(v[0], buffers[v[1] : v[1] + v[2]]) if type(v) is tuple else v for v in values]
+            del buffers  # free those that unpickling has copied
             named = len(args) - len(keywords)
-            result = fn(*args[:named], **dict(zip(keywords, args[named:])))
-            plain = type(result) in (int, float, bool, str, bytes, type(None))
-            return (pickle if plain else cloudpickle).dumps(result, 5), None
+            return _buffers.dumps(fn(*args[:named], **dict(zip(keywords, args[named:])))), None
         except BaseException as e:
-            text = "".join(traceback.format_exception(type(e), e, e.__traceback__.tb_next))
+            text = "".join(traceback.format_exception(type(e), e, e.__traceback__.tb_next))[:MAX_PRINTED]
             try:
-                data = cloudpickle.dumps(e)
-                pickle.loads(data)
+                pickled = _buffers.dumps(e)
+                _buffers.loads(*pickled)
             except BaseException:
-                data = pickle.dumps(RuntimeError("the call raised an exception that cannot be pickled: " + text.splitlines()[-1]))
-            return data, text
+                pickled = _buffers.dumps(RuntimeError("the call raised an exception that cannot be pickled: " + text.splitlines()[-1]))
+            return pickled, text
+
+    def _send_buffers(self, views):
+        """Sends the buffers of a result. Returns a flag for each, which is true if it is in a segment."""
+        addresses = [None] * len(views)
+        if self._shares_memory:
+            self._channel.send("lease", [len(view) for view in views])
+            addresses = self._leased.get()
+        return [self._send_buffer(*pair) for pair in zip(addresses, views)]
+
+    def _send_buffer(self, address, view):
+        if address:
+            with contextlib.suppress(OSError):
+                _buffers.write(address, view)
+                return True
+        self._channel.send_buffer(view)
+        return False
 
     def serve(self, initializer):
         failure, pid = None, os.getpid()
@@ -228,21 +310,22 @@ class Worker:
                 fn(*args)
         except BaseException:
             failure = traceback.format_exc()
-        self._channel.send("ready", failure)
+        self._channel.send("ready", failure, self._shares_memory)
         while True:
             call = self._calls.get()
             while self._updates:
                 self._directory.update(*self._updates.popleft())
-            self._began = began = time.monotonic()
-            data, failure = self._call(*call)
+            (data, views), failure = self._call(*call)
             if os.getpid() != pid:  # the call has forked, and returned twice
                 os._exit(0)
             with self._returning:
-                self._began = None
+                began, self._began = self._began or time.monotonic(), None
             for printer in self._printers:
                 printer.end_call()
             self._directory.report(force=self._calls.empty())
-            self._channel.send("result", call[0], data, failure, time.monotonic() - began)
+            seconds = time.monotonic() - began
+            self._channel.send("result", call[0], data, views and self._send_buffers(views), failure, seconds)
+            del views  # they keep the result in memory
 
 
 def python_files(root):
@@ -252,6 +335,7 @@ def python_files(root):
 
 
 def main():
+    global _buffers
     version = "%d.%d" % sys.version_info[:2]
     if sys.argv[1:] and sys.argv[1] != "python" + version and shutil.which(sys.argv[1]):
         os.execlp(sys.argv[1], sys.argv[1], "-B", sys.argv[0])
@@ -259,12 +343,13 @@ def main():
     os.makedirs(os.path.join(root, ".zorilla-pool"), exist_ok=True)
     open(os.path.join(root, ".zorilla-pool", "started"), "w").close()  # the only output file of the job
     channel.send("hello", version, list(itertools.islice(python_files(root), MAX_FILES)))
-    _, path, initializer = pickle.loads(channel.receive())
-    from _directory import Directory  # imported late, because it needs the pool's version of Python
+    _, path, initializer, probe = pickle.loads(channel.receive())
+    import _buffers  # imported late, because these modules need the pool's version of Python
+    from _directory import Directory
 
     own = os.path.dirname(os.path.realpath(__file__))
     sys.path[:] = [os.path.dirname(own)] + [os.path.join(root, p) for p in path] + [p for p in sys.path if p != own]
-    Worker(channel, Directory(root, channel.send)).serve(initializer)
+    Worker(channel, Directory(root, channel.send), _buffers.is_available(probe)).serve(initializer)
 
 
 if __name__ == "__main__":
