@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
-// A reading is what a process has used since its start.
+// A reading is a sample of a process's resource usage since its start.
 type reading struct {
 	cpu     time.Duration
 	peak    int64 // most resident memory, in bytes

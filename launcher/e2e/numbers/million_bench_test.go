@@ -268,7 +268,7 @@ func (s *longSweep) checkTable() []byte {
 }
 
 // rerunLastTask removes the last row of the table, and times the rerun of that task. The first figure is
-// the time until rerun reports what it will run. The second includes the login, the task and the cleanup.
+// the time until rerun prints its task count. The second includes the login, the task and the cleanup.
 func (s *longSweep) rerunLastTask() {
 	table := s.checkTable()
 	table = table[:bytes.LastIndexByte(table[:len(table)-1], '\n')+1]
