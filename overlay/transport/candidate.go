@@ -51,7 +51,7 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
-	for _, observer := range r.observers() {
+	for _, observer := range r.observers(end.Local) {
 		asked.Go(func() {
 			seen, conn, err := r.observe(ctx, port, observer)
 			if err != nil {
@@ -76,13 +76,15 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 
 // observers returns the listeners to ask for this node's external address. They are listeners that this
 // node has dialled, each at a different IP address, because a NAT may use a different port for each
-// address.
-func (r *puncher) observers() []netip.AddrPort {
+// address. Listeners in the given local networks are left out, because no NAT lies before them. A
+// cluster's hub would otherwise do two TLS handshakes for each pair of its pilots.
+func (r *puncher) observers(local []netip.Prefix) []netip.AddrPort {
 	r.e.mu.Lock()
 	defer r.e.mu.Unlock()
 	var all []netip.AddrPort
 	for c := range r.e.carriers {
-		if c.acceptor.IsValid() {
+		isLocal := slices.ContainsFunc(local, func(p netip.Prefix) bool { return p.Contains(c.acceptor.Addr()) })
+		if c.acceptor.IsValid() && !isLocal {
 			all = append(all, c.acceptor)
 		}
 	}

@@ -20,6 +20,9 @@ var (
 	ErrUnauthenticated = errUnauthenticated
 )
 
+// MaxAnsweredPunches is how many hole punches a node answers at a time.
+const MaxAnsweredPunches = maxAnsweredPunches
+
 // LogAltered is the warning about a stream that was tampered with.
 const LogAltered = logAltered
 

@@ -30,6 +30,7 @@ const (
 // A punch is this node's state in one attempt at NAT hole punching.
 type punch struct {
 	e              *Endpoint
+	peer           wire.NodeID
 	port           uint16
 	listener       net.Listener // nil if this end does not listen
 	closeObservers func()
@@ -47,7 +48,7 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 		return nil, errPunchWithGuest
 	}
 	id, _ := r.e.self()
-	a := &punch{e: r.e, closeObservers: func() {}, sameSite: id.Site == s.Peer().Site, ownSecret: make([]byte, wire.ReachSecret)}
+	a := &punch{e: r.e, peer: s.Peer().ID, closeObservers: func() {}, sameSite: id.Site == s.Peer().Site, ownSecret: make([]byte, wire.ReachSecret)}
 	crand.Read(a.ownSecret)
 	if r.e.config.NoListen {
 		a.port = minSourcePort + uint16(rand.IntN(maxSourcePort-minSourcePort))
@@ -137,6 +138,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 				conn.Close()
 			}
 		}
+		a.e.puncher.setUnanswered(a.peer, time.Now())
 		for _, c := range calls {
 			busy.Go(func() {
 				if conn := a.call(ctx, c); conn != nil {
@@ -175,6 +177,7 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	for {
 		conn, err := a.e.config.Network.Dial(ctx, port, c.To)
 		if err == nil {
+			a.e.puncher.setUnanswered(a.peer, time.Time{})
 			if err = a.exchangeSecrets(ctx, conn, c.By); err == nil {
 				return conn
 			}
@@ -201,6 +204,7 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 			}
 			return
 		}
+		a.e.puncher.setUnanswered(a.peer, time.Time{})
 		_, leave, err := callers.enter(ctx, a.e.ctx, conn)
 		if err != nil {
 			conn.Close()

@@ -31,14 +31,15 @@ type Network interface {
 
 // Limits of hole punches.
 const (
-	maxConcurrentPunches = 8                // concurrent attempts at NAT hole punching, both requested and answered
-	punchTimeout         = 20 * time.Second // timeout for a whole hole punch, including the messages before and after dialling
-	punchDialTimeout     = 5 * time.Second  // timeout for dialling the peer during NAT hole punching
-	punchTLSTimeout      = 4 * time.Second  // timeout for TLS on an established connection
-	maxRedials           = 64               // concurrent requests by directly connected peers for further connections
-	minAnswerInterval    = 5 * time.Second  // minimum interval between hole punches that one peer may request
-	maxPunchPeers        = 4096             // peers whose history of hole punches is remembered
-	maxDirect            = 128              // direct connections made by hole punching, above which none is made for bulk streams
+	maxRequestedPunches = 8                // concurrent hole punches that this node has requested
+	maxAnsweredPunches  = 32               // concurrent hole punches that peers have requested
+	punchTimeout        = 20 * time.Second // timeout for a whole hole punch, including the messages before and after dialling
+	punchDialTimeout    = 5 * time.Second  // timeout for dialling the peer during NAT hole punching
+	punchTLSTimeout     = 4 * time.Second  // timeout for TLS on an established connection
+	maxRedials          = 64               // concurrent requests by directly connected peers for further connections
+	minAnswerInterval   = 5 * time.Second  // minimum interval between hole punches that one peer may request
+	maxPunchPeers       = 4096             // peers whose history of hole punches is remembered
+	maxDirect           = 128              // direct connections made by hole punching, above which none is made for bulk streams
 )
 
 // Reasons why a node declines a hole punch.
@@ -55,7 +56,10 @@ var punchBackoff = backoff.Policy{First: time.Minute, Max: 30 * time.Minute}
 type puncher struct {
 	e *Endpoint
 
-	semaphore chan struct{} // limits concurrent hole punches
+	// Requested and answered hole punches have separate limits. With one limit, nodes that all request
+	// punches at the same time, as at the start of a swarm, would have no room to answer each other.
+	requested chan struct{}
+	answered  chan struct{}
 	redials   chan struct{} // limits concurrent requests for further connections
 	observed  chan struct{} // limits the connections held open to keep other nodes' NAT port mappings alive
 	mu        sync.Mutex
@@ -63,13 +67,21 @@ type puncher struct {
 }
 
 func newPuncher(e *Endpoint) *puncher {
-	return &puncher{e: e, semaphore: make(chan struct{}, maxConcurrentPunches), redials: make(chan struct{}, maxRedials),
-		observed: make(chan struct{}, maxObserved), peers: make(map[wire.NodeID]*punchHistory)}
+	return &puncher{
+		e:         e,
+		requested: make(chan struct{}, maxRequestedPunches),
+		answered:  make(chan struct{}, maxAnsweredPunches),
+		redials:   make(chan struct{}, maxRedials),
+		observed:  make(chan struct{}, maxObserved),
+		peers:     make(map[wire.NodeID]*punchHistory),
+	}
 }
 
 // punchHistory records the outcome of the attempts at NAT hole punching with one peer.
 type punchHistory struct {
 	inProgress bool      // a hole punch started by this node is in progress
+	answering  bool      // a hole punch requested by the peer is in progress
+	unanswered time.Time // when the latest hole punch began to dial; zero once the peer's host has accepted a connection
 	failures   int       // consecutive failures
 	next       time.Time // earliest time for the next hole punch
 	answered   time.Time // when the peer last requested a hole punch that this node answered
@@ -84,7 +96,7 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 	}
 	if len(r.peers) >= maxPunchPeers {
 		for id, p := range r.peers {
-			if !p.inProgress && !now.Before(p.next) && now.Sub(p.answered) >= minAnswerInterval {
+			if !p.inProgress && !p.answering && !now.Before(p.next) && now.Sub(p.answered) >= minAnswerInterval {
 				delete(r.peers, id)
 			}
 		}
@@ -99,20 +111,21 @@ func (r *puncher) peerLocked(id wire.NodeID, now time.Time) *punchHistory {
 
 // tryStart reports whether NAT hole punching to a node may start. If so, the caller must call
 // [puncher.done]. If the parameter near is true, the peer is already connected directly and the backoff
-// does not apply.
-func (r *puncher) tryStart(id wire.NodeID, now time.Time, near bool) bool {
+// does not apply. A punch for bulk streams needs only the connection, so it does not start while the peer's
+// own punch is in progress.
+func (r *puncher) tryStart(id wire.NodeID, now time.Time, near, bulk bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.peerLocked(id, now)
-	if p == nil || p.inProgress || now.Before(p.next) && !near {
+	if p == nil || p.inProgress || bulk && p.answering || now.Before(p.next) && !near {
 		return false
 	}
 	select {
-	case r.semaphore <- struct{}{}:
+	case r.requested <- struct{}{}:
 	default:
 		return false
 	}
-	p.inProgress = true
+	p.inProgress, p.unanswered = true, time.Time{}
 	return true
 }
 
@@ -120,7 +133,7 @@ func (r *puncher) tryStart(id wire.NodeID, now time.Time, near bool) bool {
 func (r *puncher) done(id wire.NodeID, now time.Time, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	<-r.semaphore
+	<-r.requested
 	p := r.peers[id]
 	p.inProgress = false
 	if ok {
@@ -147,12 +160,39 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 		return nil, errPunchTooSoon
 	}
 	select {
-	case r.semaphore <- struct{}{}:
+	case r.answered <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%w (limit %d)", errTooManyPunches, cap(r.semaphore))
+		return nil, fmt.Errorf("%w (limit %d)", errTooManyPunches, cap(r.answered))
 	}
-	p.answered = now
-	return func() { <-r.semaphore }, nil
+	p.answered, p.answering, p.unanswered = now, true, time.Time{}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		p.answering = false
+		<-r.answered
+	}, nil
+}
+
+// setUnanswered records since when a hole punch has dialled a peer without an answer. Zero means that the
+// peer's host has accepted a connection.
+func (r *puncher) setUnanswered(id wire.NodeID, since time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.peers[id]; p != nil {
+		p.unanswered = since
+	}
+}
+
+// mayConnect reports whether a hole punch with a peer is in progress or waits for its turn, and has not
+// dialled in vain for dialWait.
+func (r *puncher) mayConnect(id wire.NodeID, now time.Time, dialWait time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peers[id]
+	if p == nil || !p.unanswered.IsZero() && now.Sub(p.unanswered) >= dialWait {
+		return false
+	}
+	return p.inProgress || p.answering || !now.Before(p.next) && len(r.requested) == cap(r.requested)
 }
 
 // answerNeighbour returns an error if too many directly connected peers are requesting further
@@ -170,22 +210,28 @@ func (r *puncher) answerNeighbour() (free func(), err error) {
 // link to the node moves to the direct connection as soon as one exists.
 //
 // Improve may be called as often as desired. It does nothing if [Config].Network is nil, if a punch to the
-// node is in progress, or if eight punches are running. It also starts no punch within a minute of the
+// node is in progress, or if it has started eight that are running. It also starts no punch within a minute of the
 // last one to the node. That delay doubles after each failure, up to half an hour.
 //
 // A bulk stream that goes through hubs requests a direct connection automatically. Later streams use that
 // connection, but the link does not.
 func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 
-// Approach requests a direct connection to a node, as a bulk stream does, and waits at most wait for it.
-// Use it before opening a long-lived stream, because a stream keeps the path that it starts on.
+// Approach requests a direct connection to a node, as a bulk stream does, and waits for it. Use it before
+// opening a long-lived stream, because a stream keeps the path that it starts on.
+//
+// Approach gives up after wait, unless the hole punch is merely slow: a busy hub delays it, and should be
+// the last to relay the stream. Approach then waits for at most 20 seconds, and gives up when the dials have
+// gone unanswered for wait. If wait is not positive, it returns at once.
 func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
 	// Poll, because a hole punch from either node may create the connection, and the limit on concurrent
 	// punches may be reached at first.
-	const pollInterval = 10 * time.Millisecond
-	for end := time.Now().Add(wait); e.config.Network != nil && !e.puncher.neighbour(id); {
+	const minPollInterval = 10 * time.Millisecond
+	for began := time.Now(); e.config.Network != nil && !e.puncher.neighbour(id); {
 		e.puncher.improve(id, Options{Bulk: true})
-		if !time.Now().Before(end) || !backoff.Sleep(ctx, pollInterval) || e.ctx.Err() != nil {
+		waited := time.Since(began)
+		slow := wait > 0 && waited < punchTimeout && e.puncher.mayConnect(id, time.Now(), wait)
+		if waited >= wait && !slow || !backoff.Sleep(ctx, max(minPollInterval, waited/8)) || e.ctx.Err() != nil {
 			return
 		}
 	}
@@ -202,7 +248,7 @@ func (r *puncher) improve(id wire.NodeID, o Options) {
 		}
 		try = r.moveLink
 	}
-	if o.Bulk && r.punchedCarriers() >= maxDirect || !r.tryStart(id, time.Now(), near) {
+	if o.Bulk && r.punchedCarriers() >= maxDirect || !r.tryStart(id, time.Now(), near, o.Bulk) {
 		return
 	}
 	if !r.e.spawn(func() {

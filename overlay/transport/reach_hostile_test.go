@@ -188,16 +188,19 @@ func TestPunchLimits(t *testing.T) {
 		w := newTestInternet(t)
 		defer w.close()
 		victim, spied := w.addNode(hostKind{})
+		late, _ := w.addNode(hostKind{})
+		attackers := make([]*testNode, transport.MaxAnsweredPunches)
+		for i := range attackers {
+			attackers[i], _ = w.addNode(hostKind{})
+		}
 		var stalled []*transport.Stream
-		for range 8 {
-			n, _ := w.addNode(hostKind{})
+		for _, n := range attackers {
 			s := openReach(t, n, victim)
 			readReach(t, s)
 			stalled = append(stalled, s)
 		}
-		late, _ := w.addNode(hostKind{})
 		if r := readReach(t, openReach(t, late, victim)); !strings.Contains(r.Error, transport.ErrTooManyPunches.Error()) {
-			t.Errorf("ninth concurrent punch: got error %q, want a refusal", r.Error)
+			t.Errorf("punch above the limit: got error %q, want a refusal", r.Error)
 		}
 		sleep(25 * time.Second) // the stalled punches time out
 		if r := readReach(t, openReach(t, late, victim)); r.Error != "" {
@@ -206,8 +209,8 @@ func TestPunchLimits(t *testing.T) {
 		if r := readReach(t, openReach(t, late, victim)); !strings.Contains(r.Error, transport.ErrPunchTooSoon.Error()) {
 			t.Errorf("immediately repeated punch: got error %q, want a refusal", r.Error)
 		}
-		if n := spied.listens(); n != 9 {
-			t.Errorf("listened %d times, want 9", n)
+		if n := spied.listens(); n != len(stalled)+1 {
+			t.Errorf("listened %d times, want %d", n, len(stalled)+1)
 		}
 		for _, s := range stalled {
 			if _, err := s.Read(make([]byte, 1)); err == nil {

@@ -299,6 +299,53 @@ func roundTrip(t *testing.T, s *transport.Stream) {
 	}
 }
 
+// At the start of a swarm, each node asks more neighbours for a direct connection than it may ask at a
+// time. All pairs must get one, or their files would pass through the hub.
+func TestAllNodesApproachEachOther(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newTestInternet(t)
+		defer w.close()
+		var nodes []*testNode
+		for range 11 {
+			n, _ := w.addNode(hostKind{})
+			nodes = append(nodes, n)
+		}
+		var wg sync.WaitGroup
+		for i, from := range nodes {
+			for j, to := range nodes {
+				if i == j {
+					continue
+				}
+				wg.Go(func() {
+					from.Approach(t.Context(), to.ID(), 500*time.Millisecond) // shorter than a punch on this network
+					if path, _ := from.Path(to.ID()); path == wire.PathRouted {
+						t.Errorf("node %d has no direct connection to node %d", i, j)
+					}
+				})
+			}
+		}
+		wg.Wait()
+	})
+}
+
+// Approach does not wait for the dial timeout if firewalls drop the connections.
+func TestApproachGivesUp(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newTestInternet(t)
+		defer w.close()
+		a, _ := w.addNode(hostKind{mapping: indep, filter: apdf})
+		b, _ := w.addNode(hostKind{mapping: apdf, filter: apdf})
+		began := time.Now()
+		a.Approach(t.Context(), b.ID(), time.Second)
+		if path, _ := a.Path(b.ID()); path != wire.PathRouted {
+			t.Fatalf("the path is %v, want routed", path)
+		}
+		if took := time.Since(began); took > 3*time.Second {
+			t.Errorf("Approach took %v, want at most 3s", took)
+		}
+	})
+}
+
 // Two nodes behind the same symmetric NAT connect directly by their private addresses.
 func TestDirectPathBehindSameNAT(t *testing.T) {
 	bubble(t, func(t *testing.T) {

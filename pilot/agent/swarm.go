@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// directWait is how long a pilot waits for a direct connection to a neighbour at its site, before it goes
-// through the hub on the head node.
+// directWait is how long a pilot dials a neighbour at its site without an answer, before it goes through the
+// hub on the head node.
 const directWait = time.Second
 
 // Swarms returns the agent's state in peer-to-peer file distribution. A swarm is a group of nodes that
