@@ -314,8 +314,14 @@ func (x *leaving) isSameSite(l *member.Link) bool {
 }
 
 // waitsFor reports whether a retiring hub waits for the peer of l to leave first. It waits for the nodes
-// of its site, for other hubs, and for the pilots that it serves, which may have no other route to the
-// launcher. It does not wait for guests, which could otherwise delay the session's end.
+// of its site, and for the pilots and hubs that may have no other route to the launcher. It does not wait
+// for guests, which could otherwise delay the session's end.
 func (x *leaving) waitsFor(l *member.Link) bool {
-	return l.Peer.ID != x.by && !wire.IsGuest(l.Peer.Site) && (x.isSameSite(l) || l.Peer.Role == wire.RoleHub || x.overlay.Serves(l))
+	switch {
+	case l.Peer.ID == x.by || wire.IsGuest(l.Peer.Site):
+		return false
+	case l.Peer.Role == wire.RoleHub && !x.isSameSite(l):
+		return !slices.ContainsFunc(x.overlay.HubLinks(l.Peer.ID), func(to wire.HubLink) bool { return to.ID == x.by })
+	}
+	return x.isSameSite(l) || x.overlay.Serves(l)
 }
