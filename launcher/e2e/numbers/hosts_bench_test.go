@@ -71,6 +71,7 @@ type hostsRow struct {
 	step           string
 	order, hosts   int
 	took           time.Duration
+	machine        time.Duration // CPU time of this machine, which runs all hosts
 	launcher, hubs reading
 	simulated      sim.Step
 }
@@ -79,10 +80,10 @@ type hostsRow struct {
 func printHosts(rows []hostsRow) {
 	slices.SortStableFunc(rows, func(a, b hostsRow) int { return a.order - b.order })
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(w, "\t\tmeasured\tlauncher\t\t\t4 hubs\t\t\tsimulated\tlauncher\t4 hubs\t\n")
-	fmt.Fprint(w, "step\thosts\ts\tCPU s\tpeak MB\tnet MB\tCPU s\tpeak MB\tnet MB\ts\tnet MB\tnet MB\t\n")
+	fmt.Fprint(w, "\t\tmeasured\tall hosts\tlauncher\t\t\t4 hubs\t\t\tsimulated\tlauncher\t4 hubs\t\n")
+	fmt.Fprint(w, "step\thosts\ts\tCPU s\tCPU s\tpeak MB\tnet MB\tCPU s\tpeak MB\tnet MB\ts\tnet MB\tnet MB\t\n")
 	for _, r := range rows {
-		fmt.Fprintf(w, "%s\t%d\t%.1f\t", r.step, r.hosts, r.took.Seconds())
+		fmt.Fprintf(w, "%s\t%d\t%.1f\t%.1f\t", r.step, r.hosts, r.took.Seconds(), r.machine.Seconds())
 		for _, u := range []reading{r.launcher, r.hubs} {
 			fmt.Fprintf(w, "%.2f\t%.0f\t%.2f\t", u.cpu.Seconds(), megabytes(u.peak), megabytes(u.traffic))
 		}
@@ -148,15 +149,16 @@ func (s *hostsSession) predict() map[string]sim.Step {
 // measure runs a step, and adds its row.
 func (s *hostsSession) measure(step string, simulated sim.Step, run func()) {
 	launcherBefore, hubsBefore := s.read()
-	began := time.Now()
+	began, machineBefore := time.Now(), machineCPU(s.b)
 	run()
-	took := time.Since(began)
+	took, machine := time.Since(began), machineCPU(s.b)-machineBefore
 	launcher, hubs := s.read()
 	s.rows = append(s.rows, hostsRow{
 		step:      step,
 		order:     len(s.rows),
 		hosts:     s.hosts,
 		took:      took,
+		machine:   machine,
 		launcher:  launcher.since(launcherBefore),
 		hubs:      hubs.since(hubsBefore),
 		simulated: simulated,
@@ -217,7 +219,7 @@ func (s *hostsSession) join() {
 	tail, joined := record.NewTail(s.record), 0
 	e2e.Eventually(s.b, "all pilots have joined", hostsTimeout, func() bool {
 		_, err := tail.Read(func(e record.Event) {
-			usualPriority(s.b, heads, e)
+			favourHub(s.b, heads, e)
 			switch d := e.Data.(type) {
 			case record.PilotChanged:
 				if d.Role == wire.RolePilot && d.State == record.PilotUp {
@@ -230,7 +232,10 @@ func (s *hostsSession) join() {
 		must(s.b, err)
 		return joined >= s.hosts
 	})
-	s.launcher = newMeter(s.b, s.ledger().Header().PID)
+	pid := s.ledger().Header().PID
+	s.launcher = newMeter(s.b, pid)
+	// A real launcher has its own processors, like a hub. The file exists only on kernels with autogroups.
+	os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", pid), []byte(headNice), 0)
 	for _, at := range s.wan.Sites {
 		s.hubs = append(s.hubs, newMeter(s.b, hubProcess(s.b, at.Head)))
 	}

@@ -82,6 +82,16 @@ func ethernetBytes(devices string) (total int64) {
 	return total
 }
 
+// machineCPU returns the time for which the cores of this machine have been busy since it booted.
+func machineCPU(b *testing.B) time.Duration {
+	stat, err := os.ReadFile("/proc/stat")
+	must(b, err)
+	var user, nice, system, idle, iowait, irq, softirq time.Duration // in clock ticks
+	_, err = fmt.Sscanf(string(stat), "cpu %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &iowait, &irq, &softirq)
+	must(b, err)
+	return (user + nice + system + irq + softirq) * procstat.Tick
+}
+
 // hubProcess returns the ID, in this machine's PID namespace, of the hub on a head node.
 func hubProcess(b *testing.B, head *testbed.Host) int {
 	var network string

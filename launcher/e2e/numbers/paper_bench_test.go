@@ -180,21 +180,24 @@ func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 	return s
 }
 
-// usualPriority gives a hub that has just joined the priority of other processes. A hub normally yields to
-// the users of its head node. Here all hosts share the processors, so it would yield to all nodes of all
-// sites.
-func usualPriority(t testing.TB, sites map[string]*testbed.Site, e record.Event) {
-	const script = `for p in $(pgrep -u "$0"); do echo 0 >/proc/$p/autogroup; done; renice 0 -u "$0"`
+// headNice is the nice value of the processes on head nodes.
+const headNice = "-15"
+
+// favourHub raises the priority of a hub that has just joined, and of the login that leads to it. A real
+// hub has the processors of its head node, and yields only to the users there. Here all hosts share the
+// processors, so it would yield to all nodes of all sites.
+func favourHub(t testing.TB, sites map[string]*testbed.Site, e record.Event) {
+	const script = `for p in $(pgrep -u "$0"); do echo $1 >/proc/$p/autogroup; done; renice $1 -u "$0"`
 	if d, ok := e.Data.(record.PilotChanged); ok && sites[d.Site] != nil && d.Role == wire.RoleHub && d.State == record.PilotUp {
 		head := sites[d.Site].Head
-		if _, err := head.Exec(t.Context(), "sh", "-c", script, head.User); err != nil {
+		if _, err := head.Exec(t.Context(), "sh", "-c", script, head.User, headNice); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
 func (w *paperWorld) handleEvent(e record.Event) {
-	usualPriority(w.T, w.places, e)
+	favourHub(w.T, w.places, e)
 	if d, ok := e.Data.(record.Warned); ok {
 		fmt.Printf("%s: %s\n", d.Site, d.Text)
 	}

@@ -176,7 +176,7 @@ func (f *fanOut) zorilla() time.Duration {
 	var first, last time.Time
 	r, _ := f.Run(workload.Job{App: f.Script(f.checkScript("data")), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
 		e2e.AddListener(o, func(e record.Event) {
-			usualPriority(f.b, byName, e)
+			favourHub(f.b, byName, e)
 			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {
 				first = f.begin()
 			} else if ok && w.State == record.WorkerRunning {
