@@ -4,7 +4,7 @@
 # Arguments: "zorilla-guard", the directory with a slash, the lease in seconds, another
 # directory (may be empty): while it exists, the first counts as in use.
 watch() {
-	dir=${2%/} lease=$3 beside=$4
+	dir=${2%/} lease=$3 beside=$4 here=$(uname -n)
 	trap '' HUP INT QUIT TERM
 	cd /
 	tick=$((lease / 5))
@@ -32,10 +32,10 @@ used() {
 	for f in "$dir"/agent-*; do
 		[ -f "$f" ] || continue
 		{ read -r started; read -r host; } <"$f"
-		[ "$host" = "$(uname -n)" ] || return 0
+		[ "$host" = "$here" ] || return 0
 		pid=${f##*-}
 		[ -d /proc/1 ] || { kill -0 "$pid" && return; continue; }
-		stat=$(cat "/proc/$pid/stat") || continue
+		read -r stat <"/proc/$pid/stat" || continue
 		set -- ${stat##*) }
 		[ "$1" = Z ] || [ "${20}" != "$started" ] || return 0
 	done
