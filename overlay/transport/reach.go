@@ -210,8 +210,8 @@ func (r *puncher) answerNeighbour() (free func(), err error) {
 // link to the node moves to the direct connection as soon as one exists.
 //
 // Improve may be called as often as desired. It does nothing if [Config].Network is nil, if a punch to the
-// node is in progress, or if it has started eight that are running. It also starts no punch within a minute of the
-// last one to the node. That delay doubles after each failure, up to half an hour.
+// node is in progress, or if eight punches that this node requested are running. It also starts no punch
+// within a minute of the last one to the node. That delay doubles after each failure, up to half an hour.
 //
 // A bulk stream that goes through hubs requests a direct connection automatically. Later streams use that
 // connection, but the link does not.
@@ -220,9 +220,9 @@ func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 // Approach requests a direct connection to a node, as a bulk stream does, and waits for it. Use it before
 // opening a long-lived stream, because a stream keeps the path that it starts on.
 //
-// Approach gives up after wait, unless the hole punch is merely slow: a busy hub delays it, and should be
-// the last to relay the stream. Approach then waits for at most 20 seconds, and gives up when the dials have
-// gone unanswered for wait. If wait is not positive, it returns at once.
+// Approach returns after wait if the hole punch has failed. It waits longer while the punch is in progress,
+// because a busy hub may delay it, and relaying the stream would load that hub further. It then returns when
+// the dials have gone unanswered for wait, or after 20 seconds. If wait is not positive, it returns at once.
 func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
 	// Poll, because a hole punch from either node may create the connection, and the limit on concurrent
 	// punches may be reached at first.

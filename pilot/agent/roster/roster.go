@@ -14,7 +14,8 @@ const (
 	// lateTimeout is the longest expected delay between two pilots receiving the same update of the worker
 	// locations.
 	lateTimeout = 5 * time.Second
-	// directWait is how long the first stream to a pilot of the same site waits for a direct connection.
+	// directWait is how long the first stream to a pilot of the same site waits for an answer to its dials
+	// for a direct connection; see [transport.Endpoint.Approach].
 	directWait = time.Second
 )
 
