@@ -151,7 +151,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		maxRequest:     wire.MaxVersionCall,
 		requestTimeout: 30 * time.Second,
 	},
-	// The caller must be a pilot to which workers of the job were assigned.
+	// The caller must be a pilot to which workers of the job were assigned. A pilot serves only its own site.
 	wire.StreamRoster: {
 		callers:        members,
 		maxRequest:     512,

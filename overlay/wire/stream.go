@@ -43,7 +43,7 @@ const (
 
 	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
 
-	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job to a pilot
+	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job, or a relay, to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
 	StreamChannel StreamKind = 50 // between a worker and a program on the user's machine; opened by the pilot

@@ -8,6 +8,12 @@
 //	                                  <───  update: all ranks
 //	                                  <───  update: the ranks that have changed, ...
 //
+// If the primary sent every table to every pilot, its traffic would grow with the square of the job's size.
+// It therefore sends the table to only a few pilots of each site. It refers each other pilot to a relay, which
+// is a pilot of the same site that forwards the table in the same way. The primary signs each table and
+// announces its version, so a relay can neither change nor withhold it. A pilot whose relay fails gets the
+// table from the primary again.
+//
 // Only the primary writes the table, so pilots use it to decide which nodes belong to the job.
 // While the primary is unreachable, the last table stays valid.
 //

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -54,7 +53,7 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 			}
 			j.unfollow()
 		}
-		j.change(func() { j.primary = f.Primary })
+		j.setPrimary(f.Primary)
 		ctx, cancel := context.WithCancel(j.ctx)
 		j.unfollow = cancel
 		n.following.Go(func() { j.follow(ctx, f.Primary, n.hello(j)) })
@@ -77,7 +76,8 @@ func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *
 	}
 	j := n.jobs[id]
 	if j == nil {
-		j = &Roster{id: id, ep: ep, primary: ep.ID(), pilots: make(map[wire.NodeID]*Pilot), firstOpenedAt: make(map[wire.NodeID]time.Time)}
+		j = newRoster(id)
+		j.ep, j.primary = ep, ep.ID()
 		j.ctx, j.cancel = context.WithCancel(ctx)
 		n.jobs[id] = j
 	}
@@ -97,7 +97,7 @@ func (n *Node) drop(id wire.JobID) {
 func (j *Roster) granted(e core.WorkerChanged) {
 	j.change(func() {
 		j.network = e.Placement.Network
-		j.grow(e.Placement.Size)
+		j.members = grow(j.members, e.Placement.Size)
 		p := j.pilots[e.Peer.ID]
 		if p == nil {
 			p = &Pilot{Node: e.Peer.ID, Hub: e.Placement.Hub, Site: e.Peer.Site, Host: hostName(e.Peer.Name)}
@@ -125,6 +125,7 @@ func (j *Roster) ended(e core.WorkerChanged) {
 		case m.State != Live || m.Attempt != e.Key.Attempt:
 		case e.Change == job.Lost:
 			m.State = Lost
+			j.dismissRelay(m.Pilot)
 		default:
 			m.State = Ended
 		}

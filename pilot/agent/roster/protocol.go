@@ -3,9 +3,11 @@ package roster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -31,7 +33,8 @@ type hello struct {
 	Job     wire.JobID `cbor:"1,keyasint"`
 	Address string     `cbor:"2,keyasint"`
 	Port    uint16     `cbor:"3,keyasint"`
-	Host    string     `cbor:"4,keyasint"` // the pilot's host name, which the job's managing node may not know yet when it assigns the workers
+	Host    string     `cbor:"4,keyasint"`           // the pilot's host name, which the job's managing node may not know yet when it assigns the workers
+	Direct  bool       `cbor:"5,keyasint,omitempty"` // the pilot's relay has failed, so the primary must send the table itself
 }
 
 type update struct {
@@ -39,6 +42,12 @@ type update struct {
 	Size    uint32       `cbor:"2,keyasint"`
 	Entries []entry      `cbor:"3,keyasint"`
 	More    bool         `cbor:"4,keyasint,omitempty"` // the list of entries continues in the next update message
+
+	// Version and Signature belong to the table that results from the update. Guests get neither.
+	Version   uint64 `cbor:"5,keyasint,omitempty"`
+	Signature []byte `cbor:"6,keyasint,omitempty"`
+
+	Referral *referral `cbor:"7,keyasint,omitempty"` // if set, all other fields are empty
 }
 
 type entry struct {
@@ -48,25 +57,40 @@ type entry struct {
 	Pilot   *Pilot `cbor:"4,keyasint,omitempty"` // nil means the pilot of the previous entry
 }
 
-// Serve sends a pilot the table of worker locations of a job that this node manages, and then each change
-// of the table.
+// Serve sends a pilot the table of worker locations of a job, and then each change of the table. The job's
+// primary may refer the pilot to a relay instead.
 func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
+	var reading sync.WaitGroup
+	defer reading.Wait()
 	defer s.Reset()
-	j := n.Job(h.Job)
-	if j == nil || j.Primary() != j.Self() || !j.recordHello(s.Peer().ID, *h) {
+	j, peer := n.Job(h.Job), s.Peer()
+	if j == nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	defer context.AfterFunc(j.ctx, s.Reset)()
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		j.send(ctx, s, wire.IsGuest(s.Peer().Site))
-	}()
-	_, _ = s.Read(make([]byte, 1)) // blocks until the stream ends
-	cancel()
-	s.Reset()
-	<-sent
+	reading.Go(func() {
+		defer cancel()
+		_, _ = s.Read(make([]byte, 1)) // blocks until the stream ends
+	})
+	if j.Primary() != j.Self() {
+		if j.mayRelayTo(ctx, peer) {
+			j.send(ctx, s, false)
+		}
+		return
+	}
+	if !j.recordHello(peer.ID, *h) {
+		return
+	}
+	toGuest := wire.IsGuest(peer.Site)
+	f := j.addFollower(ctx, peer.ID, h.Direct || toGuest)
+	defer j.removeFollower(f)
+	if f.relay != nil {
+		j.refer(f, s)
+	} else {
+		j.send(f.ctx, s, toGuest)
+	}
 }
 
 // recordHello records the address, port and host name that a pilot reports. It returns false if the address is
@@ -98,16 +122,8 @@ func (j *Roster) send(ctx context.Context, w io.Writer, toGuest bool) {
 	sentTable := new(Table)
 	for {
 		t, changed := j.Table()
-		list := difference(sentTable, t)
-		if toGuest {
-			hideAddresses(list)
-		}
-		for len(list) > 0 {
-			n := min(len(list), maxEntries)
-			if wire.WriteValue(w, update{t.Network, uint32(len(t.Members)), list[:n], n < len(list)}) != nil {
-				return
-			}
-			list = list[n:]
+		if t.version != sentTable.version && writeTable(w, sentTable, t, toGuest) != nil {
+			return
 		}
 		sentTable = t
 		backoff.Sleep(ctx, j.betweenUpdates())
@@ -117,6 +133,27 @@ func (j *Roster) send(ctx context.Context, w io.Writer, toGuest bool) {
 			return
 		}
 	}
+}
+
+// writeTable writes the updates that turn the table old into t.
+func writeTable(w io.Writer, old, t *Table, toGuest bool) error {
+	list := difference(old, t)
+	u := update{Network: t.Network, Size: uint32(len(t.Members)), More: true}
+	if toGuest {
+		hideAddresses(list)
+		u.More = len(list) > 0 // without a version, an empty update has no information
+	} else {
+		u.Version, u.Signature = t.version, t.signature()
+	}
+	for u.More {
+		n := min(len(list), maxEntries)
+		u.Entries, list = list[:n], list[n:]
+		u.More = len(list) > 0
+		if err := wire.WriteValue(w, u); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hideAddresses removes the addresses that pilots have in the networks of their sites. The job's private
@@ -131,9 +168,14 @@ func hideAddresses(list []entry) {
 	}
 }
 
+// betweenUpdates returns the pause after an update. A relay needs none, because the primary has paced the
+// updates.
 func (j *Roster) betweenUpdates() time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.signature != nil {
+		return 0
+	}
 	return min(time.Duration(len(j.pilots))*(pausePerPilot+time.Duration(len(j.members))*pausePerRank), maxPause)
 }
 
@@ -173,45 +215,80 @@ func (j *Roster) follow(ctx context.Context, primary wire.NodeID, h hello) {
 	for wait := followBackoff.First; ctx.Err() == nil; wait = followBackoff.Next(wait) {
 		s, err := transport.Send(ctx, j.ep, primary, wire.StreamRoster, &h)
 		if err == nil {
+			opened := time.Now()
 			stop := context.AfterFunc(ctx, s.Reset)
-			j.receive(s)
+			h.Direct = errors.Is(j.receive(ctx, s), errRelayFailed)
 			stop()
 			s.Reset()
+			if h.Direct {
+				continue
+			}
+			if time.Since(opened) > followBackoff.Max {
+				wait = followBackoff.First
+			}
 		}
 		backoff.Sleep(ctx, wait)
 	}
 }
 
-// receive applies updates until the stream ends or an update is invalid.
-func (j *Roster) receive(r io.Reader) {
+// receive handles the primary's updates until its stream ends or an update is invalid. The only error is
+// errRelayFailed.
+func (j *Roster) receive(ctx context.Context, primary io.Reader) error {
+	t, referred := readTable(primary, new(Table))
+	if referred != nil {
+		return j.followRelay(ctx, primary, *referred)
+	}
+	for t != nil {
+		j.install(ctx, t)
+		t, _ = readTable(primary, t)
+	}
+	return nil
+}
+
+// readTable reads either the updates for the table that follows old, or a referral. Both results are nil if
+// the stream ends or an update is invalid.
+func readTable(r io.Reader, old *Table) (*Table, *referral) {
 	var list []entry
-	for {
-		var u update
+	u := update{More: true}
+	for u.More {
+		u = update{}
 		if wire.ReadValue(r, 0, &u) != nil {
-			return
+			return nil, nil
+		}
+		if u.Referral != nil {
+			return nil, u.Referral
 		}
 		list = append(list, u.Entries...)
-		if u.Network != wire.NetworkHost && u.Network != wire.NetworkJob || u.Size > wire.MaxRanks || len(list) == 0 || len(list) > int(u.Size) {
-			return
+		if u.Network != wire.NetworkHost && u.Network != wire.NetworkJob || u.Size > wire.MaxRanks || len(list) > int(u.Size) {
+			return nil, nil
 		}
-		if u.More {
-			continue
-		}
-		if list[0].Pilot == nil || slices.ContainsFunc(list, func(e entry) bool { return e.Rank >= u.Size || e.State > Lost }) {
-			return
-		}
-		j.change(func() {
-			j.network = u.Network
-			j.grow(int(u.Size))
-			var p *Pilot
-			for _, e := range list {
-				if e.Pilot != nil {
-					p = e.Pilot
-					j.pilots[p.Node] = p
-				}
-				j.members[e.Rank] = Member{e.Attempt, e.State, p}
-			}
-		})
-		list = nil
 	}
+	members := grow(slices.Clone(old.Members), int(u.Size))
+	var p *Pilot
+	for _, e := range list {
+		p = cmp.Or(e.Pilot, p)
+		if p == nil || e.Rank >= u.Size || e.State > Lost {
+			return nil, nil
+		}
+		members[e.Rank] = Member{e.Attempt, e.State, p}
+	}
+	return &Table{Network: u.Network, Members: members, version: u.Version, signature: func() []byte { return u.Signature }}, nil
+}
+
+// install makes a received table the current one. It does nothing if ctx has ended, because the job may then
+// have another primary.
+func (j *Roster) install(ctx context.Context, t *Table) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if ctx.Err() != nil {
+		return
+	}
+	for rank, m := range t.Members {
+		if m.State != Waiting && (rank >= len(j.members) || m.Pilot != j.members[rank].Pilot) {
+			j.pilots[m.Node] = m.Pilot
+		}
+	}
+	j.network, j.members = t.Network, slices.Clone(t.Members)
+	j.version, j.signature = t.version, t.signature
+	j.notify()
 }

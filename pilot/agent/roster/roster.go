@@ -2,6 +2,7 @@ package roster
 
 import (
 	"context"
+	"crypto/ed25519"
 	"slices"
 	"sync"
 	"time"
@@ -25,6 +26,7 @@ type Roster struct {
 	ep     *transport.Endpoint
 	ctx    context.Context
 	cancel context.CancelFunc
+	key    func() ed25519.PrivateKey // signs the tables if this node is the primary
 
 	unfollow context.CancelFunc // stops receiving updates from the job's managing node; nil if none are received; used only by the agent's loop
 
@@ -32,10 +34,28 @@ type Roster struct {
 	primary       wire.NodeID
 	network       wire.Network
 	members       []Member
+	version       uint64                 // number of changes that the primary has made to the table
+	signature     func() []byte          // the signature of a received table; nil on the primary
+	followers     map[string][]*follower // by site, oldest first; empty except on the primary
 	pilots        map[wire.NodeID]*Pilot
 	table         *Table // cached snapshot of network and members; nil if none was made since the last change
 	changed       chan struct{}
 	firstOpenedAt map[wire.NodeID]time.Time // when the first stream to a node was opened
+}
+
+func newRoster(id wire.JobID) *Roster {
+	return &Roster{
+		id:            id,
+		key:           sync.OnceValue(newKey),
+		followers:     make(map[string][]*follower),
+		pilots:        make(map[wire.NodeID]*Pilot),
+		firstOpenedAt: make(map[wire.NodeID]time.Time),
+	}
+}
+
+func newKey() ed25519.PrivateKey {
+	_, key, _ := ed25519.GenerateKey(nil) // the default source of randomness cannot fail
+	return key
 }
 
 // ID returns the job's identity.
@@ -60,17 +80,38 @@ func (j *Roster) Table() (*Table, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.table == nil {
-		j.table = &Table{Network: j.network, Members: slices.Clone(j.members)}
+		t := &Table{Network: j.network, Members: slices.Clone(j.members), version: j.version, signature: j.signature}
+		if t.signature == nil {
+			t.signature = sync.OnceValue(func() []byte { return ed25519.Sign(j.key(), t.digest()) })
+		}
+		j.table = t
 		j.changed = make(chan struct{})
 	}
 	return j.table, j.changed
 }
 
-// change runs f, which changes the table, under the lock.
+// change runs f, which changes the primary's table, under the lock.
 func (j *Roster) change(f func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	f()
+	j.version++
+	j.signature = nil
+	j.notify()
+}
+
+// setPrimary records the job's primary. Each primary numbers the versions of its table from the start.
+func (j *Roster) setPrimary(node wire.NodeID) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.primary != node {
+		j.primary, j.version = node, 0
+		j.notify()
+	}
+}
+
+// notify discards the cached snapshot and wakes the goroutines that wait for a change. j.mu must be held.
+func (j *Roster) notify() {
 	if j.table != nil {
 		j.table = nil
 		close(j.changed)
@@ -78,10 +119,8 @@ func (j *Roster) change(f func()) {
 }
 
 // grow extends members to at least size entries.
-func (j *Roster) grow(size int) {
-	if more := size - len(j.members); more > 0 {
-		j.members = append(j.members, slices.Repeat([]Member{{Pilot: new(Pilot)}}, more)...)
-	}
+func grow(members []Member, size int) []Member {
+	return append(members, slices.Repeat([]Member{{Pilot: new(Pilot)}}, max(0, size-len(members)))...)
 }
 
 // Wait returns the first table for which ok is true. If ctx or the job ends first, it returns the newest

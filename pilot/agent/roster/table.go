@@ -2,6 +2,8 @@ package roster
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -15,6 +17,9 @@ import (
 type Table struct {
 	Network wire.Network // NetworkHost or NetworkJob; empty until the job's managing node has sent the table
 	Members []Member     // indexed by rank; empty until the job's managing node has sent the table
+
+	version   uint64
+	signature func() []byte // returns the primary's signature of the digest
 
 	listed sync.Once
 	hosts  []byte
@@ -55,6 +60,28 @@ func (t *Table) Member(rank int) Member {
 		return Member{Pilot: new(Pilot)}
 	}
 	return t.Members[rank]
+}
+
+// digest returns a hash of the table's version and contents.
+func (t *Table) digest() []byte {
+	h := sha256.New()
+	b := appendString(binary.AppendUvarint(nil, t.version), string(t.Network))
+	h.Write(b)
+	for _, m := range t.Members {
+		b = append(append(b[:0], m.Node[:]...), m.Hub[:]...)
+		for _, n := range [...]uint32{m.Attempt, uint32(m.State), uint32(m.Port)} {
+			b = binary.AppendUvarint(b, uint64(n))
+		}
+		for _, s := range [...]string{m.Site, m.Host, m.Address} {
+			b = appendString(b, s)
+		}
+		h.Write(b)
+	}
+	return h.Sum(nil)
+}
+
+func appendString(b []byte, s string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
 // Complete reports whether the pilots of all workers in state [Live] have reported their addresses.
