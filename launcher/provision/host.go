@@ -132,8 +132,8 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 			return left, err
 		}
 	}
-	gone := s.ledger.open(func(m record.Resource) bool {
-		return m.Host == h.Behind && m.Leftover() && !m.Kind.IsJob() && m.Kind != record.KindResults
+	gone := s.ledger.open(h.Behind, func(m record.Resource) bool {
+		return m.Leftover() && !m.Kind.IsJob() && m.Kind != record.KindResults
 	})
 	return nil, s.ledger.removeAll(gone, "removed at the end of the run")
 }
@@ -142,7 +142,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 // host.
 func (h *siteHost) processes() (ids []gat.JobID) {
 	ledger := h.site.ledger
-	for _, m := range ledger.open(func(m record.Resource) bool { return m.Host == h.Behind && m.Details.Job != "" }) {
+	for _, m := range ledger.open(h.Behind, func(m record.Resource) bool { return m.Details.Job != "" }) {
 		ids = append(ids, gat.JobID(m.Details.Job))
 	}
 	return ids

@@ -40,19 +40,20 @@ func (l siteLedger) addLogin(site *sites.Site) error {
 	return err
 }
 
-// open returns the site's ledger entries that are not marked as removed and for which match returns true.
-func (l siteLedger) open(match func(record.Resource) bool) []record.Resource {
-	return slices.DeleteFunc(l.Open(), func(m record.Resource) bool { return m.Site != l.site || !match(m) })
+// open returns a host's ledger entries that are not marked as removed and for which match returns true.
+// The host is empty for the login host.
+func (l siteLedger) open(host string, match func(record.Resource) bool) []record.Resource {
+	return slices.DeleteFunc(l.OpenOn(l.site, host), func(m record.Resource) bool { return !match(m) })
 }
 
 // openJobs returns the entries of jobs that may be in the site's queue.
 func (l siteLedger) openJobs() []record.Resource {
-	return l.open(func(m record.Resource) bool { return m.Kind == record.KindJob })
+	return l.open("", func(m record.Resource) bool { return m.Kind == record.KindJob })
 }
 
 // openShells returns the entries of jobs that may be running commands on the site's head node.
 func (l siteLedger) openShells() []record.Resource {
-	return l.open(func(m record.Resource) bool { return m.Kind == record.KindShell })
+	return l.open("", func(m record.Resource) bool { return m.Kind == record.KindShell })
 }
 
 // removeAll marks entries as removed.

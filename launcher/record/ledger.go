@@ -151,13 +151,16 @@ type Ledger struct {
 	mu        sync.Mutex
 	file      *lineFile
 	header    Header
-	resources []Resource // indexed by Seq-1
-	unread    int        // unreadable lines that may have described a resource
+	resources []Resource         // indexed by Seq-1
+	byHost    map[siteHost][]int // indices in resources
+	unread    int                // unreadable lines that may have described a resource
 
 	// newDirs are the newly created parent directories of the ledger's file. They are synced to disk
 	// together with its first synced entry.
 	newDirs []string
 }
+
+type siteHost struct{ site, host string }
 
 // OpenLedger opens the ledger at path for appending. It creates the file with mode 0600 if it does not
 // exist. The caller must hold the run's lock.
@@ -230,6 +233,11 @@ func (l *Ledger) apply(e entry) {
 		if e.Seq != len(l.resources)+1 || e.Details == nil {
 			return
 		}
+		if l.byHost == nil {
+			l.byHost = make(map[siteHost][]int)
+		}
+		at := siteHost{e.Site, e.Host}
+		l.byHost[at] = append(l.byHost[at], len(l.resources))
 		l.resources = append(l.resources, Resource{Seq: e.Seq, Time: e.Time, Site: e.Site, Host: e.Host, Kind: e.Kind, Local: e.Local, Details: *e.Details})
 	case opConfirmed, opRemoved:
 		if e.Seq < 1 || e.Seq > len(l.resources) {
@@ -345,6 +353,19 @@ func (l *Ledger) All() []Resource {
 // order. The list includes resources that are retained on purpose: see [Resource.Leftover].
 func (l *Ledger) Open() []Resource {
 	return slices.DeleteFunc(l.All(), func(m Resource) bool { return m.Removed })
+}
+
+// OpenOn is like [Ledger.Open] for one host of a site. Its cost does not depend on the number of other hosts.
+// The host is empty for the login host.
+func (l *Ledger) OpenOn(site, host string) (list []Resource) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, i := range l.byHost[siteHost{site, host}] {
+		if !l.resources[i].Removed {
+			list = append(list, l.resources[i])
+		}
+	}
+	return list
 }
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
