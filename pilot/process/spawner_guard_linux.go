@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -157,7 +158,11 @@ func (g *guard) awaitBriefly() (ready bool) {
 		return false
 	}
 	rc.Control(func(fd uintptr) { //nolint:errcheck // the next read reports any error
-		n, _ := wait([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, replyWait)
+		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+		n, err := wait(fds, replyWait)
+		if errors.Is(err, unix.EINTR) { // the runtime has preempted this goroutine with a signal
+			n, _ = wait(fds, replyWait)
+		}
 		ready = n > 0
 	})
 	return ready
@@ -172,6 +177,10 @@ func (g *guard) awaitStart(ctx context.Context, p *Process, timeout time.Duratio
 	for !p.link.reported && err == nil {
 		err = g.read(p)
 	}
+	// This goroutine may now run on the thread that was waiting in the runtime's poller, and awaitBriefly never
+	// returns that thread to the scheduler. Gosched wakes another thread to poll. Without it, other slots and
+	// the network would wait up to 10 ms for the runtime's background poll.
+	runtime.Gosched()
 	if !stop() && err == nil && !p.link.ended {
 		return ctx.Err()
 	}

@@ -102,7 +102,7 @@ func (k *spawner) fork(slot int) (*guard, error) {
 		Path:        cmp.Or(k.sup.cfg.Program, argv[0]),
 		Args:        argv,
 		Dir:         "/",
-		Env:         []string{"GOMAXPROCS=2"}, // no secrets from the environment, and few threads
+		Env:         []string{"GOMAXPROCS=1"}, // no secrets from the environment, and few threads
 		Stderr:      os.Stderr,
 		ExtraFiles:  append(theirs, k.sup.pilot, k.sup.use),
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
