@@ -6,12 +6,14 @@ import io
 import itertools
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import sys
 import threading
 import time
 import traceback
+import types
 import unittest
 from unittest import mock
 
@@ -314,6 +316,20 @@ class ChannelOnly(LargeValues, unittest.TestCase):
 
         with Executor(1, quiet=True, initializer=limit_files) as pool:
             self.assertEqual(list(pool.map(numpy.mean, [numpy.full(10**6, i) for i in range(4)])), [0, 1, 2, 3])
+
+    def test_cache_leaves_room_on_a_small_disk(self):
+        disk, size = 10**7, 10**6
+
+        def cached(_=None):
+            return sum(f.stat().st_size for f in os.scandir(os.environ["ZORILLA_CHANNEL_DIR"]))
+
+        def shrink_disk():
+            shutil.disk_usage = lambda _: types.SimpleNamespace(free=disk - cached())
+
+        with Executor(1, quiet=True, initializer=shrink_disk) as pool, sent_sizes() as sizes:
+            used = [pool.submit(cached, os.urandom(n)).result() for n in [size] * 12 + [2 * disk]]
+        self.assertEqual(max(used), disk // 2)
+        self.assertAlmostEqual(sum(sizes), 12 * size + 2 * disk, delta=size / 2)
 
     def test_false_sizes_fail_only_their_own_call(self):
         def announce(size):

@@ -1,6 +1,7 @@
 """Assigns calls to workers, and requests more workers when calls are waiting."""
 
 import collections
+import contextlib
 import itertools
 import os
 import pickle
@@ -22,6 +23,7 @@ MAX_AHEAD = 256  # limit on the calls queued at one worker
 MAX_AHEAD_LARGE = 16  # the same limit for calls with large buffers, which are held in memory until the call ends
 MAX_AHEAD_SHARED = 4  # replaces MAX_AHEAD_LARGE for a worker that shares memory with the pool
 AHEAD_BYTES = 16 << 20  # limit on the large buffers of those calls, except that two calls are always allowed
+REQUEST_WAIT = 0.01  # seconds to wait for a worker to request a large argument, before the next call is copied
 MAX_LOSSES = 5  # limit on the lost hosts of one call, and on consecutive workers that fail to start
 IDLE_TIMEOUT = 600  # seconds without a call, after which the workers end
 MAX_WRITE_ERRORS = 5  # limit on the failed writes that are reported for one call
@@ -175,14 +177,24 @@ class Scheduler:
         self._waiting.extendleft(reversed(worker.unfinished()))
 
     def _assign(self):
-        """Assigns waiting calls in rounds, starting with the workers that have the fewest."""
+        """Assigns waiting calls in rounds, starting with the workers that have the fewest.
+
+        It returns early after it has copied large arguments that a worker must download. Otherwise the network
+        would be idle until the calls of all workers are copied, because this thread also serves the downloads.
+        """
         free = [w for w in self._workers.values() if w.takes_calls()]
         while self._is_due() and (free := [w for w in free if len(w.calls) < w.capacity and not w.retired]):
             fewest = min(len(w.calls) for w in free)
             for w in free:
                 if self._is_due() and len(w.calls) == fewest and self._update(w, self._waiting[0].version):
                     w.used = True
-                    self._start(w, self._waiting.popleft())
+                    call = self._waiting.popleft()
+                    self._start(w, call)
+                    if call.copied > AHEAD_BYTES and not w.shares_memory:
+                        with contextlib.suppress(queue.Empty):
+                            self._handle(*self._events.get(timeout=REQUEST_WAIT))
+                        self.post("wake")
+                        return
 
     def _is_due(self):
         return self._waiting and self._waiting[0].version is not None
@@ -361,6 +373,7 @@ class Scheduler:
         self._send(w, "blob", number, index, blob.size)
         for piece in _buffers.pieces(blob.data()):
             self._program.send(w.number, piece)
+        self._program.flush()
 
     def worker_lease(self, w, sizes):
         w.leases = [self._segments.lease(size) for size in sizes]

@@ -48,6 +48,7 @@ DISCONNECTED = 75  # exit status when the channel closes; the pool does not blam
 SLOW = 0.3  # seconds after which the calls queued behind a running call are returned to the pool
 MAX_PRINTED = 16 << 20  # limit on the characters that one call prints, and on those of its traceback
 MAX_CACHED = 256 << 20  # bytes of blobs that a worker caches in addition to those of its latest calls
+MIN_CACHED = 8  # number of blobs that a worker caches despite MAX_CACHED, if the disk has room
 MAX_DOWNLOADS = 64  # limit on the blobs that a worker requests in advance; each takes a file descriptor
 CACHE_PAUSE = 60  # seconds for which a worker caches nothing after a write has failed
 MAX_FILES = 5000  # limit on the project's Python files that the pool watches
@@ -145,6 +146,7 @@ class Blobs:
         self._own = collections.OrderedDict()  # size and latest call of each blob that this worker wrote, least recently used first
         self._bytes = 0
         self._paused_until = 0
+        self._most_free = 0  # the most free disk space seen so far, in bytes
 
     def prefetch(self, number, blobs):
         """Starts the downloads for a queued call, so that the link stays busy while earlier calls run."""
@@ -212,20 +214,31 @@ class Blobs:
                 return
             if written:  # an earlier writer was killed
                 f.truncate(0)
-            self._make_room(number, size, digest)
+            if not self._make_room(size):
+                return
+            if digest not in self._own:
+                self._bytes += size
+                self._own[digest] = size, number
             self._downloads[number, index] = f
             opened.pop_all()
             self._channel.send("need", number, index)
 
-    def _make_room(self, number, size, digest):
-        while self._bytes > MAX_CACHED and len(self._own) > 8 and next(iter(self._own.values()))[1] < self._running:
+    def _make_room(self, size):
+        """Evicts blobs of earlier calls, and returns whether the disk has room for size more bytes.
+
+        Half of the free space is left for the files of calls, and for the downloads of the host's other workers.
+        """
+        free = shutil.disk_usage(self._dir).free
+        self._most_free = max(self._most_free, free)
+        while free - size < self._most_free // 2 or self._bytes > MAX_CACHED and len(self._own) > MIN_CACHED:
+            if not self._own or next(iter(self._own.values()))[1] >= self._running:
+                break
             old, (freed, _) = self._own.popitem(last=False)
             self._bytes -= freed
+            free += freed
             with contextlib.suppress(OSError):
                 os.remove(os.path.join(self._dir, old))
-        if digest not in self._own:
-            self._bytes += size
-            self._own[digest] = size, number
+        return free >= size
 
 
 class Worker:
