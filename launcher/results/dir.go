@@ -34,7 +34,7 @@ type Dir struct {
 	umask disk.Umask
 
 	mu      sync.Mutex
-	table   *tasks.Table
+	table   *SavedTable
 	log     *os.File
 	outputs *os.File // shared file with the output of tasks that have no directory; nil until it is first written
 	packed  *Packed  // index of outputs; nil until [Dir.Version] needs it
@@ -56,6 +56,7 @@ func Open(path string, s *tasks.Sweep, umask disk.Umask) (*Dir, error) {
 // must not use t afterwards.
 func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 	if !isUnchanged(t.csv, statIn(path, tasks.TableName)) || !isUnchanged(t.log, statIn(path, logName)) {
+		t.Close()
 		var err error
 		if t, err = ReadTable(path, t.sweep); err != nil {
 			return nil, err
@@ -65,7 +66,7 @@ func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 		path:    path,
 		sweep:   t.sweep,
 		umask:   umask,
-		table:   t.Table,
+		table:   t,
 		unsaved: t.csv == nil || t.log != nil && t.log.Size() > 0,
 		toEnd:   t.sweep.Count() - t.Count(tasks.Done),
 	}
@@ -81,6 +82,7 @@ func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 	}
 	if err != nil {
 		d.log.Close() // closing a nil file is harmless
+		t.Close()
 		return nil, fmt.Errorf("results in %s: %w", path, err)
 	}
 	return d, nil
@@ -91,24 +93,32 @@ type SavedTable struct {
 	*tasks.Table
 	sweep    *tasks.Sweep
 	csv, log fs.FileInfo // the two files before they were read; nil for one that did not exist
+	spill    spillFile
 }
+
+// Close releases the table's temporary file. The results in its rows may be empty afterwards.
+func (t *SavedTable) Close() { t.spill.close() }
 
 // ReadTable returns the rows of a sweep's results directory, including those that are not yet in tasks.csv.
 // It changes nothing, and may be called while the sweep runs. If the directory has no table, all tasks are
-// waiting.
+// waiting. The caller must call either Open or Close on the table.
 func ReadTable(path string, s *tasks.Sweep) (*SavedTable, error) {
 	// If the launcher replaces tasks.csv and empties the log between the two reads, rows are missing.
 	const tries = 5
 	for range tries {
 		t := &SavedTable{Table: tasks.NewTable(s), sweep: s, csv: statIn(path, tasks.TableName), log: statIn(path, logName)}
+		t.spill.dir = path
+		t.SpillTo(&t.spill)
 		err := t.read(filepath.Join(path, tasks.TableName))
 		if err == nil {
 			err = t.read(filepath.Join(path, logName))
 		}
 		if !isUnchanged(t.csv, statIn(path, tasks.TableName)) {
+			t.Close()
 			continue
 		}
 		if err != nil {
+			t.Close()
 			return nil, fmt.Errorf("results in %s: %w", path, err)
 		}
 		return t, nil
@@ -377,6 +387,7 @@ func (d *Dir) Close() error {
 	if d.unsaved {
 		err = d.save()
 	}
+	d.table.Close()
 	err = errors.Join(err, d.log.Close(), disk.Remove(filepath.Join(d.path, partName)))
 	if d.outputs != nil {
 		err = errors.Join(err, d.outputs.Close())

@@ -2,9 +2,11 @@ package results_test
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -201,5 +203,43 @@ func TestPacked(t *testing.T) {
 	}
 	if _, err := results.Read(t.TempDir()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v from an empty directory", err)
+	}
+}
+
+// The memory for a table must not grow with the length of the tasks' results.
+func TestLongResults(t *testing.T) {
+	const count, length = 40_000, 1000
+	path, s := t.TempDir(), sweepOf(t, fmt.Sprint("1-", count))
+	result := func(index int) string { return fmt.Sprintf("%-*d.", length, index) }
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	for run := range 2 { // the second run reads the rows of the first
+		before := heap()
+		d, err := results.Open(path, s, 0)
+		must(t, err)
+		rows := make(map[int]tasks.Row)
+		for i := run; i < count; i += 2 {
+			rows[i] = tasks.Row{State: tasks.Done, Result: result(i)}
+		}
+		must(t, d.Set(rows))
+		if used := heap() - before; used > count*length/3 && runtime.GOOS != "windows" {
+			t.Errorf("run %d: the table takes %d bytes of memory", run, used)
+		}
+		must(t, d.Close())
+	}
+	saved, err := results.ReadTable(path, s)
+	must(t, err)
+	defer saved.Close()
+	for i := range count {
+		if got := saved.Row(i).Result; got != result(i) {
+			t.Fatalf("the result of task %d is %.20q", i, got)
+		}
+	}
+	if files, _ := os.ReadDir(path); len(files) != 1 {
+		t.Errorf("the directory has %v, want only the table", files)
 	}
 }

@@ -335,6 +335,7 @@ func (r *Run) readMissingTasks() {
 	}
 	saved, err := results.ReadTable(r.info.Out, r.table.sweep)
 	if err == nil {
+		defer saved.Close()
 		_, err = os.Stat(filepath.Join(r.info.Out, tasks.TableName))
 	}
 	if err != nil {

@@ -6,14 +6,15 @@ import (
 	"slices"
 )
 
-// rows stores the rows of a table in about 15 bytes each, plus the length of the result. A slice of [Row]
-// would take six times as much, and the garbage collector would scan all of it. The memory of a row that
-// is replaced is not reused. Times are rounded to microseconds.
+// rows stores the rows of a table in about 15 bytes each, plus the result unless that is in the spill file. A
+// slice of [Row] would take six times as much, and the garbage collector would scan all of it. The memory of a
+// row that is replaced is not reused. Times are rounded to microseconds.
 type rows struct {
 	refs   []rowRef // by task index
 	blocks [][]byte // the encoded rows, in the order in which they were set
 	places []place
 	ids    map[place]int // index in places
+	spill  spill
 }
 
 // A rowRef holds the state of a row, and the position of its other fields.
@@ -39,7 +40,14 @@ func (s *rows) set(index int, r Row) {
 		s.refs[index] = rowRef{}
 		return
 	}
-	const maxNumbers = 6 * binary.MaxVarintLen64
+	length, spilledAt := int64(len(r.Result)), int64(-1)
+	if length > maxUnspilled && len(s.blocks) > spillAfter/blockSize {
+		spilledAt = s.spill.add(r.Result)
+	}
+	if spilledAt >= 0 {
+		r.Result = ""
+	}
+	const maxNumbers = 7 * binary.MaxVarintLen64
 	size := maxNumbers + len(r.Result)
 	if len(s.blocks) == 0 || len(s.blocks[len(s.blocks)-1])+size > blockSize {
 		s.blocks = append(s.blocks, nil)
@@ -50,7 +58,7 @@ func (s *rows) set(index int, r Row) {
 	b := s.blocks[len(s.blocks)-1]
 	s.refs[index] = rowRef{uint32(len(s.blocks)), uint16(len(b)), uint8(max(0, slices.Index(states[:], r.State)))}
 	at := s.placeID(place{r.Site, r.Host})
-	for _, n := range [...]int64{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory, int64(at), int64(len(r.Result))} {
+	for _, n := range [...]int64{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory, int64(at), length, spilledAt} {
 		b = binary.AppendVarint(b, n)
 	}
 	s.blocks[len(s.blocks)-1] = append(b, r.Result...)
@@ -87,14 +95,20 @@ func (s *rows) get(index int) Row {
 		return n
 	}
 	exit, seconds, cpu, memory := next(), next(), next(), next()
-	at, length := s.places[next()], next()
+	at, length, spilledAt := s.places[next()], next(), next()
+	var result string
+	if spilledAt >= 0 {
+		result = s.spill.get(spilledAt, length)
+	} else {
+		result = string(b[:length])
+	}
 	return Row{
 		State:   states[ref.state],
 		Exit:    int(exit),
 		Seconds: float64(seconds) / 1e6,
 		Site:    at.site,
 		Host:    at.host,
-		Result:  string(b[:length]),
+		Result:  result,
 		CPU:     float64(cpu) / 1e6,
 		Memory:  memory,
 	}

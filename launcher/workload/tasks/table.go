@@ -66,6 +66,11 @@ type Table struct {
 // NewTable returns the table of a sweep in which no task has run.
 func NewTable(s *Sweep) *Table { return &Table{sweep: s, rows: newRows(s.Count())} }
 
+// SpillTo lets the table move results to an empty file, so that its memory use does not depend on their
+// length. If a write fails, the results stay in memory. If a read fails, [Table.Row] returns an empty result
+// and [Table.Write] returns the error.
+func (t *Table) SpillTo(file SpillFile) { t.rows.spill.file = file }
+
 // Row returns the outcome of the task with the given index.
 func (t *Table) Row(index int) Row { return t.rows.get(index) }
 
@@ -207,6 +212,7 @@ func needsQuotes(cell string) bool {
 
 // Write writes the whole table.
 func (t *Table) Write(w io.Writer) error {
+	t.rows.spill.readErr = nil
 	keys, _ := t.Keys()
 	b := t.appendHead(nil, keys)
 	position := make(map[string]int, len(keys))
@@ -231,7 +237,7 @@ func (t *Table) Write(w io.Writer) error {
 		}
 	}
 	_, err := w.Write(b)
-	return err
+	return errors.Join(err, t.rows.spill.readErr)
 }
 
 // Read parses the rows of a table, with or without the header line. A later row of a task replaces an
