@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -89,9 +88,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 		return refuse(addHints(c, r, err), view.JSON, stdout)
 	}
 	job := submission.Resolved()
-	if job.Sweep != nil && job.Sweep.Count() > largeSweep {
-		debug.SetGCPercent(15)
-	}
+	defer job.LimitHeap()()
 	stop := interrupts(screen, asker)
 	defer stop.close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
@@ -166,11 +163,6 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	}
 	return statusOf(result.Exit)
 }
-
-// largeSweep is the number of tasks above which the garbage collector runs more often. By default the heap
-// grows to twice the live data, which is about 90 bytes for each task. That data has few pointers, so
-// collections are cheap.
-const largeSweep = 250_000
 
 // prepare returns the job of a request, and the background session that it runs in. The session is nil if
 // the job gets its own machines.

@@ -78,6 +78,7 @@ func (srv *server) submit(ctx context.Context, request submission, stream *contr
 	if err != nil {
 		return result{}, err
 	}
+	defer job.LimitHeap()()
 	job.Packages.Delegate(stream.PreparePackages)
 	// A job continues when the submitting command exits. An unlisted job is cancelled instead, because
 	// "zorilla ps" does not show it and the user could not find it again.
