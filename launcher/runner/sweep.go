@@ -86,25 +86,37 @@ func (j *jobRun) checkSweep() (err error) {
 			want.Workers = min(want.Workers, s.tasks.MaxConcurrent)
 		}
 	}
-	if want.EarlierRun != "" {
-		if s.saved, err = results.ReadTable(want.Out, s.tasks); err != nil {
-			return err
-		}
-		if s.discarded, err = s.distrusted(); err != nil {
-			return err
-		}
-		s.remaining = max(1, s.tasks.Count()-s.saved.Count(tasks.Done)+len(s.discarded))
-		// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original
-		// ranks.
-		if !want.Resume {
-			want.Workers = min(want.Workers, s.remaining)
-		}
-	}
 	want.Min = 1
 	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
 	s.command.Own = s.own
 	j.sweep = s
-	if j.opts.Saved != nil {
+	if want.EarlierRun == "" {
+		return s.findInputs()
+	}
+	// Each of these two steps takes about half a second for a million tasks.
+	var reading sync.WaitGroup
+	var readErr error
+	reading.Go(func() { s.saved, readErr = results.ReadTable(want.Out, s.tasks) })
+	err = s.findInputs()
+	reading.Wait()
+	if err := cmp.Or(readErr, err); err != nil {
+		return err
+	}
+	if s.discarded, err = s.distrusted(); err != nil {
+		return err
+	}
+	s.remaining = max(1, s.tasks.Count()-s.saved.Count(tasks.Done)+len(s.discarded))
+	// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original ranks.
+	if !want.Resume {
+		want.Workers = min(want.Workers, s.remaining)
+	}
+	return nil
+}
+
+// findInputs finds the files that the tasks' arguments name.
+func (s *sweepRun) findInputs() error {
+	want := &s.j.job
+	if s.j.opts.Saved != nil {
 		return nil
 	}
 	if err := s.findFiles(); err != nil || want.Project == nil {

@@ -1,6 +1,8 @@
 package tasks
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"sort"
@@ -17,7 +19,7 @@ const maxNumber = 1<<31 - 1
 // user sees.
 type Sweep struct {
 	// Numbers are the numbers given to --array, in order. If nil, tasks are numbered from 1.
-	Numbers []int `json:"numbers,omitempty"`
+	Numbers Numbers `json:"numbers,omitempty"`
 	// Widths records which numbers were written with leading zeros, which {} preserves. It is sorted.
 	Widths []Width `json:"widths,omitempty"`
 
@@ -27,6 +29,47 @@ type Sweep struct {
 
 	MaxConcurrent int `json:"most,omitempty"`      // maximum tasks running at once; 0 means one for each slot
 	MaxFails      int `json:"max_fails,omitempty"` // the sweep ends when this many tasks have failed; 0 means no limit
+}
+
+// Numbers is a list of task numbers. Its JSON form is an array. A long list of consecutive numbers is an object
+// with the keys "first" and "count" instead, which is much faster to read.
+type Numbers []int
+
+type numberRange struct {
+	First int `json:"first"`
+	Count int `json:"count"`
+}
+
+// MarshalJSON implements [json.Marshaler].
+func (n Numbers) MarshalJSON() ([]byte, error) {
+	const long = 1000
+	isRange := len(n) > long
+	for i, number := range n {
+		isRange = isRange && number == n[0]+i
+	}
+	if isRange {
+		return json.Marshal(numberRange{n[0], len(n)})
+	}
+	return json.Marshal([]int(n))
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (n *Numbers) UnmarshalJSON(data []byte) error {
+	if !bytes.HasPrefix(data, []byte("{")) {
+		return json.Unmarshal(data, (*[]int)(n))
+	}
+	var r numberRange
+	if err := json.Unmarshal(data, &r); err != nil {
+		return err
+	}
+	if r.Count < 1 || r.Count > maxTasks {
+		return fmt.Errorf("invalid sweep with %d tasks", r.Count)
+	}
+	*n = make(Numbers, r.Count)
+	for i := range *n {
+		(*n)[i] = r.First + i
+	}
+	return nil
 }
 
 // A Width is the minimum number of digits in task numbers, from index From up to the From of the next

@@ -1,9 +1,11 @@
 package tasks_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -254,4 +256,26 @@ func FuzzTable(f *testing.F) {
 			t.Fatalf("%q was read as %q", b.String(), c.String())
 		}
 	})
+}
+
+func TestNumbersInJSON(t *testing.T) {
+	for array, maxSize := range map[string]int{"3,1,2": 10, "0-99999": 30, "5-2000,1": 10_000, "1-4001:2": 10_000} {
+		s, err := tasks.Parse(tasks.Flags{Array: []string{array}}, tasks.Files{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got tasks.Numbers
+		data, err := json.Marshal(s.Numbers)
+		if err == nil {
+			err = json.Unmarshal(data, &got)
+		}
+		if err != nil || !slices.Equal(got, s.Numbers) || len(data) > maxSize {
+			t.Errorf("%s: the %d bytes %.40s decode to %d numbers, with error %v", array, len(data), data, len(got), err)
+		}
+	}
+	for _, text := range []string{`{"count":-1}`, `{"count":99999999999}`} {
+		if err := json.Unmarshal([]byte(text), new(tasks.Numbers)); err == nil {
+			t.Errorf("%s is accepted", text)
+		}
+	}
 }
