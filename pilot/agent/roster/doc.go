@@ -10,9 +10,9 @@
 //
 // If the primary sent every table to every pilot, its traffic would grow with the square of the job's size.
 // It therefore sends the table to only a few pilots of each site. It refers each other pilot to a relay, which
-// is a pilot of the same site that forwards the table in the same way. The primary signs each table and
-// announces its version, so a relay can neither change nor withhold it. A pilot whose relay fails gets the
-// table from the primary again.
+// is a pilot of the same site that forwards the table in the same way. The primary signs each table, so a
+// relay cannot change it. The primary also announces each version with a new, lost or newly addressed worker. A
+// pilot whose relay does not deliver that version gets the table from the primary again.
 //
 // Only the primary writes the table, so pilots use it to decide which nodes belong to the job.
 // While the primary is unreachable, the last table stays valid.

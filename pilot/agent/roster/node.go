@@ -95,7 +95,7 @@ func (n *Node) drop(id wire.JobID) {
 
 // granted records that a worker was assigned to a pilot. It runs on the node that manages the job.
 func (j *Roster) granted(e core.WorkerChanged) {
-	j.change(func() {
+	j.change(func() bool {
 		j.network = e.Placement.Network
 		j.members = grow(j.members, e.Placement.Size)
 		p := j.pilots[e.Peer.ID]
@@ -104,6 +104,7 @@ func (j *Roster) granted(e core.WorkerChanged) {
 			j.pilots[p.Node] = p
 		}
 		j.members[e.Key.Rank] = Member{e.Key.Attempt, Live, p}
+		return true
 	})
 }
 
@@ -120,7 +121,7 @@ func hostName(name string) string {
 
 // ended records that a worker has ended or was lost. It runs on the node that manages the job.
 func (j *Roster) ended(e core.WorkerChanged) {
-	j.change(func() {
+	j.change(func() bool {
 		switch m := &j.members[e.Key.Rank]; {
 		case m.State != Live || m.Attempt != e.Key.Attempt:
 		case e.Change == job.Lost:
@@ -129,5 +130,6 @@ func (j *Roster) ended(e core.WorkerChanged) {
 		default:
 			m.State = Ended
 		}
+		return e.Change == job.Lost // after a normal end, the worker's own pilot refuses connections to it
 	})
 }

@@ -99,11 +99,11 @@ func (j *Roster) recordHello(node wire.NodeID, h hello) (known bool) {
 	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
 		return false
 	}
-	j.change(func() {
+	j.change(func() bool {
 		old := j.pilots[node]
 		known = old != nil
 		if !known || old.Address != "" {
-			return
+			return false
 		}
 		p := *old
 		p.Address, p.Port, p.Host = h.Address, h.Port, cmp.Or(p.Host, hostName(wire.Clip(h.Host, wire.MaxName)))
@@ -113,6 +113,7 @@ func (j *Roster) recordHello(node wire.NodeID, h hello) (known bool) {
 				j.members[i].Pilot = &p
 			}
 		}
+		return true
 	})
 	return known
 }

@@ -22,17 +22,20 @@ const (
 	// relayTimeout is how long a pilot waits for a version of the table that a referral has announced. It must
 	// exceed maxPause. Its sum with referralInterval must be less than lateTimeout.
 	relayTimeout = 3 * time.Second
+	// firstTableTimeout replaces relayTimeout while a pilot has no table, and so runs no worker. The pilot and
+	// all relays above it may still have to connect.
+	firstTableTimeout = 10 * time.Second
 )
 
 var errRelayFailed = errors.New("the relay did not deliver the table")
 
 // A referral directs a pilot to a relay, which is another pilot that forwards the table. The primary repeats
-// the referral when the table changes, so that the pilot notices if the relay hangs.
+// the referral when a newer table is required, so that the pilot notices if the relay hangs.
 type referral struct {
 	Relay   wire.NodeID                 `cbor:"1,keyasint"`
 	Hub     wire.NodeID                 `cbor:"2,keyasint,omitzero"` // the relay's hub
 	Key     [ed25519.PublicKeySize]byte `cbor:"3,keyasint"`          // verifies the signatures of tables
-	Version uint64                      `cbor:"4,keyasint"`          // version of the primary's table
+	Version uint64                      `cbor:"4,keyasint"`          // the pilot needs at least this version of the table
 }
 
 // A follower is the primary's record of one pilot's stream. The followers of a site form trees.
@@ -95,9 +98,11 @@ func (j *Roster) refer(f *follower, w io.Writer) {
 	copy(r.Key[:], j.key().Public().(ed25519.PublicKey))
 	for f.ctx.Err() == nil {
 		t, changed := j.Table()
-		r.Version = t.version
-		if wire.WriteValue(w, update{Referral: r}) != nil {
-			return
+		if t.required > r.Version {
+			r.Version = t.required
+			if wire.WriteValue(w, update{Referral: r}) != nil {
+				return
+			}
 		}
 		backoff.Sleep(f.ctx, referralInterval)
 		select {
@@ -107,17 +112,19 @@ func (j *Roster) refer(f *follower, w io.Writer) {
 	}
 }
 
-// mayRelayTo reports whether a peer is another pilot of the job at this pilot's site. It waits briefly for
+// mayRelayTo reports whether a peer is another pilot of the job at this pilot's site. It waits for
 // the table to list the peer.
 func (j *Roster) mayRelayTo(ctx context.Context, peer transport.Peer) bool {
 	var self *Pilot
-	_, listed := j.Soon(ctx, func(*Table) bool {
+	ctx, cancel := context.WithTimeout(ctx, firstTableTimeout)
+	defer cancel()
+	_, err := j.Wait(ctx, func(*Table) bool {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		self = j.pilots[j.Self()]
 		return self != nil && j.pilots[peer.ID] != nil
 	})
-	return listed && self.Site == peer.Site
+	return err == nil && self.Site == peer.Site
 }
 
 // followRelay receives the table from the relay that a referral names. It returns errRelayFailed if the relay
@@ -132,7 +139,11 @@ func (j *Roster) followRelay(ctx context.Context, primary io.Reader, first refer
 		j.receiveRelayed(ctx, first)
 	})
 	for u := (update{Referral: &first}); u.Referral != nil; {
-		waitCtx, stop := context.WithTimeout(ctx, relayTimeout)
+		timeout := relayTimeout
+		if t, _ := j.Table(); t.Network == "" {
+			timeout = firstTableTimeout
+		}
+		waitCtx, stop := context.WithTimeout(ctx, timeout)
 		_, err := j.Wait(waitCtx, func(t *Table) bool { return t.version >= u.Referral.Version })
 		stop()
 		if err != nil {
@@ -163,8 +174,8 @@ func (j *Roster) receiveRelayed(ctx context.Context, r referral) {
 		if t == nil || !ed25519.Verify(r.Key[:], t.digest(), t.signature()) {
 			return
 		}
-		if t.version >= r.Version { // an older table could revive a lost worker
-			r.Version = t.version
+		// Skip older tables, which could revive a lost worker.
+		if current, _ := j.Table(); t.version >= max(r.Version, current.version) {
 			j.install(ctx, t)
 		}
 	}

@@ -188,7 +188,7 @@ func TestFaultyRelay(t *testing.T) {
 			inWorld(t, fanout+2, func(t *testing.T, w *world) {
 				w.pilots[0].misbehave = misbehave
 				w.start()
-				w.wantTable(lateTimeout, w.pilots)
+				w.wantTable(firstTableTimeout+time.Second, w.pilots)
 				w.notify(1, core.WorkerChanged{Change: job.Lost})
 				w.wantTable(lateTimeout, w.pilots)
 				if n := w.pilots[0].served.Load(); n != 2 {

@@ -35,6 +35,7 @@ type Roster struct {
 	network       wire.Network
 	members       []Member
 	version       uint64                 // number of changes that the primary has made to the table
+	required      uint64                 // on the primary, the version of the latest change that every pilot must receive
 	signature     func() []byte          // the signature of a received table; nil on the primary
 	followers     map[string][]*follower // by site, oldest first; empty except on the primary
 	pilots        map[wire.NodeID]*Pilot
@@ -80,7 +81,7 @@ func (j *Roster) Table() (*Table, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.table == nil {
-		t := &Table{Network: j.network, Members: slices.Clone(j.members), version: j.version, signature: j.signature}
+		t := &Table{Network: j.network, Members: slices.Clone(j.members), version: j.version, required: j.required, signature: j.signature}
 		if t.signature == nil {
 			t.signature = sync.OnceValue(func() []byte { return ed25519.Sign(j.key(), t.digest()) })
 		}
@@ -90,12 +91,15 @@ func (j *Roster) Table() (*Table, <-chan struct{}) {
 	return j.table, j.changed
 }
 
-// change runs f, which changes the primary's table, under the lock.
-func (j *Roster) change(f func()) {
+// change runs f, which changes the primary's table, under the lock. f reports whether every pilot must
+// receive the change.
+func (j *Roster) change(f func() (required bool)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	f()
 	j.version++
+	if f() {
+		j.required = j.version
+	}
 	j.signature = nil
 	j.notify()
 }

@@ -19,6 +19,7 @@ type Table struct {
 	Members []Member     // indexed by rank; empty until the job's managing node has sent the table
 
 	version   uint64
+	required  uint64        // see Roster.required
 	signature func() []byte // returns the primary's signature of the digest
 
 	listed sync.Once
