@@ -51,6 +51,8 @@ type Identity struct {
 	ca    *x509.Certificate
 	clock clock
 	proof []byte
+
+	verified chainCache
 }
 
 // Now returns the CA's current time, which the node learned when it was admitted. Certificates are
@@ -208,7 +210,7 @@ func (id *Identity) Verify(cs tls.ConnectionState, protocol string) (Member, err
 	if cs.NegotiatedProtocol != protocol {
 		return Member{}, fmt.Errorf("%w: protocol %q, want %q", ErrUntrusted, cs.NegotiatedProtocol, protocol)
 	}
-	return verify(cs.PeerCertificates, id.ca, id.Session, id.Now())
+	return id.verifyChain(cs.PeerCertificates)
 }
 
 // newIdentity builds a node's identity from its key, and from the certificate chain and proof of
