@@ -57,8 +57,9 @@ func (m *Member) fetch(ctx context.Context) error {
 	defer f.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	tick := time.NewTicker(picker.TickEvery)
+	tick := time.NewTimer(picker.TickEvery)
 	defer tick.Stop()
+	idle := false // no event has arrived since the last tick
 	for !f.picker.Done() {
 		select {
 		case <-m.rosters:
@@ -72,11 +73,20 @@ func (m *Member) fetch(ctx context.Context) error {
 			if f.now()-f.lastPiece > pieceTimeout {
 				return fmt.Errorf("received no piece for %v", pieceTimeout)
 			}
-			f.picker.Tick(f.now())
+			now := f.now()
+			f.picker.Tick(now)
+			f.apply(ctx, f.picker.Ready())
+			tick.Reset(f.picker.IdleTime(now))
+			idle = true
+			continue
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 		f.apply(ctx, f.picker.Ready())
+		if idle {
+			tick.Reset(picker.TickEvery)
+			idle = false
+		}
 	}
 	return nil
 }

@@ -8,8 +8,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// TickEvery is the interval at which [Picker.Tick] must be called.
+// TickEvery is the interval at which [Picker.Tick] must be called while events arrive. See also
+// [Picker.IdleTime].
 const TickEvery = 100 * time.Millisecond
+
+// maxIdleTime limits the result of [Picker.IdleTime].
+const maxIdleTime = 2 * time.Second
 
 // Config describes one pilot that downloads a file set from its peers.
 type Config struct {
@@ -204,6 +208,20 @@ func (p *Picker) Tick(now time.Duration) {
 		}
 		p.fill(now, s)
 	}
+}
+
+// IdleTime returns how long the caller may wait after a Tick until the next one, provided that it reports no
+// event in between. The result is at least [TickEvery].
+func (p *Picker) IdleTime(now time.Duration) time.Duration {
+	idle := maxIdleTime
+	for s := range p.sources {
+		for _, deadline := range [...]time.Duration{s.since + p.paceOf(s).limit(), s.since + stallTime, s.retry, p.began + minLateTime, p.repeatAt} {
+			if deadline >= now {
+				idle = min(idle, deadline-now)
+			}
+		}
+	}
+	return max(idle, TickEvery)
 }
 
 // sources yields the neighbours, and then the node that offers the file set.

@@ -158,3 +158,46 @@ func TestRosters(t *testing.T) {
 		}
 	}
 }
+
+// The ticks that IdleTime allows the caller to skip must have no effect.
+func TestIdleTime(t *testing.T) {
+	ticks, skipped := 0, 0
+	for seed := range uint64(50) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		p := pickerSince(0, 64)
+		asked := make(map[wire.NodeID][]int)
+		var next time.Duration
+		for now := time.Duration(0); now < 2*time.Minute; now += picker.TickEvery {
+			if r.IntN(40) == 0 {
+				next = now
+				switch id := []wire.NodeID{origin, senior, junior}[r.IntN(3)]; {
+				case r.IntN(4) == 0:
+					p.Failed(now, id)
+					delete(asked, id)
+				case len(asked[id]) > 0:
+					p.Got(now, id, asked[id][0])
+					asked[id] = asked[id][1:]
+				default:
+					p.Opened(now, id, 0, picker.Bits{r.Uint64() & r.Uint64() & 0xff})
+				}
+			}
+			p.Tick(now)
+			fx := p.Ready()
+			for _, a := range fx.Asks {
+				asked[a.Source] = append(asked[a.Source], a.Piece)
+			}
+			ticks++
+			if now >= next {
+				next = now + p.IdleTime(now)
+				continue
+			}
+			skipped++
+			if len(fx.Asks)+len(fx.Opens)+len(fx.Closes) > 0 {
+				t.Fatalf("seed %d: the picker is idle until %v, but the tick at %v has the effects %+v", seed, next, now, fx)
+			}
+		}
+	}
+	if skipped < ticks*3/4 {
+		t.Errorf("only %d of %d ticks can be skipped", skipped, ticks)
+	}
+}

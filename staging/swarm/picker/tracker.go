@@ -17,6 +17,10 @@ const (
 	// site download from outside the site, instead of one. Their streams share the site's link, so each
 	// piece takes longer, which would be noticeable in a small file set.
 	manyPieces = 1024
+	// A file set with fewer than fewPieces uses smallSiteDegree instead of siteDegree. Each pair of peers
+	// negotiates its connection through the hub, which would cost more than the transfer itself.
+	fewPieces       = 128
+	smallSiteDegree = 4
 )
 
 // A Tracker knows the pilots that download one file set, and chooses the peers with which each exchanges
@@ -76,6 +80,9 @@ func (t *Tracker) Join(n wire.Neighbour) {
 	s := t.sites[n.Site]
 	if s == nil {
 		s = &site{SiteRate: t.limits[n.Site], members: mesh[*member]{degree: siteDegree, rand: t.wide.rand, changed: t.change}}
+		if t.pieces < fewPieces {
+			s.members.degree = smallSiteDegree
+		}
 		t.sites[n.Site] = s
 		if !s.Metered {
 			s.vertex = t.meshOf(n.Site).add(s)
