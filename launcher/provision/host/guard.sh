@@ -12,8 +12,12 @@ watch() {
 	[ $tick -ge 1 ] || tick=1
 	seen= idle=0 tries=0
 	while sleep $tick; [ -d "$dir" ] && [ $tries -lt 3 ]; do
+		if used; then
+			seen= idle=0
+			continue
+		fi
 		now=$(ls -lnA "$dir" 2>/dev/null)
-		if used || [ "$now" != "$seen" ]; then # an upload is in progress
+		if [ "$now" != "$seen" ]; then # an upload is in progress
 			seen=$now idle=0
 			continue
 		fi
