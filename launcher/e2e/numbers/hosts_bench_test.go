@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -51,6 +52,7 @@ func BenchmarkHosts(b *testing.B) {
 		must(b, err)
 		b.Run(size, func(b *testing.B) {
 			s := newHostsSession(b, p, hosts)
+			defer func() { rows = append(rows, s.rows...) }() // also print the steps before a failure
 			predicted := s.predict()
 			s.measure("join", predicted["join"], s.join)
 			s.measure("idle", predicted["idle"], func() { <-time.After(hostsIdle) })
@@ -59,7 +61,6 @@ func BenchmarkHosts(b *testing.B) {
 			s.measure("file", predicted["file"], s.file)
 			s.measure("exit", predicted["exit"], s.exit)
 			s.wantNothingLeft()
-			rows = append(rows, s.rows...)
 			b.ReportMetric(0, "ns/op")
 		})
 	}
@@ -119,13 +120,30 @@ func newHostsSession(b *testing.B, p *programs, hosts int) *hostsSession {
 		places = append(places, testbed.Place{Name: name, Inner: inner, StaticARP: true, Up: line, Down: line})
 	}
 	w := testbed.WideArea(b, places...)
+	if err := w.RealTime(); err != nil {
+		b.Logf("the router competes with the hosts for processors: %v", err)
+	}
 	w.Local.SetLines(line, line)
 	for _, at := range w.Sites {
 		w.SetRTT(w.Local, at, hostsRTT)
 	}
+	coalesceTimers(b, w)
 	s := &hostsSession{Bench: e2e.NewBenchIn(b, w.Net), b: b, programs: p, wan: w, hosts: hosts}
 	s.input = s.File("data", hostsFile)
 	return s
+}
+
+// coalesceTimers lets the kernel delay the timers on the inner hosts by 10 ms. While a Go program has work, its
+// runtime wakes a monitor thread every 20 µs. For hundreds of pilots that wait for the same cores, those
+// context switches would take much of the machine.
+func coalesceTimers(b *testing.B, w *testbed.WAN) {
+	const script = `for pid in $(pgrep -x sshd); do echo 10000000 >/proc/$pid/timerslack_ns; done`
+	for _, at := range w.Sites {
+		for _, host := range at.Inner {
+			_, err := host.Exec(b.Context(), "sh", "-ec", script)
+			must(b, err)
+		}
+	}
 }
 
 // predict simulates the same steps on the same topology. The prediction for the file is that for the job,
@@ -194,6 +212,9 @@ func (s *hostsSession) zorilla(args ...string) string {
 	if err := cmd.Wait(); err != nil {
 		s.b.Fatalf("zorilla %s: %v\n%s", strings.Join(args, " "), err, &stderr)
 	}
+	if stderr.Len() > 0 && args[0] == "run" {
+		s.b.Logf("zorilla %s: %s", args[0], &stderr)
+	}
 	s.commands += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	return stdout.String()
 }
@@ -234,10 +255,21 @@ func (s *hostsSession) join() {
 	})
 	pid := s.ledger().Header().PID
 	s.launcher = newMeter(s.b, pid)
-	// A real launcher has its own processors, like a hub. The file exists only on kernels with autogroups.
-	os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", pid), []byte(headNice), 0)
+	favourLauncher(s.b, pid)
 	for _, at := range s.wan.Sites {
 		s.hubs = append(s.hubs, newMeter(s.b, hubProcess(s.b, at.Head)))
+	}
+}
+
+// favourLauncher raises the priority of a launcher and its ssh processes. A real launcher has its own
+// processors, like a hub.
+func favourLauncher(b *testing.B, pid int) {
+	all, err := procstat.List("/proc")
+	must(b, err)
+	for _, p := range all {
+		if p.PID == pid || p.Parent == pid {
+			os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", p.PID), []byte(headNice), 0) // not every kernel has the file
+		}
 	}
 }
 
@@ -263,7 +295,7 @@ func (s *hostsSession) run(count int, script string, flags ...string) {
 	}
 	delete(lines, "")
 	if len(lines) != count {
-		s.b.Fatalf("%s: got %d different outputs, want %d", script, len(lines), count)
+		s.b.Errorf("%s: got %d different outputs, want %d", script, len(lines), count)
 	}
 }
 

@@ -27,6 +27,7 @@ import (
 
 var (
 	millionTasks    = flag.Int("million.tasks", 1_000_000, "the number of tasks of BenchmarkMillion; at least 30,000")
+	millionJSON     = flag.Bool("million.json", false, "make each task of BenchmarkMillion print a JSON object of 200 bytes")
 	millionPrograms = flag.String("million.programs", "", "a `directory` with the zorilla and zorilla-pilot that BenchmarkMillion runs, instead of building them")
 )
 
@@ -43,8 +44,11 @@ func BenchmarkMillion(b *testing.B) {
 	}
 	for b.Loop() {
 		s := &longSweep{b: b, programs: p, bench: e2e.NewBench(b, farm), tasks: *millionTasks, out: filepath.Join(b.TempDir(), "out")}
+		if *millionJSON {
+			s.prefix, s.suffix = `{"n": `, `, "loss": 0.125, "note": "`+strings.Repeat("x", 160)+`"}`
+		}
 		s.run()
-		s.checkRecords()
+		s.checkEvents()
 		s.measure("ps-after", "ps")
 		s.measure("logs-after", "logs", strconv.Itoa(s.tasks))
 		s.measure("attach-after", "attach")
@@ -63,6 +67,8 @@ type longSweep struct {
 	bench    *e2e.Bench
 	tasks    int
 	out      string // the output directory
+
+	prefix, suffix string // the text that a task prints before and after its number
 }
 
 // A sweepSample is the state of a launcher at one time.
@@ -97,7 +103,7 @@ func (s *longSweep) run() {
 		b.Fatal(err)
 	}
 	defer stdout.Close()
-	cmd := s.command("run", "--quiet", "--sites", sites, "--out", s.out, "--array", fmt.Sprintf("1-%d", s.tasks), "/bin/echo", "{}")
+	cmd := s.command("run", "--quiet", "--sites", sites, "--out", s.out, "--array", fmt.Sprintf("1-%d", s.tasks), "/bin/echo", s.prefix+"{}"+s.suffix)
 	cmd.Stdout, cmd.Stderr = stdout, os.Stderr
 	start := time.Now()
 	if err := cmd.Start(); err != nil {
@@ -116,10 +122,11 @@ func (s *longSweep) run() {
 	if !cmd.ProcessState.Success() || len(tenths) < 11 {
 		b.Fatalf("the sweep ended with %v after %d samples", cmd.ProcessState, len(tenths))
 	}
+	_, echo := s.checkTable()
 	var table strings.Builder
 	for i, sample := range tenths[1:] {
 		wall, cpu := sample.since(tenths[i])
-		fmt.Fprintf(&table, "%9d tasks: %5.0f µs/task, launcher %5.1f µs/task and %3d MB\n", sample.printed, wall, cpu, sample.peak/1e6)
+		fmt.Fprintf(&table, "%9d tasks: %5.0f µs/task, echo %4.0f µs/task, launcher %5.1f µs/task and %3d MB\n", sample.printed, wall, echo[i], cpu, sample.peak/1e6)
 	}
 	fmt.Print(table.String()) // a benchmark's log is cut after ten lines
 	first, _ := tenths[1].since(tenths[0])
@@ -129,6 +136,7 @@ func (s *longSweep) run() {
 	b.ReportMetric(float64(s.tasks)/took.Seconds(), "tasks/s")
 	b.ReportMetric(tenths[0].at.Sub(start).Seconds(), "s-first-output")
 	b.ReportMetric(last/first, "x-last-tenth")
+	b.ReportMetric(echo[9]/echo[0], "x-last-tenth-echo")
 	b.ReportMetric(steady, "µs-launcher/task")
 	b.ReportMetric(float64(whole.Microseconds())/float64(s.tasks), "µs-launcher/task-whole-run")
 	b.ReportMetric(float64(peak)/1e6, "MB-launcher")
@@ -207,7 +215,7 @@ func (s *longSweep) measure(name string, args ...string) []byte {
 func (s *longSweep) checkOnce(source string, text []byte) {
 	seen := make([]bool, s.tasks+1)
 	for line := range strings.Lines(string(text)) {
-		n, err := strconv.Atoi(strings.TrimSuffix(line, "\n"))
+		n, err := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(line, s.prefix), s.suffix+"\n"))
 		if err != nil || n < 1 || n > s.tasks || seen[n] {
 			s.b.Fatalf("%s: the line %q is invalid or repeated", source, line)
 		}
@@ -218,9 +226,8 @@ func (s *longSweep) checkOnce(source string, text []byte) {
 	}
 }
 
-// checkRecords checks that the table and the run's events have each task once, with its own result.
-func (s *longSweep) checkRecords() {
-	s.checkTable()
+// checkEvents checks that the run's events have each task once, with its own result.
+func (s *longSweep) checkEvents() {
 	dirs, _ := filepath.Glob(filepath.Join(s.bench.Dir, "xdg", "zorilla", "runs", "*"))
 	if len(dirs) != 1 {
 		s.b.Fatalf("the state directory has the runs %v, want one", dirs)
@@ -229,7 +236,7 @@ func (s *longSweep) checkRecords() {
 	add := func(e record.Event) {
 		ended, _ := e.Data.(record.TasksEnded)
 		for _, t := range ended.Tasks {
-			if t.Exit != 0 || t.Result != strconv.Itoa(t.Task) {
+			if t.Exit != 0 || t.Result != s.prefix+strconv.Itoa(t.Task)+s.suffix {
 				s.b.Fatalf("the events have the task %+v", t)
 			}
 			results = fmt.Appendln(results, t.Result)
@@ -245,8 +252,9 @@ func (s *longSweep) checkRecords() {
 }
 
 // checkTable checks that the table has each task once, as done and with its own result. It returns the
-// table's text.
-func (s *longSweep) checkTable() []byte {
+// table's text, and the mean CPU time of echo in µs for each tenth of the tasks. Echo's work is constant, so
+// those times show changes in the speed of the machine.
+func (s *longSweep) checkTable() (table []byte, echo [10]float64) {
 	table, err := os.ReadFile(filepath.Join(s.out, tasks.TableName))
 	if err != nil {
 		s.b.Fatal(err)
@@ -257,20 +265,23 @@ func (s *longSweep) checkTable() []byte {
 	}
 	state, result := slices.Index(rows[0], "state"), slices.Index(rows[0], "result")
 	var results []byte
-	for _, row := range rows[1:] {
-		if row[state] != string(tasks.Done) || row[result] != row[0] {
+	cpu := slices.Index(rows[0], "cpu_seconds")
+	for i, row := range rows[1:] {
+		if row[state] != string(tasks.Done) || row[result] != s.prefix+row[0]+s.suffix {
 			s.b.Fatalf("%s has the row %q", tasks.TableName, row)
 		}
 		results = fmt.Appendln(results, row[result])
+		seconds, _ := strconv.ParseFloat(row[cpu], 64) // an empty cell counts as zero
+		echo[10*i/s.tasks] += 1e6 * seconds / float64(s.tasks/10)
 	}
 	s.checkOnce(tasks.TableName, results)
-	return table
+	return table, echo
 }
 
 // rerunLastTask removes the last row of the table, and times the rerun of that task. The first figure is
 // the time until rerun prints its task count. The second includes the login, the task and the cleanup.
 func (s *longSweep) rerunLastTask() {
-	table := s.checkTable()
+	table, _ := s.checkTable()
 	table = table[:bytes.LastIndexByte(table[:len(table)-1], '\n')+1]
 	if err := os.WriteFile(filepath.Join(s.out, tasks.TableName), table, 0o644); err != nil {
 		s.b.Fatal(err)

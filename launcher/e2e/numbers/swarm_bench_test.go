@@ -24,9 +24,10 @@ import (
 
 // The network of twentyHosts has five sites of four hosts, 20 ms from each other and from the launcher.
 const (
-	swarmSize = 32e6
-	swarmWAN  = 10e6 // bits per second in each direction, of each site's link and the launcher's
-	swarmLAN  = "40mbit"
+	swarmSize     = 32e6
+	tableFileSize = 20e6 // replaces swarmSize in the table, which must not take long
+	swarmWAN      = 10e6 // bits per second in each direction, of each site's link and the launcher's
+	swarmLAN      = "40mbit"
 )
 
 // openPorts is a site without a firewall. BitTorrent needs that, and the other tools do not.
@@ -36,7 +37,7 @@ var openPorts = testbed.Place{Outbound: testbed.Routed, Inbound: testbed.Anythin
 func (t *tableRun) fileToHosts(b *testing.B) []timing {
 	in := func(place testbed.Place, send func(*fanOut) time.Duration) func() time.Duration {
 		return func() time.Duration {
-			f := newFanOut(b, place)
+			f := newFanOut(b, place, tableFileSize)
 			defer f.wan.Close()
 			return send(f)
 		}
@@ -69,7 +70,7 @@ func twentyHosts(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			for b.Loop() {
-				f := newFanOut(b, c.place)
+				f := newFanOut(b, c.place, swarmSize)
 				bound, once := f.baseline()
 				took := c.send(f)
 				into, fromLauncher := f.carried()
@@ -95,7 +96,7 @@ type fanOut struct {
 	before map[[2]*testbed.Site]int64
 }
 
-func newFanOut(b *testing.B, like testbed.Place) *fanOut {
+func newFanOut(b *testing.B, like testbed.Place, size int) *fanOut {
 	places := []testbed.Place{{Name: "meter", Inbound: testbed.Anything}}
 	for _, name := range []string{"alder", "birch", "cedar", "elm", "fir"} {
 		like.Name, like.Inner = name, 4
@@ -106,7 +107,7 @@ func newFanOut(b *testing.B, like testbed.Place) *fanOut {
 		b.Logf("the links will be slower while the hosts are busy: %v", err)
 	}
 	f := &fanOut{Bench: e2e.NewBenchIn(b, w.Net), b: b, wan: w, sites: w.Sites[1:], all: append([]*testbed.Site{w.Local}, w.Sites...)}
-	f.file = f.File("data", int64(scaled(swarmSize)))
+	f.file = f.File("data", int64(scaled(size)))
 	f.sum = strings.TrimSpace(output(b, exec.Command("sh", "-c", `cksum <"$0"`, f.file)))
 	for i, s := range f.all {
 		for _, other := range f.all[:i] {

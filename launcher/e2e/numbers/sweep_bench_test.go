@@ -26,7 +26,7 @@ const sweepTasks = 5000
 // The targets are twice the rate of HyperQueue, and 0.9 times that of the bare loop.
 func (t *tableRun) sweep(b *testing.B) []timing {
 	s := &echoSweep{programs: t.programs, b: b, bench: e2e.NewBench(b, testbed.SSH(b)), tasks: scaled(sweepTasks)}
-	list := []contender{{zorilla, s.withZorilla}}
+	list := []contender{{zorilla, s.withZorilla}, {"bare fork-exec loop", s.bareLoop}}
 	hq, err := exec.LookPath("hq")
 	if t.have(b, "HyperQueue", err, hq, "--version") {
 		list = append(list, contender{"HyperQueue", s.hqFiles}, contender{"HyperQueue with streaming", s.hqStream})
@@ -41,7 +41,7 @@ func (t *tableRun) sweep(b *testing.B) []timing {
 	if t.debian(b, "xargs", "findutils") {
 		list = append(list, contender{"xargs", s.xargsFiles}, contender{"xargs into one file", s.xargsOneFile})
 	}
-	return compete(b, 5, append(list, contender{"bare fork-exec loop", s.bareLoop}))
+	return compete(b, 5, list, zorilla, "bare fork-exec loop", "HyperQueue") // single runs vary too much to check the targets
 }
 
 // An echoSweep has a method for each contender. Commands run in the client's namespace of a test network,
@@ -113,7 +113,7 @@ func (s *echoSweep) hyperQueue(flags ...string) time.Duration {
 	printed, _ := s.shell(`export HQ_SERVER_DIR=$PWD/server
 		exec 3>&1 >&2
 		hq server start --host 127.0.0.1 &
-		hq server wait
+		until hq server info; do sleep 0.1; done # "hq server wait" polls only every 5 s
 		hq worker start --cpus $CORES &
 		hq worker wait 1
 		began=$(date +%s%N)

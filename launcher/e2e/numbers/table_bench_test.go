@@ -46,7 +46,7 @@ func BenchmarkTable(b *testing.B) {
 		{"results-1MB", fmt.Sprintf("%d numpy results of 1 MB", scaled(300)), t.calls("results", 300, 1e6)},
 		{"results-100MB", fmt.Sprintf("%d numpy results of 100 MB", scaled(10)), t.calls("results", 10, 100e6)},
 		{"shared-1MB", fmt.Sprintf("%d calls that share an array of 1 MB", scaled(1000)), t.calls("shared", 1000, 1e6)},
-		{"file", fmt.Sprintf("%d MB to 20 hosts at five sites", scaled(swarmSize)/1e6), t.fileToHosts},
+		{"file", fmt.Sprintf("%d MB to 20 hosts at five sites", scaled(tableFileSize)/1e6), t.fileToHosts},
 		{"container", "one more task in a container", t.container},
 		{"sandbox", "one more task in a sandbox", t.sandbox},
 		{"ssh-cold", "first output over SSH, new host", t.sshCold},
@@ -114,21 +114,21 @@ type timing struct {
 
 const (
 	// contenderBudget is the time, including setup and checks, after which a contender gets no more rounds.
-	contenderBudget = 10 * time.Second
+	contenderBudget = 4 * time.Second
 	// commandTimeout is the timeout for each command of a contender.
 	commandTimeout = 5 * time.Minute
 )
 
 // compete runs the contenders in turn, for at most the given number of rounds. It prints all their times,
-// and returns the medians.
-func compete(b *testing.B, rounds int, list []contender) []timing {
+// and returns the medians. The contenders named in allRounds are exempt from contenderBudget.
+func compete(b *testing.B, rounds int, list []contender, allRounds ...string) []timing {
 	if testing.Short() {
 		rounds = 1
 	}
 	times, spent := make([][]time.Duration, len(list)), make([]time.Duration, len(list))
 	for range rounds {
 		for i, c := range list {
-			if spent[i] > contenderBudget {
+			if spent[i] > contenderBudget && !slices.Contains(allRounds, c.name) {
 				continue
 			}
 			// A contender that flushes its results must not pay for the writes of the previous one.
