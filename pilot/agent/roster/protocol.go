@@ -235,20 +235,20 @@ func (j *Roster) follow(ctx context.Context, primary wire.NodeID, h hello) {
 // receive handles the primary's updates until its stream ends or an update is invalid. The only error is
 // errRelayFailed.
 func (j *Roster) receive(ctx context.Context, primary io.Reader) error {
-	t, referred := readTable(primary, new(Table))
+	t, referred := readTable(primary, new(Table), wire.MaxRanks)
 	if referred != nil {
 		return j.followRelay(ctx, primary, *referred)
 	}
 	for t != nil {
 		j.install(ctx, t)
-		t, _ = readTable(primary, t)
+		t, _ = readTable(primary, t, wire.MaxRanks)
 	}
 	return nil
 }
 
 // readTable reads either the updates for the table that follows old, or a referral. Both results are nil if
-// the stream ends or an update is invalid.
-func readTable(r io.Reader, old *Table) (*Table, *referral) {
+// the stream ends, an update is invalid, or the table has more than maxSize ranks.
+func readTable(r io.Reader, old *Table, maxSize uint32) (*Table, *referral) {
 	var list []entry
 	u := update{More: true}
 	for u.More {
@@ -260,7 +260,7 @@ func readTable(r io.Reader, old *Table) (*Table, *referral) {
 			return nil, u.Referral
 		}
 		list = append(list, u.Entries...)
-		if u.Network != wire.NetworkHost && u.Network != wire.NetworkJob || u.Size > wire.MaxRanks || len(list) > int(u.Size) {
+		if u.Network != wire.NetworkHost && u.Network != wire.NetworkJob || u.Size > maxSize || len(list) > int(u.Size) {
 			return nil, nil
 		}
 	}

@@ -17,6 +17,8 @@ import (
 const (
 	// fanout is the number of pilots of one site to which the primary, or a relay, sends the table.
 	fanout = 8
+	// maxEntryBytes limits the data that a relay may send for each rank before the signature is checked.
+	maxEntryBytes = 1024
 	// referralInterval is the minimum time between two referrals to one pilot.
 	referralInterval = time.Second
 	// relayTimeout is how long a pilot waits for a version of the table that a referral has announced. It must
@@ -36,6 +38,7 @@ type referral struct {
 	Hub     wire.NodeID                 `cbor:"2,keyasint,omitzero"` // the relay's hub
 	Key     [ed25519.PublicKeySize]byte `cbor:"3,keyasint"`          // verifies the signatures of tables
 	Version uint64                      `cbor:"4,keyasint"`          // the pilot needs at least this version of the table
+	Size    uint32                      `cbor:"5,keyasint"`          // number of ranks in the job
 }
 
 // A follower is the primary's record of one pilot's stream. The followers of a site form trees.
@@ -99,7 +102,7 @@ func (j *Roster) refer(f *follower, w io.Writer) {
 	for f.ctx.Err() == nil {
 		t, changed := j.Table()
 		if t.required > r.Version {
-			r.Version = t.required
+			r.Version, r.Size = t.required, uint32(len(t.Members))
 			if wire.WriteValue(w, update{Referral: r}) != nil {
 				return
 			}
@@ -170,7 +173,7 @@ func (j *Roster) receiveRelayed(ctx context.Context, r referral) {
 	defer s.Reset()
 	defer context.AfterFunc(ctx, s.Reset)()
 	for t := new(Table); ; {
-		t, _ = readTable(s, t)
+		t, _ = readTable(io.LimitReader(s, wire.MaxFrame+int64(r.Size)*maxEntryBytes), t, r.Size)
 		if t == nil || !ed25519.Verify(r.Key[:], t.digest(), t.signature()) {
 			return
 		}

@@ -229,7 +229,7 @@ func TestRelayServesOnlyItsSiteAndJob(t *testing.T) {
 			{"a pilot of another site", foreign, false},
 		} {
 			s := must(transport.Send(t.Context(), c.caller.ep, w.pilots[0].ep.ID(), wire.StreamRoster, &hello{Job: testJob}))
-			if table, _ := readTable(s, new(Table)); (table != nil) != c.want {
+			if table, _ := readTable(s, new(Table), wire.MaxRanks); (table != nil) != c.want {
 				t.Errorf("%s: got a table = %v, want %v", c.name, table != nil, c.want)
 			}
 			s.Reset()
