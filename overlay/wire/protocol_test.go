@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "bd4f22df1775bcc359d82bd7cf20694e",
+	1: "234882960ed9822537f39a66f473daf5",
 }
 
 // messagePackages lists the packages that declare messages between nodes.
