@@ -101,6 +101,9 @@ func (j *Roster) refer(f *follower, w io.Writer) {
 	copy(r.Key[:], j.key().Public().(ed25519.PublicKey))
 	for f.ctx.Err() == nil {
 		t, changed := j.Table()
+		if !f.relay.canServe(f.pilot.Node) { // the pilot would wait for a lost relay to deliver this table
+			return
+		}
 		if t.required > r.Version {
 			r.Version, r.Size = t.required, uint32(len(t.Members))
 			if wire.WriteValue(w, update{Referral: r}) != nil {
