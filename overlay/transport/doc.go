@@ -73,9 +73,9 @@
 //	A                                   B
 //	Reach{secret, port, addresses} <->  Reach     addresses as their neighbours observe them
 //	Punch                           ->
-//	                                <-  Punch     measures the round-trip time
+//	                                <-  Punch     measures the round-trip time, if both must dial at once
 //	Punch{go}                       ->
-//	dials as routing.Calls lists   <->  dials     for 5 seconds
+//	dials as routing.Calls lists   <->  dials     for 5 seconds, or longer on busy hosts
 //	secret, method                 <->  secret, method
 //	TLS, then an ordinary carrier
 package transport

@@ -138,7 +138,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 				conn.Close()
 			}
 		}
-		a.e.puncher.setUnanswered(a.peer, time.Now())
+		a.e.puncher.setDialling(a.peer, true)
 		for _, c := range calls {
 			busy.Go(func() {
 				if conn := a.call(ctx, c); conn != nil {
@@ -177,7 +177,7 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	for {
 		conn, err := a.e.config.Network.Dial(ctx, port, c.To)
 		if err == nil {
-			a.e.puncher.setUnanswered(a.peer, time.Time{})
+			a.e.puncher.setDialling(a.peer, false)
 			if err = a.exchangeSecrets(ctx, conn, c.By); err == nil {
 				return conn
 			}
@@ -204,7 +204,7 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 			}
 			return
 		}
-		a.e.puncher.setUnanswered(a.peer, time.Time{})
+		a.e.puncher.setDialling(a.peer, false)
 		_, leave, err := callers.enter(ctx, a.e.ctx, conn)
 		if err != nil {
 			conn.Close()

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -81,7 +82,7 @@ func newPuncher(e *Endpoint) *puncher {
 type punchHistory struct {
 	inProgress bool      // a hole punch started by this node is in progress
 	answering  bool      // a hole punch requested by the peer is in progress
-	unanswered time.Time // when the latest hole punch began to dial; zero once the peer's host has accepted a connection
+	dialling   bool      // the latest hole punch has begun to dial, and the peer's host has not accepted a connection
 	failures   int       // consecutive failures
 	next       time.Time // earliest time for the next hole punch
 	answered   time.Time // when the peer last requested a hole punch that this node answered
@@ -125,7 +126,7 @@ func (r *puncher) tryStart(id wire.NodeID, now time.Time, near, bulk bool) bool 
 	default:
 		return false
 	}
-	p.inProgress, p.unanswered = true, time.Time{}
+	p.inProgress, p.dialling = true, false
 	return true
 }
 
@@ -164,7 +165,7 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 	default:
 		return nil, fmt.Errorf("%w (limit %d)", errTooManyPunches, cap(r.answered))
 	}
-	p.answered, p.answering, p.unanswered = now, true, time.Time{}
+	p.answered, p.answering, p.dialling = now, true, false
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -173,26 +174,29 @@ func (r *puncher) mayAnswer(self, id wire.NodeID, now time.Time) (free func(), e
 	}, nil
 }
 
-// setUnanswered records since when a hole punch has dialled a peer without an answer. Zero means that the
-// peer's host has accepted a connection.
-func (r *puncher) setUnanswered(id wire.NodeID, since time.Time) {
+// setDialling records that a hole punch has begun to dial a peer, or that the peer's host has accepted a
+// connection.
+func (r *puncher) setDialling(id wire.NodeID, dialling bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p := r.peers[id]; p != nil {
-		p.unanswered = since
+		p.dialling = dialling
 	}
 }
 
-// mayConnect reports whether a hole punch with a peer is in progress or waits for its turn, and has not
-// dialled in vain for dialWait.
-func (r *puncher) mayConnect(id wire.NodeID, now time.Time, dialWait time.Duration) bool {
+// progress reports whether a hole punch with a peer waits for its turn, and whether one is exchanging
+// messages with the peer. Both are false while its dials are unanswered, and after it has ended.
+func (r *puncher) progress(id wire.NodeID, now time.Time) (queued, negotiating bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.peers[id]
-	if p == nil || !p.unanswered.IsZero() && now.Sub(p.unanswered) >= dialWait {
-		return false
+	switch p := r.peers[id]; {
+	case p == nil:
+		return false, false
+	case p.inProgress || p.answering:
+		return false, !p.dialling
+	default:
+		return !now.Before(p.next) && len(r.requested) == cap(r.requested), false
 	}
-	return p.inProgress || p.answering || !now.Before(p.next) && len(r.requested) == cap(r.requested)
 }
 
 // answerNeighbour returns an error if too many directly connected peers are requesting further
@@ -220,19 +224,29 @@ func (e *Endpoint) Improve(id wire.NodeID) { e.puncher.improve(id, Options{}) }
 // Approach requests a direct connection to a node, as a bulk stream does, and waits for it. Use it before
 // opening a long-lived stream, because a stream keeps the path that it starts on.
 //
-// Approach returns after wait if the hole punch has failed. It waits longer while the punch is in progress,
-// because a busy hub may delay it, and relaying the stream would load that hub further. It then returns when
-// the dials have gone unanswered for wait, or after 20 seconds. If wait is not positive, it returns at once.
+// Approach gives up when the hole punch has made no progress for wait, plus the time that its negotiation has
+// taken. A slow negotiation means that the hosts or the hub are busy, and relaying the stream would load them
+// further. It never waits for more than 20 seconds. If wait is not positive, it returns at once.
 func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
+	defer cancel()
 	// Poll, because a hole punch from either node may create the connection, and the limit on concurrent
 	// punches may be reached at first.
 	const minPollInterval = 10 * time.Millisecond
-	for began := time.Now(); e.config.Network != nil && !e.puncher.neighbour(id); {
+	began := time.Now()
+	lastProgress := began
+	for e.config.Network != nil && e.ctx.Err() == nil && !e.puncher.neighbour(id) {
 		e.puncher.improve(id, Options{Bulk: true})
-		waited := time.Since(began)
-		slow := wait > 0 && waited < punchTimeout && e.puncher.mayConnect(id, time.Now(), wait)
-		if waited >= wait && !slow || !backoff.Sleep(ctx, max(minPollInterval, waited/8)) || e.ctx.Err() != nil {
+		now := time.Now()
+		queued, negotiating := e.puncher.progress(id, now)
+		if queued || negotiating {
+			lastProgress = now
+		}
+		if now.Sub(lastProgress) >= wait || !backoff.Sleep(ctx, max(minPollInterval, now.Sub(began)/8)) {
 			return
+		}
+		if negotiating {
+			wait += time.Since(now)
 		}
 	}
 }
@@ -309,6 +323,7 @@ func (r *puncher) moveLink(ctx context.Context, id wire.NodeID, _ Options) error
 
 // punch negotiates a direct connection with a node by NAT hole punching, and starts multiplexing it.
 func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
+	began := time.Now()
 	s, err := r.e.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
 		return err
@@ -324,23 +339,27 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	if len(asks) == 0 && len(answers) == 0 {
 		return errors.New("neither node can dial the other")
 	}
-	rtt, err := measure(s)
-	if err != nil {
-		return err
+	// If the negotiation was slow, the hosts are busy and need more time for the next steps too.
+	extra := min(time.Since(began), punchDialTimeout)
+	var rtt time.Duration // needed only to make both nodes dial at the same moment
+	if slices.ContainsFunc(asks, func(c routing.Call) bool { return c.By == routing.Simultaneous }) {
+		if rtt, err = measure(s); err != nil {
+			return err
+		}
 	}
-	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: punchDialTimeout}); err != nil {
+	if err := wire.WriteFrame(s, &wire.Punch{Go: true, Timeout: punchDialTimeout + extra}); err != nil {
 		return err
 	}
 	if !backoff.Sleep(ctx, rtt/2) {
 		return ctx.Err()
 	}
-	calling, cancel := context.WithTimeout(ctx, punchDialTimeout)
+	calling, cancel := context.WithTimeout(ctx, punchDialTimeout+extra)
 	defer cancel()
 	lastErr := errors.New("no connection attempt succeeded")
 	for f := range a.run(calling, asks, routing.Reverse) {
 		o.Path, o.want = f.path(), id
 		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return r.dialAgain(ctx, id) }
-		p, err := r.securePunched(ctx, f, o)
+		p, err := r.securePunched(ctx, f, o, punchTLSTimeout+extra)
 		if err == nil {
 			r.e.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
 			return nil
@@ -350,10 +369,10 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	return lastErr
 }
 
-// securePunched authenticates a connection made by hole punching, and starts multiplexing it. Its timeout
-// is short, because other connections may be waiting.
-func (r *puncher) securePunched(ctx context.Context, f punchedConn, o Options) (Peer, error) {
-	ctx, cancel := context.WithTimeout(ctx, punchTLSTimeout)
+// securePunched authenticates a connection made by hole punching, and starts multiplexing it. The timeout
+// should be short, because other connections may be waiting.
+func (r *puncher) securePunched(ctx context.Context, f punchedConn, o Options, timeout time.Duration) (Peer, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return r.e.connect(ctx, f.conn, TCP, o)
 }
@@ -405,14 +424,14 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 	}
 	defer a.close()
 	_, answers := routing.Calls(a.other, a.own, a.sameSite)
-	bound := punchDialTimeout
+	var bound time.Duration
 	for n := 0; ; n++ {
 		p, err := readPunch(s)
 		if err != nil {
 			return err
 		}
 		if p.Go {
-			bound = min(p.Timeout, punchDialTimeout)
+			bound = p.Timeout // ctx limits it to punchTimeout
 			break
 		}
 		if n == maxRTTProbes {

@@ -115,13 +115,20 @@ type spy struct {
 	mu       sync.Mutex
 	dialled  []netip.AddrPort
 	listened int
+	delay    time.Duration // of each Dial and Addresses, as on a busy host
 }
 
 func (s *spy) Dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
 	s.mu.Lock()
 	s.dialled = append(s.dialled, to)
 	s.mu.Unlock()
+	<-time.After(s.delay)
 	return s.Host.Dial(ctx, port, to)
+}
+
+func (s *spy) Addresses() ([]netip.Prefix, error) {
+	<-time.After(s.delay)
+	return s.Host.Addresses()
 }
 
 func (s *spy) Listen(port uint16) (net.Listener, error) {
@@ -326,6 +333,23 @@ func TestAllNodesApproachEachOther(t *testing.T) {
 		}
 		wg.Wait()
 	})
+}
+
+// On busy hosts every step is slow. Approach must not take that for a firewall.
+func TestApproachOnBusyHosts(t *testing.T) {
+	for _, delay := range []time.Duration{1500 * time.Millisecond, 5500 * time.Millisecond} {
+		bubble(t, func(t *testing.T) {
+			w := newTestInternet(t)
+			defer w.close()
+			a, hostA := w.addNode(hostKind{})
+			b, hostB := w.addNode(hostKind{})
+			hostA.delay, hostB.delay = delay, delay
+			a.Approach(t.Context(), b.ID(), time.Second)
+			if path, _ := a.Path(b.ID()); path == wire.PathRouted {
+				t.Errorf("no direct connection when each step takes %v", delay)
+			}
+		})
+	}
 }
 
 // Approach does not wait for the dial timeout if firewalls drop the connections.
