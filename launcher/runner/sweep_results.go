@@ -34,6 +34,7 @@ type bundleKey struct {
 type receivedBundle struct {
 	set     results.ResultSet
 	part    string // temporary directory of the bundle; empty if there is none
+	inline  []byte // see [wire.Bundle].Outputs
 	fetched staging.Gathered
 	outputs map[uint32]taskOutput // by the index of the task
 	placed  []string              // the bundle's files and directories in the output directory
@@ -85,6 +86,7 @@ func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
 		Bundle: g.Bundle.Seq,
 		Tasks:  s.numbers(g.Bundle.Ended),
 	}}
+	b.inline = g.Bundle.Outputs
 	b.fetched.Nested = true
 	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.ResultRequest) error { return s.fetch(ctx, b, request) })
 	if err != nil {
@@ -117,6 +119,13 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 			return staging.DestinationError(err)
 		}
 	}
+	b.outputs = make(map[uint32]taskOutput, len(b.set.Tasks))
+	for _, t := range b.set.Tasks {
+		b.outputs[t.Index] = taskOutput{}
+	}
+	if len(b.inline) > 0 {
+		return decodePack(bytes.NewReader(b.inline), b.outputs)
+	}
 	root, err := os.OpenRoot(b.part)
 	if err != nil {
 		return staging.DestinationError(err)
@@ -131,8 +140,7 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 	s.j.sink.WarnSkipped(files, func(name string) string {
 		return strings.TrimPrefix(s.placeOf(name), s.j.out.Path+string(filepath.Separator))
 	})
-	b.outputs, err = readOutputs(b)
-	return err
+	return readOutputs(b)
 }
 
 // packs reports whether the tasks' short stdout and stderr are stored together in one file in the output
@@ -145,14 +153,10 @@ func (b *receivedBundle) taskDir(index uint32) string {
 
 // readOutputs reads the stdout and stderr of a bundle's tasks: the full text of the short outputs that
 // share one file, and the last line of every output.
-func readOutputs(b *receivedBundle) (map[uint32]taskOutput, error) {
-	all := make(map[uint32]taskOutput, len(b.set.Tasks))
-	for _, t := range b.set.Tasks {
-		all[t.Index] = taskOutput{}
-	}
+func readOutputs(b *receivedBundle) error {
 	entries, err := os.ReadDir(b.part)
 	if err != nil {
-		return nil, staging.DestinationError(err)
+		return staging.DestinationError(err)
 	}
 	var dirs []uint32
 	for _, e := range entries {
@@ -161,15 +165,15 @@ func readOutputs(b *receivedBundle) (map[uint32]taskOutput, error) {
 		case err == nil && e.IsDir():
 			dirs = append(dirs, uint32(index))
 		case e.Name() == sweep.PackName && e.Type().IsRegular():
-			if err := readPack(filepath.Join(b.part, sweep.PackName), all); err != nil {
-				return nil, err
+			if err := readPack(filepath.Join(b.part, sweep.PackName), b.outputs); err != nil {
+				return err
 			}
 		default:
-			return nil, fmt.Errorf("%w: %q in a bundle of results", wire.ErrInvalid, e.Name())
+			return fmt.Errorf("%w: %q in a bundle of results", wire.ErrInvalid, e.Name())
 		}
 	}
 	for _, index := range dirs {
-		one, ok := all[index]
+		one, ok := b.outputs[index]
 		if !ok {
 			continue
 		}
@@ -180,13 +184,13 @@ func readOutputs(b *receivedBundle) (map[uint32]taskOutput, error) {
 		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stderr")); ok {
 			one.lastError, one.printed = line, true
 		}
-		all[index] = one
+		b.outputs[index] = one
 	}
-	return all, nil
+	return nil
 }
 
 // readPack reads the file that combines the short stdout and stderr of a bundle's tasks, and then removes
-// it. It stores the outputs of the tasks that are already keys of the map.
+// it.
 func readPack(path string, all map[uint32]taskOutput) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -194,8 +198,13 @@ func readPack(path string, all map[uint32]taskOutput) error {
 	}
 	defer os.Remove(path) // frees space on a nearly full disk
 	defer f.Close()
+	return decodePack(f, all)
+}
+
+// decodePack reads packed outputs, and stores those of the tasks that are already keys of the map.
+func decodePack(r io.Reader, all map[uint32]taskOutput) error {
 	size := int64(0)
-	for o, err := range sweep.Outputs(f) {
+	for o, err := range sweep.Outputs(r) {
 		if err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "234882960ed9822537f39a66f473daf5",
+	1: "a1644c13895aaa248d7b5b5117215ba7",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -137,6 +137,10 @@ type Bundle struct {
 	Times Digest    `cbor:"4,keyasint,omitzero"`   // digest of the modification times of the files in the manifest Root
 	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // set on a hub: the pilot that ran the tasks; see [Handover]
 	Host  string    `cbor:"20,keyasint,omitempty"` // host name of the pilot that the Of field names
+
+	// Outputs is a copy of the tasks' packed stdout and stderr, if they are short and Root has no other files.
+	// It saves the launcher a download. The sender may always omit it.
+	Outputs []byte `cbor:"21,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.
@@ -184,7 +188,7 @@ func (b *Bundle) Shifted(offset, now time.Duration) *Bundle {
 const warningOverhead = 8
 
 func (b *Bundle) texts() int {
-	n := len(b.Host)
+	n := len(b.Host) + len(b.Outputs)
 	for i := range b.Ended {
 		n += b.Ended[i].Exit.Why.size()
 		for _, text := range b.Ended[i].Warnings {
@@ -195,7 +199,7 @@ func (b *Bundle) texts() int {
 }
 
 // Clip shortens or drops the warnings and exit reasons of the tasks until b is within its size limits.
-// Warnings are dropped first.
+// The copy of the outputs is dropped first, and then the warnings.
 func (b *Bundle) Clip() {
 	left := maxEndedText - len(b.Host)
 	for i := range b.Ended {
@@ -216,6 +220,9 @@ func (b *Bundle) Clip() {
 			}
 		}
 		b.Ended[i].Warnings = warnings
+	}
+	if len(b.Outputs) > left {
+		b.Outputs = nil
 	}
 }
 

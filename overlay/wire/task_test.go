@@ -76,11 +76,23 @@ func TestRefusedTasks(t *testing.T) {
 		"start that is too early":        bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Start-- }),
 		"clock that is too late":         bundles(func(m *wire.TaskReport) { m.Now++ }),
 		"one task too many":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
+		"one byte of output too many":    bundles(func(m *wire.TaskReport) { m.Bundles[0].Outputs = []byte{0} }),
 		"empty warnings":                 bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
 		"one reason too many":            bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Why = wire.Reason{Code: "x"} }),
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Clip never shortens the copy of the outputs, and drops it before any warning.
+func TestClippedOutputs(t *testing.T) {
+	for size, want := range map[int]int{1000: 1000, 16 << 10: 0, 1 << 20: 0} {
+		b := wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}, Warnings: []string{"w"}}}, Outputs: make([]byte, size)}
+		b.Clip()
+		if err := b.Validate(); err != nil || len(b.Outputs) != want || len(b.Ended[0].Warnings) != 1 {
+			t.Errorf("%d bytes after Clip: %d bytes, warnings %q, error %v; want %d bytes and a warning", size, len(b.Outputs), b.Ended[0].Warnings, err, want)
 		}
 	}
 }

@@ -194,6 +194,10 @@ func (s *bundles) finishLocked(b *bundle) {
 	}
 }
 
+// maxInlineBundles limits the undelivered bundles that have a copy of their outputs in memory. Thousands of
+// bundles may wait while the launcher is offline.
+const maxInlineBundles = 32
+
 // reportClosed reports all closed bundles to the core, in order.
 func (s *bundles) reportClosed() {
 	for {
@@ -214,6 +218,9 @@ func (s *bundles) reportClosed() {
 		s.offer(b)
 		b.Clip()
 		s.mu.Lock()
+		if len(s.reported) >= maxInlineBundles {
+			b.Outputs = nil
+		}
 		s.reported = append(s.reported, b) // from now on the bundle may be transferred to the hub
 		s.mu.Unlock()
 		if s.ctx.Err() != nil {
@@ -228,6 +235,9 @@ func (s *bundles) reportClosed() {
 // marked as lost.
 func (s *bundles) offer(b *bundle) {
 	var err error
+	if !b.created { // no task has files or long outputs
+		b.Outputs = b.packed
+	}
 	if len(b.packed) > 0 {
 		if err = b.createDir(); err == nil {
 			err = os.WriteFile(filepath.Join(b.dir, sweep.PackName), b.packed, 0o600)
@@ -241,6 +251,7 @@ func (s *bundles) offer(b *bundle) {
 		return
 	}
 	s.log.Warn("cannot collect task results", "bundle", b.Seq, "error", err)
+	b.Outputs = nil
 	for i := range b.Ended {
 		if e := &b.Ended[i].Exit; e.Reason == wire.ExitProgram {
 			*e = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsUnreadable, Detail: wire.Text(err.Error())}}

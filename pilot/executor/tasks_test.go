@@ -203,6 +203,14 @@ func (s *sweepTest) fetch(b wire.Bundle) string {
 	if err != nil {
 		s.Fatal(err)
 	}
+	// The launcher downloads nothing if it gets a copy of the outputs.
+	entries, _ := os.ReadDir(dir)
+	switch {
+	case len(b.Outputs) > 0 && (len(entries) != 1 || !bytes.Equal(b.Outputs, pack)):
+		s.Errorf("bundle %d with the files %v has the outputs %q inline, and %q packed", b.Seq, entries, b.Outputs, pack)
+	case len(b.Outputs) == 0 && b.Seq == 1 && len(entries) == 1 && len(pack) < 1000:
+		s.Error("the first bundle has only short outputs, but no copy of them")
+	}
 	for o, err := range sweep.Outputs(bytes.NewReader(pack)) {
 		if err != nil {
 			s.Fatal(err)
