@@ -376,7 +376,7 @@ func (r *router) advise() {
 			hasUplink[l.Peer.ID] = len(l.hubs) > 1
 		}
 	}
-	deputies := routing.Deputies(r.Config.Site, r.Config.ID, pilots, func(id wire.NodeID) bool { return hasUplink[id] })
+	deputies := routing.Deputies(r.Config.Site, r.Config.ID, pilots, r.advised, func(id wire.NodeID) bool { return hasUplink[id] })
 	deputies = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if r.advice == nil || r.stale || !slices.Equal(deputies, r.advised) {
 		m := r.graph.Advice(deputies)

@@ -27,9 +27,10 @@ const (
 
 // Deputies returns up to [wire.MaxDeputies] pilots of a site that can relay in place of its hub if that
 // fails, in the order in which they are asked. Pilots with an uplink, that is, their own link to another
-// hub or a launcher, come first. Otherwise the order follows a hash of the site, the hub and the pilot.
-// All nodes that know the same pilots get the same order.
-func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, uplink func(wire.NodeID) bool) []wire.NodeID {
+// hub or a launcher, come first. Among equals, the previous deputies keep their order, because all pilots of
+// the site must connect to a new one. The rest follow in the order of a hash of the site, the hub and the
+// pilot, which is the same on all nodes.
+func Deputies(site string, hub wire.NodeID, pilots, previous []wire.NodeID, uplink func(wire.NodeID) bool) []wire.NodeID {
 	type ranked struct {
 		id   wire.NodeID
 		out  bool
@@ -40,6 +41,9 @@ func Deputies(site string, hub wire.NodeID, pilots []wire.NodeID, uplink func(wi
 		b := append([]byte("zorilla substitute 1\x00"), hub[:]...)
 		b = append(b, id[:]...)
 		r := ranked{id, uplink != nil && uplink(id), sha256.Sum256(append(b, site...))}
+		if place := slices.Index(previous, id); place >= 0 {
+			r.rank = [sha256.Size]byte{sha256.Size - 1: byte(place)} // lower than any hash
+		}
 		i := len(list)
 		for i > 0 && (r.out && !list[i-1].out || r.out == list[i-1].out && bytes.Compare(r.rank[:], list[i-1].rank[:]) < 0) {
 			i--
@@ -263,7 +267,7 @@ func (s *Substitute) beginTerm(now time.Duration, term uint32) {
 	if term == 1 {
 		s.deputies = slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 		if len(s.deputies) == 0 {
-			s.deputies = Deputies(s.site, s.hub, s.known, nil)
+			s.deputies = Deputies(s.site, s.hub, s.known, nil, nil)
 		}
 	}
 	s.term, s.since, s.requestAt = term, now, now

@@ -148,7 +148,7 @@ func TestSubstitute(t *testing.T) {
 			out[p.id] = true
 			s.setOut(p, true)
 		}
-		deputies := routing.Deputies("das5", s.hub, s.ids(), func(id wire.NodeID) bool { return out[id] })
+		deputies := routing.Deputies("das5", s.hub, s.ids(), nil, func(id wire.NodeID) bool { return out[id] })
 		for _, p := range s.pilots {
 			p.m.Advised(deputies)
 		}
@@ -210,7 +210,7 @@ func TestSubstituteUnreachable(t *testing.T) {
 	t.Parallel()
 	for _, named := range []bool{true, false} {
 		s := newSite(7, 12)
-		deputies := routing.Deputies("das5", s.hub, s.ids(), nil)
+		deputies := routing.Deputies("das5", s.hub, s.ids(), nil, nil)
 		for _, p := range s.pilots {
 			if named {
 				p.m.Advised(deputies)
