@@ -13,6 +13,7 @@ import (
 // Intervals and timeouts of the gossip protocol.
 const (
 	Period       = 5 * time.Second  // interval at which a node exchanges gossip with a peer, with 10% jitter
+	LazyPeriod   = 6 * Period       // interval of exchanges while [Sampler.IsLazy] is true
 	ReplyTimeout = Period / 2       // timeout for the answer to a gossip exchange, after which another peer is tried
 	SignInterval = 30 * time.Second // interval at which a node signs its description of itself (card) again
 	Expire       = 3 * time.Minute  // age at which a node's description is removed from the gossip view
@@ -59,6 +60,10 @@ type Config struct {
 	View     int // number of peers to know through gossip; 0 means DefaultView; at least 4
 	Exchange int // node descriptions in a gossip message; 0 means DefaultExchange; from 2 to wire.MaxEntries
 
+	// Lazy makes the node start an exchange only every [LazyPeriod] while its view is at least half full.
+	// It suits nodes whose messages others must relay.
+	Lazy bool
+
 	// Seed is the only source of randomness. It must be secret, because it determines which peers this
 	// node keeps in the attack-resistant half of its list of known peers.
 	Seed uint64
@@ -93,6 +98,8 @@ type Sampler struct {
 	verifier Verifier
 	reach    func(c *wire.Card) Path
 	exchange int
+	lazy     bool
+	skipped  uint8 // number of Periods since this node last started an exchange
 	rand     rand.Rand
 	view     view
 	limits   limits
@@ -132,7 +139,7 @@ const linkRound = 8
 // New returns a Sampler that knows no peers yet.
 func New(cfg Config, now time.Duration) *Sampler {
 	initial := cfg.Card
-	s := &Sampler{self: initial.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &initial,
+	s := &Sampler{self: initial.ID, sign: cfg.Sign, verifier: cfg.Verify, reach: cfg.Reach, changed: &initial, lazy: cfg.Lazy,
 		exchange: min(max(2, cmp.Or(cfg.Exchange, DefaultExchange)), wire.MaxEntries),
 		rand:     *rand.New(rand.NewPCG(cfg.Seed, binary.BigEndian.Uint64(initial.ID[:])))}
 	s.view = view{salt: [2]uint64{s.rand.Uint64(), s.rand.Uint64()}, half: max(4, cmp.Or(cfg.View, DefaultView)) / 2}
@@ -223,6 +230,10 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	if now >= s.round {
 		s.round = now + Period*9/10 + time.Duration(s.rand.Int64N(int64(Period/5)))
 		s.limits.round(now)
+		if s.skipped++; s.IsLazy() && len(s.newLinks) == 0 && time.Duration(s.skipped)*Period < LazyPeriod {
+			return sends
+		}
+		s.skipped = 0
 		if to, via, ok := s.partner(now); ok {
 			sends = append(sends, s.begin(now, to, via, false))
 		}
@@ -230,6 +241,10 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	}
 	return sends
 }
+
+// IsLazy reports whether [Config].Lazy is set and the view is at least half full. A new link is still used
+// for an exchange within one [Period].
+func (s *Sampler) IsLazy() bool { return s.lazy && s.view.len() >= s.view.half }
 
 // begin starts a gossip exchange with a peer, and returns the request to send.
 func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, retry bool) Send {

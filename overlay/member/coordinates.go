@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -119,6 +120,10 @@ func (co *coordinates) tick(now time.Duration) {
 	}
 	co.start(now, nil)
 	co.measureAt = now + vivaldi.DefaultInterval
+	if co.cards.sampler.IsLazy() {
+		// Hubs relay these probes too, and jobs are placed by the coordinates of hubs, not of pilots.
+		co.measureAt = now + gossip.LazyPeriod
+	}
 	co.pending = slices.DeleteFunc(co.pending, func(p measurement) bool {
 		if now-p.sent < measurementTimeout {
 			return false

@@ -23,7 +23,14 @@ func (g *cards) init(now time.Duration) {
 		return
 	}
 	initial := wire.Card{ID: g.Config.ID, Role: g.Config.Role, Site: g.Config.Site, Offer: g.Config.Offer, Proof: g.Config.Proof}
-	g.sampler = gossip.New(gossip.Config{Card: initial, Sign: g.Config.Sign, Verify: g.Config.Verify, Reach: g.reach, Seed: g.Config.Seed}, now)
+	g.sampler = gossip.New(gossip.Config{
+		Card:   initial,
+		Sign:   g.Config.Sign,
+		Verify: g.Config.Verify,
+		Reach:  g.reach,
+		Lazy:   g.Config.Role == wire.RolePilot, // the hub on a login node relays the gossip of all its pilots
+		Seed:   g.Config.Seed,
+	}, now)
 }
 
 // card returns a node's signed description of itself, or nil if none is known.
