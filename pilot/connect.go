@@ -59,6 +59,10 @@ func (d *daemon) maintainConnection(ctx context.Context) {
 			since := time.Now()
 			reached = true
 			select {
+			case <-d.unresponsive: // a report from before this connection does not concern it
+			default:
+			}
+			select {
 			case err = <-closed:
 			case <-d.unresponsive:
 				err = errUnresponsive

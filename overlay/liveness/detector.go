@@ -59,11 +59,11 @@ type Config struct {
 	Role wire.Role
 	Site string
 
-	// Period is the interval of heartbeats from a pilot to its hub, and between hubs. 0 means
-	// defaultPeriod.
+	// Period is the interval of heartbeats between hubs. A pilot sends one to its hub every two Periods.
+	// 0 means defaultPeriod.
 	Period time.Duration
 	// Pause is how long a live node may be completely silent. A node that is silent for Pause plus three
-	// heartbeat intervals is declared dead. 0 means defaultPause.
+	// Periods is declared dead. 0 means defaultPause.
 	Pause time.Duration
 	// Redial is how long a node whose connection has closed has to reconnect before it is declared dead.
 	// Confirmed is the shorter time that applies when other nodes have also lost their connections to it.
@@ -354,6 +354,17 @@ func (d *Detector) NoteContact(now time.Duration, id wire.NodeID) {
 	if m := d.member(id); m != nil && m.linked {
 		d.markSeen(m)
 	}
+}
+
+// Silence returns the time since a member was last heard, without the periods in which this node was
+// stalled. It returns false if the node is not a member.
+func (d *Detector) Silence(now time.Duration, id wire.NodeID) (time.Duration, bool) {
+	d.advanceClock(now)
+	m := d.member(id)
+	if m == nil {
+		return 0, false
+	}
+	return d.time - m.lastSeen, true
 }
 
 // Receive handles a failure-detection message from a node. The message arrives over the link to that node;

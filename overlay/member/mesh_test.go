@@ -326,6 +326,82 @@ func TestGossipThroughHubs(t *testing.T) {
 	}
 }
 
+// Hubs relay the gossip and probes of all their pilots, so pilots in a large session send few.
+func TestIdleTrafficOfManyPilots(t *testing.T) {
+	t.Parallel()
+	const perSite = 30
+	w := twoSites(t, perSite)
+	w.run(5 * time.Minute)
+	datagrams := 0
+	w.lose = func(from, _ string, m wire.Message) bool {
+		if w.peers[from].Role == wire.RolePilot && m.Kind() == wire.KindDatagram {
+			datagrams++
+		}
+		return false
+	}
+	w.run(time.Minute)
+	if got := datagrams / (2 * perSite); got > 20 {
+		t.Errorf("each pilot sent %d datagrams in a minute, want at most 20", got)
+	}
+	for id, n := range w.nodes {
+		if got := n.Stats().View; got < 10 {
+			t.Errorf("%s knows only %d others", w.names[id], got)
+		}
+	}
+	for _, name := range []string{"hub-b", "b0"} {
+		a, _ := w.node("hub-a").Place()
+		b, _ := w.node(name).Place()
+		if d := vivaldi.Distance(a, b); d < 28*time.Millisecond || d > 54*time.Millisecond {
+			t.Errorf("hub-a and %s are %v apart, want about 40ms", name, d)
+		}
+	}
+}
+
+// Each pilot connects to two deputies. That must not be repeated when more pilots join.
+func TestGrowingSiteKeepsItsDeputies(t *testing.T) {
+	t.Parallel()
+	const pilots = 30
+	w := newMesh(t)
+	w.direct = func(_, _ string) (time.Duration, bool) { return time.Millisecond, true }
+	w.add("L", wire.RoleLauncher, "home", nil)
+	w.add("hub", wire.RoleHub, "a", nil)
+	w.link("L", "hub", time.Millisecond)
+	for i := range pilots {
+		name := fmt.Sprint("a", i)
+		w.add(name, wire.RolePilot, "a", nil)
+		w.link(name, "hub", time.Millisecond)
+		w.run(10 * time.Second)
+	}
+	if got := len(w.delays) - pilots - 1; got < pilots || got > 2*pilots {
+		t.Errorf("got %d links between pilots, want %d to %d", got, pilots, 2*pilots)
+	}
+}
+
+// A pilot that gets no processor time must not take that for a failure of its hub.
+func TestStalledPilotKeepsItsHub(t *testing.T) {
+	t.Parallel()
+	w := twoSites(t, 1)
+	reports := 0
+	w.onUnresponsive = func(_, _ string) { reports++ }
+	w.run(10 * time.Second)
+
+	id, stalled := w.peers["a0"].ID, w.node("a0")
+	delete(w.nodes, id)
+	w.run(6 * time.Second)
+	w.nodes[id] = stalled
+	w.do("a0", func(n *node) { n.Tick(w.now, 0) })
+	w.run(10 * time.Second)
+	if reports != 0 {
+		t.Fatal("the stalled pilot reported its hub as unresponsive")
+	}
+
+	w.lose = func(_, to string, _ wire.Message) bool { return to == "a0" }
+	w.run(5 * time.Second)
+	if reports != 1 {
+		t.Errorf("got %d reports of the silent hub, want 1", reports)
+	}
+}
+
 // A node without a signing key takes no part in gossip or in measurements.
 func TestWithoutGossip(t *testing.T) {
 	t.Parallel()

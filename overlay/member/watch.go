@@ -111,11 +111,20 @@ func (w *watch) tick(now time.Duration) {
 		w.detector.Tick(now)
 	}
 	if w.Config.Role == wire.RolePilot && len(w.routing.locality.Hubs) > 0 && now >= w.redialAt {
-		if hub := w.routing.locality.Hubs[0]; now-w.Link(hub).lastSeen >= hubSilenceTimeout {
+		if hub := w.routing.locality.Hubs[0]; w.silence(now, hub) >= hubSilenceTimeout {
 			w.redialAt = now + hubSilenceTimeout
 			w.fx.Unresponsive = append(w.fx.Unresponsive, hub)
 		}
 	}
+}
+
+// silence returns how long a linked node has been silent. It omits the time in which this node was stalled,
+// because the node's messages may be waiting to be read.
+func (w *watch) silence(now time.Duration, id wire.NodeID) time.Duration {
+	if silence, ok := w.detector.Silence(now, id); ok {
+		return silence
+	}
+	return now - w.Link(id).lastSeen // a pilot that relays in place of a hub
 }
 
 // hubSilenceTimeout is how long a pilot's hub may be silent before the pilot reconnects. A hub sends a
