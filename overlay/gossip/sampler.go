@@ -230,7 +230,8 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	if now >= s.round {
 		s.round = now + Period*9/10 + time.Duration(s.rand.Int64N(int64(Period/5)))
 		s.limits.round(now)
-		if s.skipped++; s.IsLazy() && len(s.newLinks) == 0 && time.Duration(s.skipped)*Period < LazyPeriod {
+		s.skipped++
+		if s.IsLazy() && len(s.newLinks) == 0 && time.Duration(s.skipped)*Period < LazyPeriod {
 			return sends
 		}
 		s.skipped = 0
