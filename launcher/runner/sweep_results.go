@@ -151,8 +151,8 @@ func (b *receivedBundle) taskDir(index uint32) string {
 	return filepath.Join(b.part, strconv.FormatUint(uint64(index), 10))
 }
 
-// readOutputs reads the stdout and stderr of a bundle's tasks: the full text of the short outputs that
-// share one file, and the last line of every output.
+// readOutputs reads the stdout and stderr of a bundle's tasks into b.outputs: the full text of the short
+// outputs that share one file, and the last line of every output.
 func readOutputs(b *receivedBundle) error {
 	entries, err := os.ReadDir(b.part)
 	if err != nil {

@@ -340,7 +340,7 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 		return errors.New("neither node can dial the other")
 	}
 	// If the negotiation was slow, the hosts are busy and need more time for the next steps too.
-	extra := min(time.Since(began), punchDialTimeout)
+	extra := min(time.Since(began), wire.MaxPunch-punchDialTimeout)
 	var rtt time.Duration // needed only to make both nodes dial at the same moment
 	if slices.ContainsFunc(asks, func(c routing.Call) bool { return c.By == routing.Simultaneous }) {
 		if rtt, err = measure(s); err != nil {
@@ -431,7 +431,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 			return err
 		}
 		if p.Go {
-			bound = p.Timeout // ctx limits it to punchTimeout
+			bound = p.Timeout // at most wire.MaxPunch
 			break
 		}
 		if n == maxRTTProbes {

@@ -19,8 +19,8 @@ const (
 	MaxBundles    = 32       // groups of task results ([Bundle]) in one message
 	MaxEnded      = 1024     // task results in one [Bundle]
 	MaxEndedAll   = 2048     // total task results in one message
-	maxEndedText  = 16 << 10 // total bytes of warnings and other text in one [Bundle] of task results
-	maxEndedTexts = 64 << 10 // total bytes of warnings and other text in all task results of a message
+	maxEndedText  = 16 << 10 // total bytes of warnings, outputs and other text in one [Bundle] of task results
+	maxEndedTexts = 64 << 10 // total bytes of warnings, outputs and other text in all task results of a message
 )
 
 // Range is a range of consecutive task indices.

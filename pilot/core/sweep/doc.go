@@ -38,7 +38,7 @@
 // bundle is closed. The executor stores a bundle's files until a [BundleAck] names that bundle or a later
 // one. The program's wall time limit applies to each task.
 //
-// A bundle that has only short outputs also carries a copy of them, so that the launcher need not download it.
+// A bundle that has only short outputs may carry a copy of them, so that the launcher need not download it.
 //
 // The launcher's contract is as follows. A [BundleCollect] requests the results of a bundle, and is
 // answered once. The launcher moves the results into place only when a TasksDone event names their tasks,
