@@ -3,6 +3,8 @@ package tasks_test
 import (
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -84,6 +86,30 @@ func TestKeyColumns(t *testing.T) {
 		table.Set(1, tasks.Row{State: tasks.Done, Result: result})
 		if keys, omitted := table.Keys(); len(keys) != want || !omitted {
 			t.Errorf("%.20s: got %d keys, omitted %v; want %d, true", result, len(keys), omitted, want)
+		}
+	}
+}
+
+// The keys depend only on the current rows, whatever was set or asked before.
+func TestKeysOfChangingRows(t *testing.T) {
+	const count = 5
+	s := &tasks.Sweep{Numbers: make([]int, count)}
+	table := tasks.NewTable(s)
+	rows := []tasks.Row{{}}
+	for _, key := range []string{"a", "b", "c", "d", strings.Repeat("k", tasks.MaxKeyLength+1)} {
+		rows = append(rows, tasks.Row{State: tasks.Done, Result: fmt.Sprintf(`{%q: 1}`, key)})
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	for step := range 1000 {
+		table.Set(random.IntN(count), rows[random.IntN(len(rows))])
+		fresh := tasks.NewTable(s)
+		for i := range count {
+			fresh.Set(i, table.Row(i))
+		}
+		got, gotOmitted := table.Keys()
+		want, wantOmitted := fresh.Keys()
+		if !slices.Equal(got, want) || gotOmitted != wantOmitted {
+			t.Fatalf("step %d: got %q, %v; want %q, %v", step, got, gotOmitted, want, wantOmitted)
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package tasks
 
-import "io"
+import (
+	"io"
+	"slices"
+)
 
 // Limits on the results that a table holds in memory.
 const (
@@ -9,19 +12,34 @@ const (
 	spillBuffer  = 64 << 10 // bytes that are collected for one write
 )
 
+// Dimensions of the read cache. Tasks end roughly in order, so the results of neighbouring rows are usually
+// close together in the file.
+const (
+	cachePageSize = 8 << 10 // bytes
+	cachePages    = 256
+)
+
 // A SpillFile is temporary storage for the results of a large [Table]. The table only appends to it.
 type SpillFile interface {
 	io.ReaderAt
 	io.WriterAt
 }
 
-// A spill buffers the writes to a [SpillFile].
+// A spill buffers the reads and writes of a [SpillFile].
 type spill struct {
 	file    SpillFile // nil if all results stay in memory
 	size    int64     // bytes in the file
 	pending []byte    // the bytes that follow those in the file
 	full    bool      // a write has failed, so later results stay in memory
 	readErr error     // the latest error from reading the file
+
+	cache [cachePages]cachePage // indexed by the page's number in the file, modulo cachePages
+}
+
+// A cachePage is a copy of a part of the file. It extends beyond cachePageSize if a text continues there.
+type cachePage struct {
+	offset int64
+	data   []byte
 }
 
 // add stores a text and returns its offset, or -1 if it cannot be stored. The newest text is always in
@@ -48,10 +66,16 @@ func (s *spill) get(offset, length int64) string {
 	if offset >= s.size {
 		return string(s.pending[offset-s.size:][:length])
 	}
-	text := make([]byte, length)
-	if n, err := s.file.ReadAt(text, offset); n < len(text) {
-		s.readErr = err
-		return ""
+	page := &s.cache[offset/cachePageSize%cachePages]
+	start, end := offset-offset%cachePageSize, offset+length
+	if page.offset != start || start+int64(len(page.data)) < end {
+		size := int(max(min(start+cachePageSize, s.size), end) - start)
+		data := slices.Grow(page.data[:0], size)[:size]
+		if n, err := s.file.ReadAt(data, start); n < size {
+			*page, s.readErr = cachePage{}, err
+			return ""
+		}
+		*page = cachePage{start, data}
 	}
-	return string(text)
+	return string(page.data[offset-start : end-start])
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -12,14 +14,15 @@ import (
 
 var errDisk = errors.New("disk error")
 
-// A smallDisk is a [tasks.SpillFile] with room for 1 MB.
+// A smallDisk is a [tasks.SpillFile] with room for 5 MB, which is more than a table caches.
 type smallDisk struct {
+	reads      int
 	data       []byte
 	unreadable bool
 }
 
 func (d *smallDisk) WriteAt(p []byte, offset int64) (int, error) {
-	if len(d.data)+len(p) > 1e6 {
+	if len(d.data)+len(p) > 5e6 {
 		return 0, errDisk
 	}
 	d.data = append(d.data[:offset], p...)
@@ -27,6 +30,7 @@ func (d *smallDisk) WriteAt(p []byte, offset int64) (int, error) {
 }
 
 func (d *smallDisk) ReadAt(p []byte, offset int64) (int, error) {
+	d.reads++
 	if d.unreadable {
 		return 0, errDisk
 	}
@@ -34,7 +38,7 @@ func (d *smallDisk) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 func TestFailingSpillFile(t *testing.T) {
-	const count = 12_000
+	const count = 16_000
 	table, disk := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)}), new(smallDisk)
 	table.SpillTo(disk)
 	result := func(index int) string { return fmt.Sprintf("%-999d.", index) }
@@ -51,5 +55,50 @@ func TestFailingSpillFile(t *testing.T) {
 		if err := table.Write(io.Discard); !errors.Is(err, want) {
 			t.Errorf("Write returned %v, want %v", err, want)
 		}
+	}
+}
+
+func TestSpillCache(t *testing.T) {
+	const count = 50_000
+	table, disk := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)}), new(smallDisk)
+	table.SpillTo(disk)
+	result := func(index int) string { return fmt.Sprintf("%-*d.", index%500, index) }
+	check := func(index int) {
+		if got := table.Row(index).Result; got != result(index) {
+			t.Fatalf("the result of task %d is %q", index, got)
+		}
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	for i := range count {
+		table.Set(i, tasks.Row{State: tasks.Done, Result: result(i)})
+		check(random.IntN(i + 1))
+		check(max(0, i-250)) // near the end of the growing file
+	}
+	disk.reads = 0
+	for i := range count {
+		check(i)
+	}
+	if most := len(disk.data) / 2000; disk.reads == 0 || disk.reads > most {
+		t.Errorf("a pass over the table read the file %d times, want 1 to %d", disk.reads, most)
+	}
+}
+
+// A key must not be lost for good because its row was unreadable once.
+func TestKeysAfterReadError(t *testing.T) {
+	const count = 12_000
+	table, disk := tasks.NewTable(&tasks.Sweep{Numbers: make([]int, count)}), &smallDisk{unreadable: true}
+	table.SpillTo(disk)
+	for i := range count {
+		key := "common"
+		if i == 10_000 {
+			key = "rare"
+		}
+		table.Set(i, tasks.Row{State: tasks.Done, Result: fmt.Sprintf(`{%q: %999d}`, key, i)})
+	}
+	for _, want := range [][]string{{"common"}, {"common", "rare"}} {
+		if keys, _ := table.Keys(); !slices.Equal(keys, want) {
+			t.Errorf("got the keys %q, want %q", keys, want)
+		}
+		disk.unreadable = false
 	}
 }

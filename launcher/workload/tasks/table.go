@@ -55,12 +55,22 @@ type Row struct {
 
 // A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
 // CSV. Each line has all values of its task, so a single line can replace an older one.
+//
+// A Table is not safe for concurrent use, even by readers.
 type Table struct {
 	sweep      *Sweep
 	rows       rows
 	done       int
 	failed     int
-	hasObjects bool // some result may be a JSON object
+	hasObjects bool    // some result may be a JSON object
+	scanned    keyScan // the keys of the first rows, which [Table.Keys] need not parse again
+}
+
+// A keyScan holds the keys of the JSON results in the first rows of a table.
+type keyScan struct {
+	rows    int
+	keys    []string
+	omitted bool
 }
 
 // NewTable returns the table of a sweep in which no task has run.
@@ -83,6 +93,9 @@ func (t *Table) Set(index int, r Row) {
 	t.count(r.State, +1)
 	t.rows.set(index, r)
 	t.hasObjects = t.hasObjects || strings.Contains(r.Result, "{")
+	if index < t.scanned.rows {
+		t.scanned = keyScan{}
+	}
 }
 
 func (t *Table) count(s State, n int) {
@@ -125,8 +138,12 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	if !t.hasObjects {
 		return nil, false
 	}
+	keys, omitted = t.scanned.keys, t.scanned.omitted
 	seen := make(map[string]bool)
-	for i := range t.sweep.Count() {
+	for _, key := range keys {
+		seen[key] = true
+	}
+	for i := t.scanned.rows; i < t.sweep.Count(); i++ {
 		for _, f := range Fields(t.Row(i).Result) {
 			switch {
 			case seen[f.Key]:
@@ -137,8 +154,11 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 				keys = append(keys, f.Key)
 			}
 		}
+		if i == t.scanned.rows && t.State(i) != Waiting && t.rows.spill.readErr == nil {
+			t.scanned = keyScan{i + 1, keys, omitted}
+		}
 	}
-	return keys, omitted
+	return slices.Clone(keys), omitted
 }
 
 // appendHead appends the header line. A key that is empty or names another column gets the prefix "result.".
@@ -196,8 +216,10 @@ func appendCell(b []byte, cell string) []byte {
 		return append(b, cell...)
 	}
 	b = append(b, '"')
-	b = append(b, strings.ReplaceAll(cell, `"`, `""`)...)
-	return append(b, '"')
+	for part := range strings.SplitAfterSeq(cell, `"`) {
+		b = append(append(b, part...), '"') // doubles a quote, or closes the cell after the last part
+	}
+	return b
 }
 
 func needsQuotes(cell string) bool {
