@@ -59,8 +59,9 @@ type Config struct {
 	Role wire.Role
 	Site string
 
-	// Period is the interval of heartbeats between hubs. A pilot sends one to its hub every two Periods.
-	// 0 means defaultPeriod.
+	// Period is the interval of heartbeats from a pilot to its hub, and between hubs. 0 means
+	// defaultPeriod. With more than half a second, one lost heartbeat is enough for nodes that died together
+	// to be reported separately.
 	Period time.Duration
 	// Pause is how long a live node may be completely silent. A node that is silent for Pause plus three
 	// Periods is declared dead. 0 means defaultPause.

@@ -1,7 +1,7 @@
 // Package liveness is the failure detector. It finds dead nodes, and reports nodes that died
 // together as one change. Each node has one [Detector].
 //
-//	pilot  -> its hub   Beat                     every two Periods; any message counts as a beat
+//	pilot  -> its hub   Beat                     every Period; any message counts as a beat
 //	hub    -> pilot     Beat{Ask, Suspected}     probe of a suspect, which must answer
 //	hub    -> K pilots  Inquiry{subjects}        request to probe the subjects
 //	pilot  -> hub       Finding{alive, silent}

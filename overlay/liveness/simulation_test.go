@@ -64,7 +64,7 @@ func TestManyDeathsFormOneBatch(t *testing.T) {
 	t.Parallel()
 	for name, closed := range map[string]bool{"killed": true, "lost power": false} {
 		worst := time.Duration(0)
-		for seed := range load.Amount[uint64](5, 20) {
+		for seed := range uint64(20) {
 			w := build(t, seed, 4, 10)
 			w.loss = 0.01
 			w.k.Run(w.k.Now() + w.k.Between(time.Second, 2*time.Second))

@@ -182,7 +182,7 @@ func (d *Detector) scan() {
 		d.health--
 		d.healthChangedAt = d.time
 	}
-	d.scanAt = d.time + d.beatInterval()
+	d.scanAt = d.time + d.cfg.Period
 	beat := &wire.Beat{Incarnation: d.inc, Health: uint8(d.health)}
 	suspects := 0
 	for _, m := range d.watched {
@@ -210,22 +210,12 @@ func (d *Detector) scan() {
 	}
 }
 
-// beatInterval returns the normal interval of this node's heartbeats. A pilot's is two Periods, because each
-// heartbeat wakes a hub that may serve hundreds of pilots. That interval plus Config.Pause is still one
-// Period less than [Detector.deadTimeout].
-func (d *Detector) beatInterval() time.Duration {
-	if d.cfg.Role == wire.RolePilot {
-		return 2 * d.cfg.Period
-	}
-	return d.cfg.Period
-}
-
 // sendBeat sends a member a heartbeat, if one is due.
 func (d *Detector) sendBeat(m *member, beat *wire.Beat) {
 	if d.time < m.beatAt && (d.urgent == 0 || m.Role == wire.RolePilot) {
 		return
 	}
-	every := d.beatInterval()
+	every := d.cfg.Period
 	switch {
 	case m.linked:
 		if m.Role == wire.RolePilot || d.cfg.Role == wire.RolePilot && d.time-m.lastBeatReceived > 3*slowBeatInterval {
