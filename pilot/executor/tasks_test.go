@@ -285,6 +285,24 @@ func TestTasks(t *testing.T) {
 	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})
 }
 
+// While the launcher confirms no bundles, only the first ones have a copy of their outputs in memory.
+func TestInlineOutputsAreLimited(t *testing.T) {
+	tasks := slices.Repeat([]*sweep.Task{taskWithArgs("echo short")}, maxInlineBundles+1)
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, tasks...)
+	for i := range tasks {
+		s.sendBatch(false, i, 1)
+		select {
+		case b := <-s.bundles:
+			if got, want := len(b.Outputs) > 0, i < maxInlineBundles; got != want || b.Root.IsZero() {
+				t.Fatalf("bundle %d with the root %v: inline outputs are %v, want %v", b.Seq, b.Root, got, want)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatalf("task %d has not ended after 20 s", i)
+		}
+	}
+	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})
+}
+
 // The output of a running task can be read, whether it is short or long, and whatever the task does to the
 // file in which the pilot stores it.
 func TestTailOfRunningTask(t *testing.T) {
