@@ -112,7 +112,7 @@ func BuiltIn(name string) (text string, ok bool) {
 // ParseScenario reads a scenario. Errors name the file and the line.
 func ParseScenario(file, text string) (*Scenario, error) {
 	p := parser{file: file, s: &Scenario{name: strings.TrimSuffix(file[strings.LastIndexByte(file, '/')+1:], ".txt"),
-		world: worldConfig{Seed: 1, Skew: true}, calm: true}}
+		world: worldConfig{Seed: 1, Skew: true, ReliableTransfers: true}, calm: true}}
 	for i, line := range strings.Split(text, "\n") {
 		p.line = i + 1
 		line, _, _ = strings.Cut(line, "#")

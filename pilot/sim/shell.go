@@ -56,7 +56,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 	for _, f := range fx.Fetches {
 		w.k.After(w.opDelay(n, 50*time.Millisecond, 2*time.Second), func() {
 			err := ""
-			if w.noise > 0 && w.k.Chance(0.01) {
+			if w.transferFails(0.01) {
 				err = "simulated disconnect of the file holder"
 			}
 			w.input(n, func(n *node) { n.core.Fetched(w.local(n), f.Job, f.Root, err) })
@@ -208,7 +208,7 @@ func (w *world) collect(n *node, c core.Collect) {
 			err = "the worker's directory does not exist"
 		}
 		w.input(n, func(n *node) {
-			if w.noise > 0 && err == "" && w.k.Chance(0.002) {
+			if err == "" && w.transferFails(0.002) {
 				n.core.Retained(w.local(n), c.Key, "simulated full disk")
 				return
 			}
@@ -281,4 +281,10 @@ func sortedKeys[V any](m map[wire.Key]V) []wire.Key {
 	}
 	slices.SortFunc(keys, wire.Key.Compare)
 	return keys
+}
+
+// transferFails reports whether a file transfer gets an injected error. While there is noise, that has the
+// probability p.
+func (w *world) transferFails(p float64) bool {
+	return w.noise > 0 && !w.cfg.ReliableTransfers && w.k.Chance(p)
 }

@@ -227,7 +227,7 @@ func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 		case t.removed >= g.Bundle.Seq && !w.jobOf[g.Job].ended:
 			w.violate("bundle %d of %s was removed before the launcher fetched it", g.Bundle.Seq, o.spot.name())
 		}
-		if w.noise > 0 && w.k.Chance(0.002) {
+		if w.transferFails(0.002) {
 			err = "simulated full disk"
 		}
 		w.input(n, func(n *node) { n.core.Gathered(w.local(n), g.Job, g.Node, g.Bundle.Seq, err) })

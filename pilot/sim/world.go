@@ -27,6 +27,10 @@ type worldConfig struct {
 	Alone  time.Duration // how long workers run without their launcher; set only by [RunNight]
 	Log    func(now time.Duration, text string)
 	Trace  func(Message)
+
+	// ReliableTransfers limits the noise to messages. Otherwise it also makes some file transfers fail, which
+	// can make a job fail.
+	ReliableTransfers bool
 }
 
 // world is a simulated session: machines at sites, the nodes on them, and the links between the nodes.
