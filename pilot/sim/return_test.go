@@ -6,6 +6,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // A pilot is declared dead while its worker runs, and then returns. No other slot is free, so the next
@@ -23,6 +24,26 @@ func TestPilotComesBack(t *testing.T) {
 		w.k.Run(w.k.Now() + 2*time.Minute)
 		if starts := len(j.started); starts != 4 || len(w.violations) > 0 {
 			t.Errorf("disconnected for %v: %d starts, want 4; violations: %q", away, starts, w.violations)
+		}
+	}
+}
+
+// A sweep's only pilot is disconnected, perhaps for so long that the job forgets it. It must get tasks again
+// when it returns.
+func TestPilotComesBackToSweep(t *testing.T) {
+	t.Parallel()
+	for _, away := range []time.Duration{5 * time.Second, 20 * time.Second, 45 * time.Second, 2 * time.Minute, 5 * time.Minute} {
+		a := site{Name: "a", Hubs: 1, Reach: closed, Behind: -1, LAN: sessionLAN, Groups: []group{{Count: 1, Offer: offer(1), Reach: closed}}}
+		w := newWorld(worldConfig{Seed: 1, Lease: time.Hour, Layout: layout{Sites: []site{a}, LauncherRTT: []time.Duration{time.Millisecond}, WAN: [][]time.Duration{{0}}}})
+		w.build(time.Second)
+		w.k.Run(sessionStart)
+		spec := job.Spec{ID: w.jobID(), Want: 1, Lease: 30 * time.Second, Sweep: &sweep.Spec{Tasks: 100}, Program: wire.Program{Argv: []string{"app"}, Table: "tasks"}}
+		j := w.submit(w.launcher(), spec, time.Second)
+		w.k.Run(w.k.Now() + 10*time.Second)
+		w.cutSpot(w.launcher().spot, away)
+		w.k.Run(w.k.Now() + away + 5*time.Minute)
+		if !j.ended || j.sweep.runs < spec.Sweep.Tasks || len(w.violations) > 0 {
+			t.Errorf("disconnected for %v: ended is %v after %d tasks; violations: %q", away, j.ended, j.sweep.runs, w.violations)
 		}
 	}
 }

@@ -27,7 +27,6 @@ type member struct {
 	involved     bool // the pilot must be notified of the job's end
 	failedStarts int  // number of consecutive failed starts
 	shunned      bool // the pilot gets no more workers
-	silent       bool // the pilot has stopped answering lease renewals
 	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
 	lastContact time.Duration

@@ -194,11 +194,7 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 	for _, m := range p.pilots.sorted {
 		// Silence is measured in unanswered renewals and not in time, because this machine may have slept.
 		silence := time.Duration(m.unanswered) * renewEvery(p.spec.Shortest)
-		silent := silence > 3*renewEvery(p.spec.Lease)
-		if silent != m.silent {
-			m.silent = silent
-			s.tasks.Silent(m.id, silent)
-		}
+		s.tasks.Silent(m.id, silence > 3*renewEvery(p.spec.Lease))
 	}
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Tick(now, sx) })
 	if !p.active() {
