@@ -152,7 +152,7 @@ func (c *connector) connect(ctx context.Context, h *hop, dial gat.DialFunc) (*li
 		return nil, err
 	}
 	k, err := c.handshake(ctx, h, dial)
-	d.release(errors.Is(err, errClosedInHandshake))
+	d.release(err)
 	return k, err
 }
 

@@ -2,8 +2,12 @@ package ssh
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
 // maxHandshakes is the maximum number of concurrent handshakes with one server. Servers drop new connections
@@ -11,11 +15,18 @@ import (
 // pending (MaxStartups 10:30:100).
 const maxHandshakes = 4
 
+// loginDelay is the delay between a login and the next handshake with a server that has dropped connections.
+// It grows with each dropped connection. OpenSSH counts a connection as unauthenticated for a moment after the
+// client has logged in, and for longer on a busy host.
+var loginDelay = backoff.Policy{First: 64 * time.Millisecond, Max: time.Second}
+
 // A semaphore limits a session's concurrent handshakes with one server. It is safe for concurrent use.
 type semaphore struct {
 	mu       sync.Mutex
 	limit    int
 	used     int
+	delay    time.Duration // minimum time from a login to the next handshake
+	loggedIn time.Time     // end of the last successful handshake
 	released chan struct{} // closed and replaced at each release
 }
 
@@ -36,15 +47,21 @@ func (s *Shared) server(addr string) *semaphore {
 func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, func())) error {
 	for {
 		d.mu.Lock()
-		if d.used < d.limit {
+		delay := time.Until(d.loggedIn.Add(d.delay))
+		if d.used < d.limit && delay <= 0 {
 			d.used++
 			d.mu.Unlock()
 			return nil
 		}
 		left := d.released
 		d.mu.Unlock()
+		var elapsed <-chan time.Time
+		if delay > 0 {
+			elapsed = time.After(delay)
+		}
 		wait := func() {
 			select {
+			case <-elapsed:
 			case <-left:
 			case <-ctx.Done():
 			}
@@ -60,13 +77,17 @@ func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, fun
 	}
 }
 
-// release ends a handshake. If the server disconnected before its greeting, the limit drops to one
-// handshake at a time.
-func (d *semaphore) release(hungUp bool) {
+// release ends a handshake whose result was err. If the server disconnected before its greeting, the limit
+// drops to one handshake at a time, and the delay after each login grows.
+func (d *semaphore) release(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if hungUp {
+	switch {
+	case err == nil:
+		d.loggedIn = time.Now()
+	case errors.Is(err, errClosedInHandshake):
 		d.limit = 1
+		d.delay = loginDelay.Next(d.delay)
 	}
 	d.used--
 	close(d.released)
