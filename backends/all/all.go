@@ -44,7 +44,13 @@ func Registry() []gat.Backend {
 // RegistryWith is like [Registry], with the path of another program that calls [Role]. If that is
 // empty, the openssh backend has no helper: it cannot ask the user, or log in through another host.
 func RegistryWith(helper string) []gat.Backend {
-	all := []gat.Backend{local.Backend{}, ssh.Backend{Shared: ssh.NewShared()}, openssh.Backend{Self: helper}, gram.New(), k8s.Backend{}, arc.New(), unicore.New()}
+	shared := ssh.NewShared()
+	all := []gat.Backend{
+		local.Backend{},
+		ssh.Backend{Shared: shared},
+		openssh.Backend{Self: helper, Handshakes: &shared.Handshakes},
+		gram.New(), k8s.Backend{}, arc.New(), unicore.New(),
+	}
 	shells := slices.DeleteFunc(slices.Clone(all), func(b gat.Backend) bool { return !isShell(b) })
 	for _, d := range []*batch.Dialect{slurm.Dialect(), sge.Dialect(), pbs.Dialect(), prun.Dialect(), oar.Dialect(), condor.Dialect()} {
 		for _, shell := range shells {

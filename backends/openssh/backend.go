@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -32,6 +33,10 @@ type Backend struct {
 	// Limits are the connection's limits. KeepAlive is used in whole seconds, and a ServerAliveInterval in
 	// ssh's configuration overrides it.
 	shell.Limits
+
+	// Handshakes limits the concurrent logins to each server. Nil means no limit. It does not apply to the
+	// connections of the Single mode, or to those that ssh makes to a jump host.
+	Handshakes *shell.Handshakes
 
 	// Single makes each command connect and authenticate separately. That is always the case if the
 	// system's ssh cannot share connections (Windows). In this mode there are no prompts, no inner hosts
@@ -132,6 +137,18 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 			return n, nil
 		}
 	}
+	end, err := c.b.Handshakes.Begin(ctx, net.JoinHostPort(s["hostname"], s["port"]), c.t.Pause)
+	if err != nil {
+		return nil, err
+	}
+	n, err := c.startMaster(ctx, m, s, env)
+	end(err)
+	return n, err
+}
+
+// startMaster starts ssh as a new ControlMaster, and waits until it has logged in.
+func (c *connector) startMaster(ctx context.Context, m *master, s settings, env []string) (*line, error) {
+	var err error
 	if c.t.Ask != nil && c.b.Self != "" {
 		if m.prompter, err = newPrompter(ctx, m.dir, c.t); err != nil {
 			return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
@@ -59,10 +60,13 @@ func explain(output string, to address, canPrompt bool) error {
 			if s.text != "" {
 				text = s.text + ": " + bestLine(output, line)
 			}
+			err := errors.New(text)
 			switch substring {
+			case "unknown port 65535", "connection closed by", "connection reset by", "broken pipe", "closed by remote host":
+				err = droppedError{err}
 			case "could not resolve hostname":
 				if strings.Contains(lower, "temporary failure") {
-					return problem(gat.Transient, "check this machine's network connection and DNS server", errors.New(text))
+					return problem(gat.Transient, "check this machine's network connection and DNS server", err)
 				}
 			case "permission denied (", "no more authentication methods", "permission denied, please try again":
 				hint = "check the user name, and that `" + to.command() + "` can log in"
@@ -76,7 +80,7 @@ func explain(output string, to address, canPrompt bool) error {
 				}
 				hint = strings.Replace(hint, "REMOVE_KEY", "`"+strings.TrimSpace(printable(removeCommand))+"`", 1)
 			}
-			return problem(s.class, strings.Replace(hint, "COMMAND", to.command(), 1), errors.New(text))
+			return problem(s.class, strings.Replace(hint, "COMMAND", to.command(), 1), err)
 		}
 	}
 	if line := lastLine(output); line != "" {
@@ -84,6 +88,11 @@ func explain(output string, to address, canPrompt bool) error {
 	}
 	return problem(gat.Transient, "run `"+to.command()+"` to see the details", errors.New("ssh exited without an error message"))
 }
+
+// droppedError makes an error match [shell.ErrDropped] without changing its message.
+type droppedError struct{ error }
+
+func (droppedError) Is(target error) bool { return target == shell.ErrDropped }
 
 // lineWith returns the last line of output that contains text, ignoring case. The text must be in lower
 // case.

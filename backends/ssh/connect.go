@@ -147,16 +147,16 @@ func (a *stepTimer) stop() bool {
 // connect connects to a server, exchanges keys and authenticates. It dials and authenticates only once,
 // whatever the outcome.
 func (c *connector) connect(ctx context.Context, h *hop, dial gat.DialFunc) (*link, error) {
-	d := c.shared.server(h.addr())
-	if err := d.acquire(ctx, c.target.Pause); err != nil {
+	end, err := c.shared.Handshakes.Begin(ctx, h.addr(), c.target.Pause)
+	if err != nil {
 		return nil, err
 	}
 	k, err := c.handshake(ctx, h, dial)
-	d.release(err)
+	end(err)
 	return k, err
 }
 
-// handshake does the work of connect, after the server's semaphore has been acquired.
+// handshake does the work of connect, once the handshake may start.
 func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*link, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, h.timeout)
 	var conn net.Conn

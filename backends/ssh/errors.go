@@ -113,10 +113,7 @@ func handshakeError(ctx context.Context, h *hop, timedOut bool, err error) error
 		strings.Contains(msg, "first packet should be msgKexInit"), strings.Contains(msg, "max packet length"), strings.Contains(msg, "invalid packet length"):
 		return problem(gat.Permanent, fmt.Sprintf("check that %s is the host's SSH port", h.port), fmt.Errorf("%s: the response is not from an SSH server: %w", at, err))
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.ErrClosedPipe):
-		return problem(gat.Transient, "try again later, or ask the host's administrator whether the server limits connections (MaxStartups) or blocks your address", fmt.Errorf("%s: %w: %w", at, errClosedInHandshake, err))
+		return problem(gat.Transient, "try again later, or ask the host's administrator whether the server limits connections (MaxStartups) or blocks your address", fmt.Errorf("%s: %w: %w", at, shell.ErrDropped, err))
 	}
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))
 }
-
-// errClosedInHandshake is the error for a server that disconnected before its greeting.
-var errClosedInHandshake = errors.New("the server closed the connection")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
@@ -11,7 +12,7 @@ import (
 var (
 	ErrTimeout           = errTimeout
 	ErrHungUp            = errHungUp
-	ErrClosedInHandshake = errClosedInHandshake
+	ErrClosedInHandshake = shell.ErrDropped
 )
 
 // IsUnknownHost reports whether err is the error for a host that has no known key.

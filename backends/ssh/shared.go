@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/shell"
 )
 
 // refusalCacheTime is how long the result of a failed or declined prompt is cached. Other logins that need the
@@ -16,15 +18,17 @@ const refusalCacheTime = time.Minute
 // It also limits the concurrent handshakes with each server. Secrets are held only in memory. Shared is
 // safe for concurrent use.
 type Shared struct {
-	mu      sync.Mutex
-	keys    map[string]*key       // encrypted key files by their digest
-	hosts   map[string]*decision  // the user's decisions on host keys, by host name and key
-	servers map[string]*semaphore // limits on concurrent handshakes, by server address
+	// Handshakes may also be used by other backends that log in to the same servers.
+	Handshakes shell.Handshakes
+
+	mu    sync.Mutex
+	keys  map[string]*key      // encrypted key files by their digest
+	hosts map[string]*decision // the user's decisions on host keys, by host name and key
 }
 
 // NewShared returns an empty Shared.
 func NewShared() *Shared {
-	return &Shared{keys: make(map[string]*key), hosts: make(map[string]*decision), servers: make(map[string]*semaphore)}
+	return &Shared{keys: make(map[string]*key), hosts: make(map[string]*decision)}
 }
 
 // locked returns the shared key for an encrypted file. It calls read only for the first login that uses

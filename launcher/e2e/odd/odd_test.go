@@ -191,13 +191,20 @@ func TestDistantHost(t *testing.T) {
 // disconnects all others.
 func TestFewStartups(t *testing.T) {
 	t.Parallel()
+	for _, scheme := range []string{"ssh", "openssh"} {
+		t.Run(scheme, func(t *testing.T) { testFewStartups(t, scheme) })
+	}
+}
+
+func testFewStartups(t *testing.T, scheme string) {
+	t.Parallel()
 	net := testbed.OddHosts(t, testbed.Oddity{Name: "strict", SSHD: "MaxStartups 1\nMaxSessions 1\n"})
 	h := net.Host("strict")
 	b := e2e.NewBenchIn(t, net.Net)
 	const sites = 6
 	file := "[defaults]\nslots = 1\n"
 	for i := range sites {
-		file += fmt.Sprintf("[site.s%d]\nurl = %q\n", i, b.URL(h))
+		file += fmt.Sprintf("[site.s%d]\nurl = %q\n", i, scheme+strings.TrimPrefix(b.URL(h), "ssh"))
 	}
 	r, _ := b.Run(workload.Job{App: b.Script("echo $ZORILLA_HOSTNAME\n"), Workers: sites}, file, nil)
 	e2e.WantOK(t, r)

@@ -1,4 +1,4 @@
-package ssh
+package shell
 
 import (
 	"context"
@@ -20,6 +20,45 @@ const maxHandshakes = 4
 // client has logged in, and for longer on a busy host.
 var loginDelay = backoff.Policy{First: 64 * time.Millisecond, Max: time.Second}
 
+// ErrDropped is the error for a server that closed the connection during the handshake.
+var ErrDropped = errors.New("the server closed the connection")
+
+// Handshakes limits the concurrent handshakes with each SSH server, and slows them down once a server has
+// dropped a connection. The zero value is ready to use, and a nil *Handshakes imposes no limit. It is safe for
+// concurrent use.
+type Handshakes struct {
+	mu      sync.Mutex
+	servers map[string]*semaphore // by address
+}
+
+// Begin waits until a handshake with the server at addr (host:port) may start. It fails only if ctx ends.
+// Pause is the Pause function of the login's target, and may be nil.
+//
+// The caller must call end exactly once, with the result of the handshake and the authentication. That error
+// must match [ErrDropped] if the server closed the connection.
+func (h *Handshakes) Begin(ctx context.Context, addr string, pause func(context.Context, func())) (end func(error), err error) {
+	if h == nil {
+		return func(error) {}, nil
+	}
+	d := h.server(addr)
+	if err := d.acquire(ctx, pause); err != nil {
+		return nil, err
+	}
+	return d.release, nil
+}
+
+func (h *Handshakes) server(addr string) *semaphore {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.servers == nil {
+		h.servers = make(map[string]*semaphore)
+	}
+	if h.servers[addr] == nil {
+		h.servers[addr] = &semaphore{limit: maxHandshakes, released: make(chan struct{})}
+	}
+	return h.servers[addr]
+}
+
 // A semaphore limits a session's concurrent handshakes with one server. It is safe for concurrent use.
 type semaphore struct {
 	mu       sync.Mutex
@@ -28,18 +67,6 @@ type semaphore struct {
 	delay    time.Duration // minimum time from a login to the next handshake
 	loggedIn time.Time     // end of the last successful handshake
 	released chan struct{} // closed and replaced at each release
-}
-
-// server returns the semaphore of a server.
-func (s *Shared) server(addr string) *semaphore {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d := s.servers[addr]
-	if d == nil {
-		d = &semaphore{limit: maxHandshakes, released: make(chan struct{})}
-		s.servers[addr] = d
-	}
-	return d
 }
 
 // acquire waits until another handshake may start. If pause is not nil, acquire waits inside a call of
@@ -85,7 +112,7 @@ func (d *semaphore) release(err error) {
 	switch {
 	case err == nil:
 		d.loggedIn = time.Now()
-	case errors.Is(err, errClosedInHandshake):
+	case errors.Is(err, ErrDropped):
 		d.limit = 1
 		d.delay = loginDelay.Next(d.delay)
 	}
