@@ -101,7 +101,7 @@ func sizeForManyJobs(m *workload.Machines) {
 		return
 	}
 	list, err := sites.Choose(provision.RulesOf(newCatalog()), m.Dir, m.SitesFile, m.Sites, m.Set...)
-	if err == nil && !list[0].Unnamed {
+	if err == nil && !sites.SharesCores(list) {
 		m.Size.Workers = max(1, provision.MaxElasticCores/max(1, m.Size.Cores))
 	}
 }

@@ -89,7 +89,7 @@ func listSites(flag string, out terminal.PlainFile) error {
 		for _, u := range site.URLs {
 			urls = append(urls, u.Redacted())
 		}
-		table.Row(site.Name, strings.Join(urls, ", "), dash(strings.Join(file.Settings(site), " ")))
+		table.Row(site.Name, strings.Join(urls, ", "), dash(strings.Join(site.Settings(), " ")))
 	}
 	return table.Flush()
 }

@@ -186,14 +186,18 @@ func OnHostAs(t testing.TB, h *testbed.Host, user, script string, args ...string
 // BadURL returns a sites file with one site, "bad", at the given URL.
 func BadURL(url string) string { return fmt.Sprintf("[site.bad]\nurl = %q\nslots = 1\n", url) }
 
-// CommandLineSite returns the site that results from giving a host on the command line, without a sites file.
-func (b *Bench) CommandLineSite(h *testbed.Host) *sites.Site {
+// CommandLineSite returns the site that results from giving a host and values of --set on the command line.
+func (b *Bench) CommandLineSite(h *testbed.Host, settings ...string) *sites.Site {
 	b.T.Helper()
-	s, err := sites.FromHost(h.User+"@"+h.Addr, rules)
+	return b.TypedSite(h.User+"@"+h.Addr, settings...)
+}
+
+// TypedSite returns the site that results from --site with a URL or host, and from values of --set.
+func (b *Bench) TypedSite(address string, settings ...string) *sites.Site {
+	b.T.Helper()
+	list, err := sites.Choose(rules, b.Dir, "", []string{address}, settings...)
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	sites.NameTyped([]*sites.Site{s}, nil)
-	s.UseAll = true
-	return s
+	return list[0]
 }

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"runtime"
 	"slices"
 	"time"
 
@@ -121,7 +122,8 @@ const MaxElasticCores = 64
 // sizing is the input for choosing the number and size of pilots.
 type sizing struct {
 	sites.Needs
-	hasUnpaid bool // the session has a site that costs nothing
+	hasUnpaid   bool // the session has a site that costs nothing
+	sharedCores int  // the cores of this machine if [sites.SharesCores], and otherwise 0
 }
 
 // Requests returns the pilots to request at each site for a job.
@@ -130,18 +132,27 @@ func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
 		Needs:     needs,
 		hasUnpaid: slices.ContainsFunc(list, func(s *sites.Site) bool { return !TraitsOf(s).Paid }),
 	}
+	if sites.SharesCores(list) {
+		job.sharedCores = runtime.NumCPU()
+	}
+
 	requests := make([]sites.PilotRequest, len(list))
 	for i, site := range list {
-		r := site.Request()
-		if script := needs.Script; script != nil {
-			r.FromScript, r.GPUModel = true, script.GPUModel
-			// Double the script's warning time, because a worker gets only half of StopBefore.
-			r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before))
-		}
-		kindOf(site).size(&r, job)
-		requests[i] = r
+		requests[i] = sizePilots(site, job)
 	}
 	return requests
+}
+
+// sizePilots returns the number and size of the pilots at a site. It is a pure function.
+func sizePilots(site *sites.Site, job sizing) sites.PilotRequest {
+	r := site.Request()
+	if script := job.Script; script != nil {
+		r.FromScript, r.GPUModel = true, script.GPUModel
+		// Double the script's warning time, because a worker gets only half of StopBefore.
+		r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before))
+	}
+	kindOf(site).size(&r, job)
+	return r
 }
 
 // SizeNotes returns the notes that explain the result of [Requests] to the user.

@@ -38,12 +38,14 @@ func (localKind) traits(site *sites.Site) Traits {
 // maxWorkersPerCore limits how many workers share one core of this machine.
 const maxWorkersPerCore = 8
 
-// size lets workers share cores if the user has named no site, so that any parallel program
+// size lets workers share cores if this machine is the only site, so that any parallel program
 // and any single task can run.
 func (localKind) size(r *sites.PilotRequest, job sizing) {
-	if !r.Site.Unnamed {
+	if job.sharedCores == 0 {
 		return
 	}
+	r.Slots, r.Cores = job.sharedCores, job.sharedCores
+
 	workers, cores := job.Workers, r.Cores
 	if job.Elastic {
 		workers = 1

@@ -118,7 +118,11 @@ func TestHostsWithoutAPathAreLeftOut(t *testing.T) {
 func TestDetectedHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, h := w.hostSite("lab")
-		site.MayHaveScheduler = true
+		entry := sites.Entry{Name: site.Name, URL: site.URLs[0].String(), Detect: true}
+		site, err := entry.Site(sites.Rules{})
+		if err != nil {
+			t.Fatal(err)
+		}
 		w.start(site)
 		pass(time.Second)
 		w.want("lab", record.SiteUp, 1)

@@ -55,7 +55,7 @@ func TestQueueSize(t *testing.T) {
 }
 
 func TestLocalSize(t *testing.T) {
-	here := sites.Site{Kind: gat.Kind{Here: true}, Unnamed: true, Slots: 2, Cores: 2}
+	here := sites.Site{Kind: gat.Kind{Here: true}}
 	for _, c := range []struct {
 		needs sites.Needs
 		slots int
@@ -67,8 +67,8 @@ func TestLocalSize(t *testing.T) {
 		{sites.Needs{Workers: 9, Cores: 3, Elastic: true}, 3},
 		{sites.Needs{Workers: 4, Elastic: true}, 2},
 	} {
-		got := requestFor(here, c.needs)
-		if got.Slots != c.slots || (got.Note != "") != (c.slots > here.Slots) {
+		got := sizePilots(&here, sizing{Needs: c.needs, sharedCores: 2})
+		if got.Slots != c.slots || (got.Note != "") != (c.slots > 2) {
 			t.Errorf("%+v: got %d slots with the note %q, want %d", c.needs, got.Slots, got.Note, c.slots)
 		}
 	}

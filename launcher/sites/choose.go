@@ -24,24 +24,35 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 	if err != nil {
 		return nil, err
 	}
-	f := &File{List: []*Site{LocalSite()}}
 	var path string
 	if file != "" || needsFile(rules, args) {
 		if path, err = Find(dir, file); err != nil {
 			return nil, err
 		}
 	}
-	if path != "" {
-		f, err = Read(path, rules)
-		if err != nil {
-			return nil, err
-		}
-	}
-	chosen, err := resolve(rules, path, f.List, args)
+	listed, err := listedSites(path, rules)
 	if err != nil {
 		return nil, err
 	}
-	return applySettings(chosen, parsed, f.defined, rules)
+	chosen, err := resolve(rules, path, listed, args)
+	if err != nil {
+		return nil, err
+	}
+	return applySettings(chosen, parsed)
+}
+
+// listedSites returns the sites of the file at path, or this machine if path is empty.
+func listedSites(path string, rules Rules) ([]*Site, error) {
+	if path == "" {
+		site := LocalSite()
+		site.definition.reader.rules = rules // --set may give it another URL
+		return []*Site{site}, nil
+	}
+	f, err := Read(path, rules)
+	if err != nil {
+		return nil, err
+	}
+	return f.List, nil
 }
 
 // needsFile reports whether the sites that args select depend on the sites file. An argument does if it may be the
@@ -86,14 +97,12 @@ func resolve(rules Rules, path string, listed []*Site, args []string) ([]*Site, 
 		return listed, nil
 	}
 	var err error
-	var names []string
-	var typed []*Site
+	var names, typed []string
 	for i, arg := range args {
 		if slices.Contains(args[:i], arg) {
 			continue
 		}
 		isListed := slices.ContainsFunc(listed, func(s *Site) bool { return s.Name == arg })
-		var site *Site
 		switch {
 		case !isListed && isSiteList(arg):
 			return nil, hint.Errorf(fmt.Errorf("--site %s: the flag takes one site, not a list", arg),
@@ -101,22 +110,16 @@ func resolve(rules Rules, path string, listed []*Site, args []string) ([]*Site, 
 		case strings.HasPrefix(arg, "docker://") && !rules.Serves("docker"):
 			return nil, hint.Errorf(fmt.Errorf("--site %s: a container image is not a site", arg),
 				"where the sites have Apptainer, write zorilla run apptainer exec %s COMMAND", arg)
-		case IsURL(arg):
-			site, err = FromURL(arg, rules)
-		case !isListed && (strings.ContainsAny(arg, ".@:") || rules.IsHost(arg)):
-			site, err = FromHost(arg, rules)
+		case IsURL(arg), !isListed && (strings.ContainsAny(arg, ".@:") || rules.IsHost(arg)):
+			typed = append(typed, arg)
 		default:
 			names = append(names, arg)
-			continue
 		}
-		if err != nil {
-			return nil, fmt.Errorf("--site: %w", err)
-		}
-		typed = append(typed, site)
 	}
-	var named []*Site
+
+	var chosen []*Site
 	if len(names) > 0 {
-		named, err = Select(listed, names)
+		chosen, err = Select(listed, names)
 	}
 	if err != nil {
 		if path != "" {
@@ -124,8 +127,15 @@ func resolve(rules Rules, path string, listed []*Site, args []string) ([]*Site, 
 		}
 		return nil, hint.Errorf(err, "write a host that is not in ~/.ssh/config as a URL, such as ssh://me@host")
 	}
-	NameTyped(typed, named)
-	return append(named, typed...), nil
+
+	for _, arg := range typed {
+		site, err := readTyped(arg, Names(chosen), rules)
+		if err != nil {
+			return nil, err
+		}
+		chosen = append(chosen, site)
+	}
+	return chosen, nil
 }
 
 // isSiteList reports whether the value of --site is several sites with commas between them. A comma in

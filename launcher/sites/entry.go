@@ -45,19 +45,13 @@ type Entry struct {
 // NewEntry returns the entry for an address, which is a URL or a host in ssh's form. If name is empty,
 // the site is named after its host.
 func NewEntry(path, name, address string) (*Entry, error) {
-	parse := FromHost
-	if IsURL(address) {
-		parse = FromURL
-	}
-	// Parse without rules: [Entry.Site] validates the URL later, because its scheduler may be defined in
-	// the sites file.
-	site, err := parse(address, Rules{})
+	// [Entry.Site] validates the URL later, because its scheduler may be defined in the sites file.
+	typed, err := parseTyped(address)
 	if err != nil {
 		return nil, err
 	}
 	if name == "" {
-		NameTyped([]*Site{site}, nil)
-		name = site.Name
+		name = typed.name(nil)
 	}
 	if !validSiteName(name) {
 		err := fmt.Errorf("invalid site name %q: a name has at most %d lower-case letters, digits and hyphens", name, maxSiteName)
@@ -66,7 +60,7 @@ func NewEntry(path, name, address string) (*Entry, error) {
 	if wire.IsGuest(name) {
 		return nil, hint.Errorf(fmt.Errorf("the site name %q is reserved for guests", name), "use the name %s", siteName(name))
 	}
-	return &Entry{Path: path, Name: name, URL: site.URLs[0].String(), Detect: site.MayHaveScheduler}, nil
+	return &Entry{Path: path, Name: name, URL: typed.url.String(), Detect: typed.detect}, nil
 }
 
 // Site returns the site that the entry will be once it is in its file, with that file's [defaults]. The
@@ -118,7 +112,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 	}
 	site := f.List[len(f.List)-1]
 	site.MayHaveScheduler = e.Detect
-	list, err := applySettings([]*Site{site}, settings, f.defined, rules)
+	list, err := applySettings([]*Site{site}, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -262,11 +256,11 @@ func writeComment(b *strings.Builder, text string) {
 	b.WriteString(line + "\n")
 }
 
-// Settings returns the keys in the table of one of the file's sites as KEY=VALUE, except for its URLs.
-func (f *File) Settings(site *Site) []string {
+// Settings returns the keys in the table of the site as KEY=VALUE, except for its URLs.
+func (s *Site) Settings() []string {
 	var list []string
 	for _, key := range keys {
-		value, isSet := f.defined[site].table[key.Name]
+		value, isSet := s.definition.table[key.Name]
 		if isSet && key.Name != "url" && key.Name != "urls" {
 			list = append(list, key.Name+"="+tomlValue(value))
 		}

@@ -223,7 +223,7 @@ func (r *sitesReader) lineOf(path []string) (line int) {
 }
 
 func (r *sitesReader) errorf(path []string, site, format string, args ...any) {
-	source := cmp.Or(r.file, "--set")
+	source := cmp.Or(r.file, "--site")
 	if s := r.settingAt(path); s != nil {
 		source = s.String()
 	}
@@ -305,7 +305,6 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 		}
 	}
 	var sites []*Site
-	defined := make(map[*Site]*definition)
 	tables, ok := tree["site"].(map[string]any)
 	switch {
 	case tree["site"] != nil && !ok:
@@ -339,18 +338,18 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 		}
 		base := defaults
 		base.Name, base.File, base.Line = name, r.file, r.lines[keyPath(path...)]
-		s := r.site(base, t)
-		sites = append(sites, s)
-		defined[s] = &definition{reader: *r, base: base, table: t}
+		base.definition = &definition{reader: *r, base: base, table: t}
+		sites = append(sites, r.site(base, t))
 	}
 	if len(r.errs) > 0 {
 		return nil, r.err()
 	}
 	slices.SortStableFunc(sites, func(a, b *Site) int { return cmp.Compare(a.Line, b.Line) })
-	return &File{List: sites, Dialects: dialects, defined: defined}, nil
+	return &File{List: sites, Dialects: dialects}, nil
 }
 
 // site reads the table of one site. The argument s has the site's name and the values of [defaults].
+// Every site is built here, whether it comes from a file, from --site or from an [Entry].
 func (r *sitesReader) site(s Site, t map[string]any) *Site {
 	path := []string{"site", s.Name}
 	s.Setup, s.Native = slices.Clone(s.Setup), slices.Clone(s.Native)

@@ -161,23 +161,14 @@ func Override(earlier, later []string) []string {
 }
 
 // A definition holds the input from which a site was read, so that it can be read again with the values of
-// --set.
+// --set, or with the scheduler that was detected.
 type definition struct {
 	reader sitesReader    // a copy of the file's reader, without errors and without --set values
 	base   Site           // the site's name and position, and the values of [defaults]
 	table  map[string]any // the site's own keys
 }
 
-// definitionOf returns the definition of a site that is not from a file.
-func definitionOf(s *Site, rules Rules) *definition {
-	return &definition{
-		reader: sitesReader{rules: rules},
-		base:   Site{Name: s.Name},
-		table:  map[string]any{"url": s.URLs[0].String()},
-	}
-}
-
-// withURL returns a copy of the definition of a site that is not from a file, with another URL.
+// withURL returns a copy of the definition whose table has only the key url.
 func (d *definition) withURL(u *url.URL) *definition {
 	other := *d
 	other.table = map[string]any{"url": u.String()}
@@ -191,6 +182,7 @@ func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, 
 	table := maps.Clone(d.table)
 	r.settings = merge(table, settings)
 	site = r.site(d.base, table)
+	site.definition = d
 	if len(r.errs) == 0 {
 		return site, nil, nil
 	}
@@ -289,8 +281,8 @@ func (s *setting) ambiguous() error {
 }
 
 // applySettings returns the chosen sites with the settings applied. Every setting must apply to at least
-// one site. The map has the definitions of the sites that are from a file.
-func applySettings(chosen []*Site, settings []*setting, defined map[*Site]*definition, rules Rules) ([]*Site, error) {
+// one site.
+func applySettings(chosen []*Site, settings []*setting) ([]*Site, error) {
 	own := make(map[*Site][]*setting)
 	for _, s := range settings {
 		addressed, err := s.sitesOf(chosen)
@@ -311,10 +303,11 @@ func applySettings(chosen []*Site, settings []*setting, defined map[*Site]*defin
 		if len(own[site]) == 0 {
 			continue
 		}
-		changed, skipped, err := applyToSite(site, own[site], cmp.Or(defined[site], definitionOf(site, rules)))
+		changed, skipped, err := applyToSite(site, own[site])
 		if err != nil {
 			return nil, err
 		}
+		changed.deferred = deferredSettings{settings: own[site], accepting: accepting}
 		result[i] = changed
 		for _, s := range own[site] {
 			if slices.Contains(skipped, s) {
@@ -332,29 +325,17 @@ func applySettings(chosen []*Site, settings []*setting, defined map[*Site]*defin
 			return nil, s.ambiguous()
 		}
 	}
-	for _, site := range result {
-		if site.deferred != nil {
-			site.deferred.accepting = accepting
-		}
-	}
 	return result, nil
 }
 
 // applyToSite returns a copy of site with its settings applied, and the settings that cannot apply to it.
-func applyToSite(site *Site, settings []*setting, d *definition) (*Site, []*setting, error) {
-	changed, skipped, err := d.read(settings)
+func applyToSite(site *Site, settings []*setting) (*Site, []*setting, error) {
+	changed, skipped, err := site.definition.read(settings)
 	if err != nil {
 		return nil, nil, err
 	}
-	if slices.ContainsFunc(settings, (*setting).isURL) {
-		return changed, skipped, nil
-	}
-	if site.Unnamed && changed.Slots == 0 && changed.Cores == 0 {
-		changed.Unnamed, changed.Slots, changed.Cores = true, site.Slots, site.Cores
-	}
-	if site.MayHaveScheduler {
-		changed.MayHaveScheduler = true
-		changed.deferred = &deferredSettings{definition: d, settings: settings}
+	changed.MayHaveScheduler = site.MayHaveScheduler && !slices.ContainsFunc(settings, (*setting).isURL)
+	if changed.MayHaveScheduler {
 		skipped = slices.DeleteFunc(skipped, func(s *setting) bool { return s.key.For&ForCluster != 0 })
 	}
 	return changed, skipped, nil
@@ -363,25 +344,26 @@ func applyToSite(site *Site, settings []*setting, d *definition) (*Site, []*sett
 // deferredSettings are the --set values for a host that may have a scheduler. Which of them apply is known
 // only after the login; see [Site.DetectScheduler].
 type deferredSettings struct {
-	definition *definition
-	settings   []*setting
-	accepting  map[*setting]int // the number of chosen sites that may accept each setting
+	settings  []*setting
+	accepting map[*setting]int // the number of chosen sites that may accept each setting
 }
 
-// apply returns the site with the detected URL u and the --set values that it accepts. It returns an error
+// detected returns the site with the detected URL u and the --set values that it accepts. It returns an error
 // if the site does not accept a value that no other site can accept either.
-func (d *deferredSettings) apply(u *url.URL) (*Site, error) {
-	site, skipped, err := d.definition.withURL(u).read(d.settings)
+func (s *Site) detected(u *url.URL) (*Site, error) {
+	site, skipped, err := s.definition.withURL(u).read(s.deferred.settings)
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range skipped {
+	site.MayHaveScheduler = false
+
+	for _, setting := range skipped {
 		reason := "the host has no scheduler"
 		if site.hasQueue() {
 			reason = "the host has " + site.Kind.Queue
 		}
-		err := fmt.Errorf("%s, so %w", reason, s.notApplicable(site.Name))
-		if d.accepting[s] == 1 {
+		err := fmt.Errorf("%s, so %w", reason, setting.notApplicable(site.Name))
+		if s.deferred.accepting[setting] == 1 {
 			return nil, err
 		}
 		site.Skipped = append(site.Skipped, err.Error())

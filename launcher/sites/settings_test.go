@@ -149,7 +149,7 @@ func TestSettingsOfBuiltInSite(t *testing.T) {
 	t.Parallel()
 	for setting, adapts := range map[string]bool{"memory=1GB": true, "slots=4096": false, "cores=1": false} {
 		list, err := Choose(kindRules, "", "", []string{"local:"}, setting)
-		if err != nil || list[0].Unnamed != adapts {
+		if err != nil || SharesCores(list) != adapts {
 			t.Errorf("%s: got %+v, %v", setting, list, err)
 		}
 	}
@@ -182,18 +182,18 @@ func TestDeferredSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	site, err := alone[0].deferred.apply(cluster)
+	site, err := alone[0].detected(cluster)
 	if err != nil || site.Queue != "long" || site.Cores != 2 || site.Name != "a" || site.MayHaveScheduler {
 		t.Errorf("with a scheduler: got %+v, %v", site, err)
 	}
-	if _, err := alone[0].deferred.apply(plain); !errors.Is(err, ErrNotApplicable) {
+	if _, err := alone[0].detected(plain); !errors.Is(err, ErrNotApplicable) {
 		t.Errorf("without a scheduler: got %v", err)
 	}
 	two, err := chooseWith(t, []string{"das", "a.org"}, "queue=long")
 	if err != nil {
 		t.Fatal(err)
 	}
-	site, err = two[1].deferred.apply(plain)
+	site, err = two[1].detected(plain)
 	if err != nil || len(site.Skipped) != 1 {
 		t.Errorf("beside a cluster: got %+v, %v", site, err)
 	}

@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"time"
 
@@ -18,8 +17,6 @@ import (
 type File struct {
 	List     []*Site                      // in the order of the file
 	Dialects map[string]gat.CustomDialect // the queueing systems that the file itself defines, by name
-
-	defined map[*Site]*definition
 }
 
 // A Site is one table of the sites file, with the values of --set. It does not change after it is read:
@@ -96,8 +93,6 @@ type Site struct {
 	// port on all addresses of its host.
 	Public string
 
-	Unnamed bool // the site is the built-in [LocalSite], not one that the user has named
-
 	// The following fields apply only to sites with a queueing system.
 	Queue      string    // queue or partition; empty means the default one
 	Account    string    // account or project to charge
@@ -124,14 +119,15 @@ type Site struct {
 
 	Cloud Cloud
 
-	File string // path of the sites file; empty if the site is not from a file
+	File string // path of the sites file, or empty; it must not affect how the site is used
 	Line int
 	Keys map[string]int // the line of each key that is set, which may be in [defaults]; 0 for a key from --set
 
 	// Skipped has a message for each setting that [Site.DetectScheduler] found not to apply to this site.
 	Skipped []string
 
-	deferred *deferredSettings // the --set values to apply once the scheduler is detected; nil unless Look is set and there are such values
+	definition *definition
+	deferred   deferredSettings
 }
 
 // DefaultQueueTimeout is the default for [Site.QueueTimeout].
@@ -168,11 +164,17 @@ func (s *Site) hasQueue() bool {
 	return s.Kind.Queue != ""
 }
 
-// LocalSite returns the site that is used without a sites file: this machine,
-// with a slot per core.
+// LocalSite returns the site that is used without a sites file: this machine.
 func LocalSite() *Site {
-	n := runtime.NumCPU()
-	return &Site{Name: "local", URLs: []*url.URL{{Scheme: "local"}}, Kind: gat.Kind{Here: true}, Slots: n, Cores: n, Unnamed: true}
+	here := func(*url.URL) gat.Kind { return gat.Kind{Here: true} }
+	site, _ := readTyped("local:", nil, Rules{Kind: here}) // these rules reject nothing
+	return site
+}
+
+// SharesCores reports whether more workers may run than there are cores. That is so if this machine is the
+// only site, and the user has not set its size.
+func SharesCores(list []*Site) bool {
+	return len(list) == 1 && list[0].isLocal() && list[0].Slots == 0 && list[0].Cores == 0
 }
 
 // Find returns the path of the sites file. That is flag if it is not empty, or else sites.toml in dir, or

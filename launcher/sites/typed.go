@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -20,46 +21,51 @@ var urlPattern = lazyregexp.New(`^[A-Za-z][A-Za-z0-9+.-]*:(//|$)`)
 // IsURL reports whether a command-line argument is a URL rather than a name.
 func IsURL(arg string) bool { return urlPattern.MatchString(arg) }
 
-// FromURL returns the site that a URL describes, like a table in the sites file with no key other than
-// url. The site has no name yet; see [NameTyped].
-func FromURL(text string, rules Rules) (*Site, error) {
-	u, err := url.Parse(text)
-	if err != nil { // do not return the parser's error, which repeats the URL and so may contain a password
-		return nil, hint.Errorf(errors.New("the value is not a URL"), "write, for example, ssh://me@head.example.org")
-	}
-	if rules.URL != nil {
-		if err := rules.URL(u); err != nil {
-			return nil, err
-		}
-	}
-	s := &Site{URLs: []*url.URL{u}}
-	if rules.Kind != nil {
-		s.Kind = rules.Kind(u)
-	}
-	if s.isLocal() {
-		own := LocalSite()
-		own.URLs = s.URLs
-		return own, nil
-	}
-	return s, nil
+// A typedSite is a site that the user has given by its address instead of its name.
+type typedSite struct {
+	url    *url.URL
+	detect bool // see [Site.MayHaveScheduler]
 }
 
-// FromHost returns the site for a host in ssh's form, "[user@]name[:port]". The host will be probed for a
-// queueing system; see [Site.MayHaveScheduler].
-func FromHost(text string, rules Rules) (*Site, error) {
-	host, err := parseHost(text)
+// parseTyped parses a URL, or a host in ssh's form "[user@]name[:port]".
+func parseTyped(text string) (typedSite, error) {
+	detect := !IsURL(text)
+	if detect {
+		host, err := parseHost(text)
+		if err != nil {
+			return typedSite{}, err
+		}
+		u := &url.URL{Scheme: "ssh", Host: host}
+		if i := strings.LastIndexByte(host, '@'); i >= 0 {
+			u.User, u.Host = url.User(host[:i]), host[i+1:]
+		}
+		text = u.String()
+	}
+
+	u, err := url.Parse(text)
+	if err != nil { // do not return the parser's error, which repeats the URL and so may contain a password
+		return typedSite{}, hint.Errorf(errors.New("the value is not a URL"), "write, for example, ssh://me@head.example.org")
+	}
+	return typedSite{url: u, detect: detect}, nil
+}
+
+// readTyped returns the site for a URL or host. It is read like a table of the sites file whose only key is
+// url, and gets a name that is not taken.
+func readTyped(text string, taken []string, rules Rules) (*Site, error) {
+	typed, err := parseTyped(text)
+	if err == nil && rules.URL != nil {
+		err = rules.URL(typed.url) // the reader's error would name a key that the user has not written
+	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--site: %w", err)
 	}
-	u := &url.URL{Scheme: "ssh", Host: host}
-	if i := strings.LastIndexByte(host, '@'); i >= 0 {
-		u.User, u.Host = url.User(host[:i]), host[i+1:]
+
+	d := definition{
+		reader: sitesReader{rules: rules},
+		base:   Site{Name: typed.name(taken), MayHaveScheduler: typed.detect},
 	}
-	s, err := FromURL(u.String(), rules)
-	if err == nil {
-		s.MayHaveScheduler = true
-	}
-	return s, err
+	site, _, err := d.withURL(typed.url).read(nil)
+	return site, err
 }
 
 // DetectScheduler probes the host of a site for a queueing system (see [Site.MayHaveScheduler]), and returns a copy of the site
@@ -67,42 +73,38 @@ func FromHost(text string, rules Rules) (*Site, error) {
 // queueing system, g uses it from then on. The error matches [ErrNotApplicable] if a setting turns out to
 // apply to no site.
 func (s *Site) DetectScheduler(ctx context.Context, g *gat.Site) (*Site, error) {
-	found := *s
-	found.MayHaveScheduler = false
 	name, err := g.FindQueue(ctx)
-	if err == nil && name != "" {
-		found.URLs, found.Kind, err = g.UseQueue(name)
+	if err != nil {
+		return nil, err
 	}
-	if err != nil || s.deferred == nil {
-		return &found, err
+
+	urls := s.URLs
+	if name != "" {
+		if urls, _, err = g.UseQueue(name); err != nil {
+			return nil, err
+		}
 	}
-	return s.deferred.apply(found.URLs[0])
+	return s.detected(urls[0])
 }
 
-// NameTyped gives unique names to the sites that were typed on the command line. A name is the first label
-// of the site's host name. If that is taken, it is the whole host name, or else the first label with a
-// number.
-func NameTyped(typed, others []*Site) {
-	taken := make(map[string]bool)
-	for _, s := range others {
-		taken[s.Name] = true
+// name returns a name for the site that is not taken: the first label of its host name, or else the whole
+// host name, or else the first label with a number.
+func (t typedSite) name(taken []string) string {
+	host := strings.ToLower(t.url.Hostname())
+	short, _, _ := strings.Cut(host, ".")
+	if _, err := netip.ParseAddr(host); err == nil {
+		short = host
 	}
-	for _, s := range typed {
-		host := strings.ToLower(s.URLs[0].Hostname())
-		short, _, _ := strings.Cut(host, ".")
-		if _, err := netip.ParseAddr(host); err == nil {
-			short = host
-		}
-		s.Name = siteName(short)
-		if taken[s.Name] {
-			s.Name = siteName(host)
-		}
-		for n := 2; taken[s.Name]; n++ {
-			end := fmt.Sprint("-", n)
-			s.Name = siteName(cut(siteName(short), maxSiteName-len(end)) + end)
-		}
-		taken[s.Name] = true
+
+	name := siteName(short)
+	if slices.Contains(taken, name) {
+		name = siteName(host)
 	}
+	for n := 2; slices.Contains(taken, name); n++ {
+		end := fmt.Sprint("-", n)
+		name = siteName(cut(siteName(short), maxSiteName-len(end)) + end)
+	}
+	return name
 }
 
 // siteName converts a host name to a valid site name.

@@ -29,20 +29,13 @@ func TestNameTyped(t *testing.T) {
 		{[]string{"ssh://10.0.0.7", "ssh://[fe80::7]"}, []string{"10-0-0-7", "fe80--7"}},
 		{[]string{"ssh://a23456789012345678901234567890-bcd", "ssh://a23456789012345678901234567890-bce"}, []string{"a23456789012345678901234567890-b", "a23456789012345678901234567890-2"}},
 	} {
-		var typed []*sites.Site
-		for _, u := range c.urls {
-			s, err := sites.FromURL(u, rules)
-			if err != nil {
-				t.Fatalf("%s: %v", u, err)
-			}
-			typed = append(typed, s)
+		rules := rules
+		rules.Serves = func(string) bool { return true }
+		list, err := sites.Choose(rules, "", "", append([]string{"ssh://first@taken"}, c.urls...))
+		if err != nil {
+			t.Fatalf("%q: %v", c.urls, err)
 		}
-		sites.NameTyped(typed, []*sites.Site{{Name: "taken"}})
-		var got []string
-		for _, s := range typed {
-			got = append(got, s.Name)
-		}
-		if !slices.Equal(got, c.want) {
+		if got := sites.Names(list[1:]); !slices.Equal(got, c.want) {
 			t.Errorf("names of %q = %q, want %q", c.urls, got, c.want)
 		}
 	}

@@ -54,8 +54,7 @@ func TestHTCondorIsDetected(t *testing.T) {
 	if len(report.Problems) > 0 || report.Queue == nil || report.Queue.Queues[0].Slots != 16 {
 		t.Errorf("the check returned %+v, want no problems and a pool of 16 cores", report)
 	}
-	site := b.CommandLineSite(c.Head)
-	site.Pilots, site.Slots, site.Exclusive = 2, 1, true
+	site := b.CommandLineSite(c.Head, "pilots=2", "slots=1", "exclusive=true")
 	r, _ := b.Run(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.LocalSite, func(o *runner.Config) {
 		e2e.PollOften(o)
 		o.Sites = []*sites.Site{site}

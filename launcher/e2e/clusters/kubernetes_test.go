@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -63,6 +64,12 @@ func TestKubernetes(t *testing.T) {
 	} {
 		run(name, func(_ *testing.T, b *e2e.Bench) { b.WantFailure(bad) })
 	}
+	run("URL alone", func(t *testing.T, b *e2e.Bench) {
+		r, _ := b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, sites, func(o *runner.Config) {
+			o.Sites[0] = b.TypedSite(kubernetes.URL)
+		})
+		e2e.WantOK(t, r)
+	})
 	run("two sites", func(t *testing.T, b *e2e.Bench) {
 		two := strings.Replace(sites, "pilots = 2", "pilots = 1", 1) + fmt.Sprintf("[site.lab]\nurl = %q\nslots = 1\n", b.URL(g.Plain))
 		job := workload.Job{App: b.Script("true"), Workers: 2}
