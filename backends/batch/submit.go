@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -191,8 +192,12 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		return rejection(Account, spec, strings.Join(f.Info.Accounts, ", "))
 	}
 	q, ok := f.queue(r.Queue)
+	n := f.Largest[q.Name]
 	if !ok {
-		q = f.combinedLimits()
+		q, n = f.combinedLimits(), f.largestOfAll()
+	}
+	if strings.Contains(r.Queue, "@") {
+		n = Node{} // the queue may be at another server
 	}
 	if q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime {
 		return rejection(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
@@ -200,12 +205,14 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	if q.Nodes > 0 && r.Nodes > q.Nodes {
 		return rejection(Nodes, spec, fmt.Sprintf("%s has %d nodes", q.Name, q.Nodes))
 	}
-	if n := f.Largest[q.Name]; n.Cores > 0 && r.Cores > n.Cores {
-		return rejection(Cores, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.Cores))
-	} else if n.Memory > 0 && r.Memory > n.Memory {
-		return rejection(Memory, spec, fmt.Sprintf("the largest node in %s has %d MiB", q.Name, n.Memory>>20))
-	} else if n.GPUs > 0 && r.GPUs > n.GPUs {
-		return rejection(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", q.Name, n.GPUs))
+	where := cmp.Or(q.Name, anyQueue)
+	switch {
+	case n.Cores > 0 && r.Cores > n.Cores:
+		return rejection(Cores, spec, fmt.Sprintf("the largest node in %s has %d", where, n.Cores))
+	case n.Memory > 0 && r.Memory > n.Memory:
+		return rejection(Memory, spec, fmt.Sprintf("the largest node in %s has %d MiB", where, n.Memory>>20))
+	case n.GPUs > 0 && r.GPUs > n.GPUs:
+		return rejection(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", where, n.GPUs))
 	}
 	if names := f.Features[q.Name]; f.Features != nil && identifier.MatchString(r.Constraint) {
 		for _, name := range names {
@@ -218,9 +225,20 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	return nil
 }
 
+// anyQueue stands for a queue's name in messages about a job that may go to several.
+const anyQueue = "any queue"
+
+// largestOfAll returns the most cores, memory and GPUs of the nodes in all queues.
+func (f *Facts) largestOfAll() (all Node) {
+	for _, n := range f.Largest {
+		all = Node{Cores: max(all.Cores, n.Cores), Memory: max(all.Memory, n.Memory), GPUs: max(all.GPUs, n.GPUs)}
+	}
+	return all
+}
+
 // combinedLimits returns the combined limits of all queues, for jobs that may go to any queue.
 func (f *Facts) combinedLimits() gat.QueueState {
-	all := gat.QueueState{Name: "any queue"}
+	all := gat.QueueState{Name: anyQueue}
 	for _, q := range f.Info.Queues {
 		if q.MaxWalltime == 0 || q.Nodes == 0 {
 			return gat.QueueState{}

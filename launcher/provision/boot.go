@@ -31,7 +31,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Verbose = c.Verbose
 	rec.Slots, rec.Cores, rec.GPUs = r.Slots, r.Cores, r.GPUs
 	rec.Memory, rec.Disk = r.Memory, site.Disk
-	if r.AutoSized {
+	if r.OffersAllCores {
 		rec.Cores = 0 // the pilot offers all cores that the scheduler grants
 	}
 	rec.Idle = boot.Duration(c.Idle)

@@ -26,7 +26,7 @@ func (containerKind) size(r *sites.PilotRequest, job sizing) {
 	queueKind{}.size(r, job)
 	r.Image = cmp.Or(job.Image, r.Site.Image)
 	r.Cores = cmp.Or(r.Cores, r.Slots, job.Cores, 1) // without a request, a pilot would offer all cores of its node
-	r.Exclusive, r.AllCores = false, false           // a job script may ask for whole nodes
+	r.Exclusive = false                              // a job script may ask for whole nodes
 }
 
 func (containerKind) configure(rec *boot.Record, _ *Config, _ *sites.Site) { rec.Container = true }

@@ -122,8 +122,9 @@ const MaxElasticCores = 64
 // sizing is the input for choosing the number and size of pilots.
 type sizing struct {
 	sites.Needs
-	hasUnpaid   bool // the session has a site that costs nothing
-	sharedCores int  // the cores of this machine if [sites.SharesCores], and otherwise 0
+	node        nodeSize // the scheduler's largest node, which is known only after the login
+	hasUnpaid   bool     // the session has a site that costs nothing
+	sharedCores int      // the cores of this machine if [sites.SharesCores], and otherwise 0
 }
 
 // Requests returns the pilots to request at each site for a job.

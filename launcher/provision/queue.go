@@ -90,11 +90,12 @@ type queueDriver struct {
 	shared    *host.Host // the directory that nodes share with the head node, or nil
 	addresses []string   // where the hub listens for pilots, as HOST:PORT
 
-	resources   gat.Resources    // the resources that are requested from the scheduler for each pilot
-	gpusChosen  bool             // the scheduler grants GPUs of the requested model, so pilots need not check
-	maxWalltime time.Duration    // wall time limit of the chosen queue; 0 means none or unknown
-	info        gat.QueueInfo    // the scheduler's description of its queues
-	longer      []gat.QueueState // queues that allow more wall time than the default queue; see [longerQueues]
+	fitted      sites.PilotRequest // the site's request, sized for the scheduler's nodes
+	resources   gat.Resources      // the resources that are requested from the scheduler for each pilot
+	gpusChosen  bool               // the scheduler grants GPUs of the requested model, so pilots need not check
+	maxWalltime time.Duration      // wall time limit of the chosen queue; 0 means none or unknown
+	info        gat.QueueInfo      // the scheduler's description of its queues
+	longer      []gat.QueueState   // queues that allow more wall time than the default queue; see [longerQueues]
 
 	notedQueues sync.Map // names of the queues whose automatic choice has been reported to the user
 
@@ -149,7 +150,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	d.maxWalltime = d.chosenQueue(info()).MaxWalltime
 	d.fitNodes(info())
 	d.info = info()
-	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.resources, d.request.Count()).Resources)
+	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.resources, d.fitted.Count()).Resources)
 	d.publishLimits()
 	d.UpdateLimit()
 	if d.earlier != nil && !d.adoptJobs(ctx) {
@@ -199,26 +200,19 @@ func (d *queueDriver) describe(ctx context.Context) gat.QueueInfo {
 	return info
 }
 
-// fitNodes adjusts the size of pilots to the nodes, unless the sites file has fixed it.
+// fitNodes sizes the pilots again, now that the scheduler has described its nodes.
 func (d *queueDriver) fitNodes(info gat.QueueInfo) {
-	request, most, largest := &d.request, d.chosenQueue(info).NodeCores, 0
-	for _, q := range info.Queues {
-		largest = max(largest, q.NodeCores)
-	}
-	d.nodeCores.Store(int64(largest))
-	if most == 0 {
-		most = largest // the queue is unknown, so the scheduler may choose any node
-	}
-	if request.AllCores {
-		d.resources.Cores = max(d.resources.Cores, most)
-	}
-	pilots, cores, ok := fitToNodes(request, most, max(1, d.deps.Demand.Workload().Cores))
-	if !ok {
-		return
-	}
-	d.resources.Cores = cores
+	largest := largestNode(info.Queues...)
+	d.nodeCores.Store(int64(largest.cores))
+	node := cmp.Or(largestNode(d.chosenQueue(info)), largest) // if the queue is unknown, any node may be chosen
+
+	d.fitted = sizePilots(d.config, sizing{Needs: d.cfg.Needs, node: node})
+	pilots, cores := d.fitted.Count(), d.fitted.RequestedCores()
+	d.resources.Cores, d.resources.Memory, d.resources.Disk = cores, d.fitted.Memory, d.fitted.Disk
 	d.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
-	d.status.change(func(c *record.SiteChanged) { c.Wanted = pilots })
+	if pilots != d.request.Count() {
+		d.status.change(func(c *record.SiteChanged) { c.Wanted = pilots })
+	}
 }
 
 // hostName returns the name of a compute node. The launcher has no login there.
@@ -277,7 +271,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	}
 	each := 1
 	if d.config.Shape == gat.Multi {
-		each = d.request.Count()
+		each = d.fitted.Count()
 	}
 	d.call(func(l *queueLoop) {
 		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids

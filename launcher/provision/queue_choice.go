@@ -81,7 +81,7 @@ func (d *queueDriver) noteQueue(r gat.Resources) {
 func (d *queueDriver) explainRefusal(err error, n int) error {
 	refusal, ok := errors.AsType[*gat.Error](err)
 	if !ok || refusal.Key != "walltime" {
-		return d.request.Located(err)
+		return d.fitted.Located(err)
 	}
 	r := d.job(n).Resources
 	if r.Queue == "" {
@@ -89,7 +89,7 @@ func (d *queueDriver) explainRefusal(err error, n int) error {
 	}
 	advice := queueHint("--set", d.Name(), d.info, r)
 	if advice == "" {
-		return d.request.Located(err)
+		return d.fitted.Located(err)
 	}
 	return refusal.WithKeyHint(advice)
 }

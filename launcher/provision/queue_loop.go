@@ -67,7 +67,7 @@ func newQueueLoop(d *queueDriver) *queueLoop {
 		Join:     joinTimeout,
 		Setup:    setupTimeout(d.config),
 		Settle:   d.cfg.Idle,
-		Cores:    pilotResources(&d.request).Cores,
+		Cores:    d.request.RequestedCores(),
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
 	if reachedInside(site) {

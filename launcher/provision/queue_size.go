@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -25,111 +26,173 @@ const (
 // wholeMemoryFlag asks Slurm for all memory of a node.
 const wholeMemoryFlag = "--mem=0"
 
+// size gives pilots the resources that their workers need. The site's own keys take precedence.
 func (queueKind) size(r *sites.PilotRequest, job sizing) {
-	r.Scheduled = true
-	if job.Script != nil {
-		sizeForScript(r, job.Needs)
-	}
-	if r.Pilots == 0 && !r.Exclusive {
-		choosePilots(r, job.Needs)
-	} else {
-		limitToRemaining(r, job.Needs)
-	}
-	workers := max(1, max(r.Cores, r.Slots)/max(1, job.Cores)) // number of workers on each pilot
-	r.Disk = cmp.Or(r.Disk, job.Disk*int64(workers))
-	// Without a sites file, request the GPUs and memory that the job's workers need.
-	if r.Site.File == "" && job.Script == nil && !r.Exclusive {
-		r.GPUs = cmp.Or(r.GPUs, job.GPUs)
-		r.Memory = cmp.Or(r.Memory, job.Memory*int64(workers))
-	}
-}
-
-// limitToRemaining reduces r.Pilots so that no more pilots are requested than a sweep's unfinished tasks need.
-func limitToRemaining(r *sites.PilotRequest, n sites.Needs) {
-	if n.Remaining == 0 || r.Pilots == 0 {
-		return
-	}
-	if r.Site.Shape == gat.Multi && n.Remaining < n.Workers {
-		return // keep the number of pilots, because a resumed sweep reuses multi-node batch jobs of the original size
-	}
-	perPilot := 1 // assume one worker per pilot if workers also need GPUs, memory or whole nodes
-	if n.GPUs == 0 && n.Memory == 0 && (n.Script == nil || !n.Script.Exclusive) {
-		perPilot = max(1, cmp.Or(r.Cores, r.Slots)/max(1, n.Cores))
-		if r.Slots > 0 {
-			perPilot = min(perPilot, r.Slots)
-		}
-	}
-	r.Pilots = min(r.Pilots, (n.Remaining+perPilot-1)/perPilot)
-}
-
-// choosePilots divides the cores that a job needs among pilots.
-func choosePilots(r *sites.PilotRequest, n sites.Needs) {
 	site := r.Site
-	worker := max(1, n.Cores)
-	cores := max(1, n.Workers) * worker
-	if n.Elastic {
-		cores = min(cores, max(MaxElasticCores, worker))
+	r.Scheduled = true
+	if site.Cores == 0 && job.Cores > 1 {
+		r.MinCores = job.Cores
 	}
-	each := max(r.Cores, r.Slots)
-	if each == 0 {
-		each = min(cores, max(worker, defaultPilotCores/worker*worker))
-		if n.GPUs > 0 {
-			each = worker // request one pilot per worker, because a node has few GPUs
-		}
-		r.AutoSized = cores > 1
-		r.FewPilots = n.MPI
+	if !site.Exclusive || job.Script != nil {
+		r.GPUs = cmp.Or(site.GPUs, job.GPUs) // those of one worker, because a node has few
 	}
-	r.Pilots = min((cores+each-1)/each, sites.MaxPilots)
-	if n.Elastic && r.Pilots*each > MaxElasticCores {
-		r.Pilots = max(1, MaxElasticCores/each)
-	}
-	if r.AutoSized { // make all pilots about the same size
-		workers := (cores + worker - 1) / worker
-		each = min(each, (workers+r.Pilots-1)/r.Pilots*worker)
-		r.Cores = each
-	}
-	limitToRemaining(r, n)
-	if r.Pilots == 1 && !r.AutoSized {
-		return
+	if job.Script != nil {
+		sizeForScript(r, job)
 	}
 
-	cores = r.Pilots * each
-	text := fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, cores, format.Plural(cores, "core"))
-	r.Note = hint.Add(text, fmt.Sprintf("to change the request, add --set %[1]s.pilots=N, --set %[1]s.cores=N or --set %[1]s.walltime=DURATION", site.Name))
+	choosesCount := r.Pilots == 0 && !r.Exclusive
+	choosesCores := choosesCount && r.Cores+r.Slots == 0 && (job.Workers > 1 || job.Cores > 1)
+	if choosesCores {
+		workers := chooseWorkers(r, job)
+		r.Cores = workers * max(1, job.Cores)
+		// A pilot divides its resources among its cores, so additional cores could leave room for fewer workers.
+		r.OffersAllCores = workers == 1 || job.Memory == 0 && job.GPUs == 0
+	}
+
+	share := shareOf(r, job)
+	r.Disk = cmp.Or(site.Disk, share.total(job.Disk))
+	if job.Memory > 0 && !site.Exclusive {
+		r.Memory = cmp.Or(site.Memory, max(share.total(job.Memory), minPilotMemory))
+	}
+	if share.workers() == 1 {
+		r.FromJob = map[string]bool{"cores": job.Cores > 1, "memory": job.Memory > 0, "gpus": job.GPUs > 0}
+	}
+
+	cores := max(1, r.RequestedCores())
+	if choosesCount {
+		r.Pilots = min(divideUp(job.concurrent(), share.workers()), sites.MaxPilots)
+		if job.Elastic {
+			r.Pilots = min(r.Pilots, max(1, MaxElasticCores/cores))
+		}
+	}
+	// A resumed sweep reuses its multi-node batch jobs, which have the original size.
+	reusesJobs := site.Shape == gat.Multi && job.Remaining < job.Workers
+	if job.Remaining > 0 && !reusesJobs {
+		r.Pilots = min(r.Pilots, divideUp(job.Remaining, share.workers()))
+	}
+
+	if choosesCores || choosesCount && r.Pilots > 1 {
+		text := fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
+		r.Note = hint.Add(text, fmt.Sprintf("to change the request, add --set %[1]s.pilots=N, --set %[1]s.cores=N or --set %[1]s.walltime=DURATION", site.Name))
+	}
 }
 
-// sizeForScript gives each pilot the size that the job script would have had as a job of its
-// own. Keys of the sites file take precedence.
-func sizeForScript(r *sites.PilotRequest, n sites.Needs) {
-	site, script := r.Site, n.Script
+func divideUp(a, b int) int { return (a + b - 1) / b }
+
+// concurrent returns the number of workers that pilots are requested for, unless the site sets their number.
+func (job sizing) concurrent() int {
+	if job.Elastic {
+		return max(1, min(job.Workers, MaxElasticCores/max(1, job.Cores)))
+	}
+	return max(1, job.Workers)
+}
+
+// chooseWorkers returns the number of workers on each pilot of a site that does not set its cores.
+func chooseWorkers(r *sites.PilotRequest, job sizing) int {
+	cores := cmp.Or(job.node.cores, defaultPilotCores)
+	// MPI is fastest on few nodes, but the node with the most cores may lack the memory or GPUs.
+	fillsNodes := job.MPI && job.Memory == 0 && r.Memory == 0 && r.GPUs == 0
+	if !fillsNodes {
+		cores = min(cores, defaultPilotCores)
+	}
+
+	most := int64(cores / max(1, job.Cores))
+	limit := func(have, need int64) {
+		if have > 0 && need > 0 {
+			most = min(most, have/need)
+		}
+	}
+	limit(cmp.Or(r.Memory, job.node.memory), job.Memory)
+	limit(r.Disk, job.Disk)
+	limit(int64(r.GPUs), int64(job.GPUs))
+
+	// Make all pilots about the same size.
+	pilots := divideUp(job.concurrent(), max(1, int(most)))
+	return divideUp(job.concurrent(), pilots)
+}
+
+// A workerShare is the part of a pilot that one worker gets. A pilot divides each resource evenly among its
+// slots, and a worker takes whole slots.
+type workerShare struct{ taken, slots int }
+
+// shareOf returns a worker's share of a pilot whose memory is limited by the site's key, or else by the nodes.
+// A worker that fits nowhere gets a whole pilot, so that the rejection names the user's own numbers.
+func shareOf(r *sites.PilotRequest, job sizing) workerShare {
+	slots := cmp.Or(r.Slots, r.Cores, 1)
+	offer := wire.Offer{
+		Slots:  uint32(slots),
+		Cores:  uint32(r.RequestedCores()),
+		Memory: cmp.Or(r.Memory, job.node.memory),
+		Disk:   r.Disk,
+		GPUs:   uint32(r.GPUs),
+	}
+	needs := wire.Requirements{
+		Cores:     uint32(job.Cores),
+		Memory:    job.Memory,
+		Disk:      job.Disk,
+		GPUs:      uint32(job.GPUs),
+		Exclusive: job.Script != nil && job.Script.Exclusive,
+	}
+	taken, fits := flood.PerWorker(&offer, &needs)
+	if !fits {
+		taken = slots
+	}
+
+	// Request nothing for more workers than the job has.
+	return workerShare{taken: max(taken, slots/max(1, job.Workers)), slots: slots}
+}
+
+// workers returns the number of workers on a pilot.
+func (s workerShare) workers() int { return s.slots / s.taken }
+
+// total returns the bytes that a pilot needs so that each worker gets the given number.
+func (s workerShare) total(each int64) int64 {
+	return (each*int64(s.slots) + int64(s.taken) - 1) / int64(s.taken)
+}
+
+// A nodeSize has the most cores and memory that a pilot can get. Zero means unknown.
+type nodeSize struct {
+	cores  int
+	memory int64 // bytes
+}
+
+// largestNode returns the size of the largest node in the queues.
+func largestNode(queues ...gat.QueueState) (n nodeSize) {
+	for _, q := range queues {
+		n.cores, n.memory = max(n.cores, q.NodeCores), max(n.memory, q.NodeMemory)
+	}
+	return n
+}
+
+// sizeForScript gives each pilot the cores or nodes that the job script would have had as a job of its own.
+func sizeForScript(r *sites.PilotRequest, job sizing) {
+	site, script := r.Site, job.Script
 	scheduler := site.Kind.Queue
 	r.Names = scriptNames(site, script)
 	if site.Cores+site.Slots == 0 {
-		r.Cores, r.AutoSized = n.Cores, script.Exclusive || site.Exclusive
-	}
-	workers := max(1, max(r.Cores, site.Slots)/max(1, n.Cores)) // number of workers on each pilot
-	r.GPUs = cmp.Or(site.GPUs, n.GPUs)
-	if script.Exclusive || n.GPUs > 0 && r.GPUs < 2*n.GPUs {
-		workers = 1
-	}
-	if !site.Exclusive && n.Memory > 0 {
-		r.Memory = cmp.Or(site.Memory, max(n.Memory*int64(workers), minPilotMemory))
+		r.Cores, r.OffersAllCores = job.Cores, script.Exclusive || site.Exclusive
 	}
 	if !script.Exclusive {
 		return
 	}
+
 	// Request all memory explicitly, because Slurm grants a whole node without all of its memory.
-	if r.Memory == 0 && scheduler == wire.Slurm {
+	requestsMemory := site.Memory > 0 || job.Memory > 0 && !site.Exclusive
+	if !requestsMemory && scheduler == wire.Slurm {
 		r.Native = slices.Concat([]string{wholeMemoryFlag}, site.Native)
 	}
+
 	// Do not request whole hosts from Grid Engine unless the site says so, because it grants them only if
 	// its administrator has set that up. Request all cores explicitly there and from PBS, which both
 	// report no more slots than were requested.
 	r.Exclusive = site.Exclusive || scheduler != wire.GridEngine
-	r.AllCores = r.AutoSized && scheduler != wire.Slurm
-	r.Pilots = cmp.Or(site.Pilots, n.Workers)
-	if n.Elastic {
-		r.Pilots = cmp.Or(site.Pilots, min(n.Workers, maxWholeNodes))
+	if r.OffersAllCores && scheduler != wire.Slurm {
+		r.MinCores = job.node.cores
+	}
+
+	r.Pilots = cmp.Or(site.Pilots, job.Workers)
+	if job.Elastic {
+		r.Pilots = cmp.Or(site.Pilots, min(job.Workers, maxWholeNodes))
 	}
 }
 
@@ -169,29 +232,12 @@ func namesText(names, used []gat.Name) string {
 	return strings.Join(parts, "; ")
 }
 
-// fitToNodes adjusts an automatically sized request to nodes that have node cores, for workers that each
-// need worker cores. It returns false if the request needs no change.
-func fitToNodes(r *sites.PilotRequest, node, worker int) (pilots, cores int, ok bool) {
-	// Enlarge pilots only if they need no memory or GPUs, because a node's amounts of those are unknown.
-	grow := r.FewPilots && r.Pilots > 1 && r.Memory == 0 && r.GPUs == 0
-	if !r.AutoSized || node == 0 || node >= r.Cores && !grow {
-		return 0, 0, false
-	}
-	all := r.Pilots * r.Cores
-	cores = max(worker, node/worker*worker)
-	pilots = (all + cores - 1) / cores
-	if grow { // make all pilots about the same size
-		cores = (all/worker + pilots - 1) / pilots * worker
-	}
-	return pilots, cores, true
-}
-
 // pilotResources returns the resources that one pilot requests from the scheduler.
 func pilotResources(r *sites.PilotRequest) gat.Resources {
 	site := r.Site
 	return gat.Resources{
 		Shape:      site.Shape,
-		Cores:      cmp.Or(r.Cores, r.Slots),
+		Cores:      r.RequestedCores(),
 		GPUs:       r.GPUs,
 		Memory:     r.Memory,
 		Disk:       r.Disk,

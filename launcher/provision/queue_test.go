@@ -361,7 +361,7 @@ func TestCoreHoursEndThePilots(t *testing.T) {
 
 func TestRequestFitsTheQueue(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.cfg.Needs = sites.Needs{Workers: 16}
+		w.cfg.Needs = sites.Needs{Workers: 16, Memory: 1 << 30, Disk: 1 << 30}
 		w.workload = provision.Workload{Jobs: 1, Walltime: 4 * time.Hour, SoftWalltime: true}
 		site, q := w.queueSite("das", 0)
 		site.Cores = 0
@@ -371,6 +371,9 @@ func TestRequestFitsTheQueue(t *testing.T) {
 		q.wantSubmissions(4)
 		if r := q.submitted()[0].Resources; r.Cores != 4 || r.Walltime != time.Hour {
 			t.Errorf("a pilot asks for %d cores for %v, want 4 for 1h", r.Cores, r.Walltime)
+		}
+		if r := q.submitted()[0].Resources; r.Memory != 4<<30 || r.Disk != 4<<30 {
+			t.Errorf("a pilot asks for %d bytes of memory and %d of disk, want 4 GiB of each", r.Memory, r.Disk)
 		}
 		if site.Pilots != 0 || site.Cores != 0 {
 			t.Errorf("sizing has changed the site: %+v", site)

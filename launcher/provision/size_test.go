@@ -43,15 +43,6 @@ func TestQueueSize(t *testing.T) {
 			t.Errorf("%s: got %d pilots of %d cores with the note %q; want %d of %d, a note: %t", c.name, got.Pilots, got.Cores, got.Note, c.pilots, c.cores, c.noted)
 		}
 	}
-	if got := requestFor(sites.Site{Kind: slurm, File: "sites.toml"}, sites.Needs{Workers: 2, GPUs: 1, Memory: 1}); got.GPUs != 0 || got.Memory != 0 {
-		t.Errorf("a site from a file requests GPUs or memory that the file does not name: %+v", got)
-	}
-	if got := requestFor(sites.Site{Kind: slurm}, sites.Needs{Workers: 4, Memory: 1 << 30}); got.Memory != 4<<30 {
-		t.Errorf("a pilot for 4 workers of 1 GiB requests %d bytes", got.Memory)
-	}
-	if got := requestFor(sites.Site{Kind: slurm}, sites.Needs{Workers: 4, Disk: 1 << 30}); pilotResources(&got).Disk != 4<<30 {
-		t.Errorf("a pilot for 4 workers with 1 GiB of scratch space each requests %d bytes", pilotResources(&got).Disk)
-	}
 }
 
 func TestLocalSize(t *testing.T) {
@@ -92,7 +83,7 @@ func TestSizeForScript(t *testing.T) {
 	needs := sites.Needs{Workers: 300, Elastic: true, Cores: 2, Memory: 1 << 30, Script: script}
 	for want, site := range map[string]sites.Site{
 		"32 x 2 cores, 1 GB, 3m0s, [partition short account stars]": {Kind: slurm},
-		"3 x 8 cores, 4 GB, 1m0s, [account stars]":                  {Kind: slurm, File: "sites.toml", Pilots: 3, Cores: 8, Queue: "long", StopBefore: time.Minute},
+		"3 x 8 cores, 4 GB, 1m0s, [account stars]":                  {Kind: slurm, Pilots: 3, Cores: 8, Queue: "long", StopBefore: time.Minute},
 	} {
 		r := requestFor(site, needs)
 		if got := fmt.Sprintf("%d x %d cores, %d GB, %v, %v", r.Pilots, r.Cores, r.Memory>>30, r.StopBefore, r.Names); got != want {
@@ -101,14 +92,60 @@ func TestSizeForScript(t *testing.T) {
 	}
 }
 
-func TestFitToNodes(t *testing.T) {
+func TestSizePilots(t *testing.T) {
+	const gb = 1 << 30
+	type (
+		site  = sites.Site
+		needs = sites.Needs
+		size  struct {
+			pilots, cores, gpus int
+			memory, disk        int64
+		}
+	)
+	unknown, small, large := nodeSize{}, nodeSize{2, 4 * gb}, nodeSize{64, 100 * gb}
 	for _, c := range []struct {
-		few                 bool
-		node, pilots, cores int
-	}{{false, 64, 0, 0}, {false, 3, 16, 2}, {true, 0, 0, 0}, {true, 64, 1, 32}, {true, 24, 2, 16}, {true, 4, 8, 4}} {
-		r := sites.PilotRequest{AutoSized: true, FewPilots: c.few, Pilots: 4, Cores: 8}
-		if pilots, cores, _ := fitToNodes(&r, c.node, 2); pilots != c.pilots || cores != c.cores {
-			t.Errorf("%+v: got %d pilots of %d cores", c, pilots, cores)
+		name  string
+		site  site
+		needs needs
+		node  nodeSize
+		want  size
+	}{
+		{"unknown nodes", site{}, needs{Workers: 20, Memory: gb, Disk: gb}, unknown, size{3, 7, 0, 7 * gb, 7 * gb}},
+		{"few cores", site{}, needs{Workers: 20, Memory: gb, Disk: gb}, small, size{10, 2, 0, 2 * gb, 2 * gb}},
+		{"little memory", site{}, needs{Workers: 8, Memory: 32 * gb}, large, size{3, 3, 0, 96 * gb, 0}},
+		{"too much memory", site{}, needs{Workers: 4, Memory: 5 * gb}, small, size{4, 1, 0, 5 * gb, 0}},
+		{"too many cores", site{}, needs{Workers: 4, Cores: 3}, small, size{4, 3, 0, 0, 0}},
+		{"tiny workers", site{}, needs{Workers: 1, Memory: 1}, small, size{1, 0, 0, minPilotMemory, 0}},
+		{"GPUs", site{}, needs{Workers: 3, GPUs: 2, Memory: gb}, large, size{3, 1, 2, gb, 0}},
+		{"rerun", site{}, needs{Workers: 20, Remaining: 3, Elastic: true, Memory: gb}, small, size{2, 2, 0, 2 * gb, 0}},
+
+		{"MPI, unknown nodes", site{}, needs{Workers: 16, Cores: 2, MPI: true}, unknown, size{4, 8, 0, 0, 0}},
+		{"MPI, one node", site{}, needs{Workers: 16, Cores: 2, MPI: true}, large, size{1, 32, 0, 0, 0}},
+		{"MPI, equal parts", site{}, needs{Workers: 80, MPI: true}, large, size{2, 40, 0, 0, 0}},
+		{"MPI with memory", site{}, needs{Workers: 16, Memory: gb, MPI: true}, large, size{2, 8, 0, 8 * gb, 0}},
+
+		{"key memory", site{Memory: 8 * gb}, needs{Workers: 8, Memory: 4 * gb}, large, size{4, 2, 0, 8 * gb, 0}},
+		{"key memory above the nodes", site{Memory: 8 * gb}, needs{Workers: 8}, small, size{4, 2, 0, 8 * gb, 0}},
+		{"key disk", site{Disk: 3 * gb}, needs{Workers: 6, Disk: gb}, large, size{2, 3, 0, 0, 3 * gb}},
+		{"key gpus", site{GPUs: 4}, needs{Workers: 8, GPUs: 1}, large, size{2, 4, 4, 0, 0}},
+		{"key cores, one worker", site{Cores: 16}, needs{Workers: 1, Memory: 32 * gb}, unknown, size{1, 16, 0, 32 * gb, 0}},
+		{"key cores, little memory", site{Cores: 16}, needs{Workers: 16, Memory: 25 * gb}, large, size{4, 16, 0, 100 * gb, 0}},
+		{"key cores, a spare slot", site{Cores: 16}, needs{Workers: 5, Cores: 3, Memory: 3 * gb}, large, size{1, 16, 0, 16 * gb, 0}},
+		{"key cores, GPUs", site{Cores: 4}, needs{Workers: 3, GPUs: 1, Memory: gb}, large, size{3, 4, 1, gb, 0}},
+		{"key slots", site{Cores: 16, Slots: 4}, needs{Workers: 8, Memory: gb}, large, size{2, 16, 0, 4 * gb, 0}},
+		{"key pilots", site{Pilots: 2}, needs{Workers: 2, Cores: 4, Memory: gb}, large, size{2, 4, 0, gb, 0}},
+		{"key exclusive", site{Exclusive: true}, needs{Workers: 8, GPUs: 1, Memory: gb}, large, size{1, 0, 0, 0, 0}},
+	} {
+		c.site.Kind = slurm
+		r := sizePilots(&c.site, sizing{Needs: c.needs, node: c.node})
+		each := pilotResources(&r)
+		if got := (size{r.Count(), each.Cores, each.GPUs, each.Memory, each.Disk}); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
+		}
+
+		wanted := sites.Wanted{Workers: c.needs.Workers, Min: c.needs.Remaining, Cores: c.needs.Cores, Memory: c.needs.Memory, GPUs: c.needs.GPUs}
+		if err := sites.CapacityOf(wanted, []sites.PilotRequest{r}).Err(); err != nil {
+			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -54,11 +55,13 @@ type PilotRequest struct {
 	// PublicPort is the port on which the site's hub accepts pilots of other sites, or 0.
 	PublicPort uint16
 
-	Scheduled  bool // a scheduler grants the resources of each pilot
-	AutoSized  bool // Pilots and Cores may be adjusted to the nodes, and a pilot offers all cores that it is granted
-	FewPilots  bool // when the pilots are fitted to the nodes, prefer few pilots that are as large as the nodes allow
-	AllCores   bool // a pilot asks for all cores of a node
-	MaxWorkers int  // the maximum number of workers that run at a time on rented hosts; 0 means no limit
+	Scheduled      bool // a scheduler grants the resources of each pilot
+	OffersAllCores bool // a pilot offers all cores that it is granted, even if they are more than Cores
+	MinCores       int  // the fewest cores to request from a scheduler; unlike Cores, it does not limit a pilot
+	MaxWorkers     int  // the maximum number of workers that run at a time on rented hosts; 0 means no limit
+
+	// FromJob is true for the keys cores, memory and gpus if a pilot needs that resource for a single worker.
+	FromJob map[string]bool
 
 	FromScript bool       // a job script sets the size of pilots where the sites file does not
 	Names      []gat.Name // the queue, account and similar values from the job script, used if the site's scheduler knows them
@@ -106,6 +109,9 @@ func (r *PilotRequest) Count() int {
 	return max(1, len(r.Site.Hosts))
 }
 
+// RequestedCores returns the cores that each pilot requests from a scheduler, or 0 for the scheduler's default.
+func (r *PilotRequest) RequestedCores() int { return max(cmp.Or(r.Cores, r.Slots), r.MinCores) }
+
 // Located adds a hint to an error about a site. The hint says how the user can change the setting that
 // caused the error (see [gat.KeyOf]). If the error names no setting, the hint points to the site's
 // definition in the sites file. Located returns nil for nil.
@@ -144,6 +150,8 @@ func (r *PilotRequest) adviceFor(key string) string {
 		return fmt.Sprintf("check [site.%s] in %s:%d", s.Name, file, s.Line)
 	case r.FromScript && !isSet && slices.Contains(scriptKeys, key):
 		return "use --" + key + " to request less than the script does"
+	case r.FromJob[key] && !isSet:
+		return fmt.Sprintf("request less with --%s, or choose other nodes with %s", key, SetFlag(s.Name, "queue", "NAME"))
 	case line > 0:
 		return fmt.Sprintf("%s, or change %s in %s:%d", setAdvice(s.Name, key), key, file, line)
 	case s.File != "" && !isSet:

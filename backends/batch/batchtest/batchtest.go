@@ -85,7 +85,7 @@ func (f *Fake) Command(t testing.TB, name, script string) {
 func Install(system, bin, queue string) error {
 	systems := map[string]struct{ text, commands string }{
 		"slurm": {slurm, "sbatch squeue scancel scontrol sinfo sacct srun"},
-		"sge":   {sge, "qsub qstat qacct qdel qconf qrsh"},
+		"sge":   {sge, "qsub qstat qacct qdel qconf qhost qrsh"},
 		"pbs":   {pbs, "qsub qselect qstat qdel pbsnodes pbsdsh ssh"},
 		"prun":  {prun, "prun"},
 

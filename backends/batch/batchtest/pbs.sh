@@ -159,6 +159,6 @@ ssh) # -o OPTION... HOST LINE
 	exec env -i PATH=/usr/bin:/bin /bin/sh -c "$*"
 	;;
 pbsnodes)
-	printf 'p1\n     Mom = p1\n     state = free\n     resources_available.ncpus = 2\n     resources_assigned.ncpus = 1\n\np2\n     state = down\n     resources_available.ncpus = 2\n     resources_assigned.ncpus = 0\n'
+	printf 'p1\n     Mom = p1\n     state = free\n     resources_available.mem = 24684096kb\n     resources_available.ncpus = 2\n     resources_assigned.ncpus = 1\n\np2\n     state = down\n     resources_available.mem = 4gb\n     resources_available.ncpus = 2\n     resources_assigned.ncpus = 0\n'
 	;;
 esac

@@ -127,12 +127,19 @@ qdel)
 	done
 	exit $s
 	;;
+qhost)
+	echo 'HOSTNAME                ARCH         NCPU NSOC NCOR NTHR  LOAD  MEMTOT  MEMUSE  SWAPTO  SWAPUS'
+	echo '----------------------------------------------------------------------------------------------'
+	echo 'global                  -               -    -    -    -     -       -       -       -       -'
+	echo 'e1                      lx-amd64        2    1    2    2  0.13   23.5G  505.8M     0.0     0.0'
+	echo 'e2                      lx-amd64        2    1    2    2  0.13  980.0M  505.8M     0.0     0.0'
+	;;
 qconf)
 	case $1 in
 	-sql) printf 'all.q\nshort.q\n' ;;
 	-sq)
 		[ "$2" = short.q ] ||
-			printf 'qname                 all.q\npe_list               mpi whole onepernode\nh_rt                  INFINITY\nuser_lists            NONE\n'
+			printf 'qname                 all.q\nslots                 8\npe_list               mpi whole onepernode\nh_rt                  INFINITY\nuser_lists            NONE\n'
 		printf 'qname                 short.q\npe_list               NONE\nh_rt                  00:01:00\nuser_lists            NONE\n'
 		;;
 	-spl) printf 'mpi\nwhole\nonepernode\n' ;;

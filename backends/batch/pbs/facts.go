@@ -33,7 +33,7 @@ func facts(out string) (*batch.Facts, error) {
 	if s["server"] == nil || s["queues"] == nil || s["end"] == nil {
 		return nil, errors.New("the description of the queues is incomplete")
 	}
-	f := &batch.Facts{}
+	f := &batch.Facts{Largest: make(map[string]batch.Node)}
 	if m := versionForm.FindStringSubmatch(strings.Join(s["version"], "\n")); m != nil {
 		f.Info.Version = m[1]
 	}
@@ -46,10 +46,14 @@ func facts(out string) (*batch.Facts, error) {
 			f.MaxTasks = n
 		}
 	}
-	nodes, slots, free, largest := parseNodes(f, s["nodes"])
+	nodes, slots, free := parseNodes(f, s["nodes"])
+	largest := batch.ParseNode(s["largest"])
 	groups := strings.Fields(strings.Join(s["groups"], " "))
 	for _, a := range parseObjects(s["queues"]) {
-		q := gat.QueueState{Name: a["name"], Default: a["name"] == def, Nodes: nodes, Slots: slots, FreeSlots: free, NodeCores: largest}
+		q := gat.QueueState{Name: a["name"], Default: a["name"] == def, Nodes: nodes, Slots: slots, FreeSlots: free, NodeCores: largest.Cores, NodeMemory: largest.Memory}
+		if !strings.Contains(a["route_destinations"], "@") { // another server may have larger nodes
+			f.Largest[q.Name] = largest
+		}
 		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
 			q.MaxWalltime = d
 		}
@@ -109,9 +113,8 @@ func parseObjects(lines []string) []map[string]string {
 }
 
 // parseNodes parses the node list, in which each name is followed by the attributes that probe.sh selects.
-// It adds node names to f, and returns the numbers of nodes, of cores, of free cores and of cores in the
-// largest node.
-func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free, largest int) {
+// It adds node names to f, and returns the numbers of nodes, of cores and of free cores.
+func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free int) {
 	var up bool
 	for _, line := range lines {
 		key, value, has := strings.Cut(strings.TrimSpace(line), " ")
@@ -127,7 +130,6 @@ func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free, largest int
 		case key == "resources_available.ncpus":
 			if n, ok := batch.Number(value); ok {
 				slots += n
-				largest = max(largest, n)
 				if up {
 					free += n
 				}
@@ -138,5 +140,5 @@ func parseNodes(f *batch.Facts, lines []string) (nodes, slots, free, largest int
 			}
 		}
 	}
-	return nodes, slots, free, largest
+	return nodes, slots, free
 }

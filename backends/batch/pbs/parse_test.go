@@ -220,8 +220,8 @@ func TestFacts(t *testing.T) {
 	defer l.Close()
 	got, err := l.(gat.Describer).Describe(t.Context())
 	want := gat.QueueInfo{Scheduler: "PBS", Version: "23.06.06", Nodes: []string{"p1", "p2"}, Queues: []gat.QueueState{
-		{Name: "workq", Default: true, MaxWalltime: 24 * time.Hour, Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "started", Usable: true, General: true},
-		{Name: "closed", Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, State: "disabled"},
+		{Name: "workq", Default: true, MaxWalltime: 24 * time.Hour, Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, NodeMemory: 24105 << 20, State: "started", Usable: true, General: true},
+		{Name: "closed", Nodes: 2, FreeSlots: 1, Slots: 4, NodeCores: 2, NodeMemory: 24105 << 20, State: "disabled"},
 	}}
 	if len(got.Queues) == 2 {
 		golden.Check(t, "disabled queue", got.Queues[1].Why)
@@ -229,6 +229,19 @@ func TestFacts(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Error(err, diff)
+	}
+}
+
+// PBS would accept these jobs, and never start them.
+func TestLargerThanAnyNode(t *testing.T) {
+	t.Parallel()
+	l := fake(t).Open(t)
+	defer l.Close()
+	for key, r := range map[string]gat.Resources{"cores": {Cores: 3}, "memory": {Memory: 24 << 30}} {
+		_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: r})
+		if gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != key {
+			t.Errorf("%+v: got %v, want an invalid value of %s", r, err, key)
+		}
 	}
 }
 

@@ -12,7 +12,17 @@ qstat -B -f || exit
 echo '== queues'
 qstat -Q -f || exit
 echo '== nodes'
-pbsnodes -a 2>/dev/null | awk '/^[^ \t]/ {print; next} $1 == "state" || $1 == "resources_available.ncpus" || $1 == "resources_assigned.ncpus" {print $1, $3}' | head -n 20000
+# The section "largest" has the most cores, MiB and GPUs of a host. One job can use all vnodes of its host.
+pbsnodes -a 2>/dev/null | awk '
+function list(line) { if (++lines <= 20000) print line }
+function add(what, n) { if ((sum[host, what] += n) > most[what]) most[what] = sum[host, what] }
+/^[^ \t]/ { host = $1; list($0); next }
+$1 == "state" || $1 == "resources_available.ncpus" || $1 == "resources_assigned.ncpus" { list($1 " " $3) }
+$1 == "resources_available.host" { host = $3 }
+$1 == "resources_available.ncpus" { add("cores", $3) }
+$1 == "resources_available.ngpus" { add("gpus", $3) }
+$1 == "resources_available.mem" { add("mib", $3 * 1024 ^ (index("kmgtp", tolower(substr($3, length($3) - 1, 1))) - 2)) }
+END { printf "== largest\n%d %d %d\n", most["cores"], most["mib"], most["gpus"] }'
 echo '== groups'
 id -Gn
 echo '== end'

@@ -47,13 +47,13 @@ func TestRealQueue(t *testing.T) {
 		"constraint": ask(gat.Resources{Constraint: "nope=1"}, "constraint="),
 		"flag":       ask(gat.Resources{Native: []string{"--no-such-flag"}}, "native="),
 		"resource":   ask(gat.Resources{Native: []string{"-l nope=1"}}, "native="),
+		"cores":      ask(gat.Resources{Cores: 64}, "cores="),
+		"memory":     ask(gat.Resources{Memory: 1 << 40}, "memory="),
+		"GPUs":       ask(gat.Resources{GPUs: 3}, "gpus="),
 	}
 	h.Waiting = map[string]queuetest.Refusal{
-		"cores":  ask(gat.Resources{Cores: 64}, "Can Never Run"),
-		"memory": ask(gat.Resources{Memory: 1 << 40}, "Can Never Run"),
-		"GPUs":   ask(gat.Resources{GPUs: 3}, "Can Never Run"),
-		"state":  ask(gat.Resources{Queue: "down"}, "ueue not started"),
-		"held":   ask(gat.Resources{Native: []string{"-h"}}, "Hold_Types"),
+		"state": ask(gat.Resources{Queue: "down"}, "ueue not started"),
+		"held":  ask(gat.Resources{Native: []string{"-h"}}, "Hold_Types"),
 	}
 	h.SlowDeath = true
 	queuetest.Test(t, h)

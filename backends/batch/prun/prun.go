@@ -57,7 +57,7 @@ func Dialect() *batch.Dialect {
 // refuse returns an error if spec requests an account, a constraint or GPUs, for which prun has no flags.
 func refuse(spec gat.JobSpec) error {
 	r := spec.Resources
-	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0} {
+	for key, given := range map[string]bool{"account": r.Account != "", "constraint": r.Constraint != "", "gpus": r.GPUs > 0 && len(r.Native) == 0} {
 		if given {
 			return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("prun does not support the setting %s", key), Hint: "pass prun's own flag with --set native=FLAG"}
 		}

@@ -138,7 +138,8 @@ func facts(out string) (*batch.Facts, error) {
 	if s["load"] == nil || s["queues"] == nil || s["end"] == nil {
 		return nil, errIncomplete
 	}
-	f := &batch.Facts{}
+	f := &batch.Facts{Largest: make(map[string]batch.Node)}
+	memory := batch.ParseNode(s["largest"]).Memory
 	for _, line := range s["version"] {
 		if m := versionForm.FindStringSubmatch(line); m != nil {
 			f.Info.Version = m[1]
@@ -167,6 +168,8 @@ func facts(out string) (*batch.Facts, error) {
 				f.Info.Queues[i].NodeCores = max(f.Info.Queues[i].NodeCores, n)
 			}
 		}
+		f.Largest[q["qname"]] = batch.Node{Cores: f.Info.Queues[i].NodeCores, Memory: memory}
+		f.Info.Queues[i].NodeMemory = memory / 10 * 9 // jobs request free memory, and the system uses some
 		if lists := q["user_lists"]; lists != "" && !strings.HasPrefix(lists, "NONE") {
 			f.Info.Notes = append(f.Info.Notes, fmt.Sprintf("The queue %s is only for the user lists %s.", q["qname"], lists))
 		}

@@ -22,6 +22,12 @@ echo '== resources'
 qconf -sc
 echo '== nodes'
 qconf -sel | head -n 16
+echo '== largest'
+qhost 2>/dev/null | awk '
+!column { for (i = 1; i <= NF; i++) if ($i == "MEMTOT") column = i; next }
+{ mib = $column * 1024 ^ (index("KMGT", substr($column, length($column))) - 2) }
+mib > most { most = mib }
+END { printf "0 %d 0\n", most }'
 echo '== config'
 qconf -sconf 2>/dev/null | grep -E '^(enforce_project|max_aj_tasks) '
 echo '== end'

@@ -133,10 +133,11 @@ func submit(j *batch.Job) ([]string, error) {
 	}
 	if r.GPUs > 0 {
 		name, err := site.gpus()
-		if err != nil {
+		if err == nil {
+			add("%s=%d", name, r.GPUs)
+		} else if len(native) == 0 { // the user's own flags may name the resource
 			return nil, err
 		}
-		add("%s=%d", name, r.GPUs)
 	}
 	if r.Exclusive {
 		name, err := site.exclusive()

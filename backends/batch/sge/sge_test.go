@@ -99,3 +99,21 @@ func TestMulti(t *testing.T) {
 		t.Errorf("the nodes printed %q, want %q", got, want)
 	}
 }
+
+// Grid Engine does not verify a job that requests free memory, and would never start these.
+func TestLargerThanAnyNode(t *testing.T) {
+	t.Parallel()
+	l := fake(t).Open(t)
+	defer l.Close()
+	for key, r := range map[string]gat.Resources{"cores": {Cores: 999, Memory: 1 << 30}, "memory": {Memory: 24 << 30}} {
+		_, err := l.Submit(t.Context(), gat.JobSpec{Argv: []string{"/bin/true"}, Resources: r})
+		if gat.ClassOf(err) != gat.Invalid || gat.KeyOf(err) != key {
+			t.Errorf("%+v: got %v, want an invalid value of %s", r, err, key)
+		}
+	}
+
+	info, err := l.(gat.Describer).Describe(t.Context())
+	if err != nil || info.Queues[0].NodeMemory>>30 != 21 {
+		t.Errorf("got %+v, %v; want nodes with 21 of their 23.5 GiB", info, err)
+	}
+}

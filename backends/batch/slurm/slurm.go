@@ -73,6 +73,20 @@ func Dialect() *batch.Dialect {
 	}
 }
 
+// These match the user's own flags that would conflict with ours instead of replacing them.
+var (
+	otherMemoryFlag = lazyregexp.New(`--mem-per-[cg]pu\b`)
+	otherGPUFlag    = lazyregexp.New(`--gres[= ]\S*\bgpu\b|--gpus(-per-task|-per-socket)?[= ]|(^| )-G`)
+)
+
+// knowsMemory returns false if the memory of no node is configured. Slurm then rejects any request for it.
+func knowsMemory(f *batch.Facts) bool {
+	if f == nil || len(f.Largest) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.NodeMemory > 0 })
+}
+
 func submit(j *batch.Job) ([]string, error) {
 	r := j.Spec.Resources
 	argv := []string{"sbatch", "--parsable", "--job-name=" + j.Name, "--output=/dev/null", "--error=/dev/null", "-D", "/",
@@ -84,10 +98,11 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Cores > 0 {
 		add("--cpus-per-task=%d", r.Cores)
 	}
-	if r.Memory > 0 {
+	flags := strings.Join(r.Native, " ")
+	if r.Memory > 0 && !otherMemoryFlag.MatchString(flags) && knowsMemory(j.Facts) {
 		add("--mem=%dM", (r.Memory+1<<20-1)>>20)
 	}
-	if r.GPUs > 0 {
+	if r.GPUs > 0 && !otherGPUFlag.MatchString(flags) {
 		if v := version(j.Facts); v != "" && before(v, 19, 5) {
 			add("--gres=gpu:%d", r.GPUs)
 		} else {

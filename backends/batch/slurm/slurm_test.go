@@ -3,11 +3,13 @@ package slurm_test
 import (
 	"context"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
@@ -75,5 +77,27 @@ func TestInside(t *testing.T) {
 	}
 	if _, err := l.(gat.Insider).Inside(t.Context(), "no-job", 0, gat.Command{Argv: []string{"/bin/true"}}); gat.ClassOf(err) != gat.NotFound {
 		t.Errorf("inside a job with an invalid ID: got %v, want class not found", err)
+	}
+}
+
+func TestRequestsThatSlurmWouldReject(t *testing.T) {
+	t.Parallel()
+	noMemory := &batch.Facts{Largest: map[string]batch.Node{"debug": {Cores: 2}}}
+	for _, c := range []struct {
+		native       string
+		facts        *batch.Facts
+		memory, gpus bool
+	}{
+		{"--qos=gpu", nil, true, true},
+		{"--qos=gpu", noMemory, false, true},
+		{"--mem-per-cpu=2G", nil, false, true},
+		{"--gres=tmp:1,gpu:a100:1", nil, true, false},
+		{"-G 1", nil, true, false},
+	} {
+		r := gat.Resources{Memory: 1 << 20, GPUs: 1, Native: []string{c.native}}
+		argv, err := slurm.Dialect().Submit(&batch.Job{Spec: gat.JobSpec{Resources: r}, Facts: c.facts})
+		if err != nil || slices.Contains(argv, "--mem=1M") != c.memory || slices.Contains(argv, "--gpus-per-node=1") != c.gpus {
+			t.Errorf("%+v: got %q, %v", c, argv, err)
+		}
 	}
 }
