@@ -72,7 +72,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 		Cancel: func(ids []gat.JobID) []string {
 			return []string{"/bin/sh", "-c", "set -f\n" + fill(c.Cancel, idValues(ids)) + "\n"}
 		},
-		Gone:       lazyregexp.New(`(?i)finished|completed|not found|couldn't find|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job|invalid state for job|no matching job|nonexistent job`),
+		Gone:       lazyregexp.New(`(?i)finished|completed|not found|couldn't find|unknown job|no such job|does not exist|not exist|already|is being terminated|invalid job|invalid state for job|invalid for state|no matching job|nonexistent job`),
 		NoJobNames: c.job.SubexpIndex("name") < 0,
 	}
 	if cfg.Array {

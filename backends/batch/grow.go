@@ -17,6 +17,18 @@ type Growing struct {
 	Refuse func(spec gat.JobSpec) error
 }
 
+// CancelScript returns shell code for [Growing].Cancel. It runs command, and ignores a failure if each line of
+// the output matches gone, whatever its case. That pattern must be valid for grep -E and for [Dialect].Gone.
+func CancelScript(command, gone string) string {
+	return fmt.Sprintf(`gat_e=$({
+%s
+} </dev/null 2>&1) && exit
+[ -n "$gat_e" ] || exit 1
+printf '%%s\n' "$gat_e" | grep -v -i -E -e '^$' -e %s >&2
+[ $? = 1 ]
+`, command, Quote(gone))
+}
+
 // newlineVariable is shell code that sets the variable with which [Quote] writes a line break.
 const newlineVariable = "gat_nl='\n'\n"
 

@@ -141,8 +141,10 @@ qdel)
 			echo "qdel: Unknown Job Id $a" >&2
 			s=153
 		elif ! kill_task "$job" "$task"; then
-			echo "qdel: Job has finished $a" >&2
-			s=35
+			case $a in
+			*\[[0-9]*) echo "qdel: Request invalid for finished array subjob $a" >&2 && s=55 ;;
+			*) echo "qdel: Job has finished $a" >&2 && s=35 ;;
+			esac
 		fi
 	done
 	exit $s

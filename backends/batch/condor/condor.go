@@ -24,8 +24,6 @@ var (
 	probeText string
 	//go:embed growstatus.sh
 	growStatus string
-	//go:embed growcancel.sh
-	growCancel string
 )
 
 // HTCondor derives its default requests from the size of the executable, and they are too small for any
@@ -86,7 +84,7 @@ func Dialect() *batch.Dialect {
 		Growing: &batch.Growing{
 			ID:     `sed -n 's/^\([1-9][0-9]*\.0\) - .*/\1/p'`,
 			Status: growStatus,
-			Cancel: "gat_gone='" + gone + "'\n" + growCancel,
+			Cancel: batch.CancelScript(`condor_rm "$@"`, gone),
 		},
 		Probe:  probeText,
 		Facts:  facts,

@@ -75,3 +75,22 @@ func TestGrowStatus(t *testing.T) {
 		}
 	}
 }
+
+// The launcher and the hub agree on which answers of qdel mean that a job has ended.
+func TestCancelEndedJob(t *testing.T) {
+	t.Parallel()
+	d := pbs.Dialect()
+	for answer, ended := range map[string]bool{
+		"qdel: Request invalid for finished array subjob 46[1].head": true,
+		"qdel: Job has finished 3.head":                              true,
+		"qdel: Unknown Job Id 99999.pine":                            true,
+		"qdel: illegally formed job identifier: 99999.nosuch":        false,
+		"": false,
+	} {
+		const qdel = `qdel() { echo "$1" >&2; return 55; }; `
+		err := exec.CommandContext(t.Context(), "sh", "-c", qdel+d.Growing.Cancel, "sh", answer).Run()
+		if matches := d.Gone.MatchString(answer); matches != ended || (err == nil) != ended {
+			t.Errorf("%q: the launcher accepts it: %t, and the hub's script returns %v", answer, matches, err)
+		}
+	}
+}

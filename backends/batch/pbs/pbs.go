@@ -41,6 +41,9 @@ const (
 const present = `[ -r "${PBS_CONF_FILE:-/etc/pbs.conf}" ] || exit 1
 case $(qstat --version 2>&1) in *pbs_version*) ;; *) exit 1;; esac`
 
+// gone matches the output of qdel for a job that has ended or is ending.
+const gone = `has finished|unknown job id|request invalid for (state|finished)`
+
 // Dialect returns the dialect of PBS Professional and OpenPBS.
 func Dialect() *batch.Dialect {
 	return &batch.Dialect{
@@ -66,7 +69,7 @@ func Dialect() *batch.Dialect {
 		},
 		Accounts: accounts,
 		Cancel:   func(ids []gat.JobID) []string { return append([]string{"qdel"}, texts(ids)...) },
-		Gone:     lazyregexp.New(`(?i)has finished|unknown job id|request invalid for state`),
+		Gone:     lazyregexp.New("(?i)" + gone),
 		Growing:  growing,
 		Naming:   &batch.Naming{Script: namesText, Add: addName},
 		Probe:    probeText,

@@ -37,6 +37,9 @@ const present = `command -v qconf >/dev/null || exit 1
 limit=; command -v timeout >/dev/null && limit="timeout 5"
 case $($limit qconf -sss 2>&1) in *"unable to read qmaster name"*|*"environment variable SGE_ROOT"*) exit 1;; esac`
 
+// gone matches the output of qdel for a job that has ended or is ending.
+const gone = `does not exist|already in deletion|registered the job|has deleted job`
+
 // Dialect returns the dialect of the Grid Engine family.
 func Dialect() *batch.Dialect {
 	return &batch.Dialect{
@@ -60,7 +63,7 @@ func Dialect() *batch.Dialect {
 		Accounts:    accounts,
 		NeedsLookup: func(st gat.JobStatus) bool { return st.State == gat.Held && strings.Contains(st.Reason, "E") },
 		Cancel:      cancel,
-		Gone:        lazyregexp.New(`(?i)does not exist|already in deletion|registered the job|has deleted job`),
+		Gone:        lazyregexp.New("(?i)" + gone),
 		Inside:      inside,
 		Growing:     growing,
 		Naming:      &batch.Naming{Script: namesText, Add: addName},

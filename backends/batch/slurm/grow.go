@@ -10,18 +10,15 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
-// Shell code with which a hub on the login host lists and cancels batch jobs.
-var (
-	//go:embed growstatus.sh
-	growStatus string
-	//go:embed growcancel.sh
-	growCancel string
-)
+// growStatus is shell code with which a hub on the login host lists batch jobs.
+//
+//go:embed growstatus.sh
+var growStatus string
 
 var growing = &batch.Growing{
 	ID:     `sed -n -e 's/^\([1-9][0-9]*\)$/\1/p' -e 's/.*Submitted batch job \([1-9][0-9]*\).*/\1/p'`,
 	Status: growStatus,
-	Cancel: growCancel,
+	Cancel: batch.CancelScript(`scancel "$@"`, gone),
 	Refuse: func(spec gat.JobSpec) error {
 		if slices.ContainsFunc(spec.Resources.Native, namesCluster) {
 			return errors.New("a hub cannot monitor jobs on other Slurm clusters")

@@ -39,6 +39,9 @@ case $($limit sinfo -h -o %P 2>&1) in *"configuration source"*|*"fetch config"*|
 
 var idForm = lazyregexp.New(`^([1-9][0-9]{0,9})(_[0-9]{1,9})?(?:;([A-Za-z0-9][A-Za-z0-9_.-]{0,62}))?$`)
 
+// gone matches the output of scancel for a job that has ended or is ending.
+const gone = `invalid job id|already completing or completed|job/step already|does not exist`
+
 // Dialect returns the dialect of Slurm.
 func Dialect() *batch.Dialect {
 	return &batch.Dialect{
@@ -61,7 +64,7 @@ func Dialect() *batch.Dialect {
 		Account:   account,
 		Accounts:  accounts,
 		Cancel:    cancel,
-		Gone:      lazyregexp.New(`(?i)invalid job id|already completing or completed|job/step already|does not exist`),
+		Gone:      lazyregexp.New("(?i)" + gone),
 		Inside:    inside,
 		Growing:   growing,
 		Naming:    &batch.Naming{Script: namesText, Add: addName},
