@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -45,12 +46,8 @@ func (t *template) outputPaths(j *LoggedJob) (stdout, stderr string) {
 		}))
 	}
 	stdout = t.script.Stdout
-	switch {
-	case stdout != "" || t.caller != nil:
-	case j.Task >= 0:
-		stdout = "slurm-%A_%a.out"
-	default:
-		stdout = "slurm-%j.out"
+	if stdout == "" && t.caller == nil {
+		stdout = jobscript.SlurmOutputName(j.Task >= 0)
 	}
 	return expand(stdout), expand(cmp.Or(t.script.Stderr, stdout))
 }

@@ -139,6 +139,9 @@ func (r *resolver) applyScript() (err error) {
 	if j.Untrusted {
 		s.dropUnknownOptions()
 	}
+	if j.InPlace {
+		s.UseDefaultOutput()
+	}
 	s.locateFiles(j)
 	s.sendVariables(j)
 	return s.Validate()
@@ -213,6 +216,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 		if info, err := os.Stat(j.Path(file)); err == nil && info.IsDir() {
 			file = path.Join(file, defaultName)
 		}
+		file = s.WithTaskIndex(file)
 		at, ok := inside(file)
 		if !ok {
 			at = path.Join(start, path.Base(file))

@@ -163,7 +163,7 @@ func (r *reader) pbsAttribute(name, value, text string) {
 
 func pbsJoin(r *reader, value string) {
 	join(r, value == "oe" || value == "eo")
-	r.joinToStderr = value == "eo"
+	r.JoinToStderr = value == "eo"
 }
 
 func join(r *reader, on bool) {

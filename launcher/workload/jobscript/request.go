@@ -26,7 +26,6 @@ type request struct {
 	chunks          int              // PBS: number of chunks
 	packed          bool             // PBS: all chunks are on one host (place=pack)
 	allGPUs         bool             // the number of GPUs is the total for all hosts
-	joinToStderr    bool
 }
 
 // Names of settings, used as [Directive] keys in several places. They also appear in messages.
@@ -76,7 +75,7 @@ func (r *reader) total() {
 	if r.maxConcurrent > 0 && r.Tasks != "" && !strings.Contains(r.Tasks, "%") {
 		r.Tasks += "%" + strconv.Itoa(r.maxConcurrent)
 	}
-	if r.joinToStderr {
+	if r.JoinToStderr {
 		r.Stdout = r.Stderr
 	}
 	r.Join = r.Join || r.Stdout != "" && r.Stdout == r.Stderr
@@ -250,3 +249,38 @@ const (
 	StdoutName = "%x.o%j"
 	StderrName = "%x.e%j"
 )
+
+// UseDefaultOutput names the files that the script's scheduler writes where no directive names them. LSF
+// writes none, because it sends the output by mail. The field Array must be set.
+func (s *Script) UseDefaultOutput() {
+	switch {
+	case s.Scheduler == wire.LSF:
+	case s.Scheduler == wire.Slurm:
+		s.Stdout = cmp.Or(s.Stdout, SlurmOutputName(s.Array.Count > 0))
+		s.Join = s.Stderr == ""
+	case s.JoinToStderr:
+		s.Stdout = cmp.Or(s.Stdout, StderrName)
+	case s.Join:
+		s.Stdout = cmp.Or(s.Stdout, StdoutName)
+	default:
+		s.Stdout, s.Stderr = cmp.Or(s.Stdout, StdoutName), cmp.Or(s.Stderr, StderrName)
+	}
+}
+
+// SlurmOutputName returns Slurm's default name for the output file of a job, or of a task of a job array.
+func SlurmOutputName(array bool) string {
+	if array {
+		return "slurm-%A_%a.out"
+	}
+	return "slurm-%j.out"
+}
+
+// WithTaskIndex appends the task's index to an output file of a job array that has a default name, as PBS and
+// Grid Engine do.
+func (s *Script) WithTaskIndex(file string) string {
+	isDefault := strings.HasSuffix(file, StdoutName) || strings.HasSuffix(file, StderrName)
+	if isDefault && s.Array.Count > 0 && s.Scheduler != wire.Slurm {
+		return file + ".%a"
+	}
+	return file
+}

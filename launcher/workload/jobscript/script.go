@@ -44,6 +44,8 @@ type Script struct {
 	Image string // the container image, in the syntax of --image
 
 	Names []gat.Name // cluster-specific names, such as those of queues and accounts
+
+	JoinToStderr bool // the merged output goes to the file for standard error
 }
 
 // A Directive is one option of a script, and how Zorilla treats it.

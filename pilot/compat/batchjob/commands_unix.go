@@ -167,9 +167,12 @@ func readOptions(table *getopt.Table, args []string) (options map[string]string,
 func (j *Allocation) checkOwn(ids ...string) error {
 	own, array, index := strconv.Itoa(j.number()), strconv.Itoa(j.arrayNumber()), strconv.Itoa(task())
 	for _, id := range ids {
-		switch strings.TrimSuffix(id, "."+j.Site) {
-		case own, own + "_" + index, own + "." + index, own + "[" + index + "]", array, array + "[]", array + "_" + index:
-			return nil
+		id = strings.TrimSuffix(id, "."+j.Site)
+		for _, n := range []string{own, array} {
+			switch id {
+			case n, n + "[]", n + "_" + index, n + "." + index, n + "[" + index + "]":
+				return nil
+			}
 		}
 	}
 	return refusal{fmt.Errorf("a job script that zorilla runs can refer only to its own job, %s, not to %q", own, strings.Join(ids, " "))}

@@ -242,6 +242,15 @@ func (j *Allocation) number() int {
 	return j.arrayNumber() + envInt("ZORILLA_RANK")
 }
 
+// schedulerNumber returns the job number that the script's scheduler would report. Only Slurm gives each
+// task of a job array its own.
+func (j *Allocation) schedulerNumber() int {
+	if j.Array.Count > 0 && j.Scheduler != wire.Slurm {
+		return j.arrayNumber()
+	}
+	return j.number()
+}
+
 // restarts returns the number of starts before this one.
 func restarts() int { return max(0, envInt("ZORILLA_ATTEMPT")-1) + envInt(RestartsVariable) }
 

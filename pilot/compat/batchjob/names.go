@@ -45,7 +45,10 @@ func (j *Allocation) fileName(pattern, step string, process int) string {
 		case 's':
 			return step
 		case 'j', 'J':
-			n = j.number()
+			n = j.number() // tasks on different hosts cannot share a file
+			if strings.Contains(pattern, "%a") {
+				n = j.schedulerNumber()
+			}
 		case 'A':
 			n = j.arrayNumber()
 		case 'a':

@@ -147,6 +147,7 @@ func (j *Allocation) setPBS() error {
 		setDefault("OMP_NUM_THREADS", threads)
 	}
 	if j.Array.Count > 0 {
+		setenv("PBS_JOBID", fmt.Sprintf("%d[%d].%s", j.arrayNumber(), task(), j.Site))
 		setenv("PBS_ARRAYID", task())
 		setenv("PBS_ARRAY_ID", fmt.Sprintf("%d[].%s", j.arrayNumber(), j.Site))
 	}
@@ -160,7 +161,7 @@ func (j *Allocation) setPBS() error {
 }
 
 func (j *Allocation) setGridEngine() {
-	setenv("JOB_ID", j.number())
+	setenv("JOB_ID", j.schedulerNumber())
 	setenv("JOB_NAME REQUEST", j.Name)
 	setenv("JOB_SCRIPT", j.scriptPath())
 	setenv("QUEUE", j.queue())
@@ -183,7 +184,7 @@ func (j *Allocation) setGridEngine() {
 }
 
 func (j *Allocation) setLSF() {
-	setenv("LSB_JOBID", j.number())
+	setenv("LSB_JOBID", j.schedulerNumber())
 	setenv("LSB_JOBNAME", j.Name)
 	setenv("LSB_JOBINDEX", task())
 	setNonZero("LSB_JOBINDEX_END", j.Array.Last)
