@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	jobs "github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -94,6 +97,23 @@ except ConnectionResetError: print("reset")`)
 		client.want("echo")
 		w.notify(0, core.WorkerChanged{Change: jobs.Lost})
 		client.want("reset")
+	})
+}
+
+// If a client closes its socket during a connect, the server sees an empty connection and not a reset.
+func TestAbandonedConnect(t *testing.T) {
+	eachDriver(t, func(t *testing.T, w *world) {
+		near, far := w.pilot(), w.pilot()
+		server := w.python(w.worker(near, 0), `
+l = create_server(("", 7)); print("listens")
+while True: print(l.accept()[0].recv(9))`)
+		server.want("listens")
+
+		for _, client := range []*Worker{w.worker(near, 1), w.worker(far, 2)} {
+			closed := func() (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+			must(0, client.connect(4715, netip.AddrPortFrom(roster.Addr(0), 7), closed))
+			server.want("b''")
+		}
 	})
 }
 

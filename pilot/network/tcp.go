@@ -91,12 +91,22 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 		return errRefused
 	}
 	defer w.job.node.release()
-	if workerConn, err := accept(); err == nil {
-		proxyConns(w.job.ctx, workerConn, targetConn)
-	} else {
-		tunnel.Reset(targetConn)
-	}
+	proxyConns(w.job.ctx, completeConnect(accept), targetConn)
 	return nil
+}
+
+// completeConnect completes a program's connect, and returns the pilot's end of the connection.
+//
+// The program may have closed its socket in the meantime, as Open MPI does when two ranks connect to each other
+// at once. The server has already accepted the connection then, and on a real network it would not see a reset.
+// The result is therefore a connection that ends without data.
+func completeConnect(accept func() (net.Conn, error)) net.Conn {
+	if conn, err := accept(); err == nil {
+		return conn
+	}
+	ours, theirs := net.Pipe()
+	theirs.Close()
+	return ours
 }
 
 // proxyConns copies between two connections until both directions have ended.
@@ -133,12 +143,7 @@ func (w *Worker) connectRemote(ctx context.Context, r request, accept func() (ne
 	if err != nil {
 		return err
 	}
-	workerConn, err := accept()
-	if err != nil { // the program has abandoned the connection attempt
-		tunnel.Cancel(s)
-		return nil
-	}
-	c, end := w.track(connectionID{j.roster.Self(), r.ID}, workerConn, r.To)
+	c, end := w.track(connectionID{j.roster.Self(), r.ID}, completeConnect(accept), r.To)
 	defer end()
 	r.Kind = kindResume
 	for err == nil && !c.Carry(s, r.Setup) {

@@ -15,17 +15,6 @@ type Stream interface {
 	Reset()
 }
 
-// Cancel resets the connection at the other end of s, and closes s. It is used when this end has no
-// connection for the stream.
-func Cancel(s Stream) {
-	if _, err := s.Write(append(header(kindStart, 0), header(kindReset, 0)...)); err == nil {
-		timer := time.AfterFunc(ResumeTimeout, s.Reset)
-		defer timer.Stop()
-		_, _ = io.Copy(io.Discard, s)
-	}
-	s.Close()
-}
-
 // Carry replaces the tunnel's stream by s, and uses it until it breaks or the connection ends. It reports
 // whether the connection has ended. setup is the time that it took to open s, which is a few round trips.
 func (t *Tunnel) Carry(s Stream, setup time.Duration) (ended bool) {
