@@ -1,6 +1,7 @@
 module github.com/zorilla-grid/zorilla
 
-go 1.26.0
+// Earlier releases lack a security fix for os.Root, which confines all files that come from other machines.
+go 1.26.5
 
 require (
 	github.com/aws/aws-sdk-go-v2 v1.51.1
