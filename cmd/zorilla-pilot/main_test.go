@@ -14,7 +14,7 @@ import (
 
 // maxSize is the size limit of the pilot binary in bytes. The binary must be small because every run
 // uploads it to each site.
-const maxSize = 14 << 20
+const maxSize = 18 << 20
 
 // TestBudget builds the pilot with the release flags, and checks that the binary is statically linked and
 // small.

@@ -96,45 +96,54 @@ func (b *Binary) Gzip() ([]byte, error) {
 }
 
 func (b *Binary) gzip() ([]byte, error) {
-	r, err := b.Open()
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	// The buffers are allocated once, because growing them would triple the launcher's peak memory.
-	buf := bytes.NewBuffer(make([]byte, 0, min(b.Size, maxSize)+bytes.MinRead))
-	if _, err := buf.ReadFrom(io.LimitReader(r, maxSize+1)); err != nil {
-		return nil, fmt.Errorf("read pilot binary %s: %w", b.Path, err)
-	}
-	content := buf.Bytes()
-	sum := sha256.Sum256(content)
-	if hex.EncodeToString(sum[:]) != b.Digest {
-		return nil, fmt.Errorf("pilot binary %s changed while it was in use", b.Path)
-	}
 	dir, err := cacheDir(b.cache)
 	if err != nil {
-		return compress(content), nil // the cache only saves time
+		return b.compress() // the cache only saves time
 	}
 	path := filepath.Join(dir, b.Digest+".gz")
 	if packed := readCompressed(path); packed != nil {
-		return packed, nil
+		return packed, b.copyTo(io.Discard)
 	}
-	packed := compress(content)
-	storeCompressed(path, packed)
-	return packed, nil
+
+	packed, err := b.compress()
+	if err == nil {
+		storeCompressed(path, packed)
+	}
+	return packed, err
 }
 
-// compress returns content in the gzip format.
-func compress(content []byte) []byte {
-	var out bytes.Buffer
-	out.Grow(len(content) / 2)
+// compress returns the content in the gzip format.
+func (b *Binary) compress() ([]byte, error) {
+	out := bytes.NewBuffer(make([]byte, 0, b.Size/2))
+
 	// Use the fastest compression level, because the first worker waits for the compression. For a pilot
 	// that compresses to 8 MB, BestSpeed takes 0.2 s. Level 6 takes 0.8 s and saves 6 % of the bytes,
 	// which pays off only on links slower than 6 Mbit/s.
-	z, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed)
-	z.Write(content) //nolint:errcheck // writing to a buffer cannot fail
+	z, _ := gzip.NewWriterLevel(out, gzip.BestSpeed)
+	if err := b.copyTo(z); err != nil {
+		return nil, err
+	}
 	z.Close()
-	return out.Bytes()
+	return out.Bytes(), nil
+}
+
+// copyTo writes the content to w, and checks its digest. It does not hold the whole content in memory, because
+// that would be the largest part of the launcher's peak memory.
+func (b *Binary) copyTo(w io.Writer) error {
+	r, err := b.Open()
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+
+	sum := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(sum, w), io.LimitReader(r, b.Size+1)); err != nil {
+		return fmt.Errorf("read pilot binary %s: %w", b.Path, err)
+	}
+	if hex.EncodeToString(sum.Sum(nil)) != b.Digest {
+		return fmt.Errorf("pilot binary %s changed while it was in use", b.Path)
+	}
+	return nil
 }
 
 // NotFoundError reports that no source provided a pilot binary.

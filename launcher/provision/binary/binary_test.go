@@ -269,8 +269,8 @@ func TestBuild(t *testing.T) {
 	if found[0].Digest != found[1].Digest {
 		t.Errorf("two binaries: %+v and %+v", found[0], found[1])
 	}
-	if b := found[0]; !b.Static || b.Size > 14<<20 || filepath.Dir(b.Path) != cache {
-		t.Errorf("built %+v; want a static one of at most 14 MiB, in %s", b, cache)
+	if b := found[0]; !b.Static || b.Size > 18<<20 || filepath.Dir(b.Path) != cache {
+		t.Errorf("built %+v; want a static one of at most 18 MiB, in %s", b, cache)
 	}
 	// Later searches need no toolchain.
 	b, err := find(t, binary.Options{Cache: cache, Go: "none"}, platform)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"debug/buildinfo"
 	"embed"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -125,20 +126,21 @@ func (f *Finder) explicit() (path, from string) {
 
 // embedded returns the binary that a release embedded in this program.
 func (f *Finder) embedded(_ context.Context, platform string) (*Binary, error) {
-	z, err := embedded.Open("embedded/" + fileName(platform) + ".gz")
+	packed, err := embedded.ReadFile("embedded/" + fileName(platform) + ".gz")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errAbsent
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer z.Close()
-	r, err := gzip.NewReader(z)
+	r, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return nil, err
 	}
-	data, err := io.ReadAll(io.LimitReader(r, maxSize+1))
-	if err != nil {
+
+	// A gzip file ends with the size of its content. A buffer that grows would need over twice the memory.
+	data := make([]byte, min(binary.LittleEndian.Uint32(packed[len(packed)-4:]), maxSize+1))
+	if _, err := io.ReadFull(r, data); err != nil {
 		return nil, err
 	}
 	return inspectBytes(data, platform)
