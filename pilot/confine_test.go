@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -400,9 +401,7 @@ func TestGuestDialsNoPeer(t *testing.T) {
 
 // A guest has no direct connections, so it serves the pieces of a large input through a public hub.
 func TestGuestInSwarm(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("set ZORILLA_LONG: on a busy machine a pilot may get all pieces from the launcher")
-	}
+	long.Require(t)
 	requireFullSandbox(t)
 	v := &victim{world: newWorld(t)}
 	v.signer.AdmitGuests(&v.guests)

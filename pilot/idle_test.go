@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,9 +21,7 @@ import (
 // TestIdlePilot measures the CPU and memory use of an idle pilot with 50 links. It takes half a minute and
 // needs an otherwise idle machine.
 func TestIdlePilot(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("takes half a minute; set ZORILLA_LONG to run it")
-	}
+	long.Require(t)
 	const links, span = 50, 20 * time.Second
 	w := newWorld(t)
 	p := w.start(w.boot(wire.RolePilot))

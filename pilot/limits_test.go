@@ -5,13 +5,13 @@ package pilot
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -129,7 +129,7 @@ func TestHubObeysLimits(t *testing.T) {
 		{"both", 500, 10e6, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if os.Getenv("ZORILLA_LONG") == "" {
+			if !long.Enabled() {
 				t.Parallel()
 				c.bandwidth /= 5 // low enough for a busy machine
 			}
@@ -159,7 +159,7 @@ func TestHubObeysLimits(t *testing.T) {
 				<-time.After(10 * time.Millisecond)
 			}
 			bytes, tries := int64(1e9), 1
-			if os.Getenv("ZORILLA_LONG") == "" {
+			if !long.Enabled() {
 				bytes, tries = 30e6, 8 // this machine may be busy
 			}
 			var seen string
@@ -222,9 +222,7 @@ func TestLimitsDoNotDelayControlMessages(t *testing.T) {
 // TestIdleHub measures the CPU and memory use of an idle hub with 50 nodes. It takes half a minute and
 // needs an otherwise idle machine.
 func TestIdleHub(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("takes half a minute; set ZORILLA_LONG to run it")
-	}
+	long.Require(t)
 	const nodes, span = 50, 20 * time.Second
 	w := newWorld(t)
 	w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 100, 10e6 }

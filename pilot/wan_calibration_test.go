@@ -13,7 +13,6 @@ import (
 	"log/slog"
 	"maps"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -182,9 +182,7 @@ func (s *scenario) addVictims(place string) error {
 // compares their message counts and recovery times. It is not parallel, because other tests would change
 // the latencies that nodes measure.
 func TestWANCalibration(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("takes two minutes; set ZORILLA_LONG to run it")
-	}
+	long.Require(t)
 	testbed.Require(t)
 	text, ok := sim.BuiltIn("calibration")
 	if !ok {

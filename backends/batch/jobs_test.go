@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/golden"
 )
@@ -134,10 +135,7 @@ func TestManyJobs(t *testing.T) {
 	t.Parallel()
 	q := open(t, 0)
 	q.Write(t, "hold", "")
-	count := 30
-	if os.Getenv("ZORILLA_LONG") != "" {
-		count = 200
-	}
+	count := long.Amount(30, 200)
 	ids := q.submit(gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}, Count: count, Name: "many"})
 	if len(ids) != count || ids[0] != "1_1" || string(ids[count-1]) != fmt.Sprint("1_", count) {
 		t.Fatalf("%d identifiers from %s to %s", len(ids), ids[0], ids[len(ids)-1])

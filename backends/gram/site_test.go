@@ -29,12 +29,6 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
-func long(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
-}
-
 // A site is a gatekeeper and a user who may submit jobs to it.
 type site struct {
 	testing.TB

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -146,7 +147,7 @@ func TestLostRepliesRunOneJob(t *testing.T) {
 		t.Errorf("jobs printed %q after %d lost replies; want the output of only the second job, after 2", got, lost)
 	}
 	t.Run("the site removes the uncommitted job", func(t *testing.T) {
-		long(t)
+		long.Require(t)
 		<-time.After(290 * time.Second) // the site waits for the commit, and then equally long for the commit of the job's end
 		s.TB = t
 		s.awaitNoJobs()
@@ -218,7 +219,7 @@ func TestProxyRenewed(t *testing.T) {
 }
 
 func TestProxyExpiresWhileJobWaits(t *testing.T) {
-	long(t)
+	long.Require(t)
 	t.Parallel()
 	s := realSite(t, testbed.Slurm)
 	free := s.grid.Clusters[0].Fill(t, time.Hour)
@@ -250,7 +251,7 @@ func TestFullDisk(t *testing.T) {
 			s := realSite(t, fork)
 			limits := "size=4k,nr_inodes=2"
 			if strings.HasSuffix(dir, "state") { // the job manager hangs if it can create empty files but cannot write to them
-				long(t)
+				long.Require(t)
 				limits, s.backend = "size=4k", gram.NewWith(s.env, time.Now, 30*time.Second)
 			}
 			l := s.open()
@@ -264,7 +265,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 func TestSchedulers(t *testing.T) {
-	long(t)
+	long.Require(t)
 	t.Parallel()
 	for system, queue := range map[testbed.System]string{testbed.Slurm: "batch", testbed.SGE: "all.q"} {
 		t.Run(string(system), func(t *testing.T) {
@@ -301,7 +302,7 @@ func TestSchedulers(t *testing.T) {
 }
 
 func TestConformance(t *testing.T) {
-	long(t)
+	long.Require(t)
 	t.Parallel()
 	s := realSite(t, fork)
 	gattest.Test(t, gattest.Harness{

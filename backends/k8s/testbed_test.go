@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/k8s"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/kubernetes"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 )
@@ -22,9 +23,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
 func TestKubernetes(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	g, home := testbed.Clusters(t), t.TempDir()
 	c := kubernetes.Start(t, g)
 	c.Install(t, home)

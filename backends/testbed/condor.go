@@ -3,10 +3,11 @@ package testbed
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 const condorSpool = "/var/spool/condor"
@@ -66,9 +67,7 @@ func (g *Grid) requireCondor(t testing.TB) {
 		if c.Spec.System != Condor {
 			continue
 		}
-		if os.Getenv("ZORILLA_LONG") == "" {
-			t.Skip("needs HTCondor in a Debian system of its own; set ZORILLA_LONG=1 to run it")
-		}
+		long.Require(t)
 		root := Root{Release: "trixie", Packages: []string{"condor"}}.layers(t)
 		for _, h := range c.Hosts() {
 			h.root = root

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 // oarCores is the number of cores of each node. OAR needs several seconds to start a job, so the conformance
@@ -47,9 +49,7 @@ func (g *Grid) requireOAR(t testing.TB) {
 		if c.Spec.System != OAR {
 			continue
 		}
-		if os.Getenv("ZORILLA_LONG") == "" {
-			t.Skip("needs OAR in a Debian system of its own; set ZORILLA_LONG=1 to run it")
-		}
+		long.Require(t)
 		packages := []string{"oar-server", "oar-server-pgsql", "oar-user", "oar-user-pgsql", "oar-node", "postgresql"}
 		root := Root{Release: cmp.Or(os.Getenv("ZORILLA_OAR_DEBIAN"), "bookworm"), Packages: packages}.layers(t)
 		for _, h := range c.Hosts() {

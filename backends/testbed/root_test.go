@@ -8,12 +8,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 func TestServers(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("builds two Debian systems; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	g := testbed.Clusters(t)
 	tools := t.TempDir()

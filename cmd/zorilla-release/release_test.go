@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 func TestPythonVersion(t *testing.T) {
@@ -76,10 +78,11 @@ func TestPipInstallFromClone(t *testing.T) {
 }
 
 // TestInstall installs Zorilla from a copy of the source, removes the copy, and checks that the programs are
-// complete. It compiles for two architectures, and therefore runs only by name.
+// complete. It compiles for two architectures.
 func TestInstall(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" || runtime.GOOS != "linux" {
-		t.Skip("takes minutes; set ZORILLA_LONG=1 on Linux")
+	long.Require(t)
+	if runtime.GOOS != "linux" {
+		t.Skip("needs Linux")
 	}
 	clone, bin := filepath.Join(t.TempDir(), "clone"), t.TempDir()
 	if out, err := exec.Command("cp", "-R", "../..", clone).CombinedOutput(); err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,14 +10,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/arcce"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
@@ -32,9 +33,7 @@ func TestJobScriptsAtPBS(t *testing.T) { atCluster(t, testbed.PBS, "pbs") }
 
 // TestJobScriptsWithPrograms downloads about 3 GB of packages.
 func TestJobScriptsWithPrograms(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	atCluster(t, testbed.Slurm, "long",
 		"LMOD="+testbed.Conda(t, "lmod", "lmod"),
 		"MODULES="+testbed.Conda(t, "modules", "environment-modules"),
@@ -45,9 +44,7 @@ func TestJobScriptsWithPrograms(t *testing.T) {
 
 // TestSweepsWithoutLauncher stops or kills the launcher during sweeps, with the real timeouts.
 func TestSweepsWithoutLauncher(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool { return !strings.HasPrefix(kv, "PIP_") && !strings.HasPrefix(kv, "SSL_") })
 	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.LockedProject(t))...)
 }
@@ -55,9 +52,7 @@ func TestSweepsWithoutLauncher(t *testing.T) {
 // TestListen gives its scripts the address LISTEN, at which the compute node can reach the launcher, and the
 // login HEAD of the head node.
 func TestListen(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	t.Parallel()
 	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
 	c := grid.Clusters[0]
@@ -91,7 +86,6 @@ func TestARC(t *testing.T) {
 //	client PROGRAM...   a program that runs PROGRAM in the network that can reach the sites
 //	everywhere LINE     runs a shell command as the user on all hosts
 //	head LINE           runs a shell command as the user on the head node
-//	until LINE          waits until a shell command succeeds on this machine
 //	untilAll N LINE     waits until a shell command prints N distinct lines on all hosts together
 //	sbatch SCRIPT ARG   runs a script under the real Slurm, and prints its output
 func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
@@ -108,7 +102,7 @@ func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...
 func atGrid(t *testing.T, grid *testbed.Grid, dir string, env ...string) {
 	cluster := grid.Clusters[0]
 	on := func(ts *testscript.TestScript, h *testbed.Host, args ...string) {
-		out, err := h.ExecAs(t.Context(), h.User, append([]string{"sh", "-c"}, args...)...)
+		out, err := h.ExecAs(remoteContext(ts), h.User, append([]string{"sh", "-c"}, args...)...)
 		ts.Stdout().Write(out)
 		ts.Check(err)
 	}
@@ -123,16 +117,13 @@ func atGrid(t *testing.T, grid *testbed.Grid, dir string, env ...string) {
 		on(ts, cluster.Head, append([]string{submit, ts.ReadFile(args[0])}, args[1:]...)...)
 	}
 	p.Cmds["head"] = func(ts *testscript.TestScript, _ bool, args []string) { on(ts, cluster.Head, args...) }
-	p.Cmds["until"] = func(ts *testscript.TestScript, _ bool, args []string) {
-		poll(ts, func() bool { return ts.Exec("sh", "-c", args[0]) == nil })
-	}
 	p.Cmds["untilAll"] = func(ts *testscript.TestScript, _ bool, args []string) {
 		want, err := strconv.Atoi(args[0])
 		ts.Check(err)
 		poll(ts, func() bool {
 			var lines []string
 			for _, h := range grid.Hosts() {
-				out, _ := h.ExecAs(t.Context(), h.User, "sh", "-c", "exec 2>/dev/null; "+args[1])
+				out, _ := h.ExecAs(remoteContext(ts), h.User, "sh", "-c", "exec 2>/dev/null; "+args[1])
 				lines = slices.AppendSeq(lines, strings.Lines(string(out)))
 			}
 			slices.Sort(lines)
@@ -170,23 +161,9 @@ func runIn(t *testing.T, net *testbed.Net, p testscript.Params, sites string, en
 	testscript.Run(t, p)
 }
 
-// killLeftovers kills the local processes that a failed script has left running, such as a session.
-func killLeftovers(work string) {
-	for _, line := range leftoverProcesses(work) {
-		if pid, err := strconv.Atoi(strings.Fields(line)[0]); err == nil {
-			syscall.Kill(pid, syscall.SIGKILL)
-		}
-	}
-}
-
-// poll waits until met returns true. It fails the script after ten minutes.
-func poll(ts *testscript.TestScript, met func() bool) {
-	tick, late := time.Tick(time.Second), time.After(10*time.Minute)
-	for !met() {
-		select {
-		case <-tick:
-		case <-late:
-			ts.Fatalf("the condition was not met within ten minutes")
-		}
-	}
+// remoteContext returns the context of one command that a script runs on a host. It has a timeout.
+func remoteContext(ts *testscript.TestScript) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), load.Stretch(waitTimeout))
+	ts.Defer(cancel)
+	return ctx
 }

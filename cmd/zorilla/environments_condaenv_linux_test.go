@@ -4,9 +4,10 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 func TestEnvironmentsInstalledConda(t *testing.T) {
-	requireLong(t)
+	long.Require(t)
 	atBareHost(t, "environments/condaenv", "CONDA="+testbed.Conda(t, "conda", "conda"))
 }

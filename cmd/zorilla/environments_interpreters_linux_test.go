@@ -6,15 +6,16 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 func TestEnvironmentsR(t *testing.T) {
-	requireLong(t)
+	long.Require(t)
 	atBareHost(t, "environments/r", "R="+testbed.Conda(t, "r", "r-base", "r-renv", "r-jsonlite"))
 }
 
 func TestEnvironmentsJulia(t *testing.T) {
-	requireLong(t)
+	long.Require(t)
 	artifacts := t.TempDir()
 	server := httptest.NewServer(http.FileServer(http.Dir(artifacts)))
 	t.Cleanup(server.Close)

@@ -12,19 +12,10 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 // TestBareHost runs the scripts that need only small packages and the tools of a fresh machine.
 func TestBareHost(t *testing.T) { atBareHost(t, "bare") }
-
-// requireLong skips a test unless ZORILLA_LONG is set.
-func requireLong(t *testing.T) {
-	t.Helper()
-	if !e2e.Long() {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
-}
 
 // atBareHost runs the scripts in testdata/dir, with the additional variables in env. Each script gets its own
 // SSH host without internet, Java, R, Python, Node.js or conda tools, and fails if it leaves anything there.
@@ -36,7 +27,7 @@ func requireLong(t *testing.T) {
 // A test for a tool that a fresh machine lacks passes the tool's directory, and its script adds $PIXI/bin to
 // the PATH:
 //
-//	requireLong(t)
+//	long.Require(t)
 //	atBareHost(t, "environments/pixi", "PIXI="+testbed.Conda(t, "pixi", "pixi"))
 func atBareHost(t *testing.T, dir string, env ...string) {
 	testbed.Require(t)
@@ -51,7 +42,7 @@ func atBareHost(t *testing.T, dir string, env ...string) {
 			ts.Fatalf("usage: bare LINE")
 		}
 		host := ts.Value(bareHostKey{}).(*testbed.Host)
-		out, err := host.ExecAs(t.Context(), host.User, "sh", "-c", args[0])
+		out, err := host.ExecAs(remoteContext(ts), host.User, "sh", "-c", args[0])
 		ts.Stdout().Write(out)
 		ts.Check(err)
 	}

@@ -16,7 +16,6 @@ import (
 // condition [static] holds if this machine has a static busybox, from which image.tar is made.
 func TestConfinedGuest(t *testing.T) {
 	t.Parallel()
-	const busybox = "/bin/busybox"
 	file, err := native.Read(busybox)
 	isStatic := err == nil && file.Loader == ""
 	p := params(t, filepath.Join("testdata", "confined"))
@@ -32,16 +31,23 @@ func TestConfinedGuest(t *testing.T) {
 		if err := setup(env); err != nil || !isStatic {
 			return err
 		}
-		program, err := os.ReadFile(busybox)
-		if err != nil {
-			return err
-		}
-		layer := imagetest.Tar(
-			imagetest.File("bin/busybox", string(program)).WithMode(0o755),
-			imagetest.Symlink("bin/sh", "busybox"),
-			imagetest.File("motto", "inside"))
-		archive := imagetest.Tar(imagetest.Docker(imagetest.Image{Layers: [][]byte{layer}})...)
-		return os.WriteFile(filepath.Join(env.WorkDir, "image.tar"), archive, 0o600)
+		return writeBusyboxImage(filepath.Join(env.WorkDir, "image.tar"))
 	}
 	testscript.Run(t, p)
+}
+
+const busybox = "/bin/busybox"
+
+// writeBusyboxImage writes an image with this machine's static busybox, and the file /motto.
+func writeBusyboxImage(path string) error {
+	program, err := os.ReadFile(busybox)
+	if err != nil {
+		return err
+	}
+	layer := imagetest.Tar(
+		imagetest.File("bin/busybox", string(program)).WithMode(0o755),
+		imagetest.Symlink("bin/sh", "busybox"),
+		imagetest.File("motto", "inside"))
+	archive := imagetest.Tar(imagetest.Docker(imagetest.Image{Layers: [][]byte{layer}})...)
+	return os.WriteFile(path, archive, 0o600)
 }

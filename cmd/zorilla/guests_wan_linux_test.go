@@ -12,6 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
@@ -22,9 +23,7 @@ import (
 //	join FILE   starts zorilla join on flat1, with the token that zorilla invite has written to FILE
 //	guestexit   waits until zorilla join has exited with status 0, or with another if negated, and prints its output
 func TestGuestBehindNAT(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	t.Parallel()
 	w := testbed.WideArea(t,
 		testbed.Place{Name: "lab", Inbound: testbed.Anything},

@@ -23,6 +23,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
@@ -60,9 +61,6 @@ func (s suite) Run() int {
 	return s.m.Run()
 }
 
-// waitTimeout limits each wait in a script.
-const waitTimeout = 2 * time.Minute
-
 // params returns the parameters for the scripts in dir. Each script gets its own home, state and temporary
 // directories.
 func params(t *testing.T, dir string) testscript.Params {
@@ -76,6 +74,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			} {
 				env.Setenv(k, v)
 			}
+			env.Defer(watchScript(env.WorkDir, scriptTimeout(), env.T().(testing.TB).Errorf))
 			return os.MkdirAll(tmp, 0o700)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
@@ -86,6 +85,7 @@ func params(t *testing.T, dir string) testscript.Params {
 			"queue":   cmdQueue,
 			"pilot":   cmdPilot,
 			"running": cmdRunning,
+			"until":   cmdUntil,
 		},
 		Condition: func(cond string) (bool, error) {
 			switch cond {
@@ -99,7 +99,7 @@ func params(t *testing.T, dir string) testscript.Params {
 				probe := `truncate -s 8M "$1/disk" && mkfs.ext4 -q "$1/disk" && mount -o loop "$1/disk" "$1" && command -v perl`
 				return os.Getenv("ZORILLA_TESTBED") != "" && exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
 			case "long": // slow tests are enabled
-				return os.Getenv("ZORILLA_LONG") != "", nil
+				return long.Enabled(), nil
 			case "registry": // packages may be downloaded
 				return os.Getenv("ZORILLA_TESTBED") == "install", nil
 			}

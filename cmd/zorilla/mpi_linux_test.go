@@ -9,6 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/backends/testbed/router"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
@@ -16,9 +17,7 @@ import (
 // withMPIs returns the environment variables through which scripts find the MPI implementations and an
 // example program.
 func withMPIs(t *testing.T) []string {
-	if !e2e.Long() {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	testbed.Require(t, "openmpi-bin", "libopenmpi-dev", "gcc", "python3-mpi4py", "postgresql", "curl")
 	here, _ := filepath.Abs(".")
 	return []string{
@@ -51,7 +50,7 @@ func TestMPIOverSites(t *testing.T) {
 		site("five", "bob", "c", 2) + fmt.Sprintf("setup = ['PATH=%s/bin:$PATH']\n", testbed.Conda(t, "openmpi5"))
 	p := params(t, "testdata/wan")
 	p.Cmds["on"] = func(ts *testscript.TestScript, neg bool, args []string) {
-		out, err := wan.Host(args[0]).ExecAs(t.Context(), args[1], "sh", "-c", args[2])
+		out, err := wan.Host(args[0]).ExecAs(remoteContext(ts), args[1], "sh", "-c", args[2])
 		if ts.Stdout().Write(out); (err != nil) != neg {
 			ts.Fatalf("unexpected result of the shell command: %v", err)
 		}

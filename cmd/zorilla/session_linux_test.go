@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
@@ -30,9 +31,7 @@ type sessionUser struct {
 }
 
 func longTest(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("takes a minute or more: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	testbed.Require(t)
 	t.Parallel()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 func TestSubmittedOverSites(t *testing.T) {
@@ -17,9 +17,7 @@ func TestSubmittedOverSites(t *testing.T) {
 }
 
 func TestSubmittedAtSlurm(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("starts a cluster: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	atCluster(t, testbed.Slurm, "submitted_queue")
 }
 
@@ -42,9 +40,7 @@ func TestSubmitters(t *testing.T) {
 //
 //	on HOST LINE [FILE]   runs a shell command as root, with the contents of FILE in $0
 func submitOverSites(t *testing.T, dir string, install func() []string) {
-	if !e2e.Long() {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	env := install()
 	for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for tools that download packages
 		if value, ok := os.LookupEnv(name); ok {
@@ -62,7 +58,7 @@ func submitOverSites(t *testing.T, dir string, install func() []string) {
 		if len(args) > 2 {
 			argv = append(argv, ts.ReadFile(args[2]))
 		}
-		_, err := wan.Host(args[0]).Exec(t.Context(), argv...)
+		_, err := wan.Host(args[0]).Exec(remoteContext(ts), argv...)
 		ts.Check(err)
 	}
 	runIn(t, wan.Net, p, sites, env)

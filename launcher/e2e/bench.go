@@ -241,9 +241,6 @@ func (b *Bench) Logins(h *testbed.Host) int {
 	return n
 }
 
-// Long reports whether ZORILLA_LONG is set, which enables slow tests.
-func Long() bool { return os.Getenv("ZORILLA_LONG") != "" }
-
 // PeakMemory returns the peak resident memory in bytes, given the contents of /proc/PID/status.
 func PeakMemory(status string) int64 {
 	for line := range strings.Lines(status) {

@@ -3,7 +3,7 @@ package gossip_test
 import (
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/sim/gossipsim"
 )
@@ -12,7 +12,7 @@ import (
 // over the measured values, which grow with the size of the session.
 
 // nodes is the default size of a simulated session.
-var nodes = load.Amount(300, 1000)
+var nodes = long.Amount(300, 1000)
 
 func world(t *testing.T, cfg gossipsim.Config) *gossipsim.World {
 	t.Helper()
@@ -61,7 +61,7 @@ func TestInDegreesAreBalanced(t *testing.T) {
 	wantConnected(t, w, nodes*99/100)
 	w.Run(50)
 	wantConnected(t, w, nodes)
-	wantBalanced(t, w, load.Amount(11.0, 16), 1, load.Amount(80, 120))
+	wantBalanced(t, w, long.Amount(11.0, 16), 1, long.Amount(80, 120))
 }
 
 func TestHalfTheMessagesLost(t *testing.T) {
@@ -71,7 +71,7 @@ func TestHalfTheMessagesLost(t *testing.T) {
 		w.Run(10)
 		wantConnected(t, w, nodes*99/100)
 	}
-	wantBalanced(t, w, load.Amount(19.0, 24), 0, load.Amount(120, 180))
+	wantBalanced(t, w, long.Amount(19.0, 24), 0, long.Amount(120, 180))
 }
 
 // Four in five nodes can be reached only through their hubs.
@@ -82,7 +82,7 @@ func TestHiddenNodes(t *testing.T) {
 		w.Run(10)
 		wantConnected(t, w, nodes*99/100)
 	}
-	wantBalanced(t, w, load.Amount(13.0, 24), 1, load.Amount(80, 140))
+	wantBalanced(t, w, long.Amount(13.0, 24), 1, long.Amount(80, 140))
 }
 
 // TestHalfOfNodesDie kills half of the nodes, including hubs. The others must remain connected, and remove the
@@ -137,7 +137,7 @@ func TestFlood(t *testing.T) {
 	w.Run(40)
 	c := w.Captured()
 	t.Logf("captured %+v, %+v", c, w.Stats())
-	limit := load.Amount(0.32, 0.45)
+	limit := long.Amount(0.32, 0.45)
 	if c.Mean > limit || c.Steady > 0.25 {
 		t.Errorf("attackers have %+v of the views, want at most %v and 0.25 of the steady halves", c, limit)
 	}
@@ -152,7 +152,7 @@ func TestForge(t *testing.T) {
 	c := w.Captured()
 	s := w.Stats()
 	t.Logf("captured %+v, %+v", c, s)
-	limit := load.Amount(0.2, 0.4)
+	limit := long.Amount(0.2, 0.4)
 	if c.Mean > limit {
 		t.Errorf("attackers have %+v of the views, want at most %v", c, limit)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -30,7 +30,7 @@ func TestPilotDeathIsDetected(t *testing.T) {
 		"lost power": {false, 8 * time.Second, 10 * time.Second},
 	} {
 		worst := time.Duration(0)
-		for seed := range load.Amount[uint64](5, 20) {
+		for seed := range long.Amount[uint64](5, 20) {
 			w := build(t, seed, 4, 10)
 			w.loss = 0.01
 			w.k.Run(w.k.Now() + w.k.Between(time.Second, 2*time.Second))
@@ -100,7 +100,7 @@ func TestHubDies(t *testing.T) {
 		if closed {
 			limit = 6 * time.Second
 		}
-		for seed := range load.Amount[uint64](4, 10) {
+		for seed := range long.Amount[uint64](4, 10) {
 			w := build(t, seed, 12, 3)
 			w.loss = 0.01
 			h := w.hubs[w.k.Rand().IntN(len(w.hubs))]
@@ -129,7 +129,7 @@ func TestHubDies(t *testing.T) {
 // ZORILLA_DETECT_HOURS for another duration, such as 1000.
 func TestStarvingNodesSurvive(t *testing.T) {
 	t.Parallel()
-	hours := load.Amount(15*time.Hour, 50*time.Hour)
+	hours := long.Amount(15*time.Hour, 50*time.Hour)
 	if s := os.Getenv("ZORILLA_DETECT_HOURS"); s != "" {
 		h, err := time.ParseDuration(s + "h")
 		if err != nil {
@@ -167,7 +167,7 @@ func TestStarvingNodesSurvive(t *testing.T) {
 func TestDeathAmongStarvingNodes(t *testing.T) {
 	t.Parallel()
 	worst := time.Duration(0)
-	for seed := range load.Amount[uint64](4, 10) {
+	for seed := range long.Amount[uint64](4, 10) {
 		w := build(t, seed, 4, 10)
 		w.loss = 0.01
 		w.starving(20 * time.Second)
@@ -194,7 +194,7 @@ func TestDeathAmongStarvingNodes(t *testing.T) {
 // hub hears it.
 func TestRedial(t *testing.T) {
 	t.Parallel()
-	for seed := range load.Amount[uint64](2, 5) {
+	for seed := range long.Amount[uint64](2, 5) {
 		w := build(t, seed, 3, 6)
 		p := w.pilots()[w.k.Rand().IntN(18)]
 		firstHub := w.byID[p.member.Hub]

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/sim"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -139,7 +139,7 @@ func (s *site) served() (substitutes []wire.NodeID, lost int) {
 // to the next one together if it dies, and release it when the site has a hub again.
 func TestSubstitute(t *testing.T) {
 	t.Parallel()
-	for seed := range load.Amount[uint64](5, 20) {
+	for seed := range long.Amount[uint64](5, 20) {
 		s := newSite(seed, 40)
 		s.loss = 0.01
 		out := make(map[wire.NodeID]bool)

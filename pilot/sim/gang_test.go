@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -48,14 +49,12 @@ func TestGangs(t *testing.T) {
 	}
 }
 
-// TestGangNumbers checks the performance targets, with as many seeds as ZORILLA_GANG_SEEDS specifies. Each
-// seed takes a minute or more.
+// TestGangNumbers checks the performance targets, with one seed or as many as ZORILLA_GANG_SEEDS specifies.
+// Each seed takes a minute or more.
 func TestGangNumbers(t *testing.T) {
+	long.Require(t)
 	seeds, _ := strconv.ParseUint(os.Getenv("ZORILLA_GANG_SEEDS"), 10, 32)
-	if seeds == 0 {
-		t.Skip("ZORILLA_GANG_SEEDS is not set")
-	}
-	for seed := uint64(1); seed <= seeds; seed++ {
+	for seed := uint64(1); seed <= max(seeds, 1); seed++ {
 		if g := gang(t, sim.GangConfig{Nodes: 10_000, Free: 200, Want: 64, Seed: seed}); g.Granted != 64 || g.Messages > 250 || g.Ratio > 1.1 {
 			t.Errorf("seed %d: %d granted, %d messages, %.3f times the best", seed, g.Granted, g.Messages, g.Ratio)
 		}

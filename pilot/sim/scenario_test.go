@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -18,7 +19,7 @@ var update = flag.Bool("update", false, "rewrite the expected output of the scen
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	for _, name := range sim.Scenarios() {
-		if name == "starved" && os.Getenv("ZORILLA_SIM_LONG") == "" {
+		if name == "starved" && !long.Enabled() {
 			continue // it simulates ten hours
 		}
 		t.Run(name, func(t *testing.T) {

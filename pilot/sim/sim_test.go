@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -41,7 +41,7 @@ func skipIfShort(t *testing.T) {
 func TestSeeds(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	seeds := append([]uint64{36, 60}, load.Amount(nil, []uint64{1, 2, 3})...)
+	seeds := append([]uint64{36, 60}, long.Amount(nil, []uint64{1, 2, 3})...)
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -63,7 +63,7 @@ func TestNoBootAfterTheEnd(t *testing.T) {
 
 func TestSameDigestTwice(t *testing.T) {
 	t.Parallel()
-	cfg := sim.Config{Nodes: load.Amount(30, 100), Seconds: 60, Seed: 7}
+	cfg := sim.Config{Nodes: long.Amount(30, 100), Seconds: 60, Seed: 7}
 	a, b := run(t, cfg), run(t, cfg)
 	if d := cmp.Diff(a, b); d != "" {
 		t.Errorf("two runs with the same seed differ (-first +second):\n%s", d)
@@ -77,7 +77,7 @@ func TestSameDigestTwice(t *testing.T) {
 // Without faults, no worker is lost and none outlives its job.
 func TestNothingLostWithoutFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range load.Amount[uint64](2, 4) {
+	for seed := range long.Amount[uint64](2, 4) {
 		r := run(t, sim.Config{Nodes: 60, Seconds: 60, Seed: seed, Calm: true})
 		for _, j := range r.Jobs {
 			if j.Lost > 0 && j.Outcome == "ok" {
@@ -91,7 +91,7 @@ func TestNothingLostWithoutFaults(t *testing.T) {
 func TestSmallSessions(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
-	step := load.Amount[uint64](4, 1)
+	step := long.Amount[uint64](4, 1)
 	for seed := uint64(0); seed < 30; seed += step {
 		run(t, sim.Config{Nodes: 6 + int(seed), Seconds: 120, Seed: seed})
 	}
@@ -103,11 +103,12 @@ func TestFreshSeed(t *testing.T) {
 	run(t, sim.Config{Nodes: 60, Seconds: 90, Seed: uint64(time.Now().UnixNano())})
 }
 
-// TestSweep runs as many seeds as ZORILLA_SIM_SWEEP specifies.
+// TestSweep runs five seeds, or as many as ZORILLA_SIM_SWEEP specifies.
 func TestSweep(t *testing.T) {
+	long.Require(t)
 	n, err := strconv.ParseUint(os.Getenv("ZORILLA_SIM_SWEEP"), 10, 32)
 	if err != nil {
-		t.Skip("ZORILLA_SIM_SWEEP is not set to a number of seeds")
+		n = 5
 	}
 	for seed := range n {
 		run(t, sim.Config{Nodes: 40 + int(seed%5)*20, Seconds: 120, Seed: 1000 + seed})
@@ -118,7 +119,7 @@ func TestSweep(t *testing.T) {
 func TestSameDigestInAnotherProcess(t *testing.T) {
 	t.Parallel()
 	const child = "ZORILLA_SIM_DIGEST"
-	cfg := sim.Config{Nodes: load.Amount(30, 60), Seconds: 30, Seed: 11}
+	cfg := sim.Config{Nodes: long.Amount(30, 60), Seconds: 30, Seed: 11}
 	if os.Getenv(child) != "" {
 		fmt.Printf("digest %s\n", run(t, cfg).Digest)
 		return

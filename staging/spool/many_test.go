@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -23,9 +23,7 @@ func (s memoryStream) CloseWrite() error { return s.Close() }
 // All workers print a line and exit at the same moment, while the launcher is busy for a second. All lines
 // arrive, and refused workers do not flood the launcher with retries.
 func TestManyWorkers(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("set ZORILLA_LONG to run this test with 10,000 workers")
-	}
+	long.Require(t)
 	const workers = 10_000
 	ended, free := make(chan struct{}), make(chan struct{})
 	var streams, taken atomic.Int64

@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/oar"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/backends/testbed/queuetest"
 	"github.com/zorilla-grid/zorilla/gat"
 )
@@ -17,9 +18,7 @@ func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }
 
 func real(t *testing.T) queuetest.Harness {
 	t.Helper()
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	return queuetest.Harness{
 		Cluster: testbed.SharedCluster(t, testbed.Spec{Name: "oak", System: testbed.OAR, Nodes: 2, Shared: "/shared"}),
 		Backend: batch.New(oar.Dialect(), ssh.Backend{Agent: "none"}),

@@ -27,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 // Name is the host name of the CE.
@@ -45,9 +46,7 @@ type CE struct {
 
 // Each runs test in parallel for ARC 6 and ARC 7, each in a new grid. It skips t unless ZORILLA_LONG is set.
 func Each(t *testing.T, test func(*testing.T, *testbed.Grid, *CE)) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	for name, release := range map[string]string{"6": "bookworm", "7": "trixie"} {
 		t.Run(name, func(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 // Password is the password of alice.
@@ -42,9 +43,7 @@ var (
 // the server's jars. Call it before the hosts are started.
 func Require(t testing.TB) string {
 	t.Helper()
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	testbed.Require(t, "maven", "curl", "openssl", "python3")
 	return testbed.Maven(t, "eu.unicore", "uas-core", "3.0.0") // UNICORE 11.0.0
 }

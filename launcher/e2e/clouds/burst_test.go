@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -107,6 +108,34 @@ func TestBurst(t *testing.T) {
 		t.Errorf("want 400 tasks, some of them at the cluster:\n%.500s", table)
 	}
 	u.clean(4)
+}
+
+// While the cluster is full, an instance runs the sweep. Neither the instance nor the queued pilot remains.
+func TestSmokeBurst(t *testing.T) {
+	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
+	cluster := u.grid.Clusters[0]
+	free := cluster.Fill(t, time.Hour)
+	u.sites(fmt.Sprintf("after = \"1s\"\n[site.tulip]\nurl = %q", e2e.QueueURL(cluster)))
+
+	u.start("run --sites sites.toml --max-cost 5 --array 1-2", "echo {} at $ZORILLA_SITE >result").end(0)
+	for _, task := range []string{"1", "2"} {
+		got, err := os.ReadFile(filepath.Join(u.dir, "zorilla-last", "task-"+task, "result"))
+		if want := task + " at sky\n"; string(got) != want {
+			t.Errorf("task %s wrote %q (error %v), want %q", task, got, err, want)
+		}
+	}
+	if countEvents(u, func(s record.SiteChanged) bool { return s.Site == "tulip" && s.Submitted > 0 }) == 0 {
+		t.Error("no pilot was submitted to the cluster")
+	}
+
+	u.clean(1)
+	jobs, err := cluster.Jobs(t.Context())
+	if err != nil || strings.Contains(strings.Join(jobs, "\n"), "of alice") {
+		t.Errorf("the queue has %q (error %v), want no job of alice", jobs, err)
+	}
+	free()
+	cluster.NoLeftovers(t)
+	e2e.WantNoLocalLeftovers(t, u.events()[0].Run)
 }
 
 func TestSpotNotice(t *testing.T) {

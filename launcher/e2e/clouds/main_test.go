@@ -1,5 +1,5 @@
 // This suite runs the zorilla command against the emulated cloud of package ec2test. It compiles the
-// provider's client library, so it runs only with ZORILLA_LONG=1.
+// provider's client library, so it runs only through .ci/suites.
 package clouds_test
 
 import (
@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -65,15 +66,9 @@ type user struct {
 	wrap  []string // prefix of every command
 }
 
-func long(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("compiles for minutes; set ZORILLA_LONG=1 to run it")
-	}
-	t.Parallel()
-}
-
 func newUser(t *testing.T, faults ec2test.Faults, clusters ...testbed.Spec) *user {
-	long(t)
+	long.Require(t)
+	t.Parallel()
 	return userIn(t, testbed.Clusters(t, clusters...), faults)
 }
 

@@ -8,12 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 )
 
 // A pilot that GRAM starts downloads its executable from the public hub on an instance, and joins there.
 // When that instance dies, the run starts another instance and another pilot.
 func TestPublicHub(t *testing.T) {
-	long(t)
+	long.Require(t)
+	t.Parallel()
 	grid := gatekeeper.Grid(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 1})
 	u, head, ca := userIn(t, grid, ec2test.Faults{}), grid.Clusters[0].Head, gatekeeper.NewCA(t, "testbed")
 	gatekeeper.Start(t, head, ca)

@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 // TestSlurmRealRun has a second site, which must run no worker.
 func TestSlurmRealRun(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	b.WantRealRun(e2e.RealRun{
 		Sites: e2e.SiteOf(c, "") + fmt.Sprintf("[site.lab]\nurl = %q\n", b.URL(c.Grid().Plain)),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -58,9 +59,7 @@ func TestSilentPilotBehindFirewall(t *testing.T) {
 }
 
 func TestSilentPilotWithSlowSetup(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("takes about a minute: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", 0, 1)
 }
 

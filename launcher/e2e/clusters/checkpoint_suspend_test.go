@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 // TestCheckpointWhileLauncherIsSuspended lets a worker save its first checkpoint while the launcher is suspended, and then
 // kills the worker's host. When the launcher continues, the worker resumes from that checkpoint.
 func TestCheckpointWhileLauncherIsSuspended(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("waits for leases to expire; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	for _, name := range []string{"other site", "sites apart", "keep_data"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
@@ -21,9 +22,7 @@ import (
 // condorPool returns an HTCondor pool of two nodes whose hosts share no files.
 func condorPool(t *testing.T) (*testbed.Cluster, *e2e.Bench) {
 	t.Helper()
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	c := testbed.SharedCluster(t, testbed.Spec{Name: "cedar", System: testbed.Condor, Nodes: 2})
 	return c, e2e.NewBenchIn(t, c.Net)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -84,9 +85,7 @@ func TestGRAMWithOtherSites(t *testing.T) {
 }
 
 func TestGRAMJobManagers(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	g := newGramGrid(t, testbed.SGE)
 	g.runOn(g.sites("sge")+"cores = 2\nqueue = \"all.q\"\n", "plain", "aster1")
@@ -96,9 +95,7 @@ func TestGRAMJobManagers(t *testing.T) {
 // The token in a stolen copy of a job script admits no pilot once the job's own pilot has joined, or once
 // the job is cancelled.
 func TestGRAMStolenToken(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	g := newGramGrid(t, testbed.Slurm)
 	head := g.cluster.Head

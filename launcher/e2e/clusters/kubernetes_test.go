@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/kubernetes"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
@@ -25,9 +26,7 @@ func kubernetesSite(url string) string {
 }
 
 func TestKubernetes(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	const timeout = 3 * time.Minute
 	g := testbed.Clusters(t)
 	c := kubernetes.Start(t, g)

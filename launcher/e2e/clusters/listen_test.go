@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -29,9 +30,7 @@ func listenAt(address string) func(*runner.Config) {
 
 // A Slurm cluster with hub = "public" runs jobs with nothing but its scheduler's commands on the head node.
 func TestListenSlurm(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	testbed.Require(t)
 	t.Parallel()
 	c := testbed.Clusters(t, testbed.Spec{Name: "iris", System: testbed.Slurm, Nodes: 2}).Clusters[0]
@@ -122,9 +121,7 @@ func TestListenSlurm(t *testing.T) {
 
 // A GRAM site needs no second site if the launcher is the public hub.
 func TestListenGRAM(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	g := newGramGrid(t, testbed.Slurm)
 	address := net.JoinHostPort(g.Net.AddressFor(t, g.cluster.Head), "7420")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/kubernetes"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/backends/testbed/unicorex"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -20,9 +21,7 @@ import (
 // all four have a slot. The site "lab" provides only a public hub, in case UNICORE refuses a job on
 // its login node.
 func TestOneJobOnFourSystems(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	unicorex.Require(t)
 	g := testbed.Clusters(t,
 		testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/launcher/check"
@@ -30,9 +31,7 @@ func pollOAR(o *runner.Config) { o.Poll = oarPoll }
 
 // TestOAR makes whole runs on one real OAR cluster, whose hosts share their home directories.
 func TestOAR(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	t.Parallel()
 	c := testbed.SharedCluster(t, testbed.Spec{Name: "oak", System: testbed.OAR, Nodes: 2, Shared: "/home"})
 	for _, test := range []struct {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -66,9 +67,7 @@ func TestHostStoreSurvivesPilots(t *testing.T) {
 }
 
 func TestStoreOnSharedFileSystem(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("needs its own cluster; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	spec := e2e.Tulip()
 	spec.Shared = "/shared"
 	c, b := e2e.Cluster(t, spec)

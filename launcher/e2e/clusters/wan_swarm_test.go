@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -25,9 +26,7 @@ import (
 
 // TestWANSwarm sends files to three clusters, one of which can reach the others only through the launcher.
 func TestWANSwarm(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("needs nine hosts; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 2}, testbed.Place{Name: "west", Inner: 2}, testbed.Place{Name: "apart", Inner: 2})
 	east, west, apart := w.Sites[0], w.Sites[1], w.Sites[2]
 	w.SetPath(apart, east, testbed.Line{Loss: 1})
@@ -76,9 +75,7 @@ func TestWANSwarm(t *testing.T) {
 // TestWANSwarmOfManyPieces sends a file set that is large enough to use several importers, and to fetch
 // manifests from peers.
 func TestWANSwarmOfManyPieces(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("sends 270 MB to three hosts; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 3})
 	for _, h := range w.Sites[0].Inner {
 		h.Scratch(t, "/tmp", 1e9, false)
@@ -109,9 +106,7 @@ func TestWANSwarmOfManyPieces(t *testing.T) {
 // TestWANInputAtSite sends a directory that is at one site to workers at that site, at another site, and
 // on this machine.
 func TestWANInputAtSite(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("takes about a minute: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	t.Parallel()
 	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 2})
 	east, west := w.Sites[0], w.Sites[1]

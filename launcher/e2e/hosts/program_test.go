@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -153,7 +154,7 @@ func TestEndlessLine(t *testing.T) {
 	farm := testbed.Shared(t)
 	b := e2e.NewBench(t, farm)
 	size, bound := int64(256<<20), int64(160<<20)
-	if e2e.Long() {
+	if long.Enabled() {
 		size = 2 << 30
 	}
 	body := fmt.Sprintf("head -c %d /dev/zero | tr '\\0' x\n", size) + "while [ ! -e " + filepath.Join(b.Dir, "gate") + " ]; do sleep 0.05; done\n"

@@ -11,15 +11,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 )
 
 // TestEngines runs the scripts of testdata/engines and testdata/features on hosts where only a container engine can run
 // an image. The scripts get the variables of [TestFeatures], and the name of the engine in $ENGINE.
 func TestEngines(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle", "podman", "runc", "uidmap", "docker.io")
 	apptainer := testbed.Conda(t, "apptainer", "apptainer")
 	bin, image := e2e.BuildPrograms(t), e2e.DebianImage(t)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -20,9 +21,7 @@ import (
 // TestFeatures runs each script of testdata/features at each level of sandbox, in a container, and in both. The scripts
 // get the flags for that in $FLAGS, the level and the image in $LEVEL and $IMAGE, and the host's address in $HOST.
 func TestFeatures(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("slow; set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle")
 	b := sandboxHosts(t)
 	bin, debian := e2e.BuildPrograms(t), e2e.DebianImage(t)

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -32,9 +33,7 @@ import (
 // requireImageTools skips the test unless slow tests are wanted, and gives it an empty cache.
 func requireImageTools(t *testing.T, debianPackages ...string) {
 	t.Helper()
-	if !e2e.Long() {
-		t.Skip("set ZORILLA_LONG to test images with real tools")
-	}
+	long.Require(t)
 	testbed.Require(t, append(debianPackages, "busybox-static")...)
 	finder := binary.New(binary.Options{}) // builds the pilot before Go's cache is hidden
 	t.Cleanup(func() { finder.Close() })

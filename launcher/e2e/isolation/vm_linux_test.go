@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -19,8 +20,9 @@ import (
 // buildGuests returns the paths of the two images of testdata/vm-guests.sh. They are cached for later tests.
 func buildGuests(t *testing.T) (tiny, debian string) {
 	t.Helper()
-	if !e2e.Long() || runtime.GOARCH != "amd64" {
-		t.Skip("set ZORILLA_LONG to boot virtual machines on an amd64 host")
+	long.Require(t)
+	if runtime.GOARCH != "amd64" {
+		t.Skip("needs an amd64 host")
 	}
 	testbed.Require(t, "qemu-system-x86", "qemu-utils", "ovmf", "busybox-static", "syslinux", "syslinux-common", "mtools", "dosfstools",
 		"e2fsprogs", "fdisk", "cpio", "kmod", "xz-utils", "python3-cloudpickle")

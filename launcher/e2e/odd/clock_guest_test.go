@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -24,9 +25,7 @@ import (
 // A guest joins and returns results, although its clock is past the token's expiry, or before the start of the
 // session's certificates.
 func TestGuestWithWrongClock(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("compiles another pilot and the standard library: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	if enter.ExpectedSandbox() != wire.SandboxFull {
 		t.Skip("a guest needs user namespaces and Landlock")
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -109,9 +110,7 @@ func skewedPilot(t *testing.T) string {
 // single host. All of them join, serve the input to each other, run for longer than their lease, and
 // return their output.
 func TestWrongClocks(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("compiles another pilot and the standard library: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	const lease = 15 * time.Second
 	plain := c.Grid().Plain

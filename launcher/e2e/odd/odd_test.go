@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -83,9 +84,7 @@ chmod 777 /dev/shm`},
 // with the same. The first has no hub, because a hub runs at low priority, and an emulated hub would get
 // too little CPU time on a busy machine.
 func TestOtherArchitecture(t *testing.T) {
-	if !e2e.Long() {
-		t.Skip("compiles another pilot and the standard library: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	t.Parallel()
 	net := testbed.OddHosts(t, testbed.AArch64(t, "arm"), testbed.Oddity{Name: "same"})
 	b := e2e.NewBenchIn(t, net.Net)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -154,7 +155,7 @@ func TestHubRespectsBandwidthLimit(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	size, most := int64(8e6), int64(4e6)
-	if e2e.Long() {
+	if long.Enabled() {
 		size, most = 500e6, 25e6
 	}
 	began := time.Now()

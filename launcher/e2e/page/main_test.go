@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -25,9 +26,7 @@ func TestMain(m *testing.M) { e2e.Main(m) }
 // requireBrowser skips the test unless the suite was asked for.
 func requireBrowser(t testing.TB) {
 	t.Helper()
-	if !e2e.Long() {
-		t.Skip("needs Chromium: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	testbed.Require(t, "chromium", "fonts-inter", "fonts-dejavu-core", "python3")
 }
 

@@ -39,6 +39,26 @@ func (b *browser) eachView(run string) {
 	}
 }
 
+// The page follows a sweep on an SSH host to its end, and then shows each view.
+func TestSmokePage(t *testing.T) {
+	requireBrowser(t)
+	grid := testbed.Clusters(t)
+	u := newUser(t, grid.Net, fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\nslots = 2\n", grid.Plain.User, grid.Plain.Addr))
+	script := e2e.GateScript + `echo "{\"loss\": $1}"`
+	if err := os.WriteFile(filepath.Join(u.Dir, "gated.sh"), []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	r := u.start("--grid", "x=1,2,3,4", "sh", "gated.sh", "{x}")
+	u.await("text('.counts').includes('2 running')")
+	u.OpenGates()
+	u.wait(r, 0)
+	u.await("text('.counts').includes('4 done')")
+	u.eachView(r.name)
+
+	u.WantClean(r.name)
+}
+
 func TestSweepWithKilledHost(t *testing.T) {
 	requireBrowser(t)
 	grid := testbed.Clusters(t, testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 3, Shared: "/shared"})

@@ -1,5 +1,5 @@
-// This suite runs real distributed programs across two sites behind firewalls. It runs only with
-// ZORILLA_LONG=1.
+// This suite runs real distributed programs across two sites behind firewalls. It runs only through
+// .ci/suites.
 package talk_test
 
 import (
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -28,9 +29,7 @@ type world struct {
 }
 
 func newWorld(t testing.TB, slots int) world {
-	if _, test := t.(*testing.T); test && !e2e.Long() {
-		t.Skip("takes minutes; set ZORILLA_LONG=1 to run it")
-	}
+	long.Require(t)
 	env := testbed.Conda(t, "parallel", "python=3.12", "pytorch=*=cpu_generic*", "distributed", "ray-core", "numpy")
 	w, b, sites := e2e.TwoSites(t, slots)
 	return world{b, w, fmt.Sprintf("[defaults]\nsetup = ['export PATH=%s/bin:$PATH OMP_NUM_THREADS=1']\n%s", env, sites)}

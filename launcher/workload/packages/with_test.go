@@ -27,6 +27,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -265,9 +266,7 @@ func TestAddCondaFromLockFiles(t *testing.T) {
 
 // Each tool resolves packages for the hosts, not for this machine.
 func TestEnvironmentsCondaTools(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	tools := map[string]string{"micromamba": realMicromamba(t)}
 	for _, name := range []string{"mamba", "conda", "pixi"} {
 		path, err := exec.LookPath(name)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -50,7 +50,7 @@ func run(t *testing.T, tr *vivaldisim.Trial, targets ...target) {
 func TestQuality(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	for seed := range load.Amount[uint64](1, 2) {
+	for seed := range long.Amount[uint64](1, 2) {
 		run(t, vivaldisim.New(vivaldisim.Synthetic(120, seed), vivaldisim.Options{Seed: seed}),
 			target{30, 0.10, 0.80}, target{60, 0.065, 0.97})
 	}

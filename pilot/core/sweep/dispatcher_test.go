@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -336,7 +336,7 @@ func TestClaimedResults(t *testing.T) {
 // TestFaults runs sweeps under random faults. Messages are lost, duplicated and reordered. Pilots die,
 // forget the job, or are disconnected for a while. Fetching results sometimes fails.
 func TestFaults(t *testing.T) {
-	for seed := range load.Amount[uint64](24, 60) {
+	for seed := range long.Amount[uint64](24, 60) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		const tasks = 400
 		w := newWorld(t, sweep.Spec{Tasks: tasks, Inputs: seed%3 == 0})

@@ -3,7 +3,6 @@ package guest_test
 import (
 	"context"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
 )
 
@@ -23,9 +23,7 @@ rm /etc/apt/sources.list`
 
 // TestRealGuest boots the user-data under the real systemd, cloud-init and sshd.
 func TestRealGuest(t *testing.T) {
-	if os.Getenv("ZORILLA_LONG") == "" {
-		t.Skip("builds and boots Debian, which takes minutes: set ZORILLA_LONG=1")
-	}
+	long.Require(t)
 	for _, c := range []struct{ name, release, setup string }{
 		{"Debian 13", "trixie", "test ! -e /usr/sbin/nft"},
 		{"Debian 12", "bookworm", "test ! -e /usr/sbin/nft"},

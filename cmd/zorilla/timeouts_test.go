@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/rogpeppe/go-internal/txtar"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+)
+
+// waitTimeout limits each wait in a script.
+const waitTimeout = 2 * time.Minute
+
+// scriptTimeout returns the timeout of a whole script on an idle machine. It limits the built-in commands exec
+// and wait, which testscript cannot time out one by one.
+func scriptTimeout() time.Duration { return long.Amount(4*time.Minute, 12*time.Minute) }
+
+// watchScript ends the processes of the script in the directory work after a timeout, so that the script fails
+// at the line that hangs and the next script can run. Time counts more slowly while the machine is busy.
+// Go programs print their goroutines before they end. The function stop ends the watch.
+func watchScript(work string, timeout time.Duration, report func(format string, args ...any)) (stop func()) {
+	const interval = time.Second
+	ctx, cancel := context.WithCancel(context.Background())
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		tick := time.Tick(interval)
+		for left := timeout; ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick:
+			}
+
+			if left <= 0 {
+				killLeftovers(work)
+				continue
+			}
+			left -= time.Duration(float64(interval) / load.Factor())
+			if left <= 0 {
+				report("the script has not ended after %v; its processes:\n%s", timeout, strings.Join(leftoverProcesses(work), "\n"))
+				signalLeftovers(work, syscall.SIGQUIT)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
+// killLeftovers kills the local processes that a failed script has left running, such as a session.
+func killLeftovers(work string) { signalLeftovers(work, os.Kill) }
+
+func signalLeftovers(work string, signal os.Signal) {
+	for _, line := range leftoverProcesses(work) {
+		pid, err := strconv.Atoi(strings.Fields(line)[0])
+		if err != nil {
+			continue
+		}
+		if p, err := os.FindProcess(pid); err == nil {
+			p.Signal(signal)
+			p.Release()
+		}
+	}
+}
+
+// cmdUntil implements "until LINE", which waits until a shell command succeeds on this machine.
+func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: until LINE")
+	}
+	poll(ts, func() bool { return ts.Exec("sh", "-c", args[0]) == nil })
+}
+
+// poll waits until met returns true, and fails the script after a timeout. The long suites get more time,
+// because they wait for real leases to expire.
+func poll(ts *testscript.TestScript, met func() bool) {
+	timeout := long.Amount(waitTimeout, 8*time.Minute)
+	late := load.After(timeout)
+	for pause := 50 * time.Millisecond; !met(); pause = min(2*pause, time.Second) {
+		select {
+		case <-time.After(pause):
+		case <-late:
+			ts.Fatalf("the condition was not met within %v", timeout)
+		}
+	}
+}
+
+func TestWatchdogEndsHungScript(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("finds the script's processes in /proc")
+	}
+	work := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "trap '' QUIT; sleep 120; echo survived")
+	cmd.Dir = work
+	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+filepath.Join(work, ".state"))
+
+	reports := 0
+	stop := watchScript(work, time.Nanosecond, func(string, ...any) { reports++ })
+	_, err := cmd.Output()
+	stop()
+	if err == nil || reports != 1 {
+		t.Errorf("the command ended with the error %v after %d reports, want an error and one report", err, reports)
+	}
+}
+
+// A script polls with the commands until and await, which have timeouts, and not with a shell loop.
+func TestNoEndlessPolling(t *testing.T) {
+	t.Parallel()
+	loop := regexp.MustCompile(`(?m)^(\[\S+\] )*(! )?exec (ba)?sh .*\b(until|while)\b.*\bsleep\b.*`)
+	err := filepath.WalkDir("testdata", func(path string, _ os.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".txt" {
+			return err
+		}
+		script, err := txtar.ParseFile(path)
+		if err == nil && loop.Match(script.Comment) {
+			t.Errorf("%s: this wait has no timeout; use until or await:\n%s", path, loop.Find(script.Comment))
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
