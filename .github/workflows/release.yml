@@ -15,8 +15,8 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false, fetch-depth: 0}
       - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x"}
-      - run: go test ./...
+        with: {go-version: "1.26.x", check-latest: true}
+      - run: go test -timeout 30m ./...
       - run: go run ./cmd/zorilla-release dist --out "$RUNNER_TEMP/dist"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "$RUNNER_TEMP"/dist/*
         env: {GH_TOKEN: "${{ github.token }}"}

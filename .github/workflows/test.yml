@@ -13,17 +13,20 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x"}
+        with: {go-version: "1.26.x", check-latest: true}
       - run: go vet ./...
       - run: GOOS=windows go vet ./...
-      - run: go test -race ./...
+      - run: go test -timeout 30m ./... # the job daemons also uses the race detector
   daemons:
     runs-on: ubuntu-latest
-    container: debian:12
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+      # The testbed creates namespaces and mounts. Its overlays cannot be stored on the container's own
+      # overlay, so they need volumes. Orphaned processes need a process 1 that reaps them.
+      options: --privileged --init --volume /root --volume /tmp
     steps:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
-      - uses: actions/setup-go@v5
-        with: {go-version: "1.26.x"}
-      - run: apt-get update && apt-get install -y git gcc libc6-dev
-      - run: .ci/run
+      - uses: ./.github/actions/testbed
+        with: {run: .ci/run}
