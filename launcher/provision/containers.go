@@ -23,7 +23,10 @@ func (containerKind) traits(site *sites.Site) Traits {
 }
 
 func (containerKind) size(r *sites.PilotRequest, job sizing) {
+	// Most users may not list the nodes, which are often small. A pod for one worker fits if any pod does.
+	job.node.cores = max(1, job.Cores)
 	queueKind{}.size(r, job)
+
 	r.Image = cmp.Or(job.Image, r.Site.Image)
 	r.Cores = cmp.Or(r.Cores, r.Slots, job.Cores, 1) // without a request, a pilot would offer all cores of its node
 	r.Exclusive = false                              // a job script may ask for whole nodes

@@ -36,6 +36,7 @@ func TestQueueSize(t *testing.T) {
 		{"cores are set and enough", sites.Site{Kind: slurm, Cores: 16}, sites.Needs{Workers: 4}, 1, 16, false},
 		{"pilots are set", sites.Site{Kind: slurm, Pilots: 2}, sites.Needs{Workers: 40}, 2, 0, false},
 		{"whole nodes", sites.Site{Kind: slurm, Exclusive: true}, sites.Needs{Workers: 40}, 0, 0, false},
+		{"pods", sites.Site{Kind: gat.Kind{Queue: "k8s", Containers: true}}, sites.Needs{Workers: 20, Cores: 2}, 20, 2, true},
 		{"no queue", sites.Site{}, sites.Needs{Workers: 40}, 0, 0, false},
 	} {
 		got := requestFor(c.site, c.needs)
