@@ -28,6 +28,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -48,6 +49,7 @@ type world struct {
 	run      *record.Dir
 	polls    *record.PollStore
 	emitter  *record.Emitter
+	provider cloudtest.Provider
 	machines gatmem.Backend
 	queues   map[string]*scheduler
 	hosts    []*hosttest.Host
@@ -141,7 +143,7 @@ func (w *world) hostSite(name string) (*sites.Site, *hosttest.Host) {
 }
 
 func (w *world) backends() []gat.Backend {
-	return []gat.Backend{w.machines, queueBackend{w, "queue", queueKind}, queueBackend{w, "noshell", noShellKind}, new(provider)}
+	return []gat.Backend{w.machines, queueBackend{w, "queue", queueKind}, queueBackend{w, "noshell", noShellKind}, &w.provider}
 }
 
 // start creates the provisioner, adds the sites and waits until all goroutines are blocked.
