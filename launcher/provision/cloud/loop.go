@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 
 // firewallCheckInterval is how often the firewall is compared with this machine's address while logins fail.
@@ -132,7 +131,7 @@ func (s *Renter) list(ctx context.Context) bool {
 
 func (s *Renter) listed(l iaas.Listing) {
 	s.update(func(time.Time) {
-		s.epoch = l.Now.Add(-clock.Now())
+		s.epoch = l.Now.Add(-s.uptime())
 		s.plan.Listed(l)
 	})
 	s.record(l.Resources...)

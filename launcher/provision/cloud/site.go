@@ -85,6 +85,7 @@ type Renter struct {
 	Options
 	config  *sites.Site
 	account *Account
+	uptime  func() time.Duration // [clock.Now]; tests replace it, because it ignores the fake time of synctest
 	wake    chan struct{}
 	running sync.Mutex // serializes Start, Loop and Finish
 	grows   atomic.Bool
@@ -111,7 +112,7 @@ type Renter struct {
 	plan        *budget.Planner
 	limit       iaas.Money // the spending cap that the user has approved for the site
 	costIsFinal bool       // Finish has tried to remove all instances
-	epoch       time.Time  // the provider's time at which clock.Now was 0
+	epoch       time.Time  // the provider's time at which uptime was 0
 	hub         hub
 	loginFailed bool      // a login to an instance has failed
 	reached     time.Time // when an instance that does not run the hub last responded
@@ -123,6 +124,7 @@ func (a *Account) NewRenter(o Options) *Renter {
 		Options:   o,
 		config:    o.Request.Site,
 		account:   a,
+		uptime:    clock.Now,
 		wake:      make(chan struct{}, 1),
 		orders:    make(map[*budget.Order]*order),
 		entries:   make(map[string]int),
@@ -138,7 +140,7 @@ func (a *Account) NewRenter(o Options) *Renter {
 func (s *Renter) locked(f func(now time.Time)) {
 	s.account.mu.Lock()
 	defer s.account.mu.Unlock()
-	f(s.epoch.Add(clock.Now()))
+	f(s.epoch.Add(s.uptime()))
 	s.grows.Store(s.plan != nil && s.plan.MayGrow())
 }
 
@@ -195,7 +197,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 		return err
 	}
 	s.client.account = l.Account
-	epoch := l.Now.Add(-clock.Now())
+	epoch := l.Now.Add(-s.uptime())
 	for _, text := range warningsOf(cat) {
 		s.warn(text)
 	}

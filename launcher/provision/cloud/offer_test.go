@@ -1,0 +1,85 @@
+package cloud
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+)
+
+// The cap holds only if the planner knows the whole price of each type.
+func TestOfferedTypesAndPrices(t *testing.T) {
+	const price, address, disk = 10000, 1000, 31 // the disk has 10 GiB for the image and 21 for scratch space
+	catalogue := iaas.Catalogue{
+		Images: map[string]iaas.Image{"amd64": {ID: "image", GiB: 10}},
+		Fees:   iaas.Fees{Address: address, Disk: 1},
+		Types: []iaas.Type{
+			{Name: "plain", Arch: "amd64", Cores: 2, Price: price},
+			{Name: "special", Arch: "amd64", Cores: 2, Price: price, Special: true},
+			{Name: "gpu", Arch: "amd64", Cores: 2, Price: price, GPUs: 1},
+			{Name: "arm", Arch: "arm64", Cores: 2, Price: price},
+			{Name: "unpriced", Arch: "amd64", Cores: 2},
+		},
+	}
+
+	for _, c := range []struct {
+		settings sites.Cloud
+		name     string
+		hourly   iaas.Money
+	}{
+		{sites.Cloud{}, "plain", price + address + disk},
+		{sites.Cloud{Rules: iaas.Rules{Private: true}}, "plain", price + disk},
+		{sites.Cloud{Types: []string{"special", "arm", "unpriced"}}, "special", price + address + disk},
+		{sites.Cloud{Types: []string{"plain"}, Price: 2 * price}, "plain", 2*price + address + disk},
+	} {
+		o, err := new(Account).offerOf(&sites.PilotRequest{Site: &sites.Site{Cloud: c.settings}}, catalogue)
+		must(t, err)
+
+		want := []budget.Type{{Name: c.name, Arch: "amd64", Cores: 2, Workers: 2, Hourly: c.hourly}}
+		if diff := cmp.Diff(want, o.config.Types); diff != "" {
+			t.Errorf("types for %+v (-want +got):\n%s", c.settings, diff)
+		}
+	}
+}
+
+// An instance whose launcher has died shuts down when the leases of its agents end.
+func TestLeaseIsLimitedToIdleTime(t *testing.T) {
+	for _, role := range []wire.Role{wire.RoleHub, wire.RolePilot} {
+		for idle, want := range map[time.Duration]time.Duration{0: defaultIdle, time.Minute: time.Minute, 2 * time.Hour: time.Hour} {
+			rec := boot.Record{Role: role, Lease: boot.Duration(time.Hour)}
+			Configure(&rec, &sites.Site{Cloud: sites.Cloud{Idle: idle}})
+			if got := time.Duration(rec.Lease); got != want {
+				t.Errorf("lease of a %v with idle time %v: got %v, want %v", role, idle, got, want)
+			}
+		}
+	}
+}
+
+func TestLimitsReachThePlanner(t *testing.T) {
+	catalogue := iaas.Catalogue{Types: []iaas.Type{{Arch: "amd64", Cores: 1, Price: 1}}, Fees: iaas.Fees{Out: 9}}
+	account := &Account{Idle: time.Hour, Job: Workload{Wanted: sites.Wanted{Walltime: time.Hour}}}
+	site := &sites.Site{Cloud: sites.Cloud{MaxCost: iaas.Dollar, Idle: time.Minute}}
+	o, err := account.offerOf(&sites.PilotRequest{Site: site, Pilots: 5, MaxWorkers: 3}, catalogue)
+	must(t, err)
+
+	want := budget.Config{
+		Types:       o.config.Types,
+		Fees:        catalogue.Fees,
+		Cap:         iaas.Dollar,
+		Instances:   5,
+		Workers:     3,
+		Lifetime:    time.Hour + lifetimeMargin,
+		MinLifetime: time.Hour + bootTime,
+		Idle:        time.Minute,
+		Linger:      true,
+	}
+	if diff := cmp.Diff(want, o.config); diff != "" {
+		t.Errorf("configuration (-want +got):\n%s", diff)
+	}
+}
