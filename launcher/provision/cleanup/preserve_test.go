@@ -1,0 +1,197 @@
+package cleanup_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+)
+
+// another creates a second run in the same state directory. The caller must close it.
+func (r *deadRun) another(header record.Header) *record.Dir {
+	state, err := record.OpenState(r.opts.State)
+	must(r.t, err)
+	header.Run = "bbbbbbbb"
+	run, err := state.Create(header)
+	must(r.t, err)
+	return run
+}
+
+// The sites of such a sweep still run its tasks and hold their results.
+func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		h := r.site("mem", "lab")
+		r.dir("lab", "", h)
+		dir, keys := r.run.Path, new(record.Keys)
+		must(t, keys.Save(dir))
+		must(t, keys.Add(r.run.Name, record.SavedSweep{}))
+
+		if report := r.gc(); len(report.Alone) != 1 || len(h.Sessions()) != 1 {
+			t.Fatalf("got %+v and the directories %q, want the sweep to be skipped", report, h.Sessions())
+		}
+
+		r.opts.Runs = []string{string(session)}
+		r.wantGC(1, 0)
+		wantEmpty(t, h)
+		if _, err := record.ReadKeys(dir); err == nil {
+			t.Error("the keys of the sweep were not removed")
+		}
+	})
+}
+
+func TestRunningSessionIsNotCleanedByName(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		defer r.run.Close()
+		h := r.site("mem", "lab")
+		r.dir("lab", "", h)
+
+		r.opts.Runs = []string{r.run.Name}
+		if _, err := cleanup.Run(t.Context(), r.opts); err == nil || len(h.Sessions()) != 1 {
+			t.Errorf("got %v and the directories %q, want an error and one directory", err, h.Sessions())
+		}
+	})
+}
+
+func TestCacheRemainsWhileAnyRunIsActive(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		head, node := r.site("mem", "lab"), r.newHost("node")
+		head.Behind = map[string]*gatmem.Machine{"node": node.Machine}
+		r.made(record.Resource{Site: "lab", Host: "node", Kind: record.KindFiles, Details: record.Details{Path: "/scratch/files", Keep: true, Cache: true}})
+
+		active := r.another(record.Header{})
+		if report := r.gc(); len(report.Emptied) > 0 || node.Calls(gat.OpRun) > 0 {
+			t.Errorf("beside an active run: got %+v, want no removal", report)
+		}
+		active.Close()
+
+		node.Fault(gat.OpRun, 1, gatmem.Fail(gat.Permanent, "no"))
+		if _, err := cleanup.Run(t.Context(), r.opts); err == nil {
+			t.Error("a failed removal was not reported")
+		}
+		if report := r.gc(); len(report.Emptied) != 1 || head.Calls(gat.OpRun) > 0 {
+			t.Errorf("got %+v, want the cache emptied on the inner host only", report)
+		}
+	})
+}
+
+func TestResultsRemainAfterFailedFetch(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		listStatus, tarStatus int
+		archive               string
+	}{
+		"listing fails":    {listStatus: 1},
+		"unreadable files": {tarStatus: 2},
+		"damaged archive":  {archive: "garbage"},
+	} {
+		for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
+			t.Run(name+" "+string(kind), func(t *testing.T) {
+				inBubble(t, func(t *testing.T, r *deadRun) {
+					r.site("mem", "lab").Install("/bin/sh", func(_ context.Context, p *gatmem.Proc) int {
+						script := p.Args[2]
+						if strings.HasPrefix(script, gat.RemoveScript) {
+							t.Error("the only copy of the results was removed")
+						}
+						if strings.Contains(script, "exec tar") {
+							fmt.Fprint(p.Stdout, c.archive)
+							return c.tarStatus
+						}
+						fmt.Fprintln(p.Stdout, sessiondir.FinishedPrefix+"0")
+						return c.listStatus
+					})
+					r.made(record.Resource{Site: "lab", Kind: kind, Details: record.Details{Path: "/scratch/results"}})
+					r.opts.Decide = func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Fetch }
+					out := r.run.Ledger.Header().Out
+
+					r.wantGC(0, 1)
+					if entries, err := os.ReadDir(out); err != nil || len(entries) > 0 {
+						t.Errorf("the output directory has %v (%v), want no partial copy", entries, err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestIncompleteCleanupRemainsInLedger(t *testing.T) {
+	t.Parallel()
+	const found = "base /scratch\nend\n"
+	for name, outputs := range map[string]map[string]string{
+		"search cut off":  {host.FindScript: ""},
+		"cleanup cut off": {host.FindScript: found, host.CleanScript: ""},
+		"process remains": {host.FindScript: found, host.CleanScript: "left process 7\nend\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *deadRun) {
+				r.site("mem", "lab").Install("/bin/sh", func(_ context.Context, p *gatmem.Proc) int {
+					fmt.Fprint(p.Stdout, outputs[p.Args[2]])
+					return 0
+				})
+				r.planned(record.Resource{Site: "lab", Kind: record.KindDir})
+				r.wantGC(0, 1)
+			})
+		})
+	}
+}
+
+func TestJobThatCannotBeCancelledRemainsInLedger(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		h := r.site("noshell", "gram")
+		r.made(record.Resource{Site: "gram", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(r.submit(h, "ours"))}}})
+		h.Fault(gat.OpCancel, -1, gatmem.Fail(gat.Permanent, "no"))
+		r.wantGC(0, 1)
+	})
+}
+
+// Several machines may share the state directory. A local path or process ID means nothing on the others.
+func TestLocalSiteOfAnotherMachine(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		r.run.Close()
+		r.run = r.another(record.Header{On: &record.MachineID{Name: "another.invalid"}})
+		r.opts.Backends = []gat.Backend{hosttest.Backend{Backend: r.machines, Scheme: "mem", SiteKind: gat.Kind{Here: true}}}
+		h := r.site("mem", "here")
+		r.dir("here", "", h)
+
+		if report := r.gc(); len(report.Elsewhere) != 1 {
+			t.Errorf("got %+v, want a run that may still be active", report)
+		}
+
+		<-time.After(100 * 365 * 24 * time.Hour) // the run's files have times from the real clock
+		r.wantGC(0, 1)
+		if n := h.Calls(gat.OpRun); n > 0 {
+			t.Errorf("%d commands ran on this machine, want none", n)
+		}
+	})
+}
+
+// An unconfirmed entry names the session's directory if it is local, and otherwise the site's scratch
+// directory. That path may exist on this machine too.
+func TestUnconfirmedDirectoryOnThisMachine(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		scratch := t.TempDir()
+		own, other := filepath.Join(scratch, sessiondir.Name(session)), filepath.Join(scratch, "other")
+		must(t, os.Mkdir(own, 0o700))
+		must(t, os.Mkdir(other, 0o700))
+		r.site("mem", "here")
+		r.site("mem", "lab")
+		r.planned(record.Resource{Site: "here", Kind: record.KindDir, Local: true, Details: record.Details{Path: own}})
+		r.planned(record.Resource{Site: "here", Kind: record.KindPilot, Local: true, Details: record.Details{Path: other}})
+		r.planned(record.Resource{Site: "lab", Kind: record.KindDir, Details: record.Details{Path: scratch}})
+
+		r.wantGC(3, 0)
+		if entries, err := os.ReadDir(scratch); len(entries) != 1 || entries[0].Name() != "other" {
+			t.Errorf("the scratch directory has %v (%v), want only the other directory", entries, err)
+		}
+	})
+}
