@@ -53,7 +53,14 @@ func TestPark(t *testing.T) {
 	if want := []string{"task-10/stdout", "task-11/stdout", "worker-3-1/result"}; !slices.Equal(got, want) {
 		t.Errorf("%s contains %q, want %q", place, got, want)
 	}
-	for path, want := range map[string]bool{place: true, "/home/me/x": false, "/results-abcd2345/../parked-abcd2345": false} {
+	for path, want := range map[string]bool{
+		place:                                  true,
+		"/home/me/x":                           false,
+		"/home/me/parked-abcd2345":             false,
+		"/results-abcd2345/job/x":              false,
+		"/results-abcd2345/../parked-abcd2345": false,
+		"/results-abcd2345/job/link/../parked-abcd2345": false,
+	} {
 		if got := sessiondir.IsPlace(path, session); got != want {
 			t.Errorf("IsPlace(%q) = %v", path, got)
 		}
