@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -243,4 +244,25 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 		t.Errorf("%v: %s", err, out.String())
 	}
 	return out.String()
+}
+
+func TestRemoveExceptMounts(t *testing.T) {
+	if !inMountNamespace(t) {
+		return
+	}
+	s := fixture{t, t.TempDir()}
+	s.write("archive/file")
+	s.write("tree/more")
+	s.bind("tree/data")
+	defer unix.Unmount(s.path("tree/data"), unix.MNT_DETACH)
+
+	if err := RemoveExceptMounts(s.path("tree")); !errors.Is(err, ErrMounted) {
+		t.Errorf("got %v, want ErrMounted", err)
+	}
+	if _, err := os.Stat(s.path("tree/data/file")); err != nil {
+		t.Errorf("the file system was unmounted or emptied: %v", err)
+	}
+	if _, err := os.Stat(s.path("tree/more")); err == nil {
+		t.Error("the file beside the mount was not removed")
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -50,20 +51,15 @@ func RemoveExceptMounts(path string) error {
 	}
 	defer dir.Close()
 	r := remover{mounts: newMountDetector(), keepMounts: true}
-	r.remove(int(dir.Fd()), filepath.Base(path), path, 0)
-	return r.leftover.err()
+	return r.removeTree(dir, filepath.Base(path))
 }
 
 // RemoveIn removes name in an open directory as [Remove] does.
 func RemoveIn(dir *os.File, name string) error { return removeIn(dir, name, newMountDetector()) }
 
 func removeIn(dir *os.File, name string, v mountDetector) error {
-	if name == "." || name == ".." || filepath.Base(name) != name {
-		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrInvalid}
-	}
 	r := remover{mounts: v}
-	r.remove(int(dir.Fd()), name, filepath.Join(dir.Name(), name), 0)
-	return r.leftover.err()
+	return r.removeTree(dir, name)
 }
 
 // A remover removes one tree. It refers to each directory by descriptor, so that replacing an element of a
@@ -75,6 +71,18 @@ type remover struct {
 	deep     []string // directories moved from below maxDepth into the top directory
 
 	keepMounts bool // do not try to unmount
+}
+
+// removeTree removes name from dir. It refuses a name that does not refer to an entry of dir, such as ".."
+// or "/".
+func (r *remover) removeTree(dir *os.File, name string) error {
+	isEntry := name != "" && name != "." && name != ".." && !strings.Contains(name, "/")
+	if !isEntry {
+		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrInvalid}
+	}
+
+	r.remove(int(dir.Fd()), name, filepath.Join(dir.Name(), name), 0)
+	return r.leftover.err()
 }
 
 // remove removes name from dir, and reports whether it is gone. The path is used in errors.
