@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -168,7 +169,8 @@ func (v *Preview) Close() error {
 	}
 	slices.Sort(v.dirs)
 	for _, dir := range slices.Backward(v.dirs) {
-		os.Remove(dir) // succeeds only if the directory is empty
+		// Unlike os.Remove, this spares a file that has taken the directory's place.
+		syscall.Rmdir(dir) //nolint:errcheck // succeeds only if the directory is empty
 	}
 	v.shown = nil
 	v.written.file.Close() // closing a nil file is harmless
