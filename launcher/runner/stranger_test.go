@@ -1,0 +1,170 @@
+//go:build unix
+
+package runner
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/backends/local"
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A stranger is a member of a real session that has no part in any job. It knows the jobs' IDs, as all
+// members do.
+type stranger struct {
+	t        *testing.T
+	runner   *Runner
+	endpoint *transport.Endpoint
+}
+
+func (s *stranger) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func newStranger(t *testing.T) *stranger {
+	s, dir := &stranger{t: t}, t.TempDir()
+	r, err := Up(context.WithoutCancel(t.Context()), Config{
+		Name:      "test", // a named session saves its certificate authority
+		SelfPilot: true,
+		Sites:     []*sites.Site{sites.LocalSite()},
+		Access:    sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir},
+		State:     filepath.Join(dir, "state"),
+	})
+	s.must(err)
+	t.Cleanup(func() { r.Down(true) })
+
+	authority, err := ca.ParseAuthority(r.keys.Authority)
+	s.must(err)
+	s.runner, s.endpoint = r, hostile.Connect(t, authority, r.session.Endpoint, nil)
+	r.agent.Swarms().AddSites(t.Context(), []wire.SiteRate{{Site: "hostile"}}) // swarms refuse unknown sites anyway
+	return s
+}
+
+// during calls attack while the program of a job with checkpoints runs. The job must then succeed.
+func (s *stranger) during(job workload.Job, attack func(wire.JobID)) {
+	dir := s.t.TempDir()
+	pipe := filepath.Join(dir, "pipe")
+	s.must(syscall.Mkfifo(pipe, 0o600))
+	job.App, job.Args, job.Runtime = "cat", []string{pipe}, "command"
+	job.Workers, job.Checkpoint, job.Out = 1, []string{"state"}, filepath.Join(dir, "out")
+
+	ended, running := make(chan Result, 1), make(chan *os.File, 1)
+	go func() { ended <- s.runner.RunJob(s.t.Context(), job, Options{}, Stopper{}) }()
+	go func() {
+		f, _ := os.OpenFile(pipe, os.O_WRONLY, 0) // blocks until the program opens the pipe
+		running <- f
+	}()
+
+	select {
+	case result := <-ended:
+		s.t.Fatalf("the job ended early: %+v", result)
+	case f := <-running:
+		attack(s.runner.jobs.all()[0].jobID)
+		s.must(f.Close())
+	}
+	s.must((<-ended).Err)
+}
+
+// wantNoReply checks that the launcher ends a stream without answering its request.
+func (s *stranger) wantNoReply(kind wire.StreamKind, request any) {
+	s.t.Helper()
+	stream, err := s.endpoint.OpenStream(s.t.Context(), s.runner.session.NodeID(), kind)
+	s.must(err)
+	defer stream.Reset()
+
+	if _, err := transport.Exchange[wire.Message](s.t.Context(), stream, kind, request); err == nil {
+		s.t.Errorf("the launcher answered %T%+[1]v", request)
+	}
+}
+
+func replyTo[R any](s *stranger, kind wire.StreamKind, request any) *R {
+	s.t.Helper()
+	reply, err := transport.Call[R](s.t.Context(), s.endpoint, s.runner.session.NodeID(), kind, request)
+	s.must(err)
+	return reply
+}
+
+// wantNoCheckpoints checks that the stranger can neither read nor replace the checkpoints of rank 0.
+func (s *stranger) wantNoCheckpoints(id wire.JobID) {
+	s.t.Helper()
+	attempt := wire.Attempt{Attempt: 1}
+	for _, request := range []wire.Message{
+		&wire.CheckpointWanted{Job: id, Of: attempt},
+		&wire.DepotsWanted{Job: id, Of: attempt},
+		&wire.NewVersion{Job: id, Of: attempt, Checkpoint: 1},
+	} {
+		if reply := replyTo[wire.VersionReply](s, wire.StreamVersions, request); !reply.Unknown {
+			s.t.Errorf("reply to a %T: got %+v, want a refusal", request, reply)
+		}
+	}
+}
+
+func TestStrangerCannotPoseAsWorker(t *testing.T) {
+	t.Parallel()
+	s := newStranger(t)
+	s.during(workload.Job{}, func(id wire.JobID) {
+		s.wantNoCheckpoints(id)
+		s.wantNoReply(wire.StreamOutput, &wire.Output{Job: id, Attempt: 1, FD: 1})
+		s.wantNoReply(wire.StreamOutput, &wire.Output{Job: id, Attempt: 2, FD: 1})
+		s.wantNoReply(wire.StreamOutput, &wire.Output{Job: id, Rank: 1, Attempt: 1, FD: 1})
+
+		secret := filepath.Join(t.TempDir(), "secret")
+		s.must(os.WriteFile(secret, []byte("42"), 0o600))
+		set, err := staging.Build(t.Context(), []staging.Input{{Src: secret, Dst: "secret"}}, staging.BuildOptions{})
+		s.must(err)
+		s.runner.agent.Offer(id, set.Set)
+		s.wantNoReply(wire.StreamSwarm, &wire.SwarmJoin{Job: id, Root: set.Root(), Tracker: true})
+
+		want := replyTo[wire.Packages](s, wire.StreamPackages, &wire.PackagesWanted{})
+		if got := replyTo[wire.Packages](s, wire.StreamPackages, &wire.PackagesWanted{Job: id}); *got != *want {
+			t.Errorf("request for packages: got %+v, want %+v as for an unknown job", got, want)
+		}
+	})
+}
+
+func TestStrangerCannotManageSweep(t *testing.T) {
+	t.Parallel()
+	s := newStranger(t)
+	s.during(workload.Job{Sweep: &tasks.Sweep{Numbers: []int{1}}}, func(id wire.JobID) {
+		s.wantNoCheckpoints(id)
+		if got := replyTo[hub.Answer](s, wire.StreamManagerFiles, &hub.Query{Job: id}); got.Error == "" {
+			t.Errorf("got %+v, want a refusal", got)
+		}
+	})
+}
+
+func TestStrangerCannotReportPackages(t *testing.T) {
+	t.Parallel()
+	s, x := newStranger(t), newListsTest(t)
+	defer x.j.events.Close()
+	x.layer.Except = true // all sites use the layer
+	x.j.jobID, x.j.job = wire.JobID{1}, workload.Job{Packages: packages.List{x.layer}}
+	s.runner.jobs.add(x.j, nil)
+	defer s.runner.jobs.remove(x.j)
+
+	stream, err := s.endpoint.OpenStream(t.Context(), s.runner.session.NodeID(), wire.StreamInventory)
+	s.must(err)
+	defer stream.Close()
+	report := inventory.Report{Job: x.j.jobID, Layer: x.layer.Name, Platform: packages.LocalPlatform(), Emulated: "forged warning"}
+	if inventory.Send(t.Context(), stream, report, nil) == nil {
+		t.Error("the launcher accepted the report")
+	}
+}
