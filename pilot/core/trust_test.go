@@ -356,3 +356,42 @@ func TestForgedTables(t *testing.T) {
 		}
 	}
 }
+
+// The handlers of a pilot's streams ask these questions about their callers.
+func TestAccessToResultsOfAPilot(t *testing.T) {
+	a := sweepPilot(t)
+	for _, name := range []string{"J", "unknown"} {
+		for _, p := range session {
+			id := jobID(name)
+			isLauncher, isOwnHub := name == "J" && p == launcher, name == "J" && p == hubH
+			check := func(method string, got, want bool) {
+				t.Helper()
+				if got != want {
+					t.Errorf("%s for job %s and a %v of site %s: got %v, want %v", method, name, p.Role, p.Site, got, want)
+				}
+			}
+
+			check("IsLauncherOf", a.IsLauncherOf(id, p.ID), isLauncher)
+			check("MayRead", a.MayRead(id, p.ID), isLauncher || isOwnHub)
+			for _, primary := range []wire.NodeID{p.ID, launcher.ID} {
+				_, err := a.MayRetain(p.ID, &wire.Retain{Job: id, Primary: primary})
+				check("MayRetain", err == nil, isLauncher)
+			}
+		}
+	}
+}
+
+func TestHubHoldsResultsOnlyOfItsPilots(t *testing.T) {
+	h := session.join(t, hubH, launcher, evilHub, pilotA, evil)
+	h.Receive(2*time.Second, launcher.ID, advertOf(launcher, "J", nil))
+
+	for _, p := range session {
+		err := h.MayHold(p.ID, &wire.Handover{Job: jobID("J"), Primary: launcher.ID})
+		if (err == nil) != (p == pilotA) {
+			t.Errorf("results from a %v of site %s: got %v", p.Role, p.Site, err)
+		}
+	}
+	if err := h.MayHold(pilotA.ID, &wire.Handover{Job: jobID("J"), Primary: evil.ID}); !errors.Is(err, job.ErrNotPrimary) {
+		t.Errorf("results for another node than the primary: got %v, want ErrNotPrimary", err)
+	}
+}

@@ -255,3 +255,17 @@ func TestDigestCoversAllFieldsOfPilot(t *testing.T) {
 		}
 	}
 }
+
+func TestPrimaryServesOnlyPilotsOfTheJob(t *testing.T) {
+	inWorld(t, 1, func(t *testing.T, w *world) {
+		w.start()
+		for caller, want := range map[*testNode]bool{w.pilots[0]: true, w.newPilot("das"): false} {
+			request := &hello{Job: testJob, Address: caller.Host, Direct: true}
+			s := must(transport.Send(t.Context(), caller.ep, w.primary.ep.ID(), wire.StreamRoster, request))
+			if table, _ := readTable(s, new(Table), wire.MaxRanks); (table != nil) != want {
+				t.Errorf("pilot with a grant = %v, but got a table = %v", want, table != nil)
+			}
+			s.Reset()
+		}
+	})
+}

@@ -1,0 +1,21 @@
+package executor
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+)
+
+func TestOtherLauncherCannotWatchTasks(t *testing.T) {
+	peer, id := hostile.NewLauncher(t), wire.JobID{1}
+	x := &Executor{tasks: map[wire.JobID]*tasks{id: {}}}
+	x.Agent = agent.New(nil, nil)
+	go x.Agent.Run(t.Context(), peer.Victim, agent.Member(peer.Identity))
+	t.Cleanup(func() { <-x.Agent.Done() })
+
+	if x.tasksFor(t.Context(), id, peer.ID) != nil {
+		t.Error("a launcher can watch the tasks of a job that is not its own")
+	}
+}

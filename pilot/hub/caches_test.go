@@ -1,0 +1,25 @@
+package hub
+
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/hostile"
+	"github.com/zorilla-grid/zorilla/overlay/transport"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+func TestNoCachedPackagesWithoutGrant(t *testing.T) {
+	peer, a := hostile.NewLauncher(t), agent.New(nil, nil)
+	go a.Run(t.Context(), peer.Victim, agent.Member(peer.Identity))
+	t.Cleanup(func() { <-a.Done() })
+
+	want := wire.PackagesWanted{Job: wire.JobID{1}}
+	m := newCaches(a, t.TempDir(), nil)
+	m.jobs[want.Job] = &sweepCache{packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
+
+	if got := m.servePackages(t.Context(), transport.Peer{ID: peer.ID}, &want); got == nil || !got.Root.IsZero() {
+		t.Errorf("got %+v, want a refusal", got)
+	}
+}
