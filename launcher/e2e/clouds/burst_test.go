@@ -117,12 +117,15 @@ func TestSmokeBurst(t *testing.T) {
 	free := cluster.Fill(t, time.Hour)
 	u.sites(fmt.Sprintf("after = \"1s\"\n[site.tulip]\nurl = %q", e2e.QueueURL(cluster)))
 
-	u.start("run --sites sites.toml --max-cost 5 --array 1-2", "echo {} at $ZORILLA_SITE >result").end(0)
+	u.start("run --sites sites.toml --max-cost 5 --array 1-2", "echo {} >result").end(0)
 	for _, task := range []string{"1", "2"} {
 		got, err := os.ReadFile(filepath.Join(u.dir, "zorilla-last", "task-"+task, "result"))
-		if want := task + " at sky\n"; string(got) != want {
+		if want := task + "\n"; string(got) != want {
 			t.Errorf("task %s wrote %q (error %v), want %q", task, got, err, want)
 		}
+	}
+	if table, _ := os.ReadFile(filepath.Join(u.dir, "zorilla-last/tasks.csv")); bytes.Count(table, []byte(",sky,")) != 2 {
+		t.Errorf("want both tasks in the cloud:\n%s", table)
 	}
 	if countEvents(u, func(s record.SiteChanged) bool { return s.Site == "tulip" && s.Submitted > 0 }) == 0 {
 		t.Error("no pilot was submitted to the cluster")
