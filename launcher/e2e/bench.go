@@ -48,16 +48,25 @@ func Main(m *testing.M) {
 	os.Exit(testbed.Main(m))
 }
 
-// BuildPrograms builds zorilla and zorilla-pilot, and returns the temporary directory that has them.
+// BuildPrograms builds zorilla and zorilla-pilot, and returns the temporary directory that has them. It builds
+// them as "go run" in a clone does, so Go's cache has their packages from other tests.
 func BuildPrograms(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
-	const module = "github.com/zorilla-grid/zorilla"
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir, module+"/cmd/zorilla", module+"/cmd/zorilla-pilot")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
+	run := func(name string, args ...string) {
+		if output, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", name, err, output)
+		}
 	}
+	run("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "github.com/zorilla-grid/zorilla/cmd/zorilla")
+
+	finder := binary.New(binary.Options{})
+	defer finder.Close()
+	built, err := finder.Find(t.Context(), "linux/"+runtime.GOARCH)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run("install", built.Path, filepath.Join(dir, binary.LocalName))
 	return dir
 }
 
