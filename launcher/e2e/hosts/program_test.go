@@ -115,7 +115,7 @@ func TestFastOutputUsesBoundedMemory(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	const size, bound = 300 << 20, 160 << 20
+	const size, bound = 300 << 20, 90 << 20
 	body := fmt.Sprintf("head -c %d /dev/zero | tr '\\0' '\\n'\n", size) + "echo end >&2\n" + e2e.GateScript
 	c := b.StartChild(e2e.Child{App: b.Script(body), Workers: 1, Sites: fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n", b.URL(farm.Plain)), Quiet: true})
 	stdout := filepath.Join(c.Out, record.WorkerName(0), "stdout")
@@ -153,7 +153,7 @@ func TestEndlessLine(t *testing.T) {
 	testbed.Require(t)
 	farm := testbed.Shared(t)
 	b := e2e.NewBench(t, farm)
-	size, bound := int64(256<<20), int64(160<<20)
+	size, bound := int64(256<<20), int64(90<<20)
 	if long.Enabled() {
 		size = 2 << 30
 	}
