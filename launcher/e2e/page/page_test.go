@@ -56,6 +56,7 @@ func TestSmokePage(t *testing.T) {
 	u.await("text('.counts').includes('4 done')")
 	u.eachView(r.name)
 
+	u.stopBackground() // the server of --ui stays while its page is open
 	u.WantClean(r.name)
 }
 
