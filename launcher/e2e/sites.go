@@ -33,7 +33,9 @@ slots = 1
 
 // rules are the parsing rules for sites files, with all backends.
 var rules = sites.Rules{
-	Kind: func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(all.Registry(), u.Scheme)) },
+	Kind:   func(u *url.URL) gat.Kind { return gat.KindOf(gat.Serving(all.Registry(), u.Scheme)) },
+	Serves: func(scheme string) bool { return gat.Serving(all.Registry(), scheme) != nil },
+	IsHost: func(string) bool { return false },
 }
 
 // WantNoLocalLeftovers is [WantNoLocalLeftovers] for a run that may have been refused before it had a name.
