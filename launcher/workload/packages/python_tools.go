@@ -103,6 +103,12 @@ func (o *Options) environmentOf(run *toolRun) (string, error) {
 	if !o.Untrusted.IsSet() { // the tool would run the project's plugins and interpreter
 		prefix, err = run.Environment(context.Background(), run.dir)
 	}
+	if _, failed := errors.AsType[*exec.ExitError](err); failed {
+		text := fmt.Sprintf("the project's environment was not found, so it is not sent: %v", err)
+		o.Warn(hint.Add(text, "if the project has one, try again, or run "+run.Name+" run zorilla run PROGRAM"))
+		return "", nil
+	}
+
 	candidates := []string{prefix}
 	if errors.Is(err, exec.ErrNotFound) { // all tools use these by default
 		candidates = []string{o.Getenv("VIRTUAL_ENV"), filepath.Join(run.dir, ".venv")}

@@ -26,6 +26,7 @@ type Tool struct {
 	Install  string // the command that creates the environment
 
 	query     string // arguments that print the path of the environment, and never create it
+	absent    string // text that the query prints if there is no environment, unless it prints nothing
 	pointer   string // a file in the project with the path of the interpreter; used if there is no query
 	verify    string // arguments that fail if the lock file is stale
 	scripts   string // the table in the manifest that defines names for "run"
@@ -51,6 +52,7 @@ var Tools = []*Tool{
 		LockFile: "Pipfile.lock",
 		Install:  "pipenv install",
 		query:    "--venv",
+		absent:   "No virtualenv has been created",
 		verify:   "verify",
 		scripts:  "scripts",
 		read:     readPipenv,
@@ -207,7 +209,7 @@ func (t *Tool) ask(ctx context.Context, dir, args string) (string, error) {
 
 // Environment returns the directory of the environment that the tool would use for the project in dir. The
 // directory may not exist, and is empty if the tool names none. The error is [exec.ErrNotFound] if the tool is
-// not installed, or has not chosen an interpreter yet.
+// not installed, or has not chosen an interpreter yet. It is an [*exec.ExitError] if the tool has failed.
 func (t *Tool) Environment(ctx context.Context, dir string) (string, error) {
 	if t.query == "" {
 		python, err := os.ReadFile(filepath.Join(dir, t.pointer))
@@ -217,8 +219,18 @@ func (t *Tool) Environment(ctx context.Context, dir string) (string, error) {
 		return filepath.Dir(filepath.Dir(join(dir, strings.TrimSpace(string(python))))), nil
 	}
 	out, err := t.ask(ctx, dir, t.query)
-	if _, failed := errors.AsType[*exec.ExitError](err); failed { // Poetry and Pipenv fail if there is no environment
+	exit, failed := errors.AsType[*exec.ExitError](err)
+	if !failed {
+		return lastLine(out), err
+	}
+
+	// Poetry and Pipenv use the same exit status for a missing environment and for their own errors.
+	message := strings.TrimSpace(string(exit.Stderr))
+	isAbsent := message == "" || t.absent != "" && strings.Contains(message, t.absent)
+	if isAbsent && exit.Exited() {
 		return "", nil
 	}
-	return out[strings.LastIndexByte(out, '\n')+1:], err
+	return "", fmt.Errorf("%s %s: %w: %s", t.Name, t.query, err, lastLine(message))
 }
+
+func lastLine(text string) string { return text[strings.LastIndexByte(text, '\n')+1:] }

@@ -114,6 +114,32 @@ func TestStalePoetryLock(t *testing.T) {
 	}
 }
 
+// A tool that crashes is not mistaken for one that reports a missing environment.
+func TestEnvironment(t *testing.T) {
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip("sh is not installed")
+	}
+	for _, c := range []struct {
+		script, want string
+		fails        bool
+	}{
+		{script: "echo a warning; echo /env", want: "/env"},
+		{script: "exit 1"},
+		{script: "echo there is none yet >&2; exit 1"},
+		{script: "echo timed out >&2; exit 1", fails: true},
+		{script: "kill -KILL $$", fails: true},
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "query"), []byte(c.script), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		tool := Tool{Name: "sh", query: "./query", absent: "none yet"}
+		if got, err := tool.Environment(t.Context(), dir); got != c.want || (err != nil) != c.fails {
+			t.Errorf("%s: got %q and the error %v, want %q and failure %t", c.script, got, err, c.want, c.fails)
+		}
+	}
+}
+
 func TestStandIn(t *testing.T) {
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip("sh is not installed")
