@@ -182,7 +182,7 @@ func (l *compileLog) String() string { return l.other.String() + l.partial }
 //
 // The packages that depend on net are compiled again in any case, because net uses cgo in this program and
 // must not in the pilot. They and Zorilla's other packages are compiled without inlining and debugging
-// information, which is faster and keeps the pilot within its size limit.
+// information, which shortens the wait.
 func quickFlags() []string {
 	flags := []string{linkerFlags}
 	for _, pattern := range []string{"net", "crypto/tls", "crypto/x509", "archive/tar", modulePath + "/..."} {
@@ -197,12 +197,8 @@ func quickFlags() []string {
 const linkerFlags = "-ldflags=-s -w -funcalign=16"
 
 // Flags returns the go build flags for the pilot of a release. The pilot is uploaded to every site, so the
-// flags make it small: no symbols, less padding between functions, and inlining only in the runtime and in
-// cryptography, where speed matters. They make it 8 % smaller.
-func Flags() []string {
-	return []string{"-trimpath", linkerFlags, "-gcflags=all=-l",
-		"-gcflags=runtime/...=", "-gcflags=internal/runtime/...=", "-gcflags=crypto/internal/...="}
-}
+// flags make it small: no symbols, and less padding between functions.
+func Flags() []string { return []string{"-trimpath", linkerFlags} }
 
 // run runs a go command and returns its stdout. On failure, the error includes the end of its stderr.
 func run(ctx context.Context, dir string, env []string, name string, args ...string) ([]byte, error) {
