@@ -171,7 +171,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 		return err
 	}
 	for _, c := range slices.Backward(modes) {
-		root.Chmod(c.Path, c.Mode) //nolint:errcheck // the file set may lack the file
+		disk.Chmod(root, c.Path, c.Mode) //nolint:errcheck // the file set may lack the file
 	}
 	return root.Remove(ChangesName)
 }

@@ -288,7 +288,7 @@ func (c *collector) handleReadError(e *entry, tries int) (again bool, err error)
 // because opening the file will report it.
 func (c *collector) makeReadable(f *walkEntry, need fs.FileMode) {
 	mode := f.info.Mode().Perm()
-	if mode&need == need || f.dir.Chmod(f.base, mode|need) != nil {
+	if mode&need == need || disk.Chmod(f.dir, f.base, mode|need) != nil {
 		return
 	}
 	if c.before.originalModes == nil {

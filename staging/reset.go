@@ -111,7 +111,7 @@ func (r *reset) markHardLinks() {
 func (r *reset) restoreModes() error {
 	for _, c := range r.changes.list {
 		if mode, ok := r.before.dirModes[c.Path]; ok {
-			if err := r.root.Chmod(c.Path, mode); err != nil {
+			if err := disk.Chmod(r.root, c.Path, mode); err != nil {
 				return err
 			}
 		}
@@ -126,7 +126,7 @@ func (r *reset) enter(f *walkEntry) bool {
 		return false
 	}
 	if mode := f.info.Mode().Perm(); mode&0o700 != 0o700 {
-		f.dir.Chmod(f.base, mode|0o700) //nolint:errcheck // opening the directory reports a lack of permission
+		disk.Chmod(f.dir, f.base, mode|0o700) //nolint:errcheck // opening the directory reports a lack of permission
 	}
 	return true
 }

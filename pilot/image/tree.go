@@ -64,7 +64,7 @@ func openTree(dir string, b *budget) (*tree, error) {
 		return nil, err
 	}
 	t := &tree{root: root, budget: b, omitted: make(map[string]bool), dirTimes: make(map[string]time.Time)}
-	if err := root.Chmod(".", 0o755); err != nil {
+	if err := disk.Chmod(root, ".", 0o755); err != nil {
 		t.close()
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (t *tree) resolve(dir string, create bool) (string, error) {
 		info, err := t.root.Lstat(next)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && create:
-			if err := errors.Join(t.budget.addEntry(), t.root.Mkdir(next, 0o755), t.root.Chmod(next, 0o755)); err != nil {
+			if err := errors.Join(t.budget.addEntry(), t.root.Mkdir(next, 0o755), disk.Chmod(t.root, next, 0o755)); err != nil {
 				return "", err
 			}
 			resolved = next
@@ -192,13 +192,13 @@ func (t *tree) addDir(e entry) error {
 	}
 	if e.name == "." {
 		t.dirTimes["."] = e.time
-		return t.root.Chmod(".", mode)
+		return disk.Chmod(t.root, ".", mode)
 	}
 	name, err := t.add(e, func(dir *os.Root, base string) error {
 		if err := dir.Mkdir(base, 0o700); err != nil && !isDir(dir, base) {
 			return err
 		}
-		return dir.Chmod(base, mode)
+		return disk.Chmod(dir, base, mode)
 	})
 	if err == nil {
 		t.dirTimes[name] = e.time

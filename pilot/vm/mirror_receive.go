@@ -97,7 +97,7 @@ func (r *receiver) unlockDirs() {
 		}
 	}
 	for _, name := range sortedPaths(r.dirs) {
-		if r.root.Chmod(name, 0o700) != nil { // the directory has been removed
+		if disk.Chmod(r.root, name, 0o700) != nil { // the directory has been removed
 			delete(r.dirs, name)
 		}
 	}
@@ -235,7 +235,7 @@ func (r *receiver) finish() error {
 		e := r.dirs[name]
 		err := r.root.Chtimes(name, time.Time{}, time.Unix(0, e.Time))
 		if err == nil {
-			err = r.root.Chmod(name, fs.FileMode(e.Mode).Perm())
+			err = disk.Chmod(r.root, name, fs.FileMode(e.Mode).Perm())
 		}
 		if err != nil {
 			return err

@@ -105,7 +105,7 @@ func (u Umask) Mkdir(dir Dir, name string, perm fs.FileMode) error {
 	info, err := dir.Stat(name)
 	if err == nil {
 		// Preserve the setgid bit that the directory may have inherited from its parent.
-		dir.Chmod(name, u.Limit(perm)|info.Mode()&fs.ModeSetgid) //nolint:errcheck // some file systems have no modes
+		Chmod(dir, name, u.Limit(perm)|info.Mode()&fs.ModeSetgid) //nolint:errcheck // some file systems have no modes
 	}
 	return err
 }

@@ -82,7 +82,7 @@ func (w *Writer) WriteAt(e *Entry, data []byte, off int64) error {
 func (w *Writer) Complete(e *Entry) error {
 	parent, base := split(e.Name)
 	return w.in(parent, func(dir *disk.CachedDir) error {
-		if err := dir.Chmod(base, w.Policy.FileMode(e.File)); err != nil {
+		if err := disk.Chmod(dir, base, w.Policy.FileMode(e.File)); err != nil {
 			return err
 		}
 		return setTime(dir, base, e.modified)

@@ -184,7 +184,7 @@ func (w *Writer) addDir(e *Entry) error {
 		case statErr != nil || !info.IsDir():
 			return err
 		case w.Policy.Conflict == Replace:
-			return dir.Chmod(base, mode)
+			return disk.Chmod(dir, base, mode)
 		}
 		return nil
 	})
@@ -202,7 +202,7 @@ func (w *Writer) mkdir(dir *disk.CachedDir, base string, mode fs.FileMode) error
 	if err := dir.Mkdir(base, 0o700); err != nil || mode == 0o700 {
 		return err
 	}
-	return dir.Chmod(base, mode)
+	return disk.Chmod(dir, base, mode)
 }
 
 // Flush ends a manifest. It creates the links that were added, and sets the times of the finished
@@ -261,7 +261,7 @@ func (w *Writer) finishDir(d directory) error {
 	parent, base := split(d.name)
 	return w.in(parent, func(dir *disk.CachedDir) error {
 		if w.Policy.ReadOnly {
-			if err := dir.Chmod(base, d.mode&0o555); err != nil {
+			if err := disk.Chmod(dir, base, d.mode&0o555); err != nil {
 				return err
 			}
 		}
