@@ -64,6 +64,9 @@ type Spec struct {
 	Firewalled bool
 	// Prun installs on the head node an imitation of the DAS clusters' prun command, which uses Slurm.
 	Prun bool
+	// LimitMemory makes Slurm allocate memory, and kill jobs that exceed theirs. A node then has 6000 MiB, and a
+	// job gets 1000 MiB for each core by default.
+	LimitMemory bool
 }
 
 func (s Spec) check() error {

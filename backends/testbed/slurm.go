@@ -61,11 +61,21 @@ func (s *slurm) conf() []byte {
 	line("SlurmctldLogFile=%s\nSlurmdLogFile=%s", slurmctldLog, slurmdLog)
 	line("SlurmctldDebug=info\nSlurmdDebug=info\nMailProg=/bin/true")
 	line("MpiDefault=none\nSwitchType=switch/none\nProctrackType=proctrack/linuxproc\nTaskPlugin=task/none")
-	line("JobAcctGatherType=jobacct_gather/none\nAccountingStorageType=accounting_storage/none\nJobCompType=jobcomp/none")
+	line("AccountingStorageType=accounting_storage/none\nJobCompType=jobcomp/none")
 	line("SchedulerType=sched/backfill\nSchedulerParameters=sched_interval=2,bf_interval=2,batch_sched_delay=0")
-	line("SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\nSlurmdParameters=config_overrides\nReturnToService=2")
+	line("SelectType=select/cons_tres\nSlurmdParameters=config_overrides\nReturnToService=2")
 	line("TreeWidth=65533\nTCPTimeout=1\nMessageTimeout=5\nSlurmctldTimeout=10\nSlurmdTimeout=10\nMinJobAge=30\nKillWait=3")
 	line("GresTypes=gpu")
+
+	memory := 1000
+	if s.Spec.LimitMemory {
+		memory = 6000
+		line("SelectTypeParameters=CR_Core_Memory\nDefMemPerCPU=1000")
+		line("JobAcctGatherType=jobacct_gather/linux\nJobAcctGatherParams=OverMemoryKill\nJobAcctGatherFrequency=2")
+	} else {
+		line("SelectTypeParameters=CR_Core\nJobAcctGatherType=jobacct_gather/none")
+	}
+
 	nodes := make([]string, len(s.Nodes))
 	for i, h := range s.Nodes {
 		nodes[i] = h.Name
@@ -76,7 +86,7 @@ func (s *slurm) conf() []byte {
 		if i == len(s.Nodes)-1 {
 			more += " Gres=gpu:2"
 		}
-		line("NodeName=%s CPUs=2 Boards=1 SocketsPerBoard=1 CoresPerSocket=2 ThreadsPerCore=1 RealMemory=1000%s State=UNKNOWN", h.Name, more)
+		line("NodeName=%s CPUs=2 Boards=1 SocketsPerBoard=1 CoresPerSocket=2 ThreadsPerCore=1 RealMemory=%d%s State=UNKNOWN", h.Name, memory, more)
 	}
 	line("PartitionName=batch Nodes=%s Default=YES MaxTime=04:00:00 DefaultTime=00:30:00 State=UP", strings.Join(nodes, ","))
 	line("PartitionName=short Nodes=%s MaxTime=00:02:00 DefaultTime=00:01:00 MaxNodes=1 State=UP", strings.Join(nodes[:min(2, len(nodes))], ","))

@@ -91,13 +91,18 @@ func TestGuideCommands(t *testing.T) {
 			cmd := exec.CommandContext(ctx, "sh", "-exc", script)
 			cmd.Dir = dir
 			cmd.WaitDelay = 10 * time.Second
-			cmd.Env = append(os.Environ(), "HOME="+home, "TMPDIR="+t.TempDir(), "XDG_STATE_HOME=", "XDG_CONFIG_HOME=",
-				"XDG_CACHE_HOME=", "ZORILLA_PILOT=", "VIRTUAL_ENV=", "CONDA_PREFIX=")
+			cmd.Env = readerEnv(t, home)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%s: %v\n%s", d.path, err, out)
 			}
 		})
 	}
+}
+
+// readerEnv returns the environment of a new user with the given home directory.
+func readerEnv(t *testing.T, home string) []string {
+	return append(os.Environ(), "HOME="+home, "TMPDIR="+t.TempDir(), "XDG_STATE_HOME=", "XDG_CONFIG_HOME=",
+		"XDG_CACHE_HOME=", "ZORILLA_PILOT=", "VIRTUAL_ENV=", "CONDA_PREFIX=")
 }
 
 // pageScript returns the commands of a page that can run on this machine.

@@ -3,7 +3,7 @@
 // Each Markdown file in this directory is a topic, and README.md is the index. The tests of cmd/zorilla
 // check the pages. They run every block of commands that is marked "sh", unless one of these words follows:
 //
-//	remote       the commands need another machine
+//	remote       the commands need another machine; TestGuideRemoteCommands runs them against the testbed
 //	manual       the commands are interactive, take minutes, or install something
 //	needs=NAME   the commands run only where that program is installed and packages may be downloaded
 //	fails        the commands run, and the last one must fail
