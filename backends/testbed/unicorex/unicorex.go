@@ -189,5 +189,8 @@ func (s *Server) Jobs(t testing.TB) []string {
 	t.Helper()
 	var list struct{ Jobs []string }
 	check(t, json.Unmarshal([]byte(s.Host.Run(t, request, s.request("jobs", "application/json")...)), &list))
-	return append(list.Jobs, strings.Fields(s.Host.Run(t, `ls "$1"`, s.jobs))...)
+
+	// The files in a directory show why it has remained.
+	const directories = `cd "$1" && for dir in $(ls); do echo "$dir/{$(ls -A "$dir" 2>/dev/null | paste -s -d ,)}"; done`
+	return append(list.Jobs, strings.Fields(s.Host.Run(t, directories, s.jobs))...)
 }
