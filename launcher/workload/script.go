@@ -223,12 +223,26 @@ func (s *scriptFile) locateFiles(j *Job) {
 			s.warn("%s is outside the directory that is sent, so the output is saved as %s in the results", file, path.Base(file))
 		}
 		if len(j.Outputs) > 0 {
-			j.Outputs = append(slices.Clip(j.Outputs), batchjob.Expand(at, func(byte, int) string { return "*" }))
+			j.Outputs = append(slices.Clip(j.Outputs), outputPattern(at, s.Name))
 		}
 		return at
 	}
 	s.Stdout = place(s.Stdout, jobscript.StdoutName)
 	s.Stderr = place(s.Stderr, jobscript.StderrName)
+}
+
+// outputPattern returns a pattern for --output that matches a script's output file. It is as narrow as
+// possible, because every match is returned, and may replace one of the user's files.
+func outputPattern(file, jobName string) string {
+	return batchjob.Expand(file, func(field byte, _ int) string {
+		switch field {
+		case 'j', 'J', 'A', 'a':
+			return "[0-9]*"
+		case 'x':
+			return strings.NewReplacer("*", "?", "[", "?", "{", "?", `\`, "?", "/", "?").Replace(jobName)
+		}
+		return "*"
+	})
 }
 
 func (s *scriptFile) warn(format string, args ...any) {
