@@ -103,6 +103,7 @@ type queueDriver struct {
 	growing      atomic.Bool  // more pilots may still join
 	lastWalltime atomic.Int64 // the wall time of the latest submission
 	nodeCores    atomic.Int64 // the cores of the largest node; 0 means unknown
+	fittedPilots atomic.Int64 // number of pilots in fitted; 0 until the nodes are known
 }
 
 // newQueueDriver returns a driver and starts its loop, which ends with the provisioner's context.
@@ -208,6 +209,7 @@ func (d *queueDriver) fitNodes(info gat.QueueInfo) {
 
 	d.fitted = sizePilots(d.config, sizing{Needs: d.cfg.Needs, node: node})
 	pilots, cores := d.fitted.Count(), d.fitted.RequestedCores()
+	d.fittedPilots.Store(int64(pilots))
 	d.resources.Cores, d.resources.Memory, d.resources.Disk = cores, d.fitted.Memory, d.fitted.Disk
 	d.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
 	if pilots != d.request.Count() {

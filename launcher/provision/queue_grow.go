@@ -94,7 +94,8 @@ func (d *queueDriver) hubPilots() int {
 		return 0 // a hub cannot enforce a limit on core hours or track jobs with several pilots, so it may submit none
 	}
 	walltime := cmp.Or(d.config.Walltime, min(time.Duration(d.lastWalltime.Load()), time.Hour), time.Hour)
-	return min(wire.MaxGrowJobs, d.request.Count()*(3+int(d.login.lease/walltime)))
+	pilots := max(d.request.Count(), int(d.fittedPilots.Load()))
+	return min(wire.MaxGrowJobs, pilots*(3+int(d.login.lease/walltime)))
 }
 
 // linkedHub returns the hub on the head node, or zero while there is no connection to one.

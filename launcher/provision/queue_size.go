@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -57,6 +58,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	if share.workers() == 1 {
 		r.FromJob = map[string]bool{"cores": job.Cores > 1, "memory": job.Memory > 0, "gpus": job.GPUs > 0}
 	}
+	deferToNative(r)
 
 	cores := max(1, r.RequestedCores())
 	if choosesCount {
@@ -74,6 +76,24 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	if choosesCores || choosesCount && r.Pilots > 1 {
 		text := fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
 		r.Note = hint.Add(text, fmt.Sprintf("to change the request, add --set %[1]s.pilots=N, --set %[1]s.cores=N or --set %[1]s.walltime=DURATION", site.Name))
+	}
+}
+
+// These match the flags of Slurm, PBS, Grid Engine and HTCondor that decide a pilot's memory or GPUs.
+var (
+	nativeMemory = lazyregexp.New(`--mem(-per-[cg]pu)?[= ]|--exclusive( |$)|\b(p?mem|h_vmem|mem_free|request_memory) ?=`)
+	nativeGPUs   = lazyregexp.New(`--gres[= ]\S*\bgpu\b|--gpus|(^| )-G|\b(n?gpus?|request_gpus) ?=`)
+)
+
+// deferToNative drops the amounts that were derived from the job if the site's native flags request that
+// resource. Both requests could conflict, and the pilot would offer no more than the derived amount.
+func deferToNative(r *sites.PilotRequest) {
+	flags := strings.Join(r.Site.Native, " ")
+	if nativeMemory.MatchString(flags) {
+		r.Memory = r.Site.Memory
+	}
+	if nativeGPUs.MatchString(flags) {
+		r.GPUs = r.Site.GPUs
 	}
 }
 

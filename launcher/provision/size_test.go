@@ -172,3 +172,23 @@ func TestPilotWalltime(t *testing.T) {
 		}
 	}
 }
+
+func TestNativeFlagsDecideResources(t *testing.T) {
+	t.Parallel()
+	for native, want := range map[string]struct{ memory, gpus bool }{
+		"-p gpu --qos=highmem":    {true, true},
+		"--exclusive=user":        {true, true},
+		"--exclusive":             {false, true},
+		"--mem=64G":               {false, true},
+		"--mem-per-cpu 2G":        {false, true},
+		"--gres=tmp:1,gpu:a100:4": {true, false},
+		"-G 4":                    {true, false},
+		"-l h_vmem=8G,gpu=2":      {false, false},
+	} {
+		r := (&sites.Site{Pilots: 1, Native: []string{native}}).Request()
+		queueKind{}.size(&r, sizing{Needs: sites.Needs{Workers: 4, Memory: 4e9, GPUs: 1}})
+		if (r.Memory > 0) != want.memory || (r.GPUs > 0) != want.gpus {
+			t.Errorf("%s: the pilot is limited to %d bytes and %d GPUs, want the limits %+v", native, r.Memory, r.GPUs, want)
+		}
+	}
+}

@@ -18,7 +18,7 @@ func TestIsURL(t *testing.T) {
 }
 
 // Sites from the command line get unique, valid names.
-func TestNameTyped(t *testing.T) {
+func TestNamesOfTypedSites(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ urls, want []string }{
 		{[]string{"ssh://lab"}, []string{"lab"}},

@@ -76,12 +76,6 @@ func Dialect() *batch.Dialect {
 	}
 }
 
-// These match the user's own flags that would conflict with ours instead of replacing them.
-var (
-	otherMemoryFlag = lazyregexp.New(`--mem-per-[cg]pu\b`)
-	otherGPUFlag    = lazyregexp.New(`--gres[= ]\S*\bgpu\b|--gpus(-per-task|-per-socket)?[= ]|(^| )-G`)
-)
-
 // knowsMemory returns false if the memory of no node is configured. Slurm then rejects any request for it.
 func knowsMemory(f *batch.Facts) bool {
 	if f == nil || len(f.Largest) == 0 {
@@ -101,11 +95,10 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Cores > 0 {
 		add("--cpus-per-task=%d", r.Cores)
 	}
-	flags := strings.Join(r.Native, " ")
-	if r.Memory > 0 && !otherMemoryFlag.MatchString(flags) && knowsMemory(j.Facts) {
+	if r.Memory > 0 && knowsMemory(j.Facts) {
 		add("--mem=%dM", (r.Memory+1<<20-1)>>20)
 	}
-	if r.GPUs > 0 && !otherGPUFlag.MatchString(flags) {
+	if r.GPUs > 0 {
 		if v := version(j.Facts); v != "" && before(v, 19, 5) {
 			add("--gres=gpu:%d", r.GPUs)
 		} else {

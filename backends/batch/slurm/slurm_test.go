@@ -80,24 +80,15 @@ func TestInside(t *testing.T) {
 	}
 }
 
-func TestRequestsThatSlurmWouldReject(t *testing.T) {
+// Slurm rejects --mem if the memory of no node is configured.
+func TestNodesWithoutMemory(t *testing.T) {
 	t.Parallel()
 	noMemory := &batch.Facts{Largest: map[string]batch.Node{"debug": {Cores: 2}}}
-	for _, c := range []struct {
-		native       string
-		facts        *batch.Facts
-		memory, gpus bool
-	}{
-		{"--qos=gpu", nil, true, true},
-		{"--qos=gpu", noMemory, false, true},
-		{"--mem-per-cpu=2G", nil, false, true},
-		{"--gres=tmp:1,gpu:a100:1", nil, true, false},
-		{"-G 1", nil, true, false},
-	} {
-		r := gat.Resources{Memory: 1 << 20, GPUs: 1, Native: []string{c.native}}
-		argv, err := slurm.Dialect().Submit(&batch.Job{Spec: gat.JobSpec{Resources: r}, Facts: c.facts})
-		if err != nil || slices.Contains(argv, "--mem=1M") != c.memory || slices.Contains(argv, "--gpus-per-node=1") != c.gpus {
-			t.Errorf("%+v: got %q, %v", c, argv, err)
+	for facts, want := range map[*batch.Facts]bool{nil: true, noMemory: false} {
+		spec := gat.JobSpec{Resources: gat.Resources{Memory: 1 << 20}}
+		argv, err := slurm.Dialect().Submit(&batch.Job{Spec: spec, Facts: facts})
+		if err != nil || slices.Contains(argv, "--mem=1M") != want {
+			t.Errorf("with the facts %+v: got %q, %v; want --mem: %t", facts, argv, err, want)
 		}
 	}
 }

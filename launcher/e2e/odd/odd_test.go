@@ -252,7 +252,7 @@ func TestOddHosts(t *testing.T) {
 				for _, s := range r.Report.Sites {
 					sent = s.Sent
 				}
-				if raw := sent > 8<<20; raw != c.raw { // the pilot has up to 14 MiB, and compresses to less than half
+				if raw := sent > 10<<20; raw != c.raw { // the pilot has 13 to 18 MiB, and compresses to less than half
 					t.Errorf("%d bytes were sent; uncompressed %v, want %v", sent, raw, c.raw)
 				}
 			}
