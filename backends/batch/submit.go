@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -196,8 +197,8 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	if !ok {
 		q, n = f.combinedLimits(), f.largestOfAll()
 	}
-	if strings.Contains(r.Queue, "@") {
-		n = Node{} // the queue may be at another server
+	if strings.Contains(r.Queue, "@") || slices.ContainsFunc(r.Native, namesQueue) {
+		n = Node{} // the queue may be at another server, or have other nodes
 	}
 	if q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime {
 		return rejection(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
@@ -224,6 +225,9 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	}
 	return nil
 }
+
+// namesQueue reports whether a native flag of qsub selects a queue.
+func namesQueue(flag string) bool { return strings.HasPrefix(flag, "-q") }
 
 // anyQueue stands for a queue's name in messages about a job that may go to several.
 const anyQueue = "any queue"

@@ -23,11 +23,13 @@ qconf -sc
 echo '== nodes'
 qconf -sel | head -n 16
 echo '== largest'
+# The memory of a host that is down is unknown, and that host may be the largest.
 qhost 2>/dev/null | awk '
 !column { for (i = 1; i <= NF; i++) if ($i == "MEMTOT") column = i; next }
 { mib = $column * 1024 ^ (index("KMGT", substr($column, length($column))) - 2) }
+$1 != "global" && $column == "-" { unknown = 1 }
 mib > most { most = mib }
-END { printf "0 %d 0\n", most }'
+END { printf "0 %d 0\n", (unknown ? 0 : most) }'
 echo '== config'
 qconf -sconf 2>/dev/null | grep -E '^(enforce_project|max_aj_tasks) '
 echo '== end'
