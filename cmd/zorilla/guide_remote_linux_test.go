@@ -199,6 +199,9 @@ func readerAtOtherMiddleware(t *testing.T, page string) (r *guideReader) {
 		r = newGuideReader(t, testbed.Clusters(t))
 		r.setup = fmt.Sprintf("zorilla sites add hpc '%s' --set pilots=1\n", unicorex.Start(t, r.grid.Plain).URL("ssh_key=ed25519"))
 	case "kubernetes":
+		if _, err := os.Stat("/sys/fs/cgroup/memory"); err != nil {
+			t.Skip("needs cgroup v1")
+		}
 		r = newGuideReader(t, testbed.Clusters(t))
 		cluster := kubernetes.Start(t, r.grid)
 		cluster.Install(t, r.home)
