@@ -197,8 +197,11 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	if !ok {
 		q, n = f.combinedLimits(), f.largestOfAll()
 	}
-	if strings.Contains(r.Queue, "@") || slices.ContainsFunc(r.Native, namesQueue) {
-		n = Node{} // the queue may be at another server, or have other nodes
+	if slices.ContainsFunc(r.Native, queueFlag.MatchString) {
+		return nil // the limits of that queue may differ
+	}
+	if strings.Contains(r.Queue, "@") {
+		n = Node{} // the queue is at another server
 	}
 	if q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime {
 		return rejection(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
@@ -226,8 +229,8 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	return nil
 }
 
-// namesQueue reports whether a native flag of qsub selects a queue.
-func namesQueue(flag string) bool { return strings.HasPrefix(flag, "-q") }
+// queueFlag matches a native flag of qsub or sbatch that may select a queue or a cluster.
+var queueFlag = lazyregexp.New(`(^| )(-q|-p($|[^e]|e\w)|-M|--partition|--clusters)`)
 
 // anyQueue stands for a queue's name in messages about a job that may go to several.
 const anyQueue = "any queue"

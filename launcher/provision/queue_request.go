@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // namesTimeout limits the query for the names, such as queues and accounts, that a scheduler knows.
@@ -40,7 +43,7 @@ func (d *queueDriver) addNames(ctx context.Context) error {
 // chosenQueue returns the queue that pilots go to, or the first of several. It returns the zero value
 // if the queue is unknown.
 func (d *queueDriver) chosenQueue(info gat.QueueInfo) gat.QueueState {
-	name, _, _ := strings.Cut(d.resources.Queue, ",")
+	name, _, _ := strings.Cut(cmp.Or(nativeQueueOf(d.config), d.resources.Queue), ",")
 	for _, q := range info.Queues {
 		if q.Name == name || name == "" && q.Default {
 			return q
@@ -48,6 +51,24 @@ func (d *queueDriver) chosenQueue(info gat.QueueInfo) gat.QueueState {
 	}
 	return gat.QueueState{}
 }
+
+// nativeQueueOf returns the queue that the site's native flags select, or "".
+func nativeQueueOf(site *sites.Site) string {
+	flag := queueFlagOfQsub
+	if site.Kind.Queue == wire.Slurm {
+		flag = queueFlagOfSlurm
+	}
+	if m := flag.FindStringSubmatch(nativeFlags(site)); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// These match the flag that selects a queue, and capture its value.
+var (
+	queueFlagOfSlurm = lazyregexp.New(`(?:^| )(?:-p ?|--partition[= ])(\S+)`)
+	queueFlagOfQsub  = lazyregexp.New(`(?:^| )-q ?(\S+)`)
+)
 
 // job returns a submission of n pilots, without its command.
 func (d *queueDriver) job(n int) gat.JobSpec {

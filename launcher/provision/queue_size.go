@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 // Defaults for the size of pilots at a cluster.
 const (
 	defaultPilotCores = 8         // cores of a pilot, unless one worker needs more
+	maxSharedMemory   = 32 << 30  // bytes for all workers of a pilot; larger nodes are rare, or may not be allowed
 	maxWholeNodes     = 4         // maximum number of nodes requested for a sweep whose tasks each take a whole node
 	minPilotMemory    = 256 << 20 // minimum memory request in bytes, because the pilot process itself needs memory
 )
@@ -59,6 +61,9 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 		r.FromJob = map[string]bool{"cores": job.Cores > 1, "memory": job.Memory > 0, "gpus": job.GPUs > 0}
 	}
 	deferToNative(r)
+	if job.Memory > 0 && r.Memory == 0 && (site.Exclusive || nativeExclusive.MatchString(nativeFlags(site))) {
+		requestWholeMemory(r)
+	}
 
 	cores := max(1, r.RequestedCores())
 	if choosesCount {
@@ -81,15 +86,37 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 
 // These match the flags of Slurm, PBS, Grid Engine and HTCondor that decide a pilot's memory or GPUs.
 var (
-	nativeMemory = lazyregexp.New(`--mem(-per-[cg]pu)?[= ]|--exclusive( |$)|\b(p?mem|h_vmem|mem_free|request_memory) ?=`)
-	nativeGPUs   = lazyregexp.New(`--gres[= ]\S*\bgpu\b|--gpus|(^| )-G|\b(n?gpus?|request_gpus) ?=`)
+	nativeMemory    = lazyregexp.New(`--mem(-per-[cg]pu)?[= ]|\b(p?mem|h_vmem|mem_free|request_memory) ?=`)
+	nativeAmount    = lazyregexp.New(`(?i)(?:--mem[= ]|\bmem=)(\d+)([mgt]?)b?\b`) // memory of a whole job
+	nativeExclusive = lazyregexp.New(`--exclusive( |$)`)
+	nativeGPUs      = lazyregexp.New(`--gres[= ]\S*\bgpu\b|--gpus|(^| )-G|\b(n?gpus?|request_gpus) ?=`)
 )
+
+func nativeFlags(site *sites.Site) string { return strings.Join(site.Native, " ") }
+
+// nativeMemoryOf returns the bytes of memory that the site's native flags request for a pilot, or 0 if that is
+// unknown.
+func nativeMemoryOf(site *sites.Site) int64 {
+	m := nativeAmount.FindStringSubmatch(nativeFlags(site))
+	if m == nil {
+		return 0
+	}
+	n, _ := strconv.ParseInt(m[1], 10, 23) // a larger number is clamped
+	return n << map[string]int{"": 20, "m": 20, "g": 30, "t": 40}[strings.ToLower(m[2])]
+}
+
+// requestWholeMemory asks for all memory of a node, because Slurm grants a whole node without all of its memory.
+func requestWholeMemory(r *sites.PilotRequest) {
+	if r.Site.Kind.Queue == wire.Slurm && !nativeMemory.MatchString(nativeFlags(r.Site)) {
+		r.Native = slices.Concat([]string{wholeMemoryFlag}, r.Site.Native)
+	}
+}
 
 // deferToNative drops the amounts that were derived from the job if the site's native flags request that
 // resource. Both requests could conflict, and the pilot would offer no more than the derived amount.
 func deferToNative(r *sites.PilotRequest) {
-	flags := strings.Join(r.Site.Native, " ")
-	if nativeMemory.MatchString(flags) {
+	flags := nativeFlags(r.Site)
+	if nativeMemory.MatchString(flags) || nativeExclusive.MatchString(flags) {
 		r.Memory = r.Site.Memory
 	}
 	if nativeGPUs.MatchString(flags) {
@@ -122,7 +149,7 @@ func chooseWorkers(r *sites.PilotRequest, job sizing) int {
 			most = min(most, have/need)
 		}
 	}
-	limit(cmp.Or(r.Memory, job.node.memory), job.Memory)
+	limit(cmp.Or(r.Memory, nativeMemoryOf(r.Site), min(cmp.Or(job.node.memory, maxSharedMemory), maxSharedMemory)), job.Memory)
 	limit(r.Disk, job.Disk)
 	limit(int64(r.GPUs), int64(job.GPUs))
 
@@ -196,10 +223,8 @@ func sizeForScript(r *sites.PilotRequest, job sizing) {
 		return
 	}
 
-	// Request all memory explicitly, because Slurm grants a whole node without all of its memory.
-	requestsMemory := site.Memory > 0 || job.Memory > 0 && !site.Exclusive
-	if !requestsMemory && scheduler == wire.Slurm {
-		r.Native = slices.Concat([]string{wholeMemoryFlag}, site.Native)
+	if site.Memory == 0 && job.Memory == 0 {
+		requestWholeMemory(r)
 	}
 
 	// Do not request whole hosts from Grid Engine unless the site says so, because it grants them only if

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -113,7 +114,10 @@ func TestSizePilots(t *testing.T) {
 	}{
 		{"unknown nodes", site{}, needs{Workers: 20, Memory: gb, Disk: gb}, unknown, size{3, 7, 0, 7 * gb, 7 * gb}},
 		{"few cores", site{}, needs{Workers: 20, Memory: gb, Disk: gb}, small, size{10, 2, 0, 2 * gb, 2 * gb}},
-		{"little memory", site{}, needs{Workers: 8, Memory: 32 * gb}, large, size{3, 3, 0, 96 * gb, 0}},
+		{"little memory", site{}, needs{Workers: 8, Memory: 32 * gb}, large, size{8, 1, 0, 32 * gb, 0}},
+		{"much memory, unknown nodes", site{}, needs{Workers: 8, Memory: 16 * gb}, unknown, size{4, 2, 0, 32 * gb, 0}},
+		{"native memory", site{Native: []string{"--mem=8G"}}, needs{Workers: 4, Memory: 4 * gb}, large, size{2, 2, 0, 0, 0}},
+		{"native memory of PBS", site{Native: []string{"-l mem=4096mb"}}, needs{Workers: 4, Memory: 4 * gb}, large, size{4, 1, 0, 0, 0}},
 		{"too much memory", site{}, needs{Workers: 4, Memory: 5 * gb}, small, size{4, 1, 0, 5 * gb, 0}},
 		{"too many cores", site{}, needs{Workers: 4, Cores: 3}, small, size{4, 3, 0, 0, 0}},
 		{"tiny workers", site{}, needs{Workers: 1, Memory: 1}, small, size{1, 0, 0, minPilotMemory, 0}},
@@ -189,6 +193,41 @@ func TestNativeFlagsDecideResources(t *testing.T) {
 		queueKind{}.size(&r, sizing{Needs: sites.Needs{Workers: 4, Memory: 4e9, GPUs: 1}})
 		if (r.Memory > 0) != want.memory || (r.GPUs > 0) != want.gpus {
 			t.Errorf("%s: the pilot is limited to %d bytes and %d GPUs, want the limits %+v", native, r.Memory, r.GPUs, want)
+		}
+	}
+}
+
+// Slurm gives a job that has a whole node only the default amount of memory.
+func TestWholeNodesHaveAllMemory(t *testing.T) {
+	for name, c := range map[string]struct {
+		site sites.Site
+		want bool
+	}{
+		"key":           {sites.Site{Exclusive: true}, true},
+		"native flag":   {sites.Site{Native: []string{"--exclusive"}}, true},
+		"key memory":    {sites.Site{Exclusive: true, Memory: 1 << 30}, false},
+		"native memory": {sites.Site{Exclusive: true, Native: []string{"--mem=8G"}}, false},
+		"shared nodes":  {sites.Site{}, false},
+	} {
+		c.site.Kind = slurm
+		r := requestFor(c.site, sites.Needs{Workers: 2, Memory: 1 << 30})
+		if got := slices.Contains(r.Native, wholeMemoryFlag); got != c.want {
+			t.Errorf("%s: the native flags are %q; want %s: %v", name, r.Native, wholeMemoryFlag, c.want)
+		}
+	}
+}
+
+func TestNativeQueue(t *testing.T) {
+	for _, c := range []struct{ scheduler, flags, want string }{
+		{"slurm", "--partition=big", "big"},
+		{"slurm", "--qos=x -p big", "big"},
+		{"slurm", "-q high", ""},
+		{"pbs", "-p 10 -q big", "big"},
+		{"sge", "-pe smp 2", ""},
+	} {
+		site := &sites.Site{Kind: gat.Kind{Queue: c.scheduler}, Native: []string{c.flags}}
+		if got := nativeQueueOf(site); got != c.want {
+			t.Errorf("%s with %s: got the queue %q, want %q", c.scheduler, c.flags, got, c.want)
 		}
 	}
 }
