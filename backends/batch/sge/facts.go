@@ -104,13 +104,16 @@ func (o siteFacts) memory() resource {
 	return best
 }
 
-func (o siteFacts) gpus() (string, error) {
+func (o siteFacts) gpus() (resource, error) {
+	if !o.known {
+		return resource{name: "gpu"}, nil
+	}
 	for _, name := range []string{"gpu", "gpus", "ngpus", "num_gpus", "nvidia_gpu", "cuda"} {
-		if !o.known || slices.ContainsFunc(o.resources, func(r resource) bool { return r.name == name && r.requestable != "NO" }) {
-			return name, nil
+		if i := slices.IndexFunc(o.resources, func(r resource) bool { return r.name == name && r.requestable != "NO" }); i >= 0 {
+			return o.resources[i], nil
 		}
 	}
-	return "", &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("cannot identify the site's resource for GPUs"),
+	return resource{}, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("cannot identify the site's resource for GPUs"),
 		Hint: "find the resource with qconf -sc, and request it with --set native='-l NAME=1'"}
 }
 

@@ -203,6 +203,7 @@ enforce_project              true
 		"-pe onepernode 5":                {Cores: 1, Nodes: 5, Shape: gat.Multi},
 		"-l mem_free=512M":                {Memory: 1 << 30, Cores: 2},
 		"-l gpu=2":                        {GPUs: 2},
+		"-l gpu=3":                        {GPUs: 6, Cores: 2},
 		"-l whole_host=true":              {Exclusive: true},
 		"-l h_rt=600 -l s_rt=540":         {Walltime: 10 * time.Minute, Warning: time.Minute},
 		"-w e":                            {},

@@ -135,9 +135,11 @@ func submit(j *batch.Job) ([]string, error) {
 		add("%s=%dM", memory.name, (bytes+1<<20-1)>>20)
 	}
 	if r.GPUs > 0 {
-		name, err := site.gpus()
-		if err == nil {
-			add("%s=%d", name, r.GPUs)
+		gpus, err := site.gpus()
+		if err == nil && gpus.consumable == "YES" { // the amount is for each slot
+			add("%s=%d", gpus.name, (r.GPUs*max(r.Nodes, 1)+slots-1)/slots)
+		} else if err == nil {
+			add("%s=%d", gpus.name, r.GPUs)
 		} else if len(native) == 0 { // the user's own flags may name the resource
 			return nil, err
 		}
