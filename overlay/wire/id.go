@@ -28,10 +28,7 @@ func (id NodeID) Short() string { return hex.EncodeToString(id[:4]) }
 // IsZero reports whether the identity is unset.
 func (id NodeID) IsZero() bool { return id == NodeID{} }
 
-// Compare orders identities. It is not inlined, because its many call sites would enlarge the pilot
-// binary.
-//
-//go:noinline
+// Compare orders identities.
 func (id NodeID) Compare(other NodeID) int { return bytes.Compare(id[:], other[:]) }
 
 // JobID is the globally unique identity of a job: 16 random bytes.
