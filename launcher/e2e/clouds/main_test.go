@@ -41,7 +41,7 @@ var build = sync.OnceValues(func() (pilot *binary.Binary, err error) {
 	if bin, err = os.MkdirTemp("", "zorilla-clouds-"); err != nil {
 		return nil, err
 	}
-	if said, err := exec.Command("go", "build", "-o", bin, "../../../cmd/zorilla").CombinedOutput(); err != nil {
+	if said, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin, "../../../cmd/zorilla").CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, said)
 	}
 	finder := binary.New(binary.Options{Cache: bin})
