@@ -123,7 +123,8 @@ OAR_JOB_ID=5 OAR_NODE_FILE=$GAT_QUEUE/nodes OAR_JOB_WALLTIME_SECONDS=600 sh -c "
 	})
 }
 
-// Cancel deletes the waiting jobs, signals the running jobs until they have ended, and then deletes all jobs.
+// Cancel deletes the jobs that want no warning. It holds or signals the others until none can start or is running,
+// and then deletes all jobs.
 func TestCancelSignalsFirst(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("timeout"); err != nil {
@@ -132,14 +133,18 @@ func TestCancelSignalsFirst(t *testing.T) {
 	f := batchtest.Scripted(t, oar.Dialect(), local.Backend{})
 	f.Command(t, "oarsub", "")
 	f.Command(t, "sleep", "")
+	f.Command(t, "oarhold", `case $(grep -c . "$GAT_QUEUE/calls") in
+1) echo "[5] Hold request was sent to the OAR server." ;;
+2) echo "/!\ Cannot hold 5 : the job is not in the right state (try '-r' option)." >&2 ;;
+esac`)
 	f.Command(t, "oardel", `echo "$1" >>"$GAT_QUEUE/calls"
-[ "$(grep -c . "$GAT_QUEUE/calls")" != 2 ] || echo "The job 5 was notified to checkpoint itself on n1."`)
+[ "$(grep -c . "$GAT_QUEUE/calls")" != 4 ] || echo "The job 5 was notified to checkpoint itself on n1."`)
 	l := f.Open(t)
 	defer l.Close()
 	if err := l.Cancel(t.Context(), "5", "6"); err != nil {
 		t.Fatal(err)
 	}
-	const want = "--sql\n-c\n-c\n5\n"
+	const want = "--sql\n-c\n-c\n-c\n-c\n5\n"
 	if got, err := os.ReadFile(filepath.Join(f.Dir, "calls")); string(got) != want {
 		t.Errorf("oardel got the first arguments %q (%v), want %q", got, err, want)
 	}
