@@ -63,11 +63,7 @@ func TestOrdersFitTheCap(t *testing.T) {
 				began := time.Now()
 				must(t, w.start(3))
 
-				var worst iaas.Money
-				for _, o := range w.provider.Orders() {
-					worst += iaas.Money(o.Count) * cloudtest.Price.For(o.Expires.Sub(began))
-				}
-				if worst == 0 || worst > low {
+				if worst := w.maxRent(began); worst == 0 || worst > low {
 					t.Errorf("the orders may cost %v, want up to %v", worst, low)
 				}
 				if _, limit := w.renter.Cost(); limit != low {
@@ -76,6 +72,23 @@ func TestOrdersFitTheCap(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The user approves one amount for the run, however many cloud sites it has.
+func TestFurtherSitesDoNotRaiseTheCap(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const limit = 10 * iaas.Dollar
+		w.account.Cap = limit
+		other := w.account.NewRenter(Options{Request: new(w.site.Request())})
+		other.Start(t.Context()) // fails, because it has no backend
+
+		began := time.Now()
+		must(t, w.start(3))
+
+		if worst := w.maxRent(began); worst == 0 || worst > limit {
+			t.Errorf("the orders may cost %v, want up to %v", worst, limit)
+		}
+	})
 }
 
 // Both the provider and the instance must know the limits, because the launcher may die.

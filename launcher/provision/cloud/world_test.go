@@ -203,6 +203,14 @@ func (w *world) want(started, running int) []string {
 	return ids
 }
 
+// maxRent returns the rent of all ordered instances if they run from began until they expire.
+func (w *world) maxRent(began time.Time) (sum iaas.Money) {
+	for _, o := range w.provider.Orders() {
+		sum += iaas.Money(o.Count) * cloudtest.Price.For(o.Expires.Sub(began))
+	}
+	return sum
+}
+
 func (w *world) Demand(context.Context) (budget.Demand, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
