@@ -50,6 +50,23 @@ func TestReservationCoversTheWorstCase(t *testing.T) {
 	}
 }
 
+// The provider may choose the most expensive type of an order for all its instances.
+func TestAlternativeTypeMustBeAffordableForAllInstances(t *testing.T) {
+	const instances = 3
+	cfg := config()
+	cfg.Types[0].Hourly = 12 * iaas.Cent // similar enough to be in the same order
+	cfg.Lifetime, cfg.Fees = time.Hour-budget.Slack, iaas.Fees{}
+
+	for limit, want := range map[iaas.Money]iaas.Money{
+		instances * 12 * iaas.Cent: instances * 12 * iaas.Cent,
+		instances * 11 * iaas.Cent: instances * 10 * iaas.Cent,
+	} {
+		b := newBench(&budget.Budget{Cap: limit}, cfg, instances*cfg.Types[0].Workers)
+		b.order(t)
+		b.wantCommitted(t, want, want)
+	}
+}
+
 func TestLimitsOfASite(t *testing.T) {
 	for name, limit := range map[string]func(*budget.Config){
 		"instances": func(cfg *budget.Config) { cfg.Instances = 2 },
