@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -116,6 +117,39 @@ func TestTaskChangesOnlyItsOwnInput(t *testing.T) {
 
 	must(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"ignored1": "new", "ignored2": "2", "ignored2." + outName: "new", "ignored3": "3"})
+}
+
+// One of the two tasks has written the file without having seen its content.
+func TestFileIsReplacedOnlyIfAllWritersReceivedIt(t *testing.T) {
+	r := begin(t, files{"ignored": "own"}, files{"task-1/ignored": "new", "task-2/ignored": "new"})
+	r.Each = map[string]string{"task-1": filepath.Join(r.root, "ignored")}
+
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, files{"ignored": "own", "ignored." + outName: "new"})
+}
+
+// A result that equals the existing file is discarded, so the comparison must read all of it.
+func TestLargeResultThatDiffersOnlyAtItsEnd(t *testing.T) {
+	prefix := strings.Repeat("x", 4<<20)
+	r := begin(t, files{"large": prefix + "old"}, files{"task-1/large": prefix + "new"})
+	must(t, r.Put(nil, r.report))
+
+	if got := strings.TrimPrefix(read(t, r.root)["large"], prefix); got != "new" {
+		t.Errorf("the file ends with %.20q, want new", got)
+	}
+}
+
+// The first run was killed before Put, so its results are older than the edits.
+func TestRerunPreservesEditsSinceTheFirstRun(t *testing.T) {
+	r := begin(t, files{"x": "old", "y": "old"}, files{"task-1/x": "new", changes1: removed("y")})
+	files{"x": "own", "y": "own"}.write(t, r.root)
+
+	files{"task-2/z": "new"}.write(t, r.Out) // a run begins at the last change of its output directory
+	again, err := inplace.Begin(inplace.Run{Out: r.Out, Layout: r.Layout, AllLocal: true}, r.state, r.state)
+	must(t, err)
+
+	must(t, again.Put(nil, r.report))
+	wantFiles(t, r.root, files{"x": "own", "x." + outName: "new", "y": "own", "z": "new"})
 }
 
 func TestRerunPreservesFilesAndDistrust(t *testing.T) {
