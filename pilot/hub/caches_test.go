@@ -19,7 +19,10 @@ func TestNoCachedPackagesWithoutGrant(t *testing.T) {
 	m := newCaches(a, t.TempDir(), nil)
 	m.jobs[want.Job] = &sweepCache{packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
 
-	if got := m.servePackages(t.Context(), transport.Peer{ID: peer.ID}, &want); got == nil || !got.Root.IsZero() {
-		t.Errorf("got %+v, want a refusal", got)
+	for _, role := range []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher} {
+		got := m.servePackages(t.Context(), transport.Peer{ID: peer.ID, Role: role}, &want)
+		if got == nil || !got.Root.IsZero() {
+			t.Errorf("reply to a %v: got %+v, want a refusal", role, got)
+		}
 	}
 }
