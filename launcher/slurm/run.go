@@ -67,7 +67,7 @@ func (r *run) spec(out string) launcher.Spec {
 	submitted := r.submitted
 	submitted.Number = r.job.Number
 	submitted.ArrayNumber = r.job.Array
-	batch := &workload.Batch{Script: r.script, ReadOnly: r.q.Inputs, UserEnv: r.q.Spec.Env, EnvironmentCalls: r.environmentCalls}
+	batch := &workload.Batch{Script: r.script, ReadOnly: r.q.Inputs, UserEnv: r.q.Spec.Env}
 	script := &batch.Script
 	script.Submitted = &submitted
 	script.Stdout = r.stdout.pattern()

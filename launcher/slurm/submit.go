@@ -34,17 +34,16 @@ const scriptName = ".zorilla-script"
 // A template holds the settings that all jobs of one submission share. It does not change after the
 // submission.
 type template struct {
-	script           jobscript.Script
-	submitted        wire.Submitted
-	file             string // path of the queue's copy of the script
-	dir              string // directory in which the script starts
-	command          *command.Command
-	environmentCalls [][]string // see [workload.Batch]
-	env              []string
-	umask            disk.Umask
-	untrusted        bool                       // the jobs have a sandbox, so the script must not choose files or variables of the user
-	task             []string                   // a Nextflow task's directory and the paths that its script names; nil for other jobs
-	caller           func(record.OutputWritten) // sends output to srun; nil for a job of sbatch
+	script    jobscript.Script
+	submitted wire.Submitted
+	file      string // path of the queue's copy of the script
+	dir       string // directory in which the script starts
+	command   *command.Command
+	env       []string
+	umask     disk.Umask
+	untrusted bool                       // the jobs have a sandbox, so the script must not choose files or variables of the user
+	task      []string                   // a Nextflow task's directory and the paths that its script names; nil for other jobs
+	caller    func(record.OutputWritten) // sends output to srun; nil for a job of sbatch
 }
 
 // submit adds a job to the queue. It neither reads the project nor contacts a site.
@@ -156,7 +155,6 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 		return nil, err
 	}
 	t.command = command.JobScript("", append([]string{script.Path}, s.Args...), s.Text, "")
-	t.environmentCalls = command.EnvironmentCalls(s.Text)
 	t.task = nextflowTask(s, t.dir)
 	q.chooseVariables(t, s.Text, env)
 	q.warnAboutOptions(script)

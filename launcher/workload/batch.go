@@ -3,6 +3,7 @@ package workload
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -11,6 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pixi"
+	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -32,8 +36,6 @@ type Batch struct {
 	ThinPaths []string `json:"thin_paths,omitempty"`
 	// UserEnv lists the entries of Spec.Env that come from the user's --env, and not from the script.
 	UserEnv []string `json:"user_env,omitempty"`
-	// EnvironmentCalls lists the commands by which the script selects environments.
-	EnvironmentCalls [][]string `json:"environment_calls,omitempty"`
 }
 
 // resolveBatch is [Resolve] for a Spec with Batch.
@@ -80,9 +82,10 @@ func (r *resolver) resolveBatch() (err error) {
 		}
 		j.Inputs = append(j.Inputs, in)
 	}
+	r.calls = r.batchCalls()
 	query := packages.Options{
 		Command: []string{"sh"},
-		Calls:   batch.EnvironmentCalls,
+		Calls:   environmentCalls(r.calls, submitted.Root),
 		Dir:     submitted.Root,
 		Prefix:  submitted.Environment,
 		Choice:  r.spec.Packages,
@@ -92,10 +95,8 @@ func (r *resolver) resolveBatch() (err error) {
 		Sites:   slices.Clone(r.target.PackageSites),
 	}
 	query.JuliaProject = valueOf(r.spec.Env, "JULIA_PROJECT")
-	usesTool := slices.ContainsFunc(query.Calls, command.IsToolCall)
-	if usesTool || slices.ContainsFunc(query.Calls, command.RunsUV) || slices.ContainsFunc(query.Calls, command.RunsROrJulia) { // these search their project from the job's directory
-		query.Calls = append([][]string{{"cd", j.Dir}}, query.Calls...)
-	}
+	usesTool := slices.ContainsFunc(query.Calls, callsProjectTool)
+
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
 	// project, which the worker's copy of the project hides. Packages of --with would also hide it.
 	if !r.target.Remote && !usesTool && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" && len(query.With) == 0 {
@@ -116,11 +117,54 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 	j.Packages = list
 	j.Warnings = append(j.Warnings, warnings...)
-	r.calls = r.batchCalls()
 	if err := r.addFallbacks(); err != nil {
 		return err
 	}
 	return r.checkContainerCalls()
+}
+
+// batchCalls returns the calls of a job from Zorilla's sbatch. Its script is the first input.
+func (r *resolver) batchCalls() command.Calls {
+	if len(r.spec.Inputs) == 0 {
+		return nil
+	}
+	c := command.Literal(r.job.Dir, []string{r.job.App, r.spec.Inputs[0].Src}, true)
+	c.MayRead = r.boundary.Allows
+	return c.Calls()
+}
+
+// environmentCalls returns the calls of a batch job that select an environment, and one of an unknown program in
+// place of the others. The jobs of a workflow then have equal calls, so that a [PackageCache] can serve them.
+func environmentCalls(calls command.Calls, root string) command.Calls {
+	list := command.Calls{{Words: []string{""}, Dirs: []string{root}}}
+	for _, call := range calls {
+		_, selectsConda := condaenv.ParseCall(call.Words)
+		preparesShell := condaenv.IsSource(call.Words[0]) || condaenv.IsModule(call.Words[0])
+		searchesProject := slices.ContainsFunc(call.Words, func(word string) bool {
+			return slices.Contains([]string{"uv", "R", "Rscript", "julia"}, filepath.Base(word))
+		})
+
+		switch {
+		case searchesProject || callsProjectTool(call):
+			call.Dirs = call.Dirs[:1]
+		case selectsConda || preparesShell:
+			call.Dirs = []string{root}
+		default:
+			continue
+		}
+		call.Script = scriptOfBatchJob
+		list = append(list, call)
+	}
+	return list
+}
+
+// scriptOfBatchJob replaces the path of a batch job's script, which differs from job to job.
+const scriptOfBatchJob = os.DevNull
+
+// callsProjectTool reports whether a call runs pixi, Poetry or a similar tool, which finds its environment by the
+// project's path.
+func callsProjectTool(call command.Call) bool {
+	return call.Command(pytool.IsTool) != nil || len(pixi.CallsIn(call.Words)) > 0
 }
 
 func isBelow(dir, path string) bool {

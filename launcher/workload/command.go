@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -68,7 +69,8 @@ func (r *resolver) readCommand() (err error) {
 		c.Args = slices.Concat(j.JVM, c.Args)
 		j.JVM = nil
 	}
-	r.calls = c.AllCalls()
+	c.MayRead = r.boundary.Allows
+	r.calls = c.CallsIn(r.startDir())
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
 	if c.Site {
@@ -78,6 +80,20 @@ func (r *resolver) readCommand() (err error) {
 		j.ScriptToFix = c.Script
 	}
 	return nil
+}
+
+// startDir returns the local directory in which the command runs. Like the project's directory, it has no symbolic
+// links.
+func (r *resolver) startDir() string {
+	dir := r.job.Path(".")
+	if r.spec.Project != "" && r.spec.Project != NoProject {
+		dir = r.job.Path(r.spec.Project)
+	}
+	dir, _ = filepath.Abs(dir) // without a current directory, no file is found
+	if r.spec.Project == NoProject {
+		return dir
+	}
+	return project.Real(dir)
 }
 
 func (r *resolver) detectsRuntime() bool { return r.spec.Runtime == "" || r.spec.Runtime == "auto" }

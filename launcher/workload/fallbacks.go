@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -67,14 +66,6 @@ func (r *resolver) addQEMU() error {
 	}
 	r.job.Packages = append(slices.Clip(r.job.Packages), layer)
 	return nil
-}
-
-// batchCalls returns the calls of a job from Zorilla's sbatch. Its script is the first input.
-func (r *resolver) batchCalls() []command.Call {
-	if len(r.spec.Inputs) == 0 {
-		return nil
-	}
-	return command.Literal(r.job.Dir, []string{r.job.App, r.spec.Inputs[0].Src}, true).AllCalls()
 }
 
 // workerPath returns the slash-separated path in a worker's directory of the local file at the absolute path

@@ -16,8 +16,6 @@ import (
 // the workers' directories.
 func (r *resolver) findProject() error {
 	j, c := r.job, r.command
-	r.typedCalls = c.Calls()
-	r.typedPrograms = c.Programs()
 	if r.spec.Project == NoProject {
 		r.sendScriptAlone()
 		return nil

@@ -138,11 +138,7 @@ type resolver struct {
 	script  *scriptFile    // nil unless the command is a job script
 	image   packages.Image // zero unless the workers run in an image
 	command *command.Command
-	calls   []command.Call // the commands that the job may run, with the paths of this machine
-
-	// The command's simple commands and programs, before paths are replaced by those on a worker.
-	typedCalls    [][]string
-	typedPrograms []string
+	calls   command.Calls // the commands that the job may run, with the paths of this machine
 }
 
 // begin creates the job from the fields of the Spec that need no interpretation.
@@ -275,8 +271,8 @@ func (r *resolver) findPackages() (err error) {
 	j := r.job
 	query := packages.Options{
 		Command:   append([]string{j.App}, j.Args...),
-		Calls:     r.typedCalls,
-		Starts:    append(r.typedPrograms, j.Name),
+		Calls:     r.calls,
+		Typed:     j.Name,
 		Dir:       j.Request.Spec.Dir,
 		Choice:    r.spec.Packages,
 		With:      r.spec.With,
@@ -301,6 +297,7 @@ func (r *resolver) findPackages() (err error) {
 	j.PackagesFrom = query
 	query.Updating = r.target.Updating
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
+	query.Remark = func(text string) { j.Remarks = append(j.Remarks, text) }
 	if j.Packages, err = packages.Find(query); err != nil {
 		return fmt.Errorf("packages: %w", err)
 	}

@@ -30,24 +30,15 @@ func (c *Call) Apptainer() (program string, args []string) {
 }
 
 // addStored adds the call of Apptainer that an assignment stores in a variable, as in RUN="singularity exec a.sif".
-func (f *callFinder) addStored(state Call, a *syntax.Assign) {
-	if a.Value == nil || len(a.Value.Parts) == 0 {
+// Scripts often choose among several such values.
+func (a *analysis) addStored(s *scope, assignment *syntax.Assign) {
+	if assignment.Value == nil {
 		return
 	}
-	parts := a.Value.Parts
-	if quoted, ok := parts[0].(*syntax.DblQuoted); ok {
-		parts = quoted.Parts
-	}
-	var text strings.Builder
-	for i := range parts {
-		known, ok := textOf(parts[i : i+1])
-		if !ok {
-			known = "-" // an expansion, which may stand for options
-		}
-		text.WriteString(known)
-	}
-	call := Call{Words: strings.Fields(text.String()), Dirs: state.Dirs, Conditional: true}
+
+	text := strings.ReplaceAll(s.expand(assignment.Value.Parts), unknown, "-") // an expansion may stand for options
+	call := Call{Words: strings.Fields(text), Dirs: s.dirs, Script: s.script, Conditional: true}
 	if program, _ := call.Apptainer(); program != "" {
-		f.calls = append(f.calls, call)
+		a.calls = append(a.calls, call)
 	}
 }

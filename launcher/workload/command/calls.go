@@ -1,25 +1,34 @@
 package command
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"mvdan.cc/sh/v3/expand"
-	"mvdan.cc/sh/v3/syntax"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // A Call is a simple command that a [Command] may run.
 type Call struct {
-	// Words are the program and its arguments. A word that begins with a directory from a shell expansion, such
-	// as "$HOME/bin/sim", has only the rest: "bin/sim". Any other word with an expansion is "".
+	// Words are the program and its arguments. Variables that the command has assigned are replaced by their
+	// values, and $HOME by "~". A word that begins with a directory from any other expansion, such as
+	// "$SCRATCH/bin/sim", has only the rest: "bin/sim". Any other word with an expansion is "".
 	Words []string
-	// Dirs lists the local directories to which the words may be relative, the most likely one first.
+	// Dirs lists the local directories to which the words may be relative. The first is the one in which the call
+	// probably runs.
 	Dirs []string
-	// Conditional is set if the call is in a branch or function, so that it may not run.
+	// Script is the path of the script or makefile that has the call. It is empty for the command line, whose
+	// paths are rewritten for the workers.
+	Script string
+	// Conditional is set if the call is in a branch, a function or a rule of make, so that it may not run.
 	Conditional bool
+	// Plain is set if the call is known to need no packages. Its program is a standard utility, or a shell script
+	// whose commands follow in the list.
+	Plain bool
+	// Assigned lists the assignments to PATH and to uv's variables since the previous call, as NAME=VALUE. The
+	// elements of a value have the form of Words.
+	Assigned []string
 	// LibraryPath is the value that the command has assigned to LD_LIBRARY_PATH before the call, or "" if it has
 	// assigned none. [InheritedPath] stands for the value with which the command starts.
 	LibraryPath string
@@ -28,163 +37,101 @@ type Call struct {
 // InheritedPath is the placeholder in [Call.LibraryPath].
 const InheritedPath = "$LD_LIBRARY_PATH"
 
-// assign records an assignment of a shell, if it is to LD_LIBRARY_PATH. Variables expand to their values in this
-// process.
-func (c *Call) assign(a *syntax.Assign) {
-	if a.Name == nil || a.Name.Value != "LD_LIBRARY_PATH" || a.Value == nil {
-		return
-	}
-	old := cmp.Or(c.LibraryPath, InheritedPath)
-	env := expand.ListEnviron(append(os.Environ(), "LD_LIBRARY_PATH="+old, "PWD="+c.Dirs[0])...)
-	value, err := expand.Literal(&expand.Config{Env: env}, a.Value)
-	if err != nil { // the value has a command substitution, which is not run
-		value = old
-	}
-	c.LibraryPath = value
-}
-
-// starters are the programs, besides the wrappers, that run a command given by their arguments.
-var starters = []string{"srun", "exec", "command", "taskset", "numactl", "parallel", "setsid", "ionice", "uv", "poetry", "pixi", "conda", "micromamba"}
-
 // Starts reports whether the call may run its word number i as a program.
 func (c *Call) Starts(i int) bool {
 	name := filepath.Base(c.Words[0])
-	return i == 0 || slices.Contains(wrappers, name) || slices.Contains(mpiStarters, name) || slices.Contains(starters, name)
+	return i == 0 || isWrapper(name) || IsEnvironmentTool(name)
 }
+
+// Command returns the words from the first program that match accepts, or nil if the call runs no such program. The
+// program may follow a wrapper such as srun, but not a tool that selects an environment.
+func (c *Call) Command(match func(name string) bool) []string {
+	i := slices.IndexFunc(c.Words, func(word string) bool { return match(programName(word)) })
+	if i < 0 || i > 0 && !isWrapper(filepath.Base(c.Words[0])) {
+		return nil
+	}
+	return c.Words[i:]
+}
+
+// Programs returns the call's program. If that is an interpreter or a wrapper, the programs or scripts that it runs
+// follow. A program that the shell computes is "".
+func (c *Call) Programs() (list []string) {
+	for i, word := range c.Words {
+		if i > 0 && notProgram.MatchString(word) {
+			continue
+		}
+		list = append(list, word)
+
+		name := filepath.Base(word)
+		runsMore := isInterpreter(name) || readsDirectory(name) || isWrapper(name)
+		mayBeOption := i > 0 && word == ""
+		if !runsMore && !mayBeOption {
+			break
+		}
+	}
+	return list
+}
+
+// notProgram matches the arguments between a program such as env, timeout or uv and the program that it
+// runs.
+var notProgram = lazyregexp.New(`^(-|\w+=|[0-9.]+[smhd]?$|run$)`)
 
 // File returns the path of the local file that a word of the call names, or "" if there is none.
 func (c *Call) File(word string) string {
 	for _, dir := range c.Dirs {
-		path := filepath.Join(dir, word)
-		if filepath.IsAbs(word) {
-			path = word
-		}
-		if word != "" && isRegular(path) {
+		if path := pathIn(dir, word); word != "" && isRegular(path) {
 			return path
 		}
 	}
 	return ""
 }
 
-// maxScripts limits the number of scripts that [Command.AllCalls] reads.
-const maxScripts = 32
+// Calls lists simple commands, in the order in which they are written.
+type Calls []Call
 
-// AllCalls returns every simple command that the command may run. Unlike [Command.Calls], it includes
-// conditional commands and the commands of the local shell scripts that are called.
-func (c *Command) AllCalls() []Call {
-	dir, _ := filepath.Abs(c.dir) // without a current directory, no file is found
-	top := Call{Words: append([]string{c.App}, c.Args...), Dirs: []string{dir}}
-	f := &callFinder{read: make(map[string]bool)}
-	f.add(top)
-	if c.line > 0 {
-		f.addText(top, c.Args[c.line])
-	}
-	return f.calls
+// NeedPackages reports whether some call may need packages. That is assumed of every unknown program.
+func (calls Calls) NeedPackages() bool {
+	return slices.ContainsFunc(calls, func(c Call) bool { return !c.Plain })
 }
 
-// A callFinder is the state of [Command.AllCalls].
-type callFinder struct {
-	calls []Call
-	read  map[string]bool // the scripts that have been read
+// Unconditional returns the calls that run in every worker.
+func (calls Calls) Unconditional() Calls {
+	return slices.DeleteFunc(slices.Clone(calls), func(c Call) bool { return c.Conditional })
 }
 
-// add adds a call, and the calls of the shell scripts that it runs.
-func (f *callFinder) add(call Call) {
-	for _, word := range call.Words {
-		if value, ok := strings.CutPrefix(word, "LD_LIBRARY_PATH="); ok { // an argument of env or mpirun
-			call.LibraryPath = value
-		}
-	}
-	f.calls = append(f.calls, call)
-	inShell := false // the next file among the words is a shell script
-	for i, word := range call.Words {
-		if slices.Contains(shells, filepath.Base(word)) || i == 0 && (word == "." || word == "source") {
-			inShell = call.Starts(i)
-			continue
-		}
-		if !inShell && !call.Starts(i) {
-			return
-		}
-		path := call.File(word)
-		if path == "" || f.read[path] || len(f.read) == maxScripts {
-			continue
-		}
-		if text := ScriptText(path); text != "" && (inShell || isShellScript(text)) {
-			f.read[path] = true
-			call.Dirs = append(slices.Clip(call.Dirs), filepath.Dir(path))
-			f.addText(call, text)
-			return
-		}
-	}
-}
-
-// isShellScript reports whether the first line of a script names a shell.
-func isShellScript(text string) bool {
-	first, _, _ := strings.Cut(text, "\n")
-	line, ok := strings.CutPrefix(first, "#!")
-	words := interpreterOf(line)
-	return ok && len(words) > 0 && slices.Contains(shells, filepath.Base(words[0]))
-}
-
-// addText adds the calls in a shell script or command line that the call outer runs.
-func (f *callFinder) addText(outer Call, text string) {
-	file, err := parse("bash", text)
-	if err != nil {
-		return
-	}
-	state := Call{Dirs: outer.Dirs, LibraryPath: outer.LibraryPath} // the changes that earlier commands have made
-	conditional := []bool{outer.Conditional}                        // for each node from the root to the current one
-	syntax.Walk(file, func(node syntax.Node) bool {
-		if node == nil {
-			conditional = conditional[:len(conditional)-1]
-			return true
-		}
-		call := state
-		call.Conditional = conditional[len(conditional)-1]
-		switch n := node.(type) {
-		case *syntax.IfClause, *syntax.CaseClause, *syntax.FuncDecl:
-			call.Conditional = true
-		case *syntax.Assign:
-			f.addStored(state, n)
-		case *syntax.DeclClause:
-			for _, a := range n.Args {
-				state.assign(a)
-			}
-		case *syntax.CallExpr:
-			for _, a := range n.Assigns {
-				call.assign(a)
-			}
-			if len(n.Args) == 0 {
-				state.LibraryPath = call.LibraryPath
-			}
-			for _, w := range n.Args {
-				call.Words = append(call.Words, callWord(w.Parts))
+// Programs returns the distinct results of [Call.Programs].
+func (calls Calls) Programs() (list []string) {
+	seen := make(map[string]bool)
+	for _, call := range calls {
+		for _, program := range call.Programs() {
+			if !seen[program] {
+				seen[program] = true
+				list = append(list, program)
 			}
 		}
-		if len(call.Words) > 0 {
-			f.add(call)
-		}
-		if len(call.Words) == 2 && call.Words[0] == "cd" && filepath.IsLocal(call.Words[1]) {
-			state.Dirs = append([]string{filepath.Join(state.Dirs[0], call.Words[1])}, state.Dirs...)
-		}
-		conditional = append(conditional, call.Conditional)
-		return true
-	})
+	}
+	return list
 }
 
-// callWord returns the text of a shell word, in the form that [Call.Words] describes.
-func callWord(parts []syntax.WordPart) string {
-	if text, ok := textOf(parts); ok {
-		return text
+// Text returns the assignments and words of each call on one line, without quotes.
+func (calls Calls) Text() string {
+	var text strings.Builder
+	for _, call := range calls {
+		text.WriteString(strings.Join(slices.Concat(call.Assigned, call.Words), " ") + "\n")
 	}
-	if quoted, ok := parts[0].(*syntax.DblQuoted); ok {
-		return callWord(slices.Concat(quoted.Parts, parts[1:]))
+	return text.String()
+}
+
+// pathIn returns the local path that a shell in dir means by a word.
+func pathIn(dir, word string) string {
+	if rest, ok := strings.CutPrefix(word, "~/"); ok {
+		home, _ := os.UserHomeDir() // without a home directory, the file does not exist
+		return filepath.Join(home, rest)
 	}
-	text, _ := textOf(parts[1:])
-	if rest, ok := strings.CutPrefix(text, "/"); ok {
-		return rest
+	if filepath.IsAbs(word) {
+		return word
 	}
-	return ""
+	return filepath.Join(dir, word)
 }
 
 func isRegular(path string) bool {

@@ -5,11 +5,12 @@ package command
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-func TestAllCalls(t *testing.T) {
+func TestCalls(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"build/sim": "\x7fELF",
@@ -48,7 +49,7 @@ func TestAllCalls(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		for _, call := range c.AllCalls() {
+		for _, call := range c.Calls() {
 			for i, word := range call.Words {
 				switch {
 				case call.File(word) != filepath.Join(dir, "build", "sim"):
@@ -63,6 +64,87 @@ func TestAllCalls(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestNeedPackages(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"plain.sh":  "#!/bin/bash\nset -e\nshow() { hostname; }\nfor i in 1 2; do show >out$i; done\n",
+		"nested.sh": "#!/bin/sh\n./plain.sh; . ./plain.sh; ./nested.sh\n",
+		"driver.sh": "#!/bin/sh\nif true; then ./sim; fi\n",
+		"broken.sh": "#!/bin/sh\nif\n",
+		"script.pl": "#!/usr/bin/perl\n",
+		"test":      "\x7fELF",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for want, lines := range map[bool][]string{
+		false: {
+			"hostname", "/bin/echo python3", "env", "timeout 5 sleep 1", "echo $X | sort >out", "sh -c 'nice uname -a'",
+			"./plain.sh", "bash nested.sh", "eval 'date'", "trap 'echo bye' EXIT; true",
+		},
+		true: {
+			"tool", "test", "./hostname; true", "$PROGRAM 1", "echo $(tool)", "taskset -c 0 python3 x.py", "make", "uv run hostname",
+			"./driver.sh", "./broken.sh", "./script.pl", "sh missing.sh", "sh <list", `sh -c "$X"`, "source /site/setup.sh",
+			"cat list | xargs env", "parallel <list", "eval $X", "trap tool EXIT; true", "awk -f x", "find . -exec tool {} +",
+		},
+	} {
+		for _, line := range lines {
+			c, err := Read(dir, []string{line})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := c.Calls().NeedPackages(); got != want {
+				t.Errorf("%s: NeedPackages() = %v, want %v; the calls are:\n%s", line, got, want, c.Calls().Text())
+			}
+		}
+	}
+}
+
+func TestWordsAndDirs(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "sub"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	// The result has the directory and the words of the last call. A question mark precedes a conditional call.
+	for line, want := range map[string]string{
+		`A=$(dirname $0); B=$A/build; $B/sim`:    ". build/sim",
+		`RUN="uv run"; $RUN "$RUN"`:              ". uv|run|uv run",
+		`A=1; if true; then A=2; fi; x $A`:       ". x|",
+		`A=1; for A in 2; do :; done; x $A`:      ". x|",
+		`A=1; x ${A:-2} ${A} $HOME/a`:            ". x||1|~/a",
+		`A=1 true; x $A`:                         ". x|",
+		`cd sub; x`:                              "sub x",
+		`(cd sub); cd missing; x`:                ". x",
+		`f() { x; }`:                             "?. x",
+		`f() { x; }; cd sub; f`:                  "sub x",
+		`if true; then y; fi; srun bash -ec 'x'`: ". x",
+	} {
+		calls := Literal(dir, []string{"sh", "-c", line}, true).Calls()
+		last := calls[len(calls)-1]
+		rel, _ := filepath.Rel(dir, last.Dirs[0])
+		got := rel + " " + strings.Join(last.Words, "|")
+		if last.Conditional {
+			got = "?" + got
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
+func TestReachableRecipes(t *testing.T) {
+	const makefile = ".PHONY: all\nOUT = b\nall: a \\\n $(OUT)\na:\n\t@a\n$(OUT):\n\t-$(OUT)\nc:\n\tc\n%.o: %.c\n\to\n"
+	for goal, want := range map[string]string{"": "abo", "c": "co", "a c": "aco", "x.o": "abco"} {
+		lines := reachableRecipes(makefile, strings.Fields(goal))
+		if got := strings.Join(slices.Sorted(slices.Values(lines)), ""); got != want {
+			t.Errorf("make %s reaches the commands %s, want %s", goal, got, want)
 		}
 	}
 }

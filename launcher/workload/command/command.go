@@ -41,13 +41,16 @@ type Command struct {
 	// Notes are warnings for the user about the ways in which the command is changed before it runs.
 	Notes []string
 
+	// MayRead reports whether [Command.Calls] may read a file that a script names. Nil allows every file.
+	MayRead func(path string) bool
+
 	dir      string // base of relative paths; empty means the current directory
 	line     int    // index in Args of the shell command line; 0 if there is none
 	shell    string // the shell that runs that line
 	lineOnly bool   // the shell command line was the user's only argument
 	inImage  bool   // the command runs in an image
 
-	condaPrograms []string // the paths that [Command.CondaWord] has replaced by names
+	hasInterpreter bool // the user typed only Script, and App is its interpreter
 }
 
 // Literal returns a command whose first argument is not interpreted. That argument is the name of a

@@ -9,8 +9,6 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pixi"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 )
 
 // isCondaProgram reports whether path is a program in a conda environment, or a tool that manages those.
@@ -37,7 +35,6 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 	}
 	path = c.path(path)
 	if isCondaProgram(path) && word != c.Script {
-		c.condaPrograms = append(c.condaPrograms, word)
 		return filepath.Base(path), true
 	}
 	for _, script := range []string{"/etc/profile.d/conda.sh", "/etc/profile.d/mamba.sh", "/bin/activate"} {
@@ -48,33 +45,12 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 
 // activatesConda reports whether a shell command line activates a conda environment.
 func activatesConda(f *syntax.File) bool {
-	return slices.ContainsFunc(callsOf(f), func(words []string) bool {
+	a := &analysis{parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
+	a.walk(&scope{dirs: []string{""}, values: make(map[string]string)}, f)
+	return slices.ContainsFunc(a.calls, func(c Call) bool {
+		words := c.Words
 		call, ok := condaenv.ParseCall(words)
 		mayBeVenv := len(words) == 2 && condaenv.IsSource(words[0])
 		return ok && call.Activate && !mayBeVenv
 	})
 }
-
-// EnvironmentCalls returns the simple commands of a shell script that select an environment of conda,
-// pixi, Poetry or a similar tool, or that run R or Julia. It includes the commands that may make conda available, and
-// for the other programs those that change the directory.
-func EnvironmentCalls(script string) [][]string {
-	f, err := parse("bash", script)
-	if err != nil {
-		return nil
-	}
-	calls := callsOf(f)
-	isTool := func(words []string) bool { return IsToolCall(words) || RunsUV(words) || RunsROrJulia(words) }
-	usesTool := slices.ContainsFunc(calls, isTool)
-	return slices.DeleteFunc(calls, func(words []string) bool {
-		if usesTool && (isTool(words) || slices.Index(words, "cd") == 0) {
-			return false
-		}
-		_, ok := condaenv.ParseCall(words)
-		return !ok && (len(words) == 0 || !condaenv.IsSource(words[0]) && !condaenv.IsModule(words[0]))
-	})
-}
-
-// IsToolCall reports whether a simple command calls pixi, Poetry or a similar tool, which finds its environment
-// from the current directory.
-func IsToolCall(words []string) bool { return pytool.IsCall(words) || len(pixi.CallsIn(words)) > 0 }

@@ -14,26 +14,55 @@ var interpreters = lazyregexp.New(`^(python|pypy|lua|php|perl|ruby|node|octave|t
 
 // isInterpreter reports whether a path or name is that of an interpreter.
 func isInterpreter(path string) bool {
-	return interpreters.MatchString(strings.TrimSuffix(filepath.Base(path), ".exe"))
-}
-
-// RunsROrJulia reports whether a simple command may run R or Julia, directly or through a wrapper.
-func RunsROrJulia(words []string) bool {
-	return slices.ContainsFunc(words, func(word string) bool {
-		return slices.Contains([]string{"R", "Rscript", "julia"}, filepath.Base(word))
-	})
+	return interpreters.MatchString(programName(path))
 }
 
 // readers are the programs that read files in their start directory even if no argument names those files.
 var readers = []string{
 	"java", "make", "gmake", "cmake", "ninja", "just", "cargo", "go", "gradle", "mvn", "ant", "scons", "bazel",
-	"uv", "uvx", "poetry", "pipenv", "pdm", "hatch", "rye", "pixi", "conda", "mamba", "micromamba", "npm", "npx", "yarn", "pnpm", "bundle",
+	"rye", "npm", "npx", "yarn", "pnpm", "bundle",
 	"pytest", "tox", "nox", "ipython", "jupyter", "papermill", "torchrun", "accelerate", "deepspeed", "snakemake", "nextflow", "dvc", "quarto",
 	"matlab", "stata", "sas", "maple", "mathematica", "wolframscript",
-	"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec", // wrappers: the programs that they start may read files
 }
 
-func readsDirectory(name string) bool { return slices.Contains(readers, name) }
+// readsDirectory reports whether a program, or one that it starts, may read any file in its start directory.
+func readsDirectory(name string) bool {
+	isBuiltin := name == "exec" || name == "command"
+	return slices.Contains(readers, name) || IsEnvironmentTool(name) || isWrapper(name) && !isBuiltin
+}
+
+// The programs that run a command given by their arguments.
+var (
+	// plainWrappers need no packages themselves.
+	plainWrappers = strings.Fields("exec command env time nice ionice chrt nohup setsid timeout stdbuf taskset numactl flock xargs srun")
+	// otherWrappers may come from packages.
+	otherWrappers = strings.Fields("parallel perf strace valgrind xvfb-run")
+	// mpiStarters start the processes of an MPI program.
+	mpiStarters = strings.Fields("mpirun mpiexec mpiexec.hydra mpirun.openmpi mpiexec.openmpi mpirun.mpich mpiexec.mpich orterun prterun")
+	// environmentTools choose the environment in which the command runs.
+	environmentTools = strings.Fields("uv uvx poetry pipenv pdm hatch pixi conda mamba micromamba")
+)
+
+// isWrapper reports whether the named program runs a command in its own environment.
+func isWrapper(name string) bool {
+	return slices.Contains(plainWrappers, name) || slices.Contains(otherWrappers, name) || slices.Contains(mpiStarters, name)
+}
+
+// IsEnvironmentTool reports whether a program, given by its name or path, chooses the environment of the programs that
+// it runs.
+func IsEnvironmentTool(program string) bool {
+	return slices.Contains(environmentTools, programName(program))
+}
+
+// programName returns the name of a program that is given by its name or path.
+func programName(program string) string { return strings.TrimSuffix(filepath.Base(program), ".exe") }
+
+// utilities are the shell's commands and the standard programs that need no packages, and start no other program.
+var utilities = strings.Fields(`: [ break cd continue echo exit false getopts kill ml module popd printf pushd pwd read return set shift
+	shopt test true ulimit umask unset wait
+	basename cat chmod cksum cmp cp cut date dd df diff dirname du expr free grep head hostname id ln ls lscpu md5sum mkdir mkfifo mktemp
+	mv nproc nvidia-smi paste printenv ps readlink realpath rm rmdir sed seq sha1sum sha256sum sleep sort stat sync tail tee touch tr
+	truncate uname uniq uptime wc whoami yes`)
 
 // Packaged reports whether a project's packages may provide the named program. Python and JavaScript
 // packages can provide programs, but not the interpreter of another language.
@@ -60,12 +89,6 @@ func InVirtualEnvironment(path string) bool {
 	}
 	_, err := os.Stat(filepath.Join(path, "..", "..", "pyvenv.cfg"))
 	return err == nil
-}
-
-// RunsUV reports whether a simple command contains "uv run".
-func RunsUV(words []string) bool {
-	i := slices.IndexFunc(words, func(word string) bool { return filepath.Base(word) == "uv" })
-	return i >= 0 && slices.Contains(words[i:], "run")
 }
 
 // interpreterByExtension maps a file extension to the interpreter for a script that does not name one.

@@ -18,31 +18,29 @@ import (
 // shells are the shells that accept a command line with -c.
 var shells = []string{"sh", "bash", "dash", "ash", "ksh", "zsh"}
 
-// wrappers are the programs that run the command given by their trailing arguments.
-var wrappers = []string{"env", "time", "nice", "nohup", "timeout", "stdbuf", "xargs", "mpirun", "mpiexec"}
-
 // findLine locates the shell command line in a command such as sh -c LINE.
 func (c *Command) findLine() {
-	words := append([]string{c.App}, c.Args...)
-	at := 0
-	if slices.Contains(wrappers, c.App) {
-		at = slices.IndexFunc(words, func(w string) bool { return slices.Contains(shells, filepath.Base(w)) })
+	call := Call{Words: append([]string{c.App}, c.Args...)}
+	words := call.Command(func(name string) bool { return slices.Contains(shells, name) })
+	if i := lineIndex(words); i > 0 {
+		c.line, c.shell = len(c.Args)-len(words)+i, filepath.Base(words[0])
 	}
-	if at < 0 || !slices.Contains(shells, filepath.Base(words[at])) {
-		return
-	}
-	for i := at + 1; i < len(words)-1; i++ {
+}
+
+// lineIndex returns the index of LINE in words such as sh -c LINE, or 0 if the shell gets no command line.
+func lineIndex(words []string) int {
+	for i := 1; i < len(words)-1; i++ {
 		switch w := words[i]; {
 		case w == "-o" || w == "+o" || w == "-O" || w == "+O" || w == "--rcfile" || w == "--init-file":
 			i++
 		case strings.HasPrefix(w, "--") && w != "--":
 		case !strings.HasPrefix(w, "-") && !strings.HasPrefix(w, "+") || w == "--":
-			return
+			return 0
 		case strings.Contains(w, "c"):
-			c.line, c.shell = i, filepath.Base(words[at]) // words[i+1] is Args[i], because words starts with App
-			return
+			return i + 1
 		}
 	}
+	return 0
 }
 
 // parse parses line in the syntax of the given shell.

@@ -12,13 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
-// mpiStarters are the programs that start the processes of an MPI program.
-var mpiStarters = []string{"mpirun", "mpiexec", "mpiexec.hydra", "mpirun.openmpi", "mpiexec.openmpi", "mpirun.mpich", "mpiexec.mpich", "orterun", "prterun"}
-
 // Starter returns the program in the command that starts many processes itself, such as mpirun or srun, or
 // "" if there is none. If several workers ran such a command, each would start all the processes.
 func (c *Command) Starter() string {
-	for _, program := range c.Programs() {
+	for _, program := range c.Calls().Unconditional().Programs() {
 		if name := filepath.Base(program); name == "srun" || slices.Contains(mpiStarters, name) {
 			return name
 		}
@@ -29,18 +26,18 @@ func (c *Command) Starter() string {
 // IsMPIRun reports whether the command itself is mpirun, possibly started through a program such as env or
 // uv run.
 func (c *Command) IsMPIRun() bool {
-	return slices.ContainsFunc(programsIn(c.Calls()[0]), func(program string) bool { return slices.Contains(mpiStarters, filepath.Base(program)) })
+	return slices.ContainsFunc(c.Calls()[0].Programs(), func(program string) bool { return slices.Contains(mpiStarters, filepath.Base(program)) })
 }
 
 // MPIRun returns the name or path of the mpirun that the command needs, or "" if no use of MPI is
 // detected.
 func (c *Command) MPIRun() string {
-	for _, words := range c.Calls() {
-		for _, w := range programsIn(words) {
+	for _, call := range c.Calls().Unconditional() {
+		for _, w := range call.Programs() {
 			if slices.Contains(mpiStarters, filepath.Base(w)) {
 				return w
 			}
-			if w == "srun" && slices.ContainsFunc(words, c.usesMPI) {
+			if w == "srun" && slices.ContainsFunc(call.Words, c.usesMPI) {
 				return "mpirun"
 			}
 		}
@@ -51,7 +48,7 @@ func (c *Command) MPIRun() string {
 // MPIUser returns the program or script in the command that uses MPI, or "" if there is none. The
 // processes of such a program find each other only if mpirun starts them.
 func (c *Command) MPIUser() string {
-	for _, program := range c.Programs() {
+	for _, program := range c.Calls().Unconditional().Programs() {
 		if importsMPI.MatchString(program) || program == "mpi4py" || program == "mpi4py.futures" {
 			return c.App
 		}
@@ -69,7 +66,7 @@ func (c *Command) usesMPI(word string) bool {
 		path = found
 	}
 	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular() && (linksMPI(path) || importsMPI.MatchString(scriptText(path)))
+	return err == nil && info.Mode().IsRegular() && (linksMPI(path) || importsMPI.MatchString(ScriptText(path)))
 }
 
 // importsMPI matches scripts that always use MPI. It does not match an indented import, because a script

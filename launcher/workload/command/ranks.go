@@ -15,15 +15,15 @@ type MPILaunch struct {
 }
 
 // MPILaunch returns the call of mpirun with the most processes in the command, its shell command line or
-// its shell script. It returns the zero value if no call states a number of processes.
+// its shell scripts. It returns the zero value if no call states a number of processes.
 func (c *Command) MPILaunch() MPILaunch {
 	var largest MPILaunch
-	for _, call := range c.Calls() {
-		for _, program := range programsIn(call) {
+	for _, call := range c.Calls().Unconditional() {
+		for _, program := range call.Programs() {
 			if !slices.Contains(mpiStarters, filepath.Base(program)) {
 				continue
 			}
-			launch := ParseMPILaunch(call[slices.Index(call, program):])
+			launch := ParseMPILaunch(call.Words[slices.Index(call.Words, program):])
 			if launch.Ranks > largest.Ranks {
 				largest = launch
 			}

@@ -21,9 +21,12 @@ import (
 // returns nil if the command would not use their packages. For Python, a lock file of a Python tool takes
 // precedence. So does requirements.txt if this machine has no conda tool.
 func (o *Options) condaFiles() (source, error) {
-	if o.usesPython() && o.nearest(pythonLockFiles...) != "" {
+	lock := o.nearest(pythonLockFiles...)
+	mayBePython := o.usesPython() || slices.Contains(o.Calls.Programs(), "")
+	if mayBePython && lock != "" || !mayBePython && !o.mayNeedInstallation() {
 		return nil, nil
 	}
+
 	for _, find := range []func() (source, error){o.pixiProject, o.condaLockFile, o.environmentFile} {
 		s, err := find()
 		if err != nil {
@@ -32,10 +35,14 @@ func (o *Options) condaFiles() (source, error) {
 		if s == nil {
 			continue
 		}
-		if o.usesPython() && o.nearest("requirements.txt") != "" && !conda.HasTool() {
+		if o.nearest("requirements.txt") != "" && !conda.HasTool() {
 			text := fmt.Sprintf("workers get the packages of requirements.txt, because %s needs conda, mamba, micromamba or pixi on this machine", s.label())
 			o.Warn(hint.Add(text, "add --packages requirements.txt to hide this warning"))
 			return nil, nil
+		}
+		if lock != "" {
+			name := filepath.Base(lock)
+			o.Remark(hint.Add(fmt.Sprintf("workers get the packages of %s, and not those of %s", s.label(), name), "to choose those, add --packages "+name))
 		}
 		return s, nil
 	}
@@ -69,8 +76,7 @@ type environmentFileSource struct {
 	added []string               // conda packages to install in addition
 }
 
-// environmentFile returns the source for the project's environment.yml, or nil if there is none or the
-// command would not use it.
+// environmentFile returns the source for the project's environment.yml, or nil if there is none.
 func (o *Options) environmentFile() (source, error) {
 	path := o.nearest("environment.yml", "environment.yaml")
 	if path == "" {
@@ -80,10 +86,8 @@ func (o *Options) environmentFile() (source, error) {
 	switch {
 	case errors.Is(err, condafile.ErrNoDependencies): // other tools use the name too
 		return nil, nil
-	case err != nil && o.mayUse(nil):
+	case err != nil:
 		return nil, err
-	case err != nil || !o.mayUse(s.all.Names()):
-		return nil, nil
 	}
 	return s, nil
 }

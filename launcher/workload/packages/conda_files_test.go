@@ -33,7 +33,6 @@ func findIn(t *testing.T, files map[string]string, choice string, command ...str
 	t.Setenv("PIXI_EXE", env["PIXI_EXE"]) // for conda.HasTool
 	return Find(Options{
 		Command: command,
-		Calls:   [][]string{command},
 		Dir:     root,
 		Choice:  choice,
 		Cache:   filepath.Join(bin, "cache"),
@@ -55,8 +54,8 @@ func TestFindCondaFiles(t *testing.T) {
 		"language of a package":         {yml, "", "Rscript a.R", []string{"environment.yml"}},
 		"program that is not installed": {yml, "", "samtools", []string{"environment.yml"}},
 		"system program":                {yml, "", "hostname", []string{}},
-		"compiled program":              {yml, "", "./sim", []string{}},
-		"other language":                {yml, "", "perl a.pl", []string{}},
+		"compiled program":              {yml, "", "./sim", []string{"environment.yml"}},
+		"other language":                {yml, "", "perl a.pl", []string{"environment.yml"}},
 		"file of another tool":          {files{"environment.yml": "region: eu"}, "", "samtools", []string{}},
 		"broken file":                   {files{"environment.yml": "dependencies: ["}, "", "python a.py", nil},
 		"broken file that is not used":  {files{"environment.yml": "dependencies: ["}, "", "hostname", []string{}},

@@ -34,20 +34,13 @@ type condaLockSource struct {
 var explicitLists = []string{"conda-linux-64.lock", "conda-linux-aarch64.lock", "conda-osx-arm64.lock", "conda-osx-64.lock", "conda-win-64.lock"}
 
 // condaLockFile returns the source for the project's conda-lock.yml or explicit lists. It returns nil if there
-// are none, or if the command would not use them.
+// are none.
 func (o *Options) condaLockFile() (source, error) {
 	path := o.nearest(append([]string{"conda-lock.yml", "conda-lock.yaml"}, explicitLists...)...)
 	if path == "" {
 		return nil, nil
 	}
-	s, err := o.readCondaLock(path)
-	switch {
-	case err != nil && o.mayUse(nil):
-		return nil, err
-	case err != nil || !o.mayUse(s.lock.Names()):
-		return nil, nil
-	}
-	return s, nil
+	return o.readCondaLock(path)
 }
 
 // isCondaLock reports whether a file is a lock file of conda-lock or an explicit list.

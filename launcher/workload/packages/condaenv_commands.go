@@ -70,7 +70,8 @@ func (s *condaEnvSource) localCalls() (env []string, links []wire.Link) {
 // Hosts then replace the shell's source command by a function until the environment is activated. That would
 // change the arguments and variables of other sourced scripts, so the result is false if one comes first.
 func (o *Options) sourcesConda() (found bool) {
-	for _, words := range o.Calls {
+	for _, call := range o.Calls {
+		words := call.Words
 		if len(words) > 1 && condaenv.IsSource(words[0]) {
 			switch name := filepath.Base(words[1]); {
 			case words[1] == "", slices.Contains([]string{"conda.sh", "mamba.sh", "micromamba.sh", "activate"}, name):
@@ -154,7 +155,8 @@ func (s *activatedSource) probe() string {
 		return shellquote.Word(text)
 	}
 	lines := []string{". ./conda.sh", "eval " + shellquote.Word(loginenv.Functions)}
-	for _, words := range s.env.o.Calls {
+	for _, call := range s.env.o.Calls {
+		words := call.Words
 		if c, ok := condaenv.ParseCall(words); ok && slices.Contains(s.env.calls, c) {
 			if c.Root != "" {
 				lines = append(lines, ". "+word(c.Root+"/etc/profile.d/conda.sh"))

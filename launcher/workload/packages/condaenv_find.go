@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 )
 
@@ -25,6 +26,7 @@ func (o *Options) findConda() (use condaUse) {
 	if o.Choice != "" && o.Choice != Conda {
 		return use
 	}
+	o.warnAboutCondaPaths()
 	named := o.namedConda()
 	for _, prefix := range slices.Backward(o.condaOnPath()) {
 		i := slices.IndexFunc(named, func(s *condaEnvSource) bool { return s.prefix == prefix })
@@ -66,13 +68,12 @@ func (o *Options) activeConda() (source, error) {
 	top := o.conda.active[len(o.conda.active)-1]
 	pythonPrefix := condaPrefixOf(o.pythonProgram())
 	switch {
-	case o.language() == "" || o.language() == javascript:
 	case o.activeEnvironment() != "":
 		return nil, nil
 	case slices.ContainsFunc(o.conda.active, func(s *condaEnvSource) bool { return s.prefix == pythonPrefix }):
 	case o.Getenv("VIRTUAL_ENV") != "":
 		return nil, nil
-	case o.language() != python:
+	case !o.usesPython():
 	case o.projectEnvironment() != "" || o.script() != "" || o.nearestPythonFile() != "":
 		return nil, nil
 	}
@@ -125,7 +126,7 @@ var (
 // environment, or nil if the command's Python is not in one. Hosts get both as one environment.
 func (o *Options) venvOnConda() source {
 	program := o.pythonProgram()
-	if program == "" || o.language() == "" || o.language() == javascript {
+	if program == "" || !o.Calls.NeedPackages() {
 		return nil
 	}
 	venv := filepath.Dir(filepath.Dir(program))
@@ -147,7 +148,7 @@ func (o *Options) condaOnPath() (prefixes []string) {
 	}
 	var dirs []string
 	for _, program := range o.typedPrograms() {
-		if filepath.Base(program) != program && !condaenv.IsTool(program) && !o.isPathInScript(program) {
+		if filepath.Base(program) != program && !condaenv.IsTool(program) {
 			dirs = append(dirs, condaPrefixOf(o.programPath(program)))
 		}
 	}
@@ -160,15 +161,6 @@ func (o *Options) condaOnPath() (prefixes []string) {
 		}
 	}
 	return prefixes
-}
-
-// isPathInScript reports whether the command's script starts a program by its path. Workers run the script
-// unchanged, so that path refers to their host.
-func (o *Options) isPathInScript(program string) bool {
-	return slices.ContainsFunc(o.Calls, func(words []string) bool {
-		isFirstLine := len(words) > 1 && words[0] == program && slices.Contains(o.Command, words[len(words)-1])
-		return slices.Contains(words, program) && !isFirstLine
-	})
 }
 
 // condaPrefixOf returns the conda environment that has the program at an absolute path, or "".
@@ -197,26 +189,19 @@ func (o *Options) isActive(prefix string) bool {
 	return false
 }
 
-// isEnvironmentTool reports whether a program chooses the environment of the programs that it runs.
-func isEnvironmentTool(program string) bool {
-	return condaenv.IsTool(program) || slices.Contains([]string{"uv", "uvx", "poetry", "pipenv", "pdm", "hatch", "pixi"}, filepath.Base(program))
-}
-
 // choosesEnvironment reports whether the command runs a program through a tool such as uv.
 func (o *Options) choosesEnvironment() bool {
-	return slices.ContainsFunc(o.typedPrograms(), func(program string) bool { return isEnvironmentTool(program) && !condaenv.IsTool(program) }) ||
-		slices.ContainsFunc(append([][]string{o.Command}, o.Calls...), func(words []string) bool {
-			c, ok := condaenv.ParseCall(words)
-			return ok && !c.Activate
-		})
+	return slices.ContainsFunc(o.Calls.Unconditional(), func(call command.Call) bool {
+		if c, ok := condaenv.ParseCall(call.Words); ok {
+			return !c.Activate
+		}
+		return call.Command(func(name string) bool { return command.IsEnvironmentTool(name) && !condaenv.IsTool(name) }) != nil
+	})
 }
 
-// usesConda reports whether the command would use a conda environment of [Options.condaOnPath]. If named is
+// usesConda reports whether the command may use a conda environment of [Options.condaOnPath]. If named is
 // set, the command also selects an environment of this machine.
 func (o *Options) usesConda(prefix string, named bool) bool {
-	provides := func(program string) bool {
-		return !isEnvironmentTool(program) && condaPrefixOf(o.programPath(program)) == prefix
-	}
 	base := condaenv.IsBase(prefix) || o.isActive(prefix) && o.Getenv("CONDA_DEFAULT_ENV") == "base"
 	activates, loadsModules := o.preparesShell()
 	switch {
@@ -224,33 +209,43 @@ func (o *Options) usesConda(prefix string, named bool) bool {
 		return false // the script replaces the environment
 	case o.Choice == Conda && o.isActive(prefix):
 		return true
-	case named || o.choosesEnvironment():
-		return slices.ContainsFunc(o.Calls, func(words []string) bool { return len(words) > 0 && provides(words[0]) })
-	case slices.ContainsFunc(o.typedPrograms(), provides) || slices.ContainsFunc(o.shellWords(), provides):
+	}
+
+	// The program of a tool such as "conda run" or "uv run" comes from the environment that the tool selects.
+	isCondaRun := func(call command.Call) bool { return call.Command(condaenv.IsTool) != nil }
+	isToolRun := func(call command.Call) bool { return call.Command(command.IsEnvironmentTool) != nil }
+	provides := func(program string) bool { return condaPrefixOf(o.programPath(program)) == prefix }
+	direct := slices.DeleteFunc(slices.Clone(o.Calls), isToolRun)
+	if slices.ContainsFunc(slices.Concat(startedPrograms(direct), direct.Programs()), provides) && !o.bypasses(prefix) {
 		return true
-	case !o.isActive(prefix) || !slices.Contains(filepath.SplitList(o.Getenv("PATH")), filepath.Join(prefix, "bin")) || !o.runsUnknownCode():
+	}
+	if !command.IsEnvironmentTool(o.Typed) && filepath.Base(o.Typed) != o.Typed && provides(o.Typed) {
+		return true
+	}
+	if filepath.Ext(o.Command[0]) == ".jar" && provides("java") {
+		return true
+	}
+
+	isOnPath := o.isActive(prefix) && slices.Contains(filepath.SplitList(o.Getenv("PATH")), filepath.Join(prefix, "bin"))
+	if !isOnPath || o.bypasses(prefix) || !slices.DeleteFunc(slices.Clone(o.Calls), isCondaRun).NeedPackages() {
 		return false
-	case !base:
-		return !o.bypasses(prefix)
 	}
 	// The base environment is active in every shell and can be very large, so it is not sent on a suspicion.
-	if o.hasOtherMachines() && o.language() == either && provides("python") {
-		o.Warn(hint.Add("conda's base environment is active, but is not sent, because the command names none of its programs",
-			"add --packages conda to send it, or --packages none to hide this warning"))
+	if base && o.hasOtherMachines() {
+		o.Remark("conda's base environment is not sent, because the command names none of its programs; --packages conda sends it")
 	}
-	return false
+	return !base
 }
 
-// typedPrograms returns the programs and scripts that the command starts. If the user gave the command's
+// typedPrograms returns the programs and scripts that the command line names. If the user gave the command's
 // program by its path, the list omits the program's bare name.
 func (o *Options) typedPrograms() []string {
-	program := o.Command[0]
-	programs := slices.DeleteFunc(o.allPrograms(), func(p string) bool { return p == "" })
-	if slices.ContainsFunc(programs, func(p string) bool { return p != program && filepath.Base(p) == program }) {
-		programs = slices.DeleteFunc(programs, func(p string) bool { return p == program })
-	}
-	if filepath.Ext(program) == ".jar" {
-		programs = []string{"java"}
+	onLine := slices.DeleteFunc(slices.Clone(o.Calls), func(call command.Call) bool { return call.Script != "" })
+	programs := slices.DeleteFunc(append([]string{o.Typed}, onLine.Programs()...), func(p string) bool { return p == "" })
+
+	name := o.Calls[0].Words[0]
+	if slices.ContainsFunc(programs, func(p string) bool { return p != name && filepath.Base(p) == name }) {
+		programs = slices.DeleteFunc(programs, func(p string) bool { return p == name })
 	}
 	return programs
 }
@@ -269,38 +264,11 @@ func (o *Options) programPath(program string) string {
 // pythonProgram returns the path of the Python, or the program written in Python, that the command would run.
 func (o *Options) pythonProgram() string {
 	for _, program := range append(o.typedPrograms(), "python", "python3") {
-		path := o.programPath(program)
-		if languageOf(program) == python && filepath.Ext(program) != ".py" && path != "" {
+		if path := o.programPath(program); inPython.hasProgram(program) && path != "" {
 			return path
 		}
 	}
 	return ""
-}
-
-var shellWord = lazyregexp.New(`[\w.+/-]+`)
-
-// shellWords returns the words in the arguments of a shell or a similar program. They include the programs in
-// conditional commands, which [Options.Starts] omits.
-func (o *Options) shellWords() []string {
-	if languageOf(o.Command[0]) != either {
-		return nil
-	}
-	return shellWord.FindAllString(strings.Join(o.Command[1:], " "), -1)
-}
-
-// runsUnknownCode reports whether the command runs a local file, or a program that reads its commands from one.
-// Such code may start any program, and load any library.
-func (o *Options) runsUnknownCode() bool {
-	return slices.ContainsFunc(o.typedPrograms(), func(program string) bool {
-		if slices.Contains([]string{"make", "ninja", "just", "snakemake", "nextflow"}, program) {
-			return true
-		}
-		if language := languageOf(program); language == python || language == javascript {
-			return true
-		}
-		system := slices.Contains([]string{"/bin", "/usr/bin"}, filepath.Dir(program))
-		return !system && isFile(absolute(o.Dir, program))
-	})
 }
 
 // bypasses reports whether the user gave a system program by its path, although the environment has one of
@@ -314,10 +282,10 @@ func (o *Options) bypasses(prefix string) bool {
 
 // preparesShell reports whether the command activates a conda environment, and whether it loads modules.
 func (o *Options) preparesShell() (activates, loadsModules bool) {
-	for _, words := range o.Calls {
-		c, ok := condaenv.ParseCall(words)
+	for _, call := range o.Calls.Unconditional() {
+		c, ok := condaenv.ParseCall(call.Words)
 		activates = activates || ok && c.Activate
-		loadsModules = loadsModules || isModuleCall(words)
+		loadsModules = loadsModules || isModuleCall(call.Words)
 	}
 	return activates, loadsModules
 }
@@ -329,13 +297,13 @@ func isModuleCall(words []string) bool {
 // namedConda returns the environments of this machine that the command selects, in the order of their first use.
 func (o *Options) namedConda() (list []*condaEnvSource) {
 	located := make(map[condaenv.Call]bool)
-	for dir, words := range o.callsWithDirs() {
-		c, ok := condaenv.ParseCall(words)
+	for _, call := range o.Calls {
+		c, ok := condaenv.ParseCall(call.Words)
 		if !ok || located[c] {
 			continue
 		}
 		located[c] = true
-		prefix := c.Locate(dir, o.Getenv)
+		prefix := c.Locate(call.Dirs[0], o.Getenv)
 		if c.Unknown && (prefix == "" || condaenv.IsBase(prefix)) {
 			if !c.Activate {
 				o.Warn(hint.Add("the environment of "+c.Tool+" run is not sent, because the shell computes its name", "write the name in the command"))
@@ -356,4 +324,20 @@ func (o *Options) namedConda() (list []*condaEnvSource) {
 		list[i].inactive = c.Name+c.Prefix != "" || c.Unknown // otherwise the tool uses the active environment
 	}
 	return list
+}
+
+// warnAboutCondaPaths warns if a script starts a program of a conda environment by its path. Workers run the script
+// unchanged, so that path refers to their host.
+func (o *Options) warnAboutCondaPaths() {
+	inScripts := slices.DeleteFunc(slices.Clone(o.Calls), func(call command.Call) bool { return call.Script == "" })
+	for _, program := range inScripts.Programs() {
+		if filepath.Base(program) == program || condaenv.IsTool(program) || !o.hasOtherMachines() {
+			continue
+		}
+		if prefix := condaPrefixOf(o.programPath(program)); prefix != "" {
+			text := fmt.Sprintf("a script starts %s by its path, so other machines use their own file, if they have one", program)
+			o.Warn(hint.Add(text, fmt.Sprintf("to send the environment, write conda run -p %s %s in the script", prefix, filepath.Base(program))))
+			return
+		}
+	}
 }

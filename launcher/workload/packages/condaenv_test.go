@@ -59,7 +59,7 @@ func condaOptions(t *testing.T, home, active string, words ...string) Options {
 	return Options{
 		Command: append([]string{c.App}, c.Args...),
 		Calls:   c.Calls(),
-		Starts:  append(c.Programs(), words[0]),
+		Typed:   words[0],
 		Dir:     home + "/p",
 		Cache:   home + "/cache",
 		Sites:   []Site{{Name: "far"}},
@@ -81,26 +81,29 @@ func TestFindConda(t *testing.T) {
 		{"lab", "./run.sh", "lab", false},
 		{"lab", "'if true; then show; fi'", "lab", false},
 		{"lab", "hostname", "", false},
-		{"lab", "uv run python x.py", "python", false},
+		{"lab", "uv run python x.py", "lab python", false},
 		{"", "HOME/miniconda3/envs/lab/bin/show", "lab", false},
 		{"r", "python3 x.py", "r python", false},
 		{"r lab", "python x.py", "r lab", false},
 		{"lab venv", "python x.py", "lab python", false},
 		{"lab shared", "python x.py", "lab", false},
 		{"base", "python x.py", "miniconda3", false},
-		{"base", "./sim", "", false},
-		{"base", "./run.sh", "", true},
+		{"base", "./sim", "python", false},
+		{"base", "./run.sh", "python", false},
+		{"base", "hostname", "", false},
+		{"lab venv", "./sim", "lab python", false},
+		{"", "'env HOME/miniconda3/envs/lab/bin/show'", "lab", false},
 		{"base venv", "python x.py", "python", false},
 		{"base", "conda run -n lab python x.py", "lab", false},
 		{"lab", "conda run python x.py", "lab", false},
 		{"", "'conda run -n r Rscript | mamba run -p ~/miniconda3/envs/lab show'", "lab r", false},
 		{"base", "'conda activate lab; python x.py'", "lab", false},
 		{"base", "'conda activate cluster; python x.py'", "python", false},
-		{"", "conda run -n cluster show", "", true},
+		{"", "conda run -n cluster show", "python", true},
 	} {
 		words := strings.Fields(strings.Replace(c.command, "HOME", home, 1))
 		if c.command[0] == '\'' {
-			words = []string{strings.Trim(c.command, "'")}
+			words = []string{strings.Trim(strings.Join(words, " "), "'")}
 		}
 		o := condaOptions(t, home, c.active, words...)
 		warned := false

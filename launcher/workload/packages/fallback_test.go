@@ -27,7 +27,7 @@ func TestFindJava(t *testing.T) {
 			t.Fatal(err)
 		}
 		cache := filepath.Join(dir, "cache")
-		list, err := FindFallbacks(FallbackOptions{Calls: c.AllCalls(), Runtime: "command", Dir: dir, Cache: cache})
+		list, err := FindFallbacks(FallbackOptions{Calls: c.Calls(), Runtime: "command", Dir: dir, Cache: cache})
 		switch {
 		case err != nil || list.HasFallbackFor("java") != (want != nil):
 			t.Errorf("%s: got %v, %v", line, list, err)
@@ -45,7 +45,8 @@ func TestFindApptainer(t *testing.T) {
 		"singularity exec a.sif ls":                           {Apptainer: []string{"singularity"}},
 		"srun -n 2 apptainer -s run a; singularity exec a ls": {Apptainer: []string{"apptainer", "singularity"}},
 		"module load apptainer; apptainer exec a.sif ls":      {Apptainer: []string{"apptainer"}, Lenient: true},
-		`RUN="apptainer exec $A"; $RUN ls`:                    {Apptainer: []string{"apptainer"}, Lenient: true},
+		`RUN="apptainer exec $A"; $RUN ls`:                    {Apptainer: []string{"apptainer"}},
+		`RUN="apptainer exec $A"; echo $RUN ls | sh`:          {Apptainer: []string{"apptainer"}, Lenient: true},
 		"/opt/bin/singularity exec a.sif ls; ls":              nil,
 		"echo singularity exec; apptainer help exec":          nil,
 	} {
@@ -53,7 +54,7 @@ func TestFindApptainer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		list, err := FindFallbacks(FallbackOptions{Calls: c.AllCalls(), Runtime: "command", Dir: dir, Cache: filepath.Join(dir, "cache")})
+		list, err := FindFallbacks(FallbackOptions{Calls: c.Calls(), Runtime: "command", Dir: dir, Cache: filepath.Join(dir, "cache")})
 		var got *wire.Needs
 		if len(list) > 0 {
 			got = list[0].Needs

@@ -100,3 +100,16 @@ func readIfExists(path string) ([]byte, error) {
 	}
 	return data, err
 }
+
+// maxScriptBytes is the size of the largest file that [readScript] reads.
+const maxScriptBytes = 1 << 20
+
+// readScript returns the text of a small regular file, and "" for any other file.
+func readScript(file string) string {
+	info, err := os.Stat(file)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes {
+		return ""
+	}
+	text, _ := readSmall(file) // the program reports an unreadable script
+	return string(text)
+}

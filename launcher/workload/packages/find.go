@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
@@ -26,14 +27,14 @@ const (
 type Options struct {
 	// The command.
 
-	Command      []string   // the program and its arguments
-	Calls        [][]string // the simple commands in the shell command line or shell script
-	Starts       []string   // the programs and scripts that the command starts, as typed
-	Dir          string     // the command's directory; empty means the current directory
-	Root         string     // root of the project that is sent; empty means Dir
-	RootNotSent  bool       // workers do not get the whole directory Root, but at most some files from it
-	Variables    []string   // the names of the variables that the user sets with --env
-	JuliaProject string     // the value that --env gives to JULIA_PROJECT, if any
+	Command      []string      // the program and its arguments
+	Calls        command.Calls // the simple commands that it may run, with the paths of this machine; nil means those of Command
+	Typed        string        // the program as the user typed it; may be empty
+	Dir          string        // the command's directory; empty means the current directory
+	Root         string        // root of the project that is sent; empty means Dir
+	RootNotSent  bool          // workers do not get the whole directory Root, but at most some files from it
+	Variables    []string      // the names of the variables that the user sets with --env
+	JuliaProject string        // the value that --env gives to JULIA_PROJECT, if any
 
 	// The user's choices.
 
@@ -58,6 +59,7 @@ type Options struct {
 	Cache  string              // cache directory; empty means the user's default
 	Getenv func(string) string // nil means [os.Getenv]
 	Warn   func(string)        // receives warnings for the user; may be nil
+	Remark func(string)        // receives information that needs no action; may be nil
 	// Updating allows Find to update the project's lock file and environment, if the command itself would do that.
 	// It is called with a description of each such update. Nil means that nothing is changed.
 	Updating func(string)
@@ -78,7 +80,6 @@ type findings struct {
 
 	checked []string     // the environments that have passed [Options.checkEnvironment]
 	uvPath  string       // the uv that checked the project; may be empty
-	scripts *string      // cache of [Options.scriptsText]
 	system  *interpreter // cache of [Options.systemPython]
 }
 
@@ -111,7 +112,7 @@ func Find(o Options) (List, error) {
 	}
 	if o.Choice != None {
 		if err := o.findSources(); err != nil {
-			return nil, err
+			return nil, o.withDoubt(err)
 		}
 	}
 	return o.layers()
@@ -130,14 +131,23 @@ func (o *Options) validate() (err error) {
 	if o.Warn == nil {
 		o.Warn = func(string) {}
 	}
+	if o.Remark == nil {
+		o.Remark = func(string) {}
+	}
+
 	o.Dir, err = filepath.Abs(o.Dir)
 	o.Root = cmp.Or(o.Root, o.Dir)
+	if o.Calls == nil {
+		o.Calls = command.Literal(o.Dir, o.Command, true).Calls()
+	}
 	return err
 }
 
 // findSources fills in the findings. Each step uses the results of the earlier ones.
 func (o *Options) findSources() (err error) {
-	o.uv = o.readUV()
+	if o.uv, err = o.readUV(); err != nil {
+		return err
+	}
 	o.conda = o.findConda()
 	if o.tool, err = o.readToolRun(); err != nil {
 		return err

@@ -38,7 +38,7 @@ func TestFind(t *testing.T) {
 		"lock file wins over requirements":      {map[string]string{"requirements.txt": "", "uv.lock": ""}, "./x.py", "", nil, "uv.lock"},
 		"nearest file wins":                     {map[string]string{"sub/requirements.txt": "", "uv.lock": ""}, "pytest", "", nil, "requirements.txt"},
 		"file in a parent directory":            {map[string]string{"pylock.toml": ""}, "python3.12 x.py", "", nil, "pylock.toml"},
-		"another language":                      {map[string]string{"requirements.txt": ""}, "Rscript x.R", "", nil, ""},
+		"another language":                      {map[string]string{"requirements.txt": ""}, "Rscript x.R", "", nil, "requirements.txt"},
 		"no language":                           {map[string]string{"requirements.txt": ""}, "hostname", "", nil, ""},
 		"shell command":                         {map[string]string{"requirements.txt": ""}, "sh -c ./run", "", nil, "requirements.txt"},
 		"node":                                  {map[string]string{"requirements.txt": "", "package-lock.json": ""}, "node x.js", "", nil, "package-lock.json"},

@@ -64,43 +64,21 @@ type invocation struct {
 	args    []string
 }
 
-// invocationsOf returns the simple commands that run one of the named programs.
-func (o *Options) invocationsOf(names ...string) (list []invocation) {
-	for dir, words := range o.callsWithDirs() {
+// invocationsOf returns the simple commands that run the interpreter of a language.
+func (o *Options) invocationsOf(l language) (list []invocation) {
+	for _, call := range o.Calls {
+		i := slices.IndexFunc(call.Words, l.hasProgram)
+		if i < 0 || !call.Starts(i) || call.Plain {
+			continue
+		}
+
+		dir := call.Dirs[0]
 		if !isInside(o.Root, dir) { // workers do not get that directory
 			dir = o.Dir
 		}
-		i := slices.IndexFunc(words, func(word string) bool {
-			return slices.Contains(names, strings.TrimSuffix(filepath.Base(word), ".exe"))
-		})
-		if i < 0 || i > 0 && !slices.Contains(o.Starts, words[i]) && !isWrapper(words[:i]) {
-			continue
-		}
-		call := invocation{dir: dir, program: words[i]}
-		for _, word := range words[i+1:] {
-			call.args = append(call.args, o.withLocalPath(word))
-		}
-		list = append(list, call)
+		list = append(list, invocation{dir: dir, program: call.Words[i], args: call.Words[i+1:]})
 	}
 	return list
-}
-
-// mayStart reports whether a shell, make or a workflow tool may start one of the named programs, or a script
-// with the given extension.
-func (o *Options) mayStart(extension string, names ...string) bool {
-	if o.language() != either {
-		return false
-	}
-	mentions := func(word string) bool {
-		base := filepath.Base(word)
-		return slices.Contains(names, base) || base == "snakemake" || strings.EqualFold(filepath.Ext(base), extension)
-	}
-	return o.startsUnknownProgram() || slices.ContainsFunc(wordsOf(o.commandText()), mentions)
-}
-
-// isWrapper reports whether a command that begins with the words runs the program that follows them.
-func isWrapper(words []string) bool {
-	return languageOf(words[0]) == either || slices.Contains([]string{"exec", "timeout", "nohup"}, words[0]) || slices.Contains(words, "run")
 }
 
 // code returns the text of the arguments, and of the files with the given extension that they name.

@@ -33,11 +33,10 @@ func interpreterProject(t *testing.T, files map[string]string, command string) O
 	t.Setenv("PATH", filepath.Join(home, "bin"))
 	o := Options{Dir: filepath.Join(home, "project"), Cache: filepath.Join(home, "cache")}
 	o.Getenv = func(name string) string { return map[string]string{"HOME": home}[name] }
-	for call := range strings.SplitSeq(command, ";") {
-		o.Calls = append(o.Calls, strings.Fields(call))
-		o.Starts = append(o.Starts, strings.Fields(call)[0])
+	o.Command = strings.Fields(command)
+	if strings.Contains(command, ";") {
+		o.Command = []string{"sh", "-c", command}
 	}
-	o.Command = o.Calls[0]
 	return o
 }
 
@@ -76,12 +75,12 @@ func TestFindInterpreters(t *testing.T) {
 		"R is not called":            {renv, "echo R", "", ""},
 		"unknown program may call R": {renv, "make", "", "renv"},
 		"script calls R":             {files{"project/renv.lock": "{}", "project/job.sh": "if true; then Rscript x.R; fi"}, "/bin/sh job.sh", "", "renv"},
-		"shell does not call R":      {renv, "/bin/sh job.sh; /bin/echo hello", "", ""},
+		"shell does not call R":      {renv, "/bin/hostname; /bin/echo hello", "", ""},
 		"R without a lock file":      {nil, "Rscript x.R", "", ""},
 		"R takes its own specs":      {renv, "Rscript x.R", "r-zoo jq", "+jq renv+r-zoo"},
 		"R and Python":               {files{"project/renv.lock": "{}", "project/requirements.txt": "", "project/.python-version": "3.12"}, "sh job.sh; Rscript x.R; python3 x.py", "", "renv requirements.txt"},
 		"project":                    {julia(""), "julia --project x.jl", "", "julia project"},
-		"absolute path":              {julia(""), "julia --project=" + wire.DirMark + "/. x.jl", "", "julia project"},
+		"path of the project":        {julia(""), "julia --project=../project x.jl", "", "julia project"},
 		"default environment":        {julia(""), "julia x.jl", "", "julia v1.12"},
 		"package from the default":   {julia("using Tool"), "julia --project=. x.jl", "", "julia project v1.12"},
 		"included file imports":      {files{"project/Project.toml": "", "project/x.jl": `include("src/a.jl")`, "project/src/a.jl": `include("a.jl"); using Tool`}, "julia --project x.jl", "", "julia project v1.12"},

@@ -41,10 +41,10 @@ var juliaFile = lazyregexp.New(`^(Julia)?(Project|Manifest(-v[0-9.]+)?)\.toml$`)
 
 // findJulia returns the Julia environments of a command that may run Julia, or nil.
 func (o *Options) findJulia() (interpreterSource, error) {
-	calls := o.invocationsOf("julia")
+	calls := o.invocationsOf(inJulia)
 	chosen := o.chosen(juliaFile.MatchString)
 	implied := len(calls) == 0 && chosen == ""
-	if implied && (o.nearest(julia.ProjectNames...) == "" || !o.mayStart(".jl", "julia")) {
+	if implied && (o.nearest(julia.ProjectNames...) == "" || !inJulia.isUsedBy(o.Calls) && !o.mayNeedInstallation()) {
 		return nil, nil
 	}
 	in, prefix := o.localJulia(calls)
@@ -142,8 +142,7 @@ func (s *juliaSource) addUsedBy(calls []invocation) error {
 		o.Warn(hint.Add("the program computes the argument of Pkg.activate, so workers at other sites may lack the packages of that environment",
 			"add --packages DIR/Project.toml"))
 	}
-	isStarter := func(program string) bool { return languageOf(program) == either }
-	if len(calls) == 0 || usesStack && slices.ContainsFunc(o.allPrograms(), isStarter) {
+	if len(calls) == 0 || usesStack && !inJulia.hasProgram(o.Command[0]) {
 		guesses = append(guesses, variable, "")
 	}
 	for _, guess := range guesses {

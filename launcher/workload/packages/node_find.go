@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
-// nodeLayers returns the layers for a command that runs JavaScript. They are separate from the project's
+// nodeLayers returns the layers for a command that may run JavaScript. They are separate from the project's
 // other packages, because a command may run both Python and Node.js.
 func (o *Options) nodeLayers() (List, error) {
-	if o.Choice != "" || !o.runsNode() {
+	if o.Choice != "" || !o.Calls.NeedPackages() {
 		return nil, nil
 	}
 	if s := o.nodeProject(); s != nil {
@@ -21,7 +21,7 @@ func (o *Options) nodeLayers() (List, error) {
 		}
 		return o.layersOf(s)
 	}
-	if !slices.ContainsFunc(o.allPrograms(), func(program string) bool { return slices.Contains(nodePrograms, filepath.Base(program)) }) {
+	if !slices.ContainsFunc(startedPrograms(o.Calls), inJavaScript.hasProgram) {
 		return nil, nil // the script may be for another runtime, such as Deno
 	}
 	runtime := o.nodeRuntime()
@@ -31,29 +31,6 @@ func (o *Options) nodeLayers() (List, error) {
 		}
 		return o.newLayer(runtime)
 	})
-}
-
-// allPrograms returns the command's program, followed by the programs and scripts that it starts.
-func (o *Options) allPrograms() []string { return slices.Concat(o.Command[:1], o.Starts) }
-
-// namesJavaScript reports whether one of the command's programs is Node.js or a script for it.
-func (o *Options) namesJavaScript() bool {
-	return slices.ContainsFunc(o.allPrograms(), func(program string) bool { return languageOf(program) == javascript })
-}
-
-// runsNode reports whether the command may need JavaScript packages. For a shell or make, that requires a mention
-// of Node.js in the commands that it runs, or a program that no other environment can provide.
-func (o *Options) runsNode() bool {
-	if o.namesJavaScript() {
-		return true
-	}
-	if !slices.ContainsFunc(o.allPrograms(), func(program string) bool { return languageOf(program) == either }) {
-		return false
-	}
-	isNode := func(word string) bool {
-		return slices.Contains(nodePrograms, filepath.Base(word)) || strings.Contains(word, "node_modules")
-	}
-	return slices.ContainsFunc(wordsOf(o.commandText()), isNode) || o.project == nil && o.startsUnknownProgram()
 }
 
 // nodeProject returns the source of the command's JavaScript packages, or nil if there is none. Installed
@@ -66,14 +43,15 @@ func (o *Options) nodeProject() source {
 			lock = &nodeSource{o, path}
 		}
 	}
+	isUsed := inJavaScript.isUsedBy(o.Calls)
 	modules := findModules(o, o.Root, starts, lock)
 	switch {
 	case len(modules.dirs) > 0:
 		return modules
-	case lock != nil:
+	case lock != nil && (isUsed || o.mayNeedInstallation()):
 		return lock
 	}
-	if path := o.nearest("yarn.lock", "pnpm-lock.yaml", "bun.lock"); path != "" && o.namesJavaScript() && !slices.ContainsFunc(o.Calls, installsNodePackages) {
+	if path := o.nearest("yarn.lock", "pnpm-lock.yaml", "bun.lock"); path != "" && isUsed && !slices.ContainsFunc(o.Calls, installsNodePackages) {
 		text := fmt.Sprintf("workers do not get the packages of %s, because the project has no node_modules", filepath.Base(path))
 		o.Warn(hint.Add(text, "run "+nodeInstallers[filepath.Base(path)]))
 	}
@@ -89,10 +67,11 @@ var nodeInstallers = map[string]string{
 
 // nodeDirs returns the directories of the project from which the command may start Node.js or load a script.
 func (o *Options) nodeDirs() (dirs []string) {
-	for dir, words := range o.callsWithDirs() {
+	for _, call := range o.Calls {
+		dir, words := call.Dirs[0], call.Words
 		for i, word := range words {
 			switch {
-			case languageOf(word) == javascript:
+			case inJavaScript.hasWord(word):
 				dirs = append(dirs, filepath.Dir(absolute(dir, word)))
 			case i > 0 && words[i-1] == "--prefix":
 				dirs = append(dirs, absolute(dir, word))
@@ -110,8 +89,9 @@ type reinstalledSource struct{ source }
 func (reinstalledSource) installed() (*installation, error) { return new(installation), nil }
 
 // installsNodePackages reports whether a simple command changes node_modules.
-func installsNodePackages(words []string) bool {
-	if len(words) == 0 || !slices.Contains([]string{"npm", "yarn", "pnpm", "bun"}, filepath.Base(words[0])) {
+func installsNodePackages(call command.Call) bool {
+	words := call.Words
+	if !slices.Contains([]string{"npm", "yarn", "pnpm", "bun"}, filepath.Base(words[0])) {
 		return false
 	}
 	isPlainYarn := len(words) == 1 && filepath.Base(words[0]) == "yarn"

@@ -30,7 +30,7 @@ type nodeRuntime struct {
 
 // nodeRuntime returns the Node.js that the command would use on this machine.
 func (o *Options) nodeRuntime() nodeRuntime {
-	return nodeRuntime{version: o.nodeVersion(), optional: !o.namesJavaScript()}
+	return nodeRuntime{version: o.nodeVersion(), optional: !inJavaScript.isUsedBy(o.Calls)}
 }
 
 func (r nodeRuntime) label() string      { return "Node.js " + r.major() }

@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condafile"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pixi"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 const pixiLockName = "pixi.lock"
@@ -64,26 +63,19 @@ func (o *Options) pixiCommand() (source, error) {
 // pixiCalls returns the calls of pixi that use a workspace, in the command and in its scripts. The Manifest of
 // each is the path of the manifest, or "" if that was not found.
 func (o *Options) pixiCalls() (calls []pixi.Call) {
-	for dir, words := range o.callsWithDirs() {
-		for _, c := range pixi.CallsIn(words) {
-			c.Manifest = o.pixiManifestOf(c, dir)
-			calls = append(calls, c)
+	for _, call := range o.Calls {
+		if call.Plain {
+			continue
+		}
+		for _, c := range pixi.CallsIn(call.Words) {
+			c.Manifest = o.pixiManifestOf(c, call.Dirs[0])
+			c.Possible = call.Conditional
+			if !c.Exec && (c.Manifest != "" || !c.Possible) {
+				calls = append(calls, c)
+			}
 		}
 	}
-	// The text of the scripts also has the conditional commands, and those of nested scripts. The directory in
-	// which they run is unknown.
-	manifest := o.nearestPixiManifest(o.Dir)
-	if len(calls) > 0 {
-		manifest = calls[0].Manifest
-	}
-	if o.language() == either && manifest != "" {
-		for _, c := range pixi.CallsInText(o.commandText()) {
-			c.Manifest = manifest
-			c.Possible = true
-			calls = append(calls, c)
-		}
-	}
-	return slices.DeleteFunc(calls, func(c pixi.Call) bool { return c.Exec })
+	return calls
 }
 
 // checkPixiExec returns an error if the command is "pixi exec", which downloads packages, and some site is
@@ -130,18 +122,10 @@ func (o *Options) activePixiEnvironment(manifest string) string {
 }
 
 // pixiProject returns the source for the default environment of the project's workspace. It returns nil if
-// there is none, or if the command would not use it.
+// there is none.
 func (o *Options) pixiProject() (source, error) {
 	manifest := o.nearestPixiManifest(o.Dir)
 	if manifest == "" {
-		return nil, nil
-	}
-	// pixiSource reports the errors, if the command uses the workspace.
-	var names []string
-	if ws, err := o.readPixiWorkspace(manifest); err == nil && ws.readLock() == nil {
-		names = append(ws.Dependencies(pixi.Default), ws.locks[pixi.Default].Names()...)
-	}
-	if !o.mayUse(names) {
 		return nil, nil
 	}
 	return o.pixiSource(manifest)
@@ -163,7 +147,7 @@ func (o *Options) pixiManifestOf(c pixi.Call, dir string) string {
 	if c.Manifest == "" || c.Manifest == pixi.Unknown {
 		return o.nearestPixiManifest(dir)
 	}
-	file := absolute(dir, strings.ReplaceAll(c.Manifest, wire.DirMark, o.Root))
+	file := absolute(dir, c.Manifest)
 	if isFile(file) {
 		return filepath.Clean(file)
 	}
@@ -425,7 +409,7 @@ func (ws *pixiWorkspace) checkProgram() error {
 	bin := ws.path(".pixi", "envs", ws.needed[0], "bin")
 	mayBeAdded := ws.Activates || len(ws.o.With) > 0 || slices.ContainsFunc(ws.o.Sites, func(s Site) bool { return len(s.With) > 0 })
 	mayBeInstalled := !ws.isInstalled(ws.needed[0]) || isFile(filepath.Join(bin, c.Program)) || slices.Contains(ws.locks[ws.needed[0]].Names(), c.Program)
-	if mayBeAdded || mayBeInstalled || !ws.o.isMissing(c.Program) {
+	if mayBeAdded || mayBeInstalled || c.Program == "" || c.Program == pixi.Unknown || !ws.o.isMissing(c.Program) {
 		return nil
 	}
 	return hint.Errorf(fmt.Errorf("%s is neither a task of %s nor a program on this machine", c.Program, filepath.Base(ws.manifest)),

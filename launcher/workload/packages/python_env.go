@@ -89,7 +89,7 @@ func (o *Options) identifyEnv(w io.Writer, env *pydist.Env) error {
 
 // envLinks returns the paths in a worker's directory at which the command expects the source's environment.
 func (s *pythonSource) envLinks() (paths []string) {
-	if s.o.Prefix != "" || createsEnvironment.MatchString(s.o.commandText()) {
+	if s.o.Prefix != "" || createsEnvironment.MatchString(s.o.Calls.Text()) {
 		return nil // for a job from sbatch, the pilot makes the link
 	}
 	if rel, ok := pydist.Below(s.o.Root, s.env); ok && rel != "." {
@@ -134,7 +134,7 @@ func (s *pythonSource) installed() (*installation, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(redirect) > 0 && reinstallsProject.MatchString(s.o.commandText()) {
+	if len(redirect) > 0 && reinstallsProject.MatchString(s.o.Calls.Text()) {
 		return nil, nil // the user's environment would then refer to the worker's directory
 	}
 	here.Env = append(here.Env, redirect...)

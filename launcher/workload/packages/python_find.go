@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
 // uvCommand is the rule for a command that calls "uv run" or uvx.
@@ -20,7 +21,7 @@ func (o *Options) uvCommand() (source, error) {
 		return nil, nil
 	case !o.uv.Tool && script != "":
 		return &pythonSource{o: o, kind: scriptList, path: script}, nil
-	case o.uv.Tool && languageOf(o.Command[0]) != python:
+	case o.uv.Tool && !inPython.hasWord(o.Command[0]):
 		return nil, nil // a shell may run other programs too
 	case o.uv.Tool:
 		return &pythonSource{o: o, kind: commandLine}, nil
@@ -31,7 +32,7 @@ func (o *Options) uvCommand() (source, error) {
 	if dir := cmp.Or(o.activeEnvironment(), o.projectEnvironment()); dir != "" && !o.uv.has("--isolated") {
 		return o.virtualEnvironment(dir), nil
 	}
-	if o.uv.NoProject && languageOf(o.Command[0]) == python {
+	if o.uv.NoProject && inPython.hasWord(o.Command[0]) {
 		return &pythonSource{o: o, kind: commandLine}, nil
 	}
 	return nil, nil
@@ -40,7 +41,7 @@ func (o *Options) uvCommand() (source, error) {
 // activeVirtualEnvironment is the rule for a command that would use a virtual environment on this machine.
 func (o *Options) activeVirtualEnvironment() (source, error) {
 	dir := o.activeEnvironment()
-	if dir == "" || !o.usesPython() {
+	if dir == "" || !o.Calls.NeedPackages() {
 		return nil, nil
 	}
 	o.warnAboutNamedEnvironments()
@@ -57,10 +58,10 @@ func (o *Options) nearestPythonFile() string {
 
 // pythonFiles is the rule for the files of a project that specify Python packages.
 func (o *Options) pythonFiles() (source, error) {
-	if !o.usesPython() {
+	if !o.Calls.NeedPackages() {
 		return nil, nil
 	}
-	if path := o.nearestPythonFile(); path != "" {
+	if path := o.nearestPythonFile(); path != "" && (o.usesPython() || o.mayNeedInstallation()) {
 		return o.named(path)
 	}
 	if script := o.script(); script != "" {
@@ -118,18 +119,23 @@ func (o *Options) activeEnvironment() string {
 var interpreterName = lazyregexp.New(`^python[0-9.]*(\.exe)?$`)
 
 // pythonInterpreter returns the path of the Python interpreter that the command would start on this machine, or ""
-// if there is none. The result typed is set if the command has that path, and does not search the PATH.
+// if there is none. The result typed is set if the command line has that path, and nothing searches the PATH.
 func (o *Options) pythonInterpreter() (path string, typed bool) {
 	var names []string
-	for _, program := range slices.Concat(o.Starts, o.Command[:1]) {
+	for _, program := range o.typedPrograms() {
 		switch base := filepath.Base(program); {
 		case !interpreterName.MatchString(base):
 		case base == program:
 			names = append(names, program)
-		case isFile(absolute(o.Dir, program)):
-			return absolute(o.Dir, program), true
+		case path == "" && isFile(o.programPath(program)):
+			path = o.programPath(program)
 		}
 	}
+	if path != "" && len(names) == 0 {
+		return path, true
+	}
+
+	names = append(names, slices.DeleteFunc(o.Calls.Programs(), func(name string) bool { return !interpreterName.MatchString(name) })...)
 	for _, name := range append(names, "python3", "python") {
 		if path := o.programPath(name); path != "" {
 			return path, false
@@ -140,8 +146,9 @@ func (o *Options) pythonInterpreter() (path string, typed bool) {
 
 // A namedEnvironment is a virtual environment whose path occurs in a command or its scripts.
 type namedEnvironment struct {
-	dir   string
-	typed string // the path as it is written
+	dir      string
+	typed    string // the path as it is written
+	inScript bool   // a script has the path, so it is not rewritten for the workers
 }
 
 var (
@@ -149,41 +156,41 @@ var (
 	createsEnvironment = lazyregexp.New(`-m +venv\s|\bvirtualenv\s|\buv +venv\b`)
 	// inBin matches the end of the path of a program in a virtual environment.
 	inBin = lazyregexp.New(`[/\\](bin|Scripts)([/\\][^/\\]*)?$`)
-	// assignedWord matches the value of a shell variable, and captures its first word.
-	assignedWord = lazyregexp.New(`=["']?(` + wordPattern + `)`)
-	// unknownStart matches the start of a path that only a shell can compute, such as $PWD/.
-	unknownStart = lazyregexp.New(`^(\$\{?\w+\}?)?/`)
-	homeStart    = lazyregexp.New(`^(~|\$HOME|\$\{HOME\})/`)
 )
 
 // namedEnvironments returns the virtual environments that the command or its scripts activate or run programs
 // from. It returns none for a script that creates its own environment.
 func (o *Options) namedEnvironments() (list []namedEnvironment) {
-	text := o.commandText()
-	words := slices.Concat(o.Starts, o.Command, wordsOf(text))
-	if !slices.ContainsFunc(words, inBin.MatchString) || createsEnvironment.MatchString(text) {
-		return nil
-	}
-	assigned := make(map[string]bool)
-	for _, m := range assignedWord.FindAllStringSubmatch(text, -1) {
-		assigned[m[1]] = true
-	}
-	for _, word := range words {
+	add := func(call command.Call, word string) {
 		typed := inBin.ReplaceAllString(word, "")
-		if typed == word && !assigned[word] {
-			continue // only a variable can turn a directory into the path of a program
+		if typed == word {
+			return
 		}
-		dir := absolute(o.Dir, typed)
-		if start := homeStart.FindString(typed); start != "" {
-			dir = filepath.Join(o.Getenv("HOME"), typed[len(start):])
-		} else if !isVirtualEnvironment(dir) {
-			typed = unknownStart.ReplaceAllString(typed, "")
-			dir = filepath.Join(o.Dir, typed)
+		cfg := call.File(typed + "/pyvenv.cfg")
+		if cfg == "" {
+			return
 		}
-		known := slices.ContainsFunc(list, func(e namedEnvironment) bool { return e.dir == dir })
-		if !known && isVirtualEnvironment(dir) {
-			list = append(list, namedEnvironment{dir, typed})
+
+		dir := filepath.Dir(cfg)
+		i := slices.IndexFunc(list, func(e namedEnvironment) bool { return e.dir == dir })
+		if i < 0 {
+			i = len(list)
+			list = append(list, namedEnvironment{dir: dir, typed: typed})
 		}
+		list[i].inScript = list[i].inScript || call.Script != ""
+	}
+
+	add(o.Calls[0], o.Typed)
+	for _, call := range o.Calls {
+		for _, word := range slices.Concat(call.Assigned, call.Words) {
+			if path, ok := strings.CutPrefix(word, "PATH="); ok {
+				word, _, _ = strings.Cut(path, ":")
+			}
+			add(call, word)
+		}
+	}
+	if len(list) > 0 && createsEnvironment.MatchString(o.Calls.Text()) {
+		return nil
 	}
 	return list
 }
@@ -211,12 +218,12 @@ func (o *Options) warnAboutNamedEnvironments() {
 		o.Warn(hint.Add(text, "use one zorilla run for each environment"))
 	}
 	_, inProject := o.inCopy(first.dir)
-	relative := !filepath.IsAbs(first.typed) && !homeStart.MatchString(first.typed)
-	if !(inProject && relative) && strings.Contains(o.scriptsText(), first.typed) {
+	relative := !filepath.IsAbs(first.typed) && !strings.HasPrefix(first.typed, "~")
+	if !(inProject && relative) && first.inScript {
 		text := fmt.Sprintf("a script names %s, but other machines get that virtual environment at another path", first.typed)
 		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run source %s before zorilla", filepath.Join(binOf(first.dir), "activate"))))
 	}
-	if !strings.Contains(o.commandText(), "bin/activate") {
+	if !strings.Contains(o.Calls.Text(), "bin/activate") {
 		return
 	}
 	script, _ := readSmall(filepath.Join(binOf(first.dir), "activate")) // a missing script exports nothing

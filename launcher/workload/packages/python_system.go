@@ -97,7 +97,7 @@ func importsOf(code string) (modules []string) {
 // or through the modules beside them. It also returns the paths of the project's compiled modules that they may import.
 func (o *Options) importedModules() (modules, compiled []string) {
 	type code struct{ text, dir string }
-	queue := []code{{o.commandText(), o.Dir}}
+	queue := []code{{o.Calls.Text(), o.Dir}}
 	seen := make(map[string]bool)
 	read := func(files []string, dir string) {
 		for _, file := range files {
@@ -107,13 +107,21 @@ func (o *Options) importedModules() (modules, compiled []string) {
 			}
 		}
 	}
-	for _, word := range wordsOf(o.commandText()) {
-		if file := absolute(o.Dir, word); strings.HasSuffix(word, ".py") || strings.Contains(commandsIn(file), "python") {
-			read([]string{file}, filepath.Dir(file))
+	for _, call := range o.Calls {
+		if !slices.ContainsFunc(call.Words, inPython.hasWord) || call.Plain {
+			continue
+		}
+		read([]string{call.Script}, call.Dirs[0]) // it may have the code in a here-document
+		for _, word := range call.Words {
+			if file := call.File(word); strings.HasSuffix(word, ".py") || slices.Contains(call.Programs(), word) {
+				read([]string{file}, filepath.Dir(file))
+			}
 		}
 	}
+
+	const maxFiles = 200
 	outside := make(map[string]bool)
-	for i := 0; i < len(queue) && i < maxScripts; i++ {
+	for i := 0; i < len(queue) && i < maxFiles; i++ {
 		for _, name := range importsOf(queue[i].text) {
 			path := filepath.Join(queue[i].dir, name)
 			files, _ := filepath.Glob(filepath.Join(path, "*.py")) // an invalid pattern matches nothing

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 )
 
@@ -24,19 +25,23 @@ func TestFindPython(t *testing.T) {
 		path    string // the environment that is first on the PATH
 		want    string
 	}{
-		"first on the PATH":          {"python3 x.py", nil, "a", "a"},
-		"not active":                 {"python3 x.py", nil, "", "requirements.txt"},
-		"named program":              {"b/bin/python3 x.py", nil, "a", "b"},
-		"Python outside":             {"system/python3 x.py", nil, "a", "requirements.txt"},
-		"conditional activation":     {"sh x.sh", map[string]string{"x.sh": "if true; then . b/bin/activate; fi; ./sim"}, "a", "b"},
-		"activation with variables":  {"sh x.sh", map[string]string{"x.sh": "ENV=b\nsource $ENV/bin/activate"}, "", "b"},
-		"script creates environment": {"sh x.sh", map[string]string{"x.sh": "python3 -m venv b; . b/bin/activate"}, "", "requirements.txt"},
-		"nested script":              {"sh x.sh", map[string]string{"x.sh": "sh y.sh", "y.sh": "python3 x"}, "a", "a"},
-		"program of a package":       {"sh x.sh", map[string]string{"x.sh": "tool x"}, "a", "a"},
-		"script without Python":      {"sh x.sh", map[string]string{"x.sh": "./sim # python3 plots it"}, "a", ""},
-		"make without Python":        {"make -j 2", map[string]string{"Makefile": makefile}, "", ""},
-		"make with Python":           {"make plot", map[string]string{"Makefile": makefile}, "", "requirements.txt"},
-		"uv without a project":       {"uv run x.py", nil, "a", "a"},
+		"first on the PATH":           {"python3 x.py", nil, "a", "a"},
+		"not active":                  {"python3 x.py", nil, "", "requirements.txt"},
+		"named program":               {"b/bin/python3 x.py", nil, "a", "b"},
+		"Python outside":              {"system/python3 x.py", nil, "a", "requirements.txt"},
+		"conditional activation":      {"sh x.sh", map[string]string{"x.sh": "if true; then . b/bin/activate; fi; ./sim"}, "a", "b"},
+		"activation with variables":   {"sh x.sh", map[string]string{"x.sh": "ENV=b\nsource $ENV/bin/activate"}, "", "b"},
+		"script creates environment":  {"sh x.sh", map[string]string{"x.sh": "python3 -m venv b; . b/bin/activate"}, "", "requirements.txt"},
+		"nested script":               {"sh x.sh", map[string]string{"x.sh": "sh y.sh", "y.sh": "python3 x"}, "a", "a"},
+		"program of a package":        {"sh x.sh", map[string]string{"x.sh": "tool x"}, "a", "a"},
+		"script without Python":       {"sh x.sh", map[string]string{"x.sh": "./sim"}, "a", "a"},
+		"script of utilities":         {"sh x.sh", map[string]string{"x.sh": "hostname | tee out # python3 plots it"}, "a", ""},
+		"unknown wrapper":             {"launch x", nil, "a", "a"},
+		"system's Python in a script": {"sh x.sh", map[string]string{"x.sh": "system/python3 x; python3 y"}, "a", "a"},
+		"environment on the PATH":     {"sh x.sh", map[string]string{"x.sh": "export PATH=$PWD/b/bin:$PATH; ./sim"}, "a", "b"},
+		"make without Python":         {"make -j 2", map[string]string{"Makefile": makefile}, "", "requirements.txt"},
+		"make with Python":            {"make plot", map[string]string{"Makefile": makefile}, "", "requirements.txt"},
+		"uv without a project":        {"uv run x.py", nil, "a", "a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -49,8 +54,6 @@ func TestFindPython(t *testing.T) {
 			words := strings.Fields(c.command)
 			list, err := Find(Options{
 				Command: words,
-				Calls:   [][]string{words},
-				Starts:  words[:1],
 				Dir:     root,
 				Cache:   filepath.Join(root, "cache"),
 				Getenv:  func(name string) string { return map[string]string{"PATH": path}[name] },
@@ -66,21 +69,6 @@ func TestFindPython(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", c.command, got, c.want)
 			}
 		})
-	}
-}
-
-func TestReachableRecipes(t *testing.T) {
-	const makefile = ".PHONY: all\nOUT = b\nall: a \\\n $(OUT)\na:\n\tcommand-a\n$(OUT):\n\tcommand-b\nc:\n\tcommand-c\n%.o: %.c\n\tcommand-o\n"
-	for goal, want := range map[string]string{"": "abo", "c": "co", "a c": "aco", "x.o": "abco"} {
-		text, got := reachableRecipes(makefile, strings.Fields(goal)), ""
-		for _, letter := range "abco" {
-			if strings.Contains(text, "command-"+string(letter)) {
-				got += string(letter)
-			}
-		}
-		if got != want {
-			t.Errorf("make %s reaches the commands %s, want %s", goal, got, want)
-		}
 	}
 }
 
@@ -182,18 +170,6 @@ func TestLocalPackagesOfToolLocks(t *testing.T) {
 	}
 }
 
-func TestRunsNode(t *testing.T) {
-	t.Parallel()
-	for recipe, want := range map[string]bool{"gcc a.c": false, "npx tsc": true, "node_modules/.bin/tsc": true} {
-		dir := t.TempDir()
-		writeFiles(t, dir, map[string]string{"Makefile": "all:\n\t" + recipe + "\n", "make": ""})
-		o := Options{Command: []string{"make"}, Calls: [][]string{{"make"}}, Dir: dir, Root: dir}
-		if got := o.runsNode(); got != want {
-			t.Errorf("make with the recipe %q: runsNode() = %v", recipe, got)
-		}
-	}
-}
-
 // A shared library of a compiled module is reported, unless workers find it in the same directory tree.
 func TestLibrariesOfExtensions(t *testing.T) {
 	t.Parallel()
@@ -207,6 +183,7 @@ func TestLibrariesOfExtensions(t *testing.T) {
 	var warnings []string
 	o := &Options{Command: []string{"python3", "x.py"}, Dir: dir, Root: dir, Getenv: func(string) string { return "" }}
 	o.Warn = func(text string) { warnings = append(warnings, text) }
+	o.Calls = command.Literal(dir, o.Command, true).Calls()
 	o.warnAboutOwnExtensions()
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "far.abi3.so") || !strings.Contains(warnings[0], "libown.so") {
 		t.Errorf("got the warnings %q, want one about libown.so of far.abi3.so", warnings)

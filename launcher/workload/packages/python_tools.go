@@ -26,39 +26,54 @@ type toolRun struct {
 }
 
 // readToolRun returns the command's use of "poetry run" or the like, or nil if there is none. It returns an
-// error if the command uses a feature of the tool that workers do not support.
-func (o *Options) readToolRun() (*toolRun, error) {
-	var run *toolRun
+// error if the command is certain to use a feature of the tool that workers do not support.
+func (o *Options) readToolRun() (run *toolRun, _ error) {
 	var installCall *pytool.Call
-	for dir, words := range o.callsWithDirs() {
-		call := pytool.ReadCall(dir, words)
-		if call != nil && call.Installs() {
+	for _, c := range o.Calls {
+		call := pytool.ReadCall(c.Dirs[0], c.Command(pytool.IsTool))
+		if call != nil && call.Installs() && !c.Conditional {
 			installCall = call
 		}
 		if call == nil || call.Subcommand != "run" {
 			continue
 		}
-		file := o.nearestTo(call.Dir, call.Tool.Manifest)
-		if file == "" {
-			return nil, hint.Errorf(fmt.Errorf("%s run: the project has no %s in %s", call.Tool.Name, call.Tool.Manifest, call.Dir),
-				"add --dir DIR, with the directory that contains %s", call.Tool.Manifest)
-		}
-		next, err := newToolRun(call.Tool, filepath.Dir(file))
-		if err != nil {
+
+		next, err := o.toolRunOf(call, run)
+		switch {
+		case err == nil:
+			run = next
+		case c.Conditional:
+			o.Warn(err.Error())
+		default:
 			return nil, err
 		}
-		if part := call.Unsupported(next.manifest); part != "" {
-			return nil, hint.Errorf(fmt.Errorf("%s run: workers do not support %s", next.Name, part),
-				"run zorilla in the environment, and name the program: %s run zorilla run PROGRAM", next.Name)
-		}
-		if run != nil && (run.Tool != next.Tool || run.dir != next.dir) {
-			return nil, hint.Errorf(fmt.Errorf("the command uses two environments: %s in %s, and %s in %s", run.Name, run.dir, next.Name, next.dir),
-				"start a separate zorilla run for each")
-		}
-		run = next
 	}
+
 	if run != nil {
 		run.install = installCall
+	}
+	return run, nil
+}
+
+// toolRunOf returns the project of a call of "run". The result for the previous call may be nil.
+func (o *Options) toolRunOf(call *pytool.Call, previous *toolRun) (*toolRun, error) {
+	file := o.nearestTo(call.Dir, call.Tool.Manifest)
+	if file == "" {
+		return nil, hint.Errorf(fmt.Errorf("%s run: the project has no %s in %s", call.Tool.Name, call.Tool.Manifest, call.Dir),
+			"add --dir DIR, with the directory that contains %s", call.Tool.Manifest)
+	}
+	run, err := newToolRun(call.Tool, filepath.Dir(file))
+	if err != nil {
+		return nil, err
+	}
+
+	if part := call.Unsupported(run.manifest); part != "" {
+		return nil, hint.Errorf(fmt.Errorf("%s run: workers do not support %s", run.Name, part),
+			"run zorilla in the environment, and name the program: %s run zorilla run PROGRAM", run.Name)
+	}
+	if previous != nil && (previous.Tool != run.Tool || previous.dir != run.dir) {
+		return nil, hint.Errorf(fmt.Errorf("the command uses two environments: %s in %s, and %s in %s", previous.Name, previous.dir, run.Name, run.dir),
+			"start a separate zorilla run for each")
 	}
 	return run, nil
 }
@@ -141,15 +156,14 @@ func listsPackages(run *toolRun, file string) bool {
 	return err != nil || len(lock.Packages) > 0
 }
 
-// namedToolLock returns the source for a tool's lock file that the user named or the project has. A shell
-// script or makefile may call the tool in ways that [Options.readToolRun] does not find, so it is assumed to
-// do so.
+// namedToolLock returns the source for a tool's lock file that the user named or the project has. Any program
+// other than Python may call the tool in ways that [Options.readToolRun] does not find, so it is assumed to do so.
 func (o *Options) namedToolLock(file string) (source, error) {
 	run, err := newToolRun(pytool.ForLockFile(filepath.Base(file)), filepath.Dir(file))
 	if err != nil {
 		return nil, err
 	}
-	if o.Choice == "" && o.language() == either {
+	if o.Choice == "" && !inPython.hasWord(o.Command[0]) {
 		o.tool = run
 		return o.toolProject()
 	}

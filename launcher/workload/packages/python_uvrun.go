@@ -2,12 +2,14 @@ package packages
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
 // uvRun holds the package settings from the flags of "uv run" or "uvx".
@@ -39,32 +41,41 @@ func uvVariable(flag string) string {
 	return "UV_" + strings.ToUpper(strings.ReplaceAll(flag[len("--"):], "-", "_"))
 }
 
-// uvCall matches a call of uv in a script, up to the end of its line.
-var uvCall = lazyregexp.New(`(?m)(?:^|[;&|]|\bthen|\bdo|\belse)[ \t@]*(?:\w+=\S* +)*(uv +[^;&|\n]*)`)
-
 // readUV returns the settings of the calls of uv in the command and its scripts, including those from environment
-// variables.
-func (o *Options) readUV() uvRun {
-	u := readUVRun(o.Command)
-	if !u.Is {
-		u = uvRunOf(o.Calls)
-	}
-	if !u.Is { // the call may be conditional, or in a makefile or a nested script
-		var calls [][]string
-		for _, m := range uvCall.FindAllStringSubmatch(o.scriptsText(), -1) {
-			calls = append(calls, strings.Fields(m[1]))
-		}
-		u = uvRunOf(calls)
-	}
-	if !u.Is {
-		return u
-	}
+// variables. It returns an error if the calls use several projects.
+func (o *Options) readUV() (uvRun, error) {
+	text := sync.OnceValue(o.Calls.Text)
 	isSet := func(flag string) bool {
 		name := uvVariable(flag)
 		return slices.ContainsFunc([]string{"1", "true"}, func(value string) bool {
-			return strings.EqualFold(o.Getenv(name), value) || strings.Contains(o.commandText(), name+"="+value)
+			return strings.EqualFold(o.Getenv(name), value) || strings.Contains(text(), name+"="+value)
 		})
 	}
+
+	var all uvRun
+	for _, call := range o.Calls {
+		u := readUVCall(call)
+		if !u.Is {
+			continue
+		}
+		u.NoProject = u.NoProject || isSet("--no-project")
+		if strings.Contains(u.Dir, "{") && !isDir(absolute(call.Dirs[0], u.Dir)) {
+			return all, hint.Errorf(fmt.Errorf("uv's project %s differs from task to task, but all tasks get the same packages", u.Dir), oneProjectHint)
+		}
+		u.Dir = absolute(call.Dirs[0], cmp.Or(u.Dir, o.Getenv("UV_PROJECT")))
+
+		err := all.merge(u)
+		if err != nil && !call.Conditional {
+			return all, err
+		}
+		if err != nil {
+			o.Warn(err.Error())
+		}
+	}
+	if !all.Is {
+		return all, nil
+	}
+
 	add := func(list *[]string, flags ...string) {
 		for _, flag := range flags {
 			if isSet(flag) && !slices.Contains(*list, flag) {
@@ -72,19 +83,13 @@ func (o *Options) readUV() uvRun {
 			}
 		}
 	}
-	add(&u.Modes, "--frozen", "--locked", "--no-sync", "--isolated", "--no-editable")
-	add(&u.Select, "--no-dev", "--no-default-groups")
-	u.NoProject = u.NoProject || isSet("--no-project")
-	u.Dir = cmp.Or(u.Dir, o.Getenv("UV_PROJECT"))
-	for dir, words := range o.callsWithDirs() {
-		if uvRunOf([][]string{words}).Is {
-			u.Dir = absolute(dir, u.Dir)
-			break
-		}
-	}
-	u.Python = cmp.Or(u.Python, minorVersion.FindString(o.Getenv("UV_PYTHON")))
-	return u
+	add(&all.Modes, "--frozen", "--locked", "--no-sync", "--isolated", "--no-editable")
+	add(&all.Select, "--no-dev", "--no-default-groups")
+	all.Python = cmp.Or(all.Python, minorVersion.FindString(o.Getenv("UV_PYTHON")))
+	return all, nil
 }
+
+const oneProjectHint = "start a separate zorilla run for each project"
 
 // Flags of uv, grouped by purpose. The flags in uvSwitches take no value.
 var (
@@ -97,16 +102,18 @@ var (
 		--directory --project --config-file --cache-dir --color --link-mode -C --config-setting -P --upgrade-package --keyring-provider --allow-insecure-host`))
 )
 
-// readUVRun parses uv's flags in a command. It stops at the name of the program, because the later flags
+// readUVCall parses uv's flags in a call. It stops at the name of the program, because the later flags
 // belong to the program.
-func readUVRun(command []string) (u uvRun) {
-	name := strings.TrimSuffix(filepath.Base(command[0]), ".exe")
-	if name != "uv" && name != "uvx" {
+func readUVCall(call command.Call) (u uvRun) {
+	argv := call.Command(func(name string) bool { return name == "uv" || name == "uvx" })
+	if argv == nil {
 		return u
 	}
-	u.Is, u.Tool = name == "uvx", name == "uvx"
+	u.Tool = strings.HasPrefix(filepath.Base(argv[0]), "uvx")
+	u.Is = u.Tool
+
 	from := ""
-	for words := command[1:]; len(words) > 0; words = words[1:] {
+	for words := argv[1:]; len(words) > 0; words = words[1:] {
 		word := words[0]
 		flag, value, joined := strings.Cut(word, "=")
 		if !joined && len(words) > 1 && (slices.Contains(uvValued, flag) || strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")) {
@@ -160,28 +167,41 @@ func readUVRun(command []string) (u uvRun) {
 	return u
 }
 
-// uvRunOf returns the combined settings of all calls of uv in commands. A call that runs a tool, or
-// ignores the project, is used only if there is no other call.
-func uvRunOf(commands [][]string) (all uvRun) {
-	for _, words := range commands {
-		i := slices.IndexFunc(words, func(w string) bool { return strings.HasPrefix(filepath.Base(w), "uv") })
-		if i < 0 || i > 0 && !slices.Contains(slices.Concat(starters, pytool.Wrappers), filepath.Base(words[0])) {
-			continue
-		}
-		switch u := readUVRun(words[i:]); {
-		case !u.Is:
-		case !all.Is || all.Tool || all.NoProject:
-			all = u
-		case !u.Tool:
-			all.With, all.WithFiles = append(all.With, u.With...), append(all.WithFiles, u.WithFiles...)
-			for _, flag := range u.Select {
-				if !slices.Contains(all.Select, flag) {
-					all.Select = append(all.Select, flag)
-				}
-			}
+// merge adds the settings of a later call to u. A call that runs a tool, or ignores the project, counts only if
+// there is no other call. Merge returns an error if the calls use different projects, because workers get one
+// environment for all calls.
+func (u *uvRun) merge(next uvRun) error {
+	switch {
+	case !u.Is || u.Tool || u.NoProject:
+		*u = next
+		return nil
+	case next.Tool:
+		return nil
+	}
+
+	first, second := uvWorkspaceOf(u.Dir), uvWorkspaceOf(next.Dir)
+	if first != second && second != "" && !next.NoProject {
+		err := fmt.Errorf("the command runs uv in %s and in %s, but workers get the packages of only the first", cmp.Or(first, u.Dir), second)
+		return hint.Errorf(err, oneProjectHint)
+	}
+
+	u.With = append(u.With, next.With...)
+	u.WithFiles = append(u.WithFiles, next.WithFiles...)
+	for _, flag := range next.Select {
+		if !slices.Contains(u.Select, flag) {
+			u.Select = append(u.Select, flag)
 		}
 	}
-	return all
+	return nil
+}
+
+// uvWorkspaceOf returns the directory of the workspace or project that uv finds from dir, or "" if there is none.
+func uvWorkspaceOf(dir string) string {
+	file := nearestAbove(dir, "pyproject.toml")
+	if file == "" {
+		return ""
+	}
+	return filepath.Dir(cmp.Or(lockFileOf(filepath.Dir(file)), file))
 }
 
 // splitRequirements splits a comma-separated list of requirements. For example, "a[x,y]>=1,<2,b" has two.

@@ -33,7 +33,7 @@ func isRenvLock(name string) bool { return name == renv.LockName }
 
 // findRenv returns the renv project of a command that may run R, or nil.
 func (o *Options) findRenv() (interpreterSource, error) {
-	calls := o.invocationsOf("Rscript", "R")
+	calls := o.invocationsOf(inR)
 	chosen := o.chosen(isRenvLock)
 	lock := chosen
 	for _, call := range calls {
@@ -44,7 +44,7 @@ func (o *Options) findRenv() (interpreterSource, error) {
 	case lock == "":
 		o.warnOfSiteR(calls)
 		return nil, nil
-	case chosen == "" && len(calls) == 0 && !o.mayStart(".R", "Rscript", "R", "quarto"):
+	case chosen == "" && len(calls) == 0 && !inR.isUsedBy(o.Calls) && !o.mayNeedInstallation():
 		return nil, nil
 	}
 	program := "Rscript"

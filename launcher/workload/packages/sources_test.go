@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
 // sh runs shell commands in dir, to set up a project as a user would.
@@ -48,7 +50,7 @@ func checkPrepareError(t *testing.T, p *Layer, on, want string) {
 }
 
 func TestReadUVRun(t *testing.T) {
-	for command, want := range map[string]uvRun{
+	for line, want := range map[string]uvRun{
 		"uv -q run --extra a --with=b[x,y]>=1,<2,c -p 3.13 x.py --group g": {Is: true, Program: "x.py", Python: "3.13", Resolve: []string{"-p", "3.13"}, Select: []string{"--extra=a"}, With: []string{"b[x,y]>=1,<2", "c"}},
 		"uvx ruff@1.0 check":               {Is: true, Tool: true, Program: "ruff@1.0", With: []string{"ruff==1.0"}},
 		"uv tool run --from a b":           {Is: true, Tool: true, Program: "b", With: []string{"a"}},
@@ -56,16 +58,20 @@ func TestReadUVRun(t *testing.T) {
 		"uv tool list":                     {},
 		"python3 run --with other":         {},
 	} {
-		if diff := cmp.Diff(want, readUVRun(strings.Fields(command))); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", command, diff)
+		if diff := cmp.Diff(want, readUVCall(command.Call{Words: strings.Fields(line)})); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", line, diff)
 		}
 	}
 }
 
 func TestUVInAScript(t *testing.T) {
-	got := uvRunOf([][]string{{}, {"echo", "uvx", "no"}, {"uv", "sync"}, {"srun", "uv", "run", "--with", "a", "x"}, {"uv", "run", "--extra", "", "--with", "b", "y"}})
-	if diff := cmp.Diff(uvRun{Is: true, Program: "x", With: []string{"a", "b"}}, got); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
+	const line = `echo uvx no; uv sync; srun uv run --with a x; uv run --extra "$X" --with b y`
+	dir := t.TempDir()
+	o := Options{Calls: command.Literal(dir, []string{"sh", "-c", line}, true).Calls(), Getenv: func(string) string { return "" }}
+
+	got, err := o.readUV()
+	if diff := cmp.Diff(uvRun{Is: true, Program: "x", With: []string{"a", "b"}, Dir: dir}, got); err != nil || diff != "" {
+		t.Errorf("error %v (-want +got):\n%s", err, diff)
 	}
 }
 

@@ -179,7 +179,11 @@ func (w *preparation) run() error {
 	case len(w.withheld) > 0:
 		w.warn(hint.Add(text, advice))
 	case err != nil:
-		return fmt.Errorf("%s: %w", w.source.label(), err)
+		err = fmt.Errorf("%s: %w", w.source.label(), err)
+		if w.Image != "" || w.IsFallback() || w.opts == nil {
+			return err
+		}
+		return w.opts.withDoubt(err)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *withSource) identify(w io.Writer) error {
 }
 
 // behindPython reports whether the command uses the Python of the project's own environment.
-func (s *withSource) behindPython() bool { return s.o.project != nil && s.o.language() == python }
+func (s *withSource) behindPython() bool { return s.o.project != nil && s.o.usesPython() }
 
 // pythonPackages returns the names of the packages in specs that are Python or need it. The list is the solution
 // for the specs.

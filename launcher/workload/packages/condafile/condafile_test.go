@@ -36,13 +36,6 @@ func TestParseEnvironment(t *testing.T) {
 			t.Errorf("%s: error %v, difference (-want +got):\n%s", platform, err, diff)
 		}
 	}
-	all, err := condafile.ParseEnvironment([]byte(environmentFile), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff([]string{"python", "samtools", "mkl", "appnope", "torch"}, all.Names()); diff != "" {
-		t.Errorf("names (-want +got):\n%s", diff)
-	}
 }
 
 func TestParseEnvironmentErrors(t *testing.T) {

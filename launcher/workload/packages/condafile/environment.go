@@ -125,15 +125,3 @@ func isSelectorName(name string) bool {
 	}
 	return false
 }
-
-var specName = lazyregexp.New(`^(?:.*::)?([\w.-]+)`)
-
-// Names returns the names of the conda and pip packages that the environment lists.
-func (e *Environment) Names() (names []string) {
-	for _, spec := range slices.Concat(e.Specs, e.Pip) {
-		if m := specName.FindStringSubmatch(spec); m != nil && spec[0] != '-' {
-			names = append(names, strings.ToLower(m[1]))
-		}
-	}
-	return names
-}

@@ -16,7 +16,7 @@ const Unknown = "?"
 
 // A Call is a pixi command that uses an environment.
 type Call struct {
-	Possible    bool   // the call was found in a text that need not be a command, such as a message
+	Possible    bool   // the call may not run, for example because it is in a branch
 	Exec        bool   // the command is "pixi exec", which uses no workspace
 	Manifest    string // value of --manifest-path; may be [Unknown]
 	Workspace   string // value of --workspace, which is a name in the user's registry of workspaces

@@ -30,9 +30,8 @@ type Workspace struct {
 
 // A feature is a part of a manifest from which environments are composed.
 type feature struct {
-	Tasks        map[string]any // a command, a list of dependencies, or a table
-	Dependencies map[string]any
-	Activation   struct {
+	Tasks      map[string]any // a command, a list of dependencies, or a table
+	Activation struct {
 		Env     map[string]any
 		Scripts []string
 	}
@@ -120,14 +119,6 @@ func withTargets(features []*feature) []*feature {
 
 // Environments returns the sorted names of the workspace's environments.
 func (w *Workspace) Environments() []string { return slices.Sorted(maps.Keys(w.environments)) }
-
-// Dependencies returns the names of the conda packages that the manifest lists for an environment.
-func (w *Workspace) Dependencies(environment string) (names []string) {
-	for _, f := range withTargets(w.environments[environment]) {
-		names = slices.AppendSeq(names, maps.Keys(f.Dependencies))
-	}
-	return names
-}
 
 // Activation returns the names of the variables that the manifest sets for an environment, and the paths of its
 // activation scripts relative to the manifest. It includes those of all platforms.

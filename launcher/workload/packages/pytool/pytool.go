@@ -101,37 +101,24 @@ type Call struct {
 // neutralFlags change neither the environment nor the program.
 var neutralFlags = strings.Fields("-q --quiet -v -vv -vvv --verbose -n --no-interaction --non-interactive --ansi --no-ansi --no-color --no-plugins --no-cache --")
 
-// Wrappers are the programs that run the command in their last arguments.
-var Wrappers = strings.Fields("exec env time timeout nice nohup stdbuf taskset numactl xargs parallel srun mpirun mpiexec")
+// IsTool reports whether a name or path is that of one of the [Tools].
+func IsTool(program string) bool { return named(program) != nil }
 
-// findTool returns the tool that a simple command runs, directly or through a wrapper, and the tool's arguments.
-func findTool(words []string) (*Tool, []string) {
-	for i, word := range words {
-		name := strings.TrimSuffix(filepath.Base(word), ".exe")
-		if tool := first(func(t *Tool) bool { return t.Name == name }); tool != nil {
-			return tool, words[i+1:]
-		}
-		if i == 0 && !slices.Contains(Wrappers, name) {
-			break
-		}
-	}
-	return nil, nil
-}
-
-// IsCall reports whether a simple command runs a tool.
-func IsCall(words []string) bool {
-	tool, _ := findTool(words)
-	return tool != nil
+// named returns the tool with the given name or path, or nil.
+func named(program string) *Tool {
+	name := strings.TrimSuffix(filepath.Base(program), ".exe")
+	return first(func(t *Tool) bool { return t.Name == name })
 }
 
 // ReadCall parses a simple command that starts in the absolute directory dir. It returns nil if the command
 // does not run a tool.
 func ReadCall(dir string, words []string) *Call {
-	tool, words := findTool(words)
-	if tool == nil {
+	if len(words) == 0 || !IsTool(words[0]) {
 		return nil
 	}
-	c := &Call{Tool: tool, Dir: dir}
+	c := &Call{Tool: named(words[0]), Dir: dir}
+	words = words[1:]
+
 	project := ""
 	for ; len(words) > 0; words = words[1:] {
 		flag, value := splitFlag(words[0])

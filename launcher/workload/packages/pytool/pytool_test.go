@@ -24,7 +24,6 @@ func TestReadCall(t *testing.T) {
 		"poetry run python -C x":             "run /p python -C x",
 		"/opt/poetry -q -C a run -v python":  "run /p/a python",
 		"poetry -Ca --project=b run -- x":    "run /p/a/b x",
-		"srun -n 2 poetry run x":             "run /p x",
 		"poetry --directory /q run x":        "run /q x",
 		"poetry install --with docs":         "install /p --with docs",
 		"pdm run --venv other x":             "run /p !--venv",

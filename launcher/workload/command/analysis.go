@@ -1,0 +1,408 @@
+package command
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// Calls returns the command itself, followed by the simple commands that it may run. It reads shell command
+// lines, local shell scripts and makefiles, recursively, and the "#!" lines of other scripts. It runs nothing.
+func (c *Command) Calls() Calls { return c.CallsIn(c.dir) }
+
+// CallsIn is like [Command.Calls] for a command that starts in dir.
+func (c *Command) CallsIn(dir string) Calls {
+	dir, _ = filepath.Abs(dir) // without a current directory, no file is found
+	a := &analysis{mayRead: c.MayRead, parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
+	top := &scope{dirs: []string{dir}, values: map[string]string{"HOME": "~"}}
+
+	a.add(top, append([]string{c.App}, c.Args...))
+	if !c.Site && c.Script == "" {
+		a.calls[0].Plain = false // a local file may have the name of a standard utility
+	}
+	if words := firstLine(ScriptText(c.path(c.Script))); c.hasInterpreter && words != nil {
+		a.add(top, append(words, c.Script))
+	}
+	return a.calls
+}
+
+// Limits on the work of an analysis. A call that exceeds one counts as an unknown program.
+const (
+	maxScripts = 200
+	maxDepth   = 16 // of nested scripts, command lines and functions
+)
+
+// An analysis is the state of [Command.Calls].
+type analysis struct {
+	mayRead   func(path string) bool // see [Command.MayRead]
+	calls     Calls
+	parsed    map[string]bool         // for each script that has been read, whether its syntax was understood
+	functions map[string]*syntax.Stmt // the bodies of shell functions; nil after the first unconditional call
+	assigned  []string                // for the next [Call.Assigned]
+	depth     int
+}
+
+// A scope is the state of a shell at some point of a script. See [Call] for most fields.
+type scope struct {
+	dirs        []string
+	script      string
+	conditional bool
+	libraryPath string
+	values      map[string]string // the variables; [unknown] stands for the parts that only a worker can compute
+}
+
+// unknown replaces an expansion whose result is not known. A shell word cannot contain it.
+const unknown = "\x00"
+
+// child returns the scope of a subshell or another process.
+func (s *scope) child() *scope {
+	child := *s
+	child.values = maps.Clone(s.values)
+	return &child
+}
+
+// add adds a call, and the calls that it leads to.
+func (a *analysis) add(s *scope, words []string) {
+	call := Call{
+		Words:       words,
+		Dirs:        s.dirs,
+		Script:      s.script,
+		Conditional: s.conditional,
+		Assigned:    a.assigned,
+		LibraryPath: s.libraryPath,
+	}
+	a.assigned = nil
+	for _, word := range words {
+		if value, ok := strings.CutPrefix(word, "LD_LIBRARY_PATH="); ok && !strings.Contains(value, " ") { // an argument of env or mpirun
+			call.LibraryPath = value
+		}
+	}
+	index := len(a.calls)
+	a.calls = append(a.calls, call)
+
+	if a.depth < maxDepth {
+		a.depth++
+		understood := a.follow(s, &call)
+		a.depth--
+		a.calls[index].Plain = isPlain(&call, understood)
+	}
+}
+
+// isPlain returns the value of [Call.Plain]. If the commands of a shell, script or function have been added, then
+// understood is its word in the call.
+func isPlain(call *Call, understood string) bool {
+	programs := call.Programs()
+	for _, program := range programs {
+		name := filepath.Base(program)
+		isStandard := name == program || isSystem(program)
+		switch {
+		case program == understood && understood != "":
+			return true
+		case !isStandard:
+			return false
+		case !slices.Contains(plainWrappers, name):
+			return slices.Contains(utilities, name)
+		}
+	}
+	return len(programs) == 1 // a later wrapper may get its command from xargs
+}
+
+// follow adds the calls of the shell text, script or makefile that a call runs. If it has found all of them, it
+// returns the word of the shell or script, and otherwise "".
+func (a *analysis) follow(s *scope, call *Call) (understood string) {
+	words := call.Words
+	if _, isFunction := a.functions[words[0]]; isFunction {
+		a.callFunction(s, words[0])
+		return words[0]
+	}
+	if len(words) > 1 && slices.Contains([]string{"source", ".", "eval", "trap", "cd", "pushd"}, words[0]) {
+		return wordIf(words[0], a.followBuiltin(s, call))
+	}
+
+	process := s.child()
+	process.libraryPath = call.LibraryPath
+	for i, word := range words {
+		name := filepath.Base(word)
+		switch {
+		case !call.Starts(i):
+			return ""
+		case slices.Contains(shells, name) || name == "csh" || name == "tcsh":
+			return wordIf(word, a.followShell(process, call, words[i:]))
+		case isInterpreter(name):
+			return ""
+		case name == "make" || name == "gmake":
+			a.followMake(process, words[i+1:])
+			return ""
+		}
+		if path := a.scriptPath(call, word); path != "" && a.followFile(process, word, path) {
+			return word
+		}
+	}
+	return ""
+}
+
+func wordIf(word string, ok bool) string {
+	if !ok {
+		return ""
+	}
+	return word
+}
+
+// followBuiltin applies a command that acts in the shell itself, and reports whether it was understood.
+func (a *analysis) followBuiltin(s *scope, call *Call) bool {
+	args := call.Words[1:]
+	switch call.Words[0] {
+	case "eval":
+		return !slices.Contains(args, "") && a.addText(s, strings.Join(args, " "))
+	case "trap":
+		handler := s.child()
+		handler.conditional = true
+		return args[0] == "-" || a.addText(handler, args[0])
+	case "cd", "pushd":
+		dir := pathIn(s.dirs[0], args[0])
+		if info, err := os.Stat(dir); err == nil && info.IsDir() && args[0] != "" {
+			s.dirs = append([]string{dir}, s.dirs...)
+		}
+		return true
+	}
+	return a.addScript(s, a.scriptPath(call, args[0]))
+}
+
+// followShell adds the calls of a shell's command line or script, and reports whether it has found them. The words
+// begin with the shell.
+func (a *analysis) followShell(s *scope, call *Call, words []string) bool {
+	if i := lineIndex(words); i > 0 {
+		return words[i] != "" && a.addText(s, words[i])
+	}
+	for _, word := range words[1:] {
+		if word == "" || call.File(word) != "" {
+			return a.addScript(s, a.scriptPath(call, word))
+		}
+	}
+	return false
+}
+
+// followFile adds the calls of a file that is started as a program, and reports whether the file is a script.
+func (a *analysis) followFile(s *scope, word, path string) bool {
+	text := ScriptText(path)
+	if words := firstLine(text); words != nil {
+		if s.script != "" || len(a.calls) > 1 { // only the line of the command's own script is rewritten
+			s.script = path
+		}
+		a.add(s, append(words, word))
+		return true
+	}
+	return filepath.Ext(path) == ".sh" && a.addScript(s, path)
+}
+
+// firstLine returns the words of a script's "#!" line, or nil if it has none.
+func firstLine(text string) []string {
+	first, _, _ := strings.Cut(text, "\n")
+	line, ok := strings.CutPrefix(first, "#!")
+	if words := strings.Fields(line); ok && len(words) > 0 {
+		return words
+	}
+	return nil
+}
+
+// scriptPath returns the path of the local file that a word names, or "" if workers do not run a copy of that file.
+// They use the host's file for an absolute path in a script, and their own scripts to activate an environment.
+func (a *analysis) scriptPath(call *Call, word string) string {
+	path := call.File(word)
+	isAbsolute := filepath.IsAbs(word) || strings.HasPrefix(word, "~")
+	isActivation := filepath.Base(path) == "activate" || filepath.Base(filepath.Dir(path)) == "profile.d"
+	switch {
+	case path == "" || isActivation || isSystem(path) || isInstalled(path):
+		return ""
+	case call.Script != "" && (isAbsolute || a.mayRead != nil && !a.mayRead(path)):
+		return ""
+	}
+	return path
+}
+
+// addScript adds the calls in the shell script at path, and reports whether its syntax was understood.
+func (a *analysis) addScript(s *scope, path string) bool {
+	if ok, seen := a.parsed[path]; seen || path == "" || len(a.parsed) == maxScripts {
+		return ok
+	}
+	a.parsed[path] = true
+
+	outer := s.script
+	s.script = path
+	s.dirs = append(slices.Clip(s.dirs), filepath.Dir(path))
+	text := ScriptText(path)
+	a.parsed[path] = text != "" && a.addText(s, text)
+	s.script = outer
+	return a.parsed[path]
+}
+
+// addText adds the calls in shell text, and reports whether its syntax was understood.
+func (a *analysis) addText(s *scope, text string) bool {
+	file, err := parse("bash", text)
+	if err == nil {
+		a.walk(s, file)
+	}
+	return err == nil
+}
+
+// callFunction adds the calls of a function again if they are certain to run.
+func (a *analysis) callFunction(s *scope, name string) {
+	if body := a.functions[name]; body != nil && !s.conditional {
+		a.functions[name] = nil
+		a.walk(s, body)
+	}
+}
+
+// walk adds the calls in a syntax tree, and applies its assignments to s.
+func (a *analysis) walk(s *scope, tree syntax.Node) {
+	conditional := []bool{s.conditional} // for each node from the root to the current one
+	syntax.Walk(tree, func(node syntax.Node) bool {
+		if node == nil {
+			conditional = conditional[:len(conditional)-1]
+			s.conditional = conditional[len(conditional)-1]
+			return true
+		}
+
+		switch n := node.(type) {
+		case *syntax.Subshell:
+			a.walk(s.child(), &syntax.File{Stmts: n.Stmts})
+			return false
+		case *syntax.CmdSubst:
+			a.walk(s.child(), &syntax.File{Stmts: n.Stmts})
+			return false
+		case *syntax.FuncDecl:
+			function := s.child()
+			function.conditional = true
+			a.walk(function, n.Body)
+			if n.Name != nil {
+				a.functions[n.Name.Value] = n.Body
+			}
+			return false
+		case *syntax.IfClause, *syntax.CaseClause:
+			s.conditional = true
+		case *syntax.WordIter:
+			s.values[n.Name.Value] = unknown
+		case *syntax.Assign:
+			a.addStored(s, n)
+		case *syntax.DeclClause:
+			a.assign(s, n.Args)
+		case *syntax.CallExpr:
+			a.addExpr(s, n)
+		}
+		conditional = append(conditional, s.conditional)
+		return true
+	})
+}
+
+// addExpr adds a simple command, or applies it to s if it only assigns variables.
+func (a *analysis) addExpr(s *scope, expr *syntax.CallExpr) {
+	var words []string
+	for _, w := range expr.Args {
+		words = append(words, s.fields(w)...)
+	}
+
+	if len(words) > 0 && len(expr.Assigns) > 0 {
+		s = s.child()
+	}
+	a.assign(s, expr.Assigns)
+	if len(words) > 0 {
+		a.add(s, words)
+	}
+}
+
+// assign applies assignments to s.
+func (a *analysis) assign(s *scope, list []*syntax.Assign) {
+	for _, assignment := range list {
+		if assignment.Name == nil || assignment.Value == nil {
+			continue
+		}
+		name, value := assignment.Name.Value, s.expand(assignment.Value.Parts)
+
+		switch {
+		case name == "LD_LIBRARY_PATH":
+			s.libraryPath = s.expandLibraryPath(assignment.Value)
+		case name == "PATH" || strings.HasPrefix(name, "UV_"):
+			elements := strings.Split(value, ":")
+			for i := range elements {
+				elements[i] = knownPart(elements[i])
+			}
+			a.assigned = append(a.assigned, name+"="+strings.Join(elements, ":"))
+		}
+
+		old, isSet := s.values[name]
+		isAmbiguous := s.conditional && isSet && old != value
+		if isAmbiguous || assignment.Append || len(value) > maxValue {
+			value = unknown
+		}
+		s.values[name] = value
+	}
+}
+
+// maxValue is the length in bytes of the longest value of a variable that is tracked.
+const maxValue = 4096
+
+// expandLibraryPath returns a new value of LD_LIBRARY_PATH. Variables expand to their values in this process.
+func (s *scope) expandLibraryPath(word *syntax.Word) string {
+	old := cmp.Or(s.libraryPath, InheritedPath)
+	env := expand.ListEnviron(append(os.Environ(), "LD_LIBRARY_PATH="+old, "PWD="+s.dirs[0])...)
+	value, err := expand.Literal(&expand.Config{Env: env}, word)
+	if err != nil { // the value has a command substitution, which is not run
+		return old
+	}
+	return value
+}
+
+// fields returns the elements of [Call.Words] that a shell word expands to.
+func (s *scope) fields(w *syntax.Word) []string {
+	fields := []string{s.expand(w.Parts)}
+	if _, isUnquoted := w.Parts[0].(*syntax.ParamExp); isUnquoted && len(w.Parts) == 1 {
+		fields = strings.Fields(fields[0])
+	}
+	for i := range fields {
+		fields[i] = knownPart(fields[i])
+	}
+	return fields
+}
+
+// expand returns the text of a shell word without its quotes, and with the variables replaced.
+func (s *scope) expand(parts []syntax.WordPart) (text string) {
+	for i, part := range parts {
+		value, ok := textOf(parts[i : i+1])
+		switch p := part.(type) {
+		case *syntax.DblQuoted:
+			value, ok = s.expand(p.Parts), true
+		case *syntax.ParamExp:
+			if name := variableOf(p); name != "" {
+				value, ok = s.values[name]
+			}
+		}
+		if !ok {
+			value = unknown
+		}
+		text += value
+	}
+	return text
+}
+
+// variableOf returns NAME for $NAME and ${NAME}, and "" for any other expansion.
+func variableOf(p *syntax.ParamExp) string {
+	if p.Param == nil || int(p.End().Offset()-p.Pos().Offset()) > len("${}")+len(p.Param.Value) {
+		return ""
+	}
+	return p.Param.Value
+}
+
+// knownPart converts a result of [scope.expand] to the form of [Call.Words].
+func knownPart(text string) string {
+	text = strings.TrimPrefix(text, unknown+"/")
+	if strings.Contains(text, unknown) {
+		return ""
+	}
+	return text
+}
