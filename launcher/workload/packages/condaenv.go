@@ -60,7 +60,7 @@ func (s *condaEnvSource) installed() (*installation, error) {
 	if err := cmp.Or(s.o.checkEnvironment(s.prefix), s.o.checkEnvironment(s.venv)); err != nil {
 		return nil, err
 	}
-	in.Untrusted = s.o.distrusts(s.prefix)
+	in.Untrusted = s.o.distrusts(s.prefix) || !s.inactive && !s.o.mayRun(filepath.Join(s.prefix, "bin", "activate"))
 	if !s.o.hasLocalSite() || in.Untrusted {
 		return in, nil // no worker needs the variables, so do not run the activation scripts
 	}

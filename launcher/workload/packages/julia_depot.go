@@ -189,7 +189,8 @@ func (p platform) juliaTriplet() string {
 // addDepot instantiates the environments, and adds their packages and artifacts to the set.
 func (s *juliaSource) addDepot(w *preparation) error {
 	for _, e := range s.environments {
-		if s.o.distrusts(e.Dir()) && len(e.Deps())+len(s.copied(e)) > 0 { // packages choose their artifacts with code
+		isUsers := slices.ContainsFunc(s.julia.Depots, func(depot string) bool { return isInside(depot, e.Dir()) }) && !s.o.distrusts(e.Dir())
+		if s.o.Untrusted.IsSet() && !isUsers && len(e.Deps())+len(s.copied(e)) > 0 { // packages choose their artifacts with code
 			return errNeedsTrust("instantiating " + filepath.Base(e.Project))
 		}
 	}

@@ -106,10 +106,7 @@ func (s *pythonSource) references() (lists []string, local []reference) {
 	if !s.synced && (s.kind == uvLock || s.kind == standardLock || s.kind == requirements) {
 		lists = append(lists, s.path)
 	}
-	for _, file := range s.o.uv.WithFiles {
-		lists = append(lists, absolute(s.o.Dir, file))
-	}
-	lists, local = withReferences(lists...)
+	lists, local = withReferences(append(lists, s.o.uv.WithFiles...)...)
 	if own := s.ownPackage(); own != nil {
 		local = append(local, reference{own.Directory.Path, true})
 	}

@@ -22,7 +22,7 @@ type uvRun struct {
 	Select    []string // flags that choose among the project's packages
 	Index     []string // flags that select registries and versions
 	With      []string // additional requirements, such as those of --with
-	WithFiles []string // requirements files of --with-requirements
+	WithFiles []string // absolute paths of the files of --with-requirements
 	Resolve   []string // other flags that affect the lock file
 	Modes     []string // flags that say how the environment is updated, such as --frozen
 	Dir       string   // the directory in which uv looks for the project; may be relative
@@ -57,6 +57,9 @@ func (o *Options) readUV() (uvRun, error) {
 		u := readUVCall(call)
 		if !u.Is {
 			continue
+		}
+		if err := o.checkUVCall(call, u); err != nil {
+			return all, err
 		}
 		u.NoProject = u.NoProject || isSet("--no-project")
 		if strings.Contains(u.Dir, "{") && !isDir(absolute(call.Dirs[0], u.Dir)) {
@@ -153,7 +156,7 @@ func readUVCall(call command.Call) (u uvRun) {
 		case flag == "--with" || flag == "-w" || flag == "--with-editable":
 			u.With = append(u.With, splitRequirements(value)...)
 		case flag == "--with-requirements":
-			u.WithFiles = append(u.WithFiles, value)
+			u.WithFiles = append(u.WithFiles, absolute(call.Dirs[0], value))
 		case flag == "--directory" || flag == "--project":
 			u.Dir = absolute(u.Dir, value)
 		case flag == "--from":

@@ -58,7 +58,7 @@ func TestReadUVRun(t *testing.T) {
 		"uv tool list":                     {},
 		"python3 run --with other":         {},
 	} {
-		if diff := cmp.Diff(want, readUVCall(command.Call{Words: strings.Fields(line)})); diff != "" {
+		if diff := cmp.Diff(want, readUVCall(command.Call{Words: strings.Fields(line), Dirs: []string{""}})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", line, diff)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
@@ -34,9 +35,30 @@ func (o *Options) distrusts(path string) bool {
 	return path != "" && o.Untrusted.Contains(path) && !isActive(o.Getenv("VIRTUAL_ENV")) && !isActive(o.Getenv("CONDA_PREFIX"))
 }
 
-// mayRun reports whether this process may run a program. The program may be a link, which the project can change.
+// mayRun reports whether this process may run a program. For an untrusted project, that must be a program which the
+// user's own shell would find. Its location alone says nothing, because a download may extend beyond the project.
 func (o *Options) mayRun(program string) bool {
-	return !filepath.IsAbs(program) || !o.distrusts(filepath.Dir(program)) && !o.distrusts(program)
+	if !o.Untrusted.IsSet() || !strings.ContainsRune(program, filepath.Separator) {
+		return true
+	}
+
+	dir := filepath.Dir(program)
+	isOnPath := slices.ContainsFunc(filepath.SplitList(o.Getenv("PATH")), func(entry string) bool {
+		return filepath.IsAbs(entry) && filepath.Clean(entry) == dir
+	})
+	isActive := slices.Contains([]string{o.Getenv("VIRTUAL_ENV"), o.Getenv("CONDA_PREFIX")}, filepath.Dir(dir))
+	return (isOnPath || isActive) && !o.distrusts(dir) && !o.distrusts(program) // the project can change its links
+}
+
+// checkUVCall returns an error if the text of an untrusted project gives uv a package, a file or an index. uv would
+// read those with the user's rights.
+func (o *Options) checkUVCall(call command.Call, u uvRun) error {
+	isTyped := call.Script == "" && call.File(o.Typed) == "" // the first line of a script also becomes part of the command
+	values := slices.Concat(u.With, u.WithFiles, u.Index)
+	if !o.Untrusted.IsSet() || isTyped || len(values) == 0 {
+		return nil
+	}
+	return hint.Errorf(fmt.Errorf("in a sandbox, a script cannot pass %q to uv", strings.Join(values, " ")), trustHint)
 }
 
 // queryDir returns the directory in which to ask an interpreter for its version or settings. Version managers and
