@@ -221,6 +221,9 @@ func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventor
 			Extended:      layer.Extended && len(here) > 0,
 		})
 	}
+	if j.job.Uncompared && len(e.Differences) == 0 {
+		e.ComparedWith = "" // the workers may still load other versions
+	}
 	j.events.Emit(e)
 	if unexpected := format.UnexpectedDifferences(e.Differences); unexpected != "" {
 		text := fmt.Sprintf("the %s differ from those of %s: %s", layer, e.ComparedWith, unexpected)

@@ -105,6 +105,22 @@ func TestListsAreComparedWithThisMachine(t *testing.T) {
 	golden.Check(t, "", filepath.ToSlash(x.warnings[0].Text))
 }
 
+// Equal lists are not reported as compared if an interpreter also loads other packages.
+func TestListsAreNotAllThatIsLoaded(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "six-1.15.dist-info"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	x := newListsTest(t, dir)
+	x.j.job.Uncompared = true
+	x.send("lab", "1.15")
+	x.send("das", "1.17")
+	if got := x.report(); len(got) != 2 || got[0].ComparedWith != "" || got[1].ComparedWith == "" {
+		t.Errorf("the report has %+v, want a reference only for the list that differs", got)
+	}
+}
+
 // Without an installation on this machine, the first site is the reference.
 func TestListsAreComparedWithEachOther(t *testing.T) {
 	t.Parallel()

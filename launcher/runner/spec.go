@@ -111,6 +111,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Runtime:       j.app.Kind.String(),
 		Java:          uint32(j.app.Java),
 		Packages:      want.Packages.Wire(),
+		SearchPaths:   want.SearchPaths,
 		Root:          set.Root(),
 		Times:         set.Name().Times,
 		Size:          set.Size(),

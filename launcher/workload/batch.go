@@ -120,6 +120,9 @@ func (r *resolver) resolveBatch() (err error) {
 	if err := r.addFallbacks(); err != nil {
 		return err
 	}
+	if err := r.findSearchPaths(); err != nil {
+		return err
+	}
 	return r.checkContainerCalls()
 }
 

@@ -72,6 +72,9 @@ func unsentVariables(j *Job, environ []string) []string {
 	for _, name := range append(variableNames(settled), j.Packages.Variables()...) {
 		isSettled[name] = true
 	}
+	for _, entry := range j.SearchPaths {
+		isSettled[entry.Variable] = true
+	}
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(environ))), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return isSettled[name] || jobscript.OfHost(name)

@@ -94,6 +94,11 @@ type Job struct {
 	Packages packages.List
 	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.
 	PackagesFrom packages.Options
+	// SearchPaths lists the directories that workers get in the search paths of their interpreters.
+	SearchPaths []wire.SearchDir
+	// Uncompared is set if an interpreter, here or at a site, also loads packages from a directory that is not
+	// sent. Equal lists of packages then do not show that workers load the same versions.
+	Uncompared bool
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
 	// warned if the program appears to read one of them.
 	Unsent []string

@@ -31,6 +31,9 @@ type Target struct {
 	// SamePath is set if all workers have the PATH of this process. A missing program is then an
 	// error of Resolve.
 	SamePath bool
+	// SameLogin is set if all pilots inherit the variables and the files of this login, as they do in the queue of
+	// a cluster whose login node is this machine.
+	SameLogin bool
 	// PackageSites describes each site, so that it gets the right packages.
 	PackageSites []packages.Site
 	// MoreSites is set if sites may be added while the job runs.
@@ -58,7 +61,7 @@ type Target struct {
 
 // withGuests returns the target of a job that may also run at guests, which are other machines.
 func (t Target) withGuests() Target {
-	t.Remote, t.SamePath = true, false
+	t.Remote, t.SamePath, t.SameLogin = true, false, false
 	t.PackageSites = append(slices.Clip(t.PackageSites), packages.Site{Name: wire.AllGuests})
 	return t
 }
@@ -104,6 +107,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.findPackages,
 		r.compareImage,
 		r.addFallbacks,
+		r.findSearchPaths,
 		r.checkContainerCalls,
 	} {
 		if err := step(); err != nil {

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -107,4 +108,34 @@ func (l *Layer) validate() error {
 		checkList("sites of a layer", l.Sites, maxLayerSites, MaxName),
 		checkList("hook of a layer", l.Hook, MaxLayerItems, MaxText),
 		checkList("variables of a layer", l.Env, MaxLayerItems, MaxText))
+}
+
+// A SearchDir is one entry of a search path, such as PYTHONPATH.
+type SearchDir struct {
+	Variable string `cbor:"1,keyasint"`
+	Dir      string `cbor:"2,keyasint,omitempty"` // may begin with [DirMark]; empty usually means the current directory
+	Local    bool   `cbor:"3,keyasint,omitempty"` // the directory is on the launcher's machine, and is not sent
+}
+
+// searchPathsSize is like [layersSize] for the entries of search paths.
+func searchPathsSize(entries []SearchDir) int {
+	if len(entries) == 0 {
+		return 0
+	}
+	return len(encodeList(entries))
+}
+
+func checkSearchPaths(entries []SearchDir) error {
+	if len(entries) > MaxArgs {
+		return invalidf("too many directories in search paths: %d", len(entries))
+	}
+	for _, e := range entries {
+		err := firstError(
+			checkText("variable of a search path", e.Variable, MaxName),
+			checkText("directory of a search path", strings.TrimPrefix(e.Dir, DirMark), MaxPath))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -32,6 +32,8 @@ type Program struct {
 	// Packages lists the layers that hosts install before their first worker starts, in the order of
 	// activation.
 	Packages []Layer `cbor:"90,keyasint,omitempty"`
+	// SearchPaths lists the user's own directories in the search paths of interpreters, in their order.
+	SearchPaths []SearchDir `cbor:"91,keyasint,omitempty"`
 
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
@@ -97,7 +99,7 @@ func (p *Program) Validate() error {
 	if len(p.Argv) == 0 || p.Argv[0] == "" {
 		return invalidf("program has no name")
 	}
-	if total := textSize(p.Argv) + p.textSize() + layersSize(p.Packages); total > MaxProgram {
+	if total := textSize(p.Argv) + p.textSize() + layersSize(p.Packages) + searchPathsSize(p.SearchPaths); total > MaxProgram {
 		return invalidf("arguments and options of the program are too large: %d bytes", total)
 	}
 	if p.ArgumentsFile != "" && (!fs.ValidPath(p.ArgumentsFile) || len(p.ArgumentsFile) > MaxPath) {
@@ -136,6 +138,7 @@ func (p *Program) Validate() error {
 		p.Once.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkLayers(p.Packages),
+		checkSearchPaths(p.SearchPaths),
 		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
 		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "a1644c13895aaa248d7b5b5117215ba7",
+	1: "ea136d969382892119ce473e74737744",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

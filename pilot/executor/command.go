@@ -34,6 +34,7 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+	login = withoutSitePaths(l, login)
 	if p.Script != nil {
 		login = batchjob.Base(login, p.Script, host.fromTerminal)
 	}

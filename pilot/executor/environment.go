@@ -26,6 +26,7 @@ type Environment struct {
 	stop         context.CancelFunc
 	ready        chan struct{} // closed when env and the other results are set
 	env          []string
+	beforeSetup  []string // the environment in which the site's setup lines have started
 	fromSetup    []string // the variables that the site's setup lines have set, as K=V
 	fromTerminal bool     // env comes from the user's terminal
 	desktop      bool     // env comes from a terminal on this machine
@@ -85,6 +86,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		s.End()
 		return nil, boot.SetupFailed(rec.SetupAt, err)
 	}
+	s.beforeSetup = s.env
 	s.fromSetup = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return slices.Contains(s.env, kv) })
 	s.env = env
 	return s, nil

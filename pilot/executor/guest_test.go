@@ -32,9 +32,9 @@ var guestFields = map[string]string{
 	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
-		Script.Withheld Submitted.From Link.Target`,
+		Script.Withheld Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
 	"the pilot follows its paths only if launch.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
-		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root`,
+		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path`,
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
@@ -49,7 +49,7 @@ var guestFields = map[string]string{
 		Script.ProcessCores Script.ProcessGPUs Script.MemoryPerCore Script.Hosts Script.AllProcesses Submitted.Number
 		Submitted.ArrayNumber Task.Number`,
 	"its own fields are listed": `Grant.Program Grant.From Program.WorkerOptions Program.Packages Program.ReversePorts
-		Program.SiteInputs Program.Script Layer.Links Layer.Needs Script.Submitted Recipe.Steps`,
+		Program.SiteInputs Program.Script Layer.Links Layer.Needs Script.Submitted Recipe.Steps Program.SearchPaths`,
 }
 
 // A new field needs a decision: make a guest refuse it, or add it to guestFields with the reason why it is safe.
@@ -61,7 +61,7 @@ func TestGuestFields(t *testing.T) {
 	for _, value := range []any{
 		wire.Grant{}, wire.From{}, wire.Program{}, wire.WorkerOptions{}, wire.Layer{}, wire.Link{}, wire.Needs{},
 		wire.Script{}, wire.Submitted{}, wire.ReversePorts{}, wire.Once{}, wire.SiteInput{}, wire.Batch{},
-		sweep.Task{}, install.Recipe{}, install.Step{},
+		wire.SearchDir{}, sweep.Task{}, install.Recipe{}, install.Step{},
 	} {
 		kind := reflect.TypeOf(value)
 		for field := range kind.Fields() {

@@ -171,6 +171,7 @@ func activatePackages(_ context.Context, l *launch) (func(), error) {
 		l.exposeSoftware([]string{"VIRTUAL_ENV=" + s.Environment, "PATH=" + s.Environment + "/bin"})
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
+	setSearchPaths(l)
 	return nil, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -176,7 +177,7 @@ func (l *launch) hasEmptyNetwork() bool {
 }
 
 // softwareVariables name directories with the host's programs and libraries.
-var softwareVariables = strings.Fields("PATH LD_LIBRARY_PATH JAVA_HOME CONDA_PREFIX VIRTUAL_ENV PYTHONPATH PYTHONHOME R_LIBS R_LIBS_SITE R_LIBS_USER JULIA_DEPOT_PATH NODE_PATH PERL5LIB")
+var softwareVariables = append(strings.Fields("PATH LD_LIBRARY_PATH JAVA_HOME CONDA_PREFIX VIRTUAL_ENV PYTHONHOME"), searchpath.Variables()...)
 
 // networkVariables are needed to use the network at some sites. Their names may also be in lower case.
 var networkVariables = strings.Fields("HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_FILE SSL_CERT_DIR REQUESTS_CA_BUNDLE CURL_CA_BUNDLE")

@@ -51,7 +51,8 @@ func (s *condaArchive) prepare(w *preparation) error {
 	const tree = install.Tree
 	w.recipe.Steps = append(w.recipe.Steps,
 		install.Step{Argv: []string{"tar", "-xzf", "environment.tar.gz", "-C", tree}},
-		install.Step{Argv: []string{"sh", "-c", condaUnpack, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}})
+		install.Step{Argv: []string{"sh", "-c", condaUnpack, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}},
+		pythonHookStep(tree))
 	w.activateConda(tree)
 	return nil
 }

@@ -138,14 +138,16 @@ if (!file.exists("/usr/bin/which")) Sys.which <- function(names) vapply(names, f
 }, "")
 `
 
-// adaptInterpreters extends the recipe so that R and Julia in the conda environment at prefix work on any
-// host, and use nothing in the home directory. It does nothing if the list has neither of them.
+// adaptInterpreters extends the recipe so that Python, R and Julia in the conda environment at prefix work on
+// any host, and prefer their own packages to the site's. It does nothing if the list has none of them.
 func (w *preparation) adaptInterpreters(list []condaPackage, prefix string) {
 	appendTo := func(path, text string) {
 		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"sh", "-c", `printf '%s\n' "$2" >>"$1"`, "sh", path, text}})
 	}
 	for _, p := range list {
 		switch p.Name {
+		case "python":
+			w.recipe.Steps = append(w.recipe.Steps, pythonHookStep(prefix))
 		case renv.Base:
 			library := prefix + "/lib/R/library"
 			appendTo(library+"/base/R/Rprofile", whichInR)

@@ -97,7 +97,7 @@ func (o *Options) newLayer(s source) (*Layer, error) {
 	}
 	l := &Layer{From: s.label(), Programs: s.programs(), opts: o, source: s, cache: cache}
 	h := sha256.New()
-	fmt.Fprintf(h, "3 %s %v\n", s.label(), o.Build)
+	fmt.Fprintf(h, "4 %s %v\n", s.label(), o.Build)
 	l.untrusted = o.isUntrusted(s)
 	if l.untrusted {
 		fmt.Fprintf(h, "untrusted %q\n", o.GrantedVariables)

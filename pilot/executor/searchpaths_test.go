@@ -1,0 +1,94 @@
+//go:build linux
+
+package executor
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
+)
+
+// searchEnv returns the variables of a worker with a layer in dir. WORKER stands for the worker's directory.
+func searchEnv(t *testing.T, host *Environment, dir string, list inventory.List, own ...wire.SearchDir) []string {
+	t.Helper()
+	x := newExecutor(t, 1)
+	work, err := x.supervisor.NewWorkDir(0, "worker")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer work.Remove()
+	host.ready, host.stop = x.Environment.ready, x.Environment.stop
+	x.Environment = host
+
+	l := &launch{x: x, dir: work, program: &wire.Program{SearchPaths: own}, layers: []layer{{dir: dir, packages: list}}}
+	l.spec.Env = withoutSitePaths(l, slices.Clone(host.env))
+	setSearchPaths(l)
+	return strings.Fields(strings.ReplaceAll(strings.Join(l.spec.Env, " "), work.Path(), "WORKER"))
+}
+
+// A site keeps its settings for exactly the languages that were not sent.
+func TestSiteCannotShadow(t *testing.T) {
+	variablesOf := func(l searchpath.Language) []string { return slices.Concat(l.Paths, l.Options, l.Overrides) }
+	var login []string
+	for _, language := range searchpath.Languages() {
+		for _, name := range variablesOf(language) {
+			login = append(login, name+"=/site")
+		}
+	}
+	for _, sent := range searchpath.Languages() {
+		env := searchEnv(t, &Environment{env: login}, "", inventory.List{{Ecosystem: inventory.Conda, Name: sent.Conda, Version: "1.0"}})
+		for _, language := range searchpath.Languages() {
+			for _, name := range variablesOf(language) {
+				if isKept := valueOf(env, name) != ""; isKept == (language.Name == sent.Name) {
+					t.Errorf("with %s, the worker has %s=%s", sent.Name, name, valueOf(env, name))
+				}
+			}
+		}
+		for _, kv := range sent.NoUserFiles {
+			if !slices.Contains(env, kv) {
+				t.Errorf("with %s, the worker lacks %s", sent.Name, kv)
+			}
+		}
+	}
+}
+
+func TestOrderOfSearchPaths(t *testing.T) {
+	dir := t.TempDir()
+	library := filepath.Join(dir, "tree", "env", "lib", "R", "library")
+	if err := os.MkdirAll(library, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	venv := inventory.List{{Ecosystem: inventory.Python, Name: "python", Version: "3.12.1"}}
+	r := inventory.List{{Ecosystem: inventory.Conda, Name: "r-base", Version: "4.4.1"}}
+	own := []wire.SearchDir{{Variable: "PYTHONPATH", Dir: "/mine", Local: true}, {Variable: "PYTHONPATH", Dir: wire.DirMark + "/src"}}
+	for name, c := range map[string]struct {
+		profile, setup string
+		terminal       bool
+		list           inventory.List
+		want           string
+	}{
+		"nothing sent": {profile: "PYTHONPATH=/old", want: "PYTHONPATH=WORKER/src:/old"},
+		"profile":      {profile: "PYTHONPATH=/old", list: venv, want: "PYTHONPATH=WORKER/src ZORILLA_SITE_PYTHONPATH=/old PYTHONNOUSERSITE="},
+		"terminal":     {profile: "PYTHONPATH=/mine", terminal: true, list: venv, want: "PYTHONPATH=/mine:WORKER/src"},
+		"setup": {profile: "PYTHONPATH=/old", setup: "PYTHONPATH=/module:/old", list: venv,
+			want: "PYTHONPATH=WORKER/src:/module ZORILLA_SITE_PYTHONPATH=/module:/old"},
+		"setup repeats a directory": {profile: "PYTHONPATH=/old", setup: "PYTHONPATH=/old:/old", list: venv, want: "PYTHONPATH=WORKER/src:/old"},
+		"setup for R": {profile: "R_LIBS=/old", setup: "R_LIBS=/module:/old R_PROFILE_USER=/chosen", list: r,
+			want: "R_LIBS=" + library + ":/module R_PROFILE_USER=/chosen R_ENVIRON_USER=.Renviron"},
+	} {
+		host := &Environment{beforeSetup: strings.Fields(c.profile), fromSetup: strings.Fields(c.setup), fromTerminal: c.terminal}
+		host.env = mergeEnv(host.beforeSetup, host.fromSetup)
+		env := searchEnv(t, host, dir, c.list, own...)
+		for kv := range strings.FieldsSeq(c.want) {
+			if variable, want, _ := strings.Cut(kv, "="); valueOf(env, variable) != want {
+				t.Errorf("%s: got %s=%s, want %s", name, variable, valueOf(env, variable), want)
+			}
+		}
+	}
+}
