@@ -4,12 +4,14 @@ import (
 	_ "embed"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -84,7 +86,23 @@ func (o *Options) identifyEnv(w io.Writer, env *pydist.Env) error {
 	if env.Site != "" { // without an environment, projects with equal lists share their packages
 		fmt.Fprintf(w, "%q\n", o.copied())
 	}
+	if hasOwnDirectory(env, o.Root) {
+		err := env.WalkPrefix(func(name string, info fs.FileInfo) {
+			fmt.Fprintln(w, name, info.Size(), info.ModTime().UnixNano())
+		})
+		if err != nil {
+			return err
+		}
+	}
 	return env.Fingerprint(w)
+}
+
+// hasOwnDirectory reports whether env is a virtual environment whose directory holds nothing else. That is not so
+// after "python3 -m venv ." in the project root or in the home directory.
+func hasOwnDirectory(env *pydist.Env, root string) bool {
+	home, _ := os.UserHomeDir() // an empty path is in no directory
+	contains := func(dir string) bool { return isInside(project.Real(env.Prefix), project.Real(dir)) }
+	return env.Site != "" && isVirtualEnvironment(env.Prefix) && !contains(root) && !contains(home)
 }
 
 // envLinks returns the paths in a worker's directory at which the command expects the source's environment.

@@ -5,8 +5,10 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,7 +24,7 @@ type standIn struct {
 	wheel artefact
 }
 
-// addStrays adds the files in the environment's site-packages that belong to no package.
+// addStrays adds the files in the environment that belong to no package.
 func (s *wheelSet) addStrays(env *pydist.Env) error {
 	names, err := env.Strays()
 	if err != nil {
@@ -50,7 +52,48 @@ func (s *wheelSet) addStrays(env *pydist.Env) error {
 	if len(compiled) > 0 {
 		s.warn(fmt.Sprintf("files that were added to site-packages are left out, because they do not run on %v: %s", s.platform, someOf(compiled)))
 	}
+	if !hasOwnDirectory(env, s.opts.Root) {
+		return nil
+	}
+	return s.addAdditions(env)
+}
+
+// sitePrefix is the path of a host's environment, relative to its site-packages.
+const sitePrefix = "../../../"
+
+// addAdditions adds the files that were put into a virtual environment outside its site-packages.
+func (s *wheelSet) addAdditions(env *pydist.Env) error {
+	names, err := env.Additions()
+	if err != nil {
+		return err
+	}
+	var compiled []string
+	for _, name := range names {
+		file := filepath.Join(env.Prefix, filepath.FromSlash(name))
+		isCompiled := pydist.IsCompiled(name) || path.Dir(name) == "bin" && isBinary(file)
+		if isCompiled && !s.platform.isLikeThisMachine() {
+			compiled = append(compiled, name)
+			continue
+		}
+		s.checkExtensions(name, []string{file}, env.Prefix)
+		s.changed[sitePrefix+name] = file
+	}
+	if len(compiled) > 0 {
+		text := fmt.Sprintf("files that were added to %s are left out, because they do not run on %v: %s", filepath.Base(env.Prefix), s.platform, someOf(compiled))
+		s.warn(hint.Add(text, "if conda has the program, add --with NAME"))
+	}
 	return nil
+}
+
+// isBinary reports whether a file begins with bytes that a script does not have.
+func isBinary(file string) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	start, _ := io.ReadAll(io.LimitReader(f, 64)) // packing the file reports the error
+	return slices.Contains(start, 0)
 }
 
 // isPathFile reports whether a file in site-packages extends the module search path.
@@ -129,6 +172,9 @@ func (s *wheelSet) writeChanged(dst string) error {
 		var edit func(string) string
 		if isPathFile(name) {
 			edit = func(text string) string { return pydist.Relocate(name, text, s.opts.copied()) }
+		}
+		if file := s.changed[name]; path.Dir(name) == sitePrefix+"bin" && !isBinary(file) {
+			edit = func(text string) string { return pydist.WithPythonOfPath(text, filepath.Dir(file)) }
 		}
 		if err := archive.AddFile(name, s.changed[name], edit); err != nil {
 			return err

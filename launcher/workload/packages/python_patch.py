@@ -1,8 +1,10 @@
-# Applies the changes that were made to site-packages after the packages were installed. The arguments are the
+# Applies the changes that were made to an environment after the packages were installed. The arguments are the
 # directory site-packages, a zip file with the new and changed files, and a JSON list of the removed files.
+# The names of the files are relative to site-packages.
 import glob
 import json
 import os
+import shutil
 import sys
 import zipfile
 
@@ -24,4 +26,8 @@ with open(removed) as f:
 with zipfile.ZipFile(changed) as archive:
     for entry in archive.infolist():
         remove(entry.filename)
-        os.chmod(archive.extract(entry, site), entry.external_attr >> 16 & 0o777)
+        path = os.path.normpath(os.path.join(site, entry.filename))  # archive.extract would drop ".."
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with archive.open(entry) as source, open(path, "wb") as target:
+            shutil.copyfileobj(source, target)
+        os.chmod(path, entry.external_attr >> 16 & 0o777)

@@ -134,7 +134,7 @@ func TestPatchedEnvironment(t *testing.T) {
 		"pure-1.0.data/scripts/script": `#!python
 import importlib.util, os, sys, fast.added, pure, stray
 print(fast.word, pure.word, importlib.util.find_spec('fast.gone'), open(sys.prefix + '/share/word').read(), sys.prefix, flush=True)
-os.system('zorilla_grid')`,
+os.system('zorilla_grid; copied')`,
 	})
 	sh(t, dir, "uv venv -q; uv pip install -q --python .venv --no-cache -f . fast pure zorilla_grid-*.whl; rm *.whl")
 	prefix := func(o *Options) { o.Prefix = filepath.Join(dir, ".venv") }
@@ -144,7 +144,23 @@ os.system('zorilla_grid')`,
 	if layer.Name == before {
 		t.Error("the patches did not change the name")
 	}
-	checkOutput(t, layer, "new new None data TREE/venv\nours")
+	writeFiles(t, filepath.Join(dir, ".venv"), map[string]string{
+		"nltk_data/words":  "added",
+		"pip.conf":         "secret",
+		"bin/postactivate": "secret",
+		"bin/copied": "#!" + dir + `/.venv/bin/python
+import os, sys
+os.chdir(sys.prefix)
+print(open('nltk_data/words').read(), os.path.exists('pip.conf'), os.path.exists('bin/postactivate'), sys.prefix, flush=True)
+os.system('PYTHONPATH=/site:/ours ZORILLA_SITE_PYTHONPATH=/site python -c "import sys; print(sys.path[1], sys.path[-1])"')`,
+	})
+	sh(t, dir, "chmod +x .venv/bin/copied")
+	before = layer.Name
+	layer = find(t, dir, "script", prefix)
+	if layer.Name == before {
+		t.Error("the files outside site-packages did not change the name")
+	}
+	checkOutput(t, layer, "new new None data TREE/venv\nours\nadded False False TREE/venv\n/ours /site")
 	checkPrepareError(t, layer, "manylinux_2_28_ppc64le", "fast 1.0")
 }
 

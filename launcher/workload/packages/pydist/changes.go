@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 )
 
 // maxLinks limits the symbolic links to directories that a walk follows in one path, and thus ends loops.
@@ -109,6 +111,58 @@ func (e *Env) Strays() (names []string, err error) {
 	err = walk(e.Site, "", 0, func(name string, _ fs.FileInfo) {
 		top, _, _ := strings.Cut(name, "/")
 		if !known[name] && !known[top] && !strings.HasSuffix(top, ".virtualenv") {
+			names = append(names, name)
+		}
+	})
+	return names, err
+}
+
+// ofTools matches the paths in a virtual environment that are not additions of the user, or must not leave this
+// machine: the interpreter, the library directory, the clones of pip, and scripts and settings that may hold tokens.
+var ofTools = lazyregexp.New(`^(\..*|pyvenv\.cfg|CACHEDIR\.TAG|pip\.(conf|ini)|pip-selfcheck\.json|uv\.toml|lib64|src|Lib|Scripts|(lib|include)/(python|pypy)[\d.]*\w?|` +
+	`bin/((python|pypy|pydoc|𝜋thon)[\d.]*\w?|(lib)?pypy.*|(?i:(pre|post)?(de)?activate)([._].*)?|get_env_details))$`)
+
+// WalkPrefix calls visit for the files of a virtual environment that are outside site-packages, except those that
+// come with every environment. The names are slash-separated, and relative to the environment.
+func (e *Env) WalkPrefix(visit func(name string, info fs.FileInfo)) error {
+	var walkDir func(dir string) error
+	walkDir = func(dir string) error {
+		entries, err := os.ReadDir(filepath.Join(e.Prefix, dir))
+		if err != nil {
+			return err
+		}
+		for _, entry := range entries {
+			name := path.Join(dir, entry.Name())
+			switch {
+			case ofTools.MatchString(name):
+			case name == "bin" || name == "lib" || name == "include":
+				err = walkDir(name)
+			default:
+				err = walk(e.Prefix, name, 0, visit)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return walkDir("")
+}
+
+// Additions returns the names from [Env.WalkPrefix] that no package lists, such as data files and copied programs.
+func (e *Env) Additions() (names []string, err error) {
+	known := make(map[string]bool)
+	for _, d := range e.Dists {
+		files, err := d.Files()
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range files {
+			known[d.Path(f)] = true
+		}
+	}
+	err = e.WalkPrefix(func(name string, _ fs.FileInfo) {
+		if !known[filepath.Join(e.Prefix, filepath.FromSlash(name))] {
 			names = append(names, name)
 		}
 	})

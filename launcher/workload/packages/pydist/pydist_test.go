@@ -62,6 +62,24 @@ func TestChangesAndStrays(t *testing.T) {
 	}
 }
 
+func TestAdditions(t *testing.T) {
+	prefix := t.TempDir()
+	want := []string{"bin/python-tool", "bin/tool", "include/own.h", "lib/libown.so", "nltk_data/words"}
+	files := map[string]string{"lib/python3.12/site-packages/p-1.dist-info/RECORD": "../../../bin/listed,,\n"}
+	for _, name := range slices.Concat(want, strings.Fields(`bin/listed bin/python bin/python3.12 bin/activate bin/Activate.ps1
+		bin/activate_this.py bin/deactivate.bat bin/postactivate pyvenv.cfg .gitignore .env pip.conf src/clone/setup.py`)) {
+		files[name] = ""
+	}
+	writeFiles(t, prefix, files)
+	env, err := Open(prefix)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := env.Additions(); err != nil || !slices.Equal(got, want) {
+		t.Errorf("Additions() = %q, %v, want %q", got, err, want)
+	}
+}
+
 func TestRelocate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the loaders have Unix paths")

@@ -161,3 +161,11 @@ var interpreterLine = lazyregexp.New(`\A#!(?:.*python.*|/bin/sh\n'''exec' .*\n' 
 func withPortableInterpreter(script string) string {
 	return interpreterLine.ReplaceAllString(script, "#!python\n")
 }
+
+// WithPythonOfPath makes a script that names a Python in the directory bin use the Python on the PATH instead.
+func WithPythonOfPath(script, bin string) string {
+	if line := interpreterLine.FindString(script); strings.Contains(line, bin) {
+		return "#!/usr/bin/env python\n" + script[len(line):]
+	}
+	return script
+}
