@@ -71,6 +71,7 @@ func (r *resolver) readCommand() (err error) {
 	}
 	c.MayRead = r.boundary.Allows
 	r.calls = c.CallsIn(r.startDir())
+	r.redirected = c.Redirected()
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
 	if c.Site {

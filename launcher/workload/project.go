@@ -29,6 +29,8 @@ func (r *resolver) findProject() error {
 		NoPackages: r.spec.Packages == packages.None,
 		Image:      r.imagePaths(),
 		Untrusted:  r.boundary,
+		Remote:     r.target.Remote,
+		Written:    r.redirected,
 	})
 	if err != nil {
 		return err
@@ -44,7 +46,18 @@ func (r *resolver) findProject() error {
 	if err != nil {
 		return err
 	}
-	c.Paths(func(word string) string {
+	added := make(map[string]string)
+	addArg := func(word string) string {
+		to, ok := added[word]
+		if !ok {
+			to = p.AddArg(word)
+			added[word] = to
+		} else if to == word {
+			to = p.Rewrite(word)
+		}
+		return to
+	}
+	workerWord := func(word string) string {
 		if slices.Contains(untrustedArgs, word) {
 			return word
 		}
@@ -52,7 +65,7 @@ func (r *resolver) findProject() error {
 			return word // the argument differs from task to task
 		}
 		if r.hasImage() && r.spec.Packages == packages.None {
-			return p.AddArg(word) // no environment of this machine is sent
+			return addArg(word) // no environment of this machine is sent
 		}
 		if to, ok := c.CondaWord(word); ok {
 			return to
@@ -60,8 +73,14 @@ func (r *resolver) findProject() error {
 		if to, ok := r.environmentWord(word); ok {
 			return to
 		}
-		return p.AddArg(word)
+		return addArg(word)
+	}
+	// Register all paths first, because a word may contain a path that only a later word names.
+	c.Paths(func(word string) string {
+		workerWord(word)
+		return word
 	})
+	c.PathsAndPrefixes(workerWord, p.Rewrite)
 	j.Args = c.Args
 	r.warnOfUnsentPaths(p)
 	program := j.App

@@ -143,6 +143,8 @@ type resolver struct {
 	image   packages.Image // zero unless the workers run in an image
 	command *command.Command
 	calls   command.Calls // the commands that the job may run, with the paths of this machine
+
+	redirected []string // the result of [command.Command.Redirected]
 }
 
 // begin creates the job from the fields of the Spec that need no interpretation.

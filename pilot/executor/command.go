@@ -101,7 +101,7 @@ func (l *launch) workerVariables() []string {
 // buildCommand sets the command line, the start directory and the limits of the process.
 func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	p := l.program
-	kind, command, err := l.resolve(ctx, p.Argv)
+	kind, command, err := l.resolve(ctx, expandArgs(l, p.Argv))
 	if err != nil {
 		return nil, err
 	}
@@ -167,14 +167,15 @@ func (e missingProgram) Reason() wire.Reason {
 }
 
 // resolve returns the program's runtime, and the command that runs argv with it in the worker's
-// directory. A native program with an absolute path belongs to the host and runs unchanged.
+// directory. The placeholders in argv must be expanded. A native program with an absolute path belongs
+// to the host and runs unchanged.
 func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, runtimes.Launch, error) {
 	p := l.program
 	kind, err := runtimes.Lookup(p.Runtime)
 	if err != nil {
 		return kind, runtimes.Launch{}, err
 	}
-	if argv, err = l.image.withEntryPoint(wire.ExpandDirMarks(l.dir.Path(), argv)); err != nil {
+	if argv, err = l.image.withEntryPoint(argv); err != nil {
 		return kind, runtimes.Launch{}, err
 	}
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {

@@ -52,6 +52,8 @@ type launch struct {
 	once     *once
 	slot     *taskSlot
 
+	hostPaths hostPaths // the paths in the arguments that may belong to the host; see expandArgs
+
 	// The following fields are the measurements of the processes that have exited; see addUsage.
 	cpu        time.Duration
 	peakMemory int64 // bytes

@@ -155,6 +155,7 @@ func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, err
 	for restarts := 1; ; restarts++ {
 		exit, err := t.runTaskProcess(ctx, l)
 		if !l.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
+			l.warnings = append(slices.Clip(l.warnings), l.hostPaths.warnings(exit.OK())...)
 			return exit, err
 		}
 		l.spec.Env = append(env, batchjob.RestartsVariable+"="+strconv.Itoa(restarts))
@@ -269,7 +270,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	argv := wire.ExpandDirMarks(l.dir.Path(), row.Argv(p.Argv))
+	argv := expandArgs(l, row.Argv(p.Argv))
 	if argv[0] == p.Argv[0] {
 		prefix := len(spec.Argv) - len(p.Argv) + 1 // the program, and what its runtime puts before it
 		spec.Argv = append(slices.Clip(spec.Argv[:prefix]), argv[1:]...)

@@ -33,6 +33,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 		ran:    time.Since(l.began),
 	}
 	l.runExitHooks(&o)
+	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && t.start.Key.Rank == 0)...)
 
 	save := o.Exit.Reason == wire.ExitDrained || o.Exit.Reason == wire.ExitKilled && t.killer.mustSave()
 	o.FullWalltime = save && t.x.MaxRunTime > 0 && o.ran >= t.x.MaxRunTime/5*4

@@ -14,6 +14,19 @@ import (
 // Paths calls change for each argument that may name a file, and replaces the argument with the result. In
 // a shell command line it does this for each shell word except the command names.
 func (c *Command) Paths(change func(word string) string) {
+	c.PathsAndPrefixes(change, func(dir string) string { return dir })
+}
+
+// leadingDir matches the start of a shell word that is an absolute directory. It captures an opening quote and the
+// directory.
+var leadingDir = lazyregexp.New(`^(?:(")?((?:\$HOME|\$\{HOME\})?/[\w./+-]+)|(~/[\w./+-]+))/`)
+
+// homeVariable replaces the spellings of the home directory with the one that [Command.Paths] uses.
+var homeVariable = strings.NewReplacer("${HOME}", "~", "$HOME", "~")
+
+// PathsAndPrefixes is like [Command.Paths]. It also replaces the directory at the start of a shell word that only
+// the shell can compute, such as /data/$name, with the result of changeDir.
+func (c *Command) PathsAndPrefixes(change, changeDir func(string) string) {
 	for i, a := range c.Args {
 		if i != c.line || c.line == 0 {
 			c.Args[i] = change(a)
@@ -30,6 +43,7 @@ func (c *Command) Paths(change func(word string) string) {
 	for _, w := range wordsInReverse(f) {
 		text, ok := pathOf(w)
 		if !ok {
+			line = line[:w.Pos().Offset()] + changeLeadingDir(line[w.Pos().Offset():], changeDir)
 			continue
 		}
 		if to := change(text); to != text {
@@ -41,6 +55,45 @@ func (c *Command) Paths(change func(word string) string) {
 		}
 	}
 	c.Args[c.line] = line
+}
+
+// changeLeadingDir replaces the absolute directory at the start of shell text, if there is one.
+func changeLeadingDir(text string, change func(dir string) string) string {
+	m := leadingDir.FindStringSubmatch(text)
+	if m == nil {
+		return text
+	}
+
+	quote, dir := m[1], homeVariable.Replace(m[2]+m[3])
+	to := change(dir)
+	if to == dir {
+		return text
+	}
+	return shellquote.Word(to) + quote + "/" + text[len(m[0]):]
+}
+
+// Redirected returns the files to which a shell command line redirects output, in the form that [Command.Paths]
+// uses. A placeholder of a sweep becomes "*", so call Redirected before [Command.Separate].
+func (c *Command) Redirected() (patterns []string) {
+	if c.line == 0 {
+		return nil
+	}
+	f, err := parse(c.shell, c.Args[c.line])
+	if err != nil {
+		return nil // the shell will report the syntax error
+	}
+
+	writes := []syntax.RedirOperator{syntax.RdrOut, syntax.AppOut, syntax.RdrAll, syntax.AppAll}
+	for node := range syntax.Preorder(f) {
+		r, ok := node.(*syntax.Redirect)
+		if !ok || !slices.Contains(writes, r.Op) {
+			continue
+		}
+		if text, ok := pathOf(r.Word); ok {
+			patterns = append(patterns, placeholderPattern.ReplaceAllString(text, "*"))
+		}
+	}
+	return patterns
 }
 
 // textOf returns the text of a shell word without its quotes. The result ok is false if the word contains

@@ -3,7 +3,7 @@
 //
 // A path in the command must refer to the same file on a worker as on the user's machine. Relative paths
 // do, because workers start in their copy of the same directory. Any other path is replaced by the file's
-// path on the worker. See [Project.AddArg].
+// path on the worker. See [Project.AddArg]. A path that does not exist here is left to a host that has it.
 //
 // A file outside the project is sent to outside/ in the worker's directory, followed by its whole absolute
 // path. This preserves its directory names, and files in one directory remain together.

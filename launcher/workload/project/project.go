@@ -34,6 +34,10 @@ type Options struct {
 	Image *Image
 	// Untrusted limits the files that the project's links and its job script can send.
 	Untrusted Boundary
+	// Remote is set if some worker may run on another machine, which may have files that this one lacks.
+	Remote bool
+	// Written lists the paths that the command certainly writes, as patterns in the form of its arguments.
+	Written []string
 }
 
 // A Project is the set of files that are sent with a command.
@@ -71,6 +75,8 @@ type Project struct {
 
 	noPackages bool     // see [Options]
 	untrusted  Boundary // see [Options]
+	remote     bool     // see [Options]
+	written    []string // see [Options]
 
 	hasImage    bool
 	image       Image
@@ -91,6 +97,7 @@ func New(o Options) (*Project, error) {
 		p.hasImage, p.image = true, *o.Image
 	}
 	p.untrusted = o.Untrusted
+	p.remote, p.written = o.Remote, o.Written
 	return p, nil
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -304,5 +305,37 @@ func TestIgnoreRulesMatchGit(t *testing.T) {
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("%q (-git +got):\n%s", rules, d)
 		}
+	}
+}
+
+// A path that only a host may have is decided there, and a path has one meaning in the whole command.
+func TestHostPaths(t *testing.T) {
+	top := tree(t, "p", "p/x", "home/data/here", "ref/g.fa")
+	p, err := project.New(project.Options{Remote: true, Written: []string{"~/log-*"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ word, want string }{
+		{"~/data/set", "<~/data/set>/data/set"},
+		{"--in=TOP/ref/*.bam", "--in=<TOP/ref/*.bam>TOP/ref/*.bam"},
+		{"~/data/set/a/b", "<~/data/set>/data/set/a/b"},
+		{"~/log-1", "@/OUT/home/log-1"},
+		{"../ref/new", "@/OUT/ref/new"},
+		{"TOP/ref/g", "@/OUT/ref/g"},
+		{"~/data/here", "@/OUT/home/data/here"},
+		{"open('TOP/home/data/here')", "open('@/OUT/home/data/here')"},
+		{"open('TOP/home/data/here2')", "open('TOP/home/data/here2')"},
+		{"host:TOP/home/data/here", "host:TOP/home/data/here"},
+		{"TOP/home/data/set/c/d", "<TOP/home/data/set>TOP/home/data/set/c/d"},
+	} {
+		got := p.AddArg(strings.ReplaceAll(tt.word, "TOP", top))
+		got = wire.ExpandHostPaths(got, func(h wire.HostPath) string { return "<" + h.Path + ">" })
+		got = strings.NewReplacer(wire.DirMark, "@", top, "TOP").Replace(short(top, got))
+		if got != tt.want {
+			t.Errorf("AddArg(%q) = %q, want %q", tt.word, got, tt.want)
+		}
+	}
+	if paths := p.SitePaths(); len(paths) > 0 {
+		t.Errorf("sites must have %q, which the command may create", paths)
 	}
 }

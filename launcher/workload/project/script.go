@@ -124,6 +124,7 @@ func (p *Project) moveRootUp(root string) {
 	wider.noPackages = p.noPackages
 	wider.hasImage, wider.image = p.hasImage, p.image
 	wider.untrusted, wider.withheld = p.untrusted, p.withheld
+	wider.remote, wider.written = p.remote, p.written
 	wider.requireDir(wider.Dir)
 	if old := slashed(root, p.Root); !p.namedOnly {
 		wider.name(old)

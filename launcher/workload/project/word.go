@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,7 +15,52 @@ import (
 // AddArg sends the files that an argument of the command names, and returns the argument to pass to the
 // worker. The path may be the whole argument, or follow "KEY=", "@" or a short option as in
 // "-I../include". It may also be one of several existing paths separated by commas.
-func (p *Project) AddArg(word string) string { return p.word(word, p.path) }
+// In any other argument, AddArg replaces paths as [Project.Rewrite] does.
+func (p *Project) AddArg(word string) string {
+	if to := p.word(word, p.path); to != word {
+		return to
+	}
+	return p.Rewrite(word)
+}
+
+// embeddedPath matches an absolute path in a text, and captures it. A path after a colon is on another machine.
+var embeddedPath = lazyregexp.New(`(?:^|[^\pL\pN_./~:*?})-])(~?/[\pL\pN_./+@%-]+)`)
+
+// Rewrite replaces the absolute paths in text that are at or below a path which an earlier argument named. One
+// file then has the same path in the whole command. Rewrite sends no further file.
+func (p *Project) Rewrite(text string) string {
+	if !strings.Contains(text, "/") {
+		return text
+	}
+
+	for _, m := range slices.Backward(embeddedPath.FindAllStringSubmatchIndex(text, -1)) {
+		start := m[2]
+		known := p.knownPrefix(text[start:m[3]])
+		if known == "" {
+			continue
+		}
+
+		file, _ := p.absolute(known)
+		to := mark(p.at(file))
+		if !in(p.Root, file) {
+			to, _ = p.path(known) // the argument is a path, because it was placed before
+		}
+		text = text[:start] + cmp.Or(to, known) + text[start+len(known):]
+	}
+	return text
+}
+
+// knownPrefix returns the shortest prefix of an absolute path that the command names, or "" if there is none.
+func (p *Project) knownPrefix(word string) (known string) {
+	for end := len(word); end > 1; end = strings.LastIndexByte(word[:end], '/') {
+		file, _ := p.absolute(word[:end])
+		isNamed := in(p.Root, file) && p.named[p.at(file)]
+		if isNamed || p.placeOf[file]&(1<<named|1<<created) != 0 {
+			known = word[:end]
+		}
+	}
+	return known
+}
 
 // Existing is like [Project.AddArg], but it only recognizes the paths of existing files. For an argument
 // without a directory it makes no system call, so it can be called for each of many tasks.
@@ -129,13 +175,17 @@ func (p *Project) path(word string) (to string, ok bool) {
 	case parent(at) != p.Dir:
 		p.name(parent(at))
 	}
-	for _, other := range p.companions(file) {
+	companions := p.companions(file)
+	for _, other := range companions {
 		p.send(other)
 	}
 	if direct && portable {
 		return word, true
 	}
 	slash := word[len(strings.TrimSuffix(word, "/")):] // keep a trailing slash: programs append names to it
+	if !isHere && !inside && len(companions) == 0 {
+		return p.newOrHostPath(word, at) + slash, true
+	}
 	return mark(at) + slash, true
 }
 

@@ -1,0 +1,130 @@
+package executor
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Limits on the work for each process.
+const (
+	maxWatchedPaths   = 8   // paths that are examined again after the exit
+	maxWatchedEntries = 100 // entries of a directory whose modification times are compared
+)
+
+// hostPaths decides for one process whether each [wire.HostPath] is the host's file or a new output file. It
+// reports afterwards if the program has treated the path differently.
+type hostPaths struct {
+	workDir  string
+	home     string
+	isolated bool // the process must not see the host's files
+
+	inputs  map[string]time.Time  // the lastChange of each file of the host that is used
+	outputs map[wire.HostPath]int // the number of entries in the directory of each output
+}
+
+// expandArgs replaces the placeholders for paths in the arguments of l's process.
+func expandArgs(l *launch, argv []string) []string {
+	l.hostPaths = hostPaths{workDir: l.dir.Path(), isolated: l.isolated()}
+	base := func(p wire.HostPath) string {
+		l.hostPaths.home = cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME"))
+		return l.hostPaths.base(p)
+	}
+
+	expanded := make([]string, len(argv))
+	for i, arg := range argv {
+		expanded[i] = wire.ExpandHostPaths(arg, base)
+	}
+	return wire.ExpandDirMarks(l.dir.Path(), expanded)
+}
+
+// base returns the directory to which the rest of p is appended.
+func (h *hostPaths) base(p wire.HostPath) string {
+	if h.inputs == nil {
+		h.inputs = make(map[string]time.Time)
+		h.outputs = make(map[wire.HostPath]int)
+	}
+	isWatched := len(h.inputs)+len(h.outputs) < maxWatchedPaths
+
+	dir := ""
+	if strings.HasPrefix(p.Path, "~") {
+		dir = h.home
+	}
+	if file := dir + p.Rest(); !h.isolated && existsOrMatches(file) {
+		if isWatched {
+			h.inputs[file] = lastChange(file)
+		}
+		return dir
+	}
+
+	if isWatched && !h.isolated {
+		h.outputs[p] = h.countSiblings(p)
+	}
+	return h.workDir + "/" + p.Base
+}
+
+// warnings returns the warnings for a process that has exited. Set mustCreate if it should have created the
+// output files.
+func (h *hostPaths) warnings(mustCreate bool) (list []string) {
+	for file, before := range h.inputs {
+		if !lastChange(file).Equal(before) {
+			text := fmt.Sprintf("the program changed this host's own %s, which is not returned", file)
+			list = append(list, wire.Text(hint.Add(text, "to get the file, write to a path inside the project")))
+		}
+	}
+	for p, before := range h.outputs {
+		if mustCreate && h.countSiblings(p) == before {
+			text := fmt.Sprintf("%s exists neither on your machine nor on this host, and the program did not create it", p.Path)
+			list = append(list, wire.Text(hint.Add(text, "if it is an input, choose the site that has it with --site NAME")))
+		}
+	}
+	return list
+}
+
+// countSiblings returns the number of entries in the worker's directory for the output p. A program may derive
+// the names of its files from p, so any new entry counts as that output.
+func (h *hostPaths) countSiblings(p wire.HostPath) int {
+	entries, _ := os.ReadDir(filepath.Dir(filepath.Join(h.workDir, p.Base, p.Rest()))) // a missing directory is empty
+	return len(entries)
+}
+
+// existsOrMatches reports whether path names a file, or is a pattern that matches one.
+func existsOrMatches(path string) bool {
+	if _, err := os.Stat(path); err == nil {
+		return true
+	}
+	found, _ := filepath.Glob(path) // a malformed pattern matches nothing
+	return len(found) > 0
+}
+
+// lastChange returns the modification time of a file, or the newest time of a directory and its first entries.
+// It returns the zero time for a missing file.
+func lastChange(path string) time.Time {
+	info, err := os.Stat(path)
+	if err != nil {
+		return time.Time{}
+	}
+	newest := info.ModTime()
+	if !info.IsDir() {
+		return newest
+	}
+
+	dir, err := os.Open(path)
+	if err != nil {
+		return newest
+	}
+	defer dir.Close()
+	entries, _ := dir.Readdir(maxWatchedEntries) // a partial list is good enough
+	for _, e := range entries {
+		if e.ModTime().After(newest) {
+			newest = e.ModTime()
+		}
+	}
+	return newest
+}
