@@ -204,7 +204,7 @@ func (o *Options) hasOtherMachines() bool {
 var exported = lazyregexp.New(`(?m)^\s*export +(\w+)`)
 
 // standardVariables matches the variables that an unchanged activate script exports.
-var standardVariables = lazyregexp.New(`^(VIRTUAL_ENV\w*|PATH|PS1|PYTHONHOME|TCL_LIBRARY|TK_LIBRARY|PKG_CONFIG_PATH)$`)
+var standardVariables = lazyregexp.New(`^(VIRTUAL_ENV\w*|PATH|PS1|SCRIPT_PATH|PYTHONHOME|TCL_LIBRARY|TK_LIBRARY|PKG_CONFIG_PATH)$`)
 
 // warnAboutNamedEnvironments warns about the uses of virtual environments that work only on this machine.
 func (o *Options) warnAboutNamedEnvironments() {

@@ -57,6 +57,16 @@ func (p *Project) texts() iter.Seq[[]byte] {
 	}
 }
 
+// Mentions reports whether the command or a source file that is sent contains text. Call it after [Project.Scan].
+func (p *Project) Mentions(text string) bool {
+	for source := range p.texts() {
+		if bytes.Contains(source, []byte(text)) {
+			return true
+		}
+	}
+	return false
+}
+
 // tokens yields the runs of letters, digits, underscores and the characters of extra in a text.
 func tokens(text []byte, extra string) iter.Seq[[]byte] {
 	var isPart [256]bool

@@ -22,9 +22,10 @@ const OmittedPrefix = "files left out: "
 // omittedEntry is a file or directory below Root that is not sent.
 type omittedEntry struct {
 	at       string
-	likely   bool // the program probably reads the entry
-	unlikely bool // list the entry only if the program mentions it
-	excluded bool // .zorillaignore excludes the entry, so list it only if it is large
+	mention  string // a text that a program which uses the entry contains besides its name; may be empty
+	likely   bool   // the program probably reads the entry
+	unlikely bool   // list the entry only if the program mentions it
+	excluded bool   // .zorillaignore excludes the entry, so list it only if it is large
 	amount
 }
 
@@ -38,9 +39,12 @@ const (
 var (
 	// settings matches the names of configuration files, which programs and libraries read implicitly.
 	settings = lazyregexp.New(`(?i)^\.env($|\.)|^\.(Renviron|Rprofile)$|\.(env|conf|cfg|cnf|config|ini|toml|ya?ml|nml|properties)$|config|settings|params|(^|[._])local([._]|$)`)
-	// byproducts matches the names of files that compilers, editors and other tools leave behind.
-	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|cache|idea|vscode|DS_Store|coverage|Rhistory|Rproj\.user|snakemake|nextflow.*)|` +
-		`build|dist|target|Thumbs\.db|slurm-.*\.out)$|\.(o|pyc|class|swp|bak|egg-info)$|~$`)
+	// byproducts matches the names of files that compilers, editors and other tools leave behind. No program
+	// needs them, whichever file mentions them.
+	byproducts = lazyregexp.New(`^(\.(mypy_cache|pytest_cache|ruff_cache|ipynb_checkpoints|tox|nox|idea|vscode|DS_Store|coverage|gitignore|Rhistory|Rproj\.user)|` +
+		`Thumbs\.db)$|\.(o|pyc|swp|egg-info)$|~$`)
+	// generated matches the names of generated files and directories that some programs need.
+	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak)$`)
 )
 
 // recordOmitted records an entry that is not sent, for [Project.Omitted]. List is its content if it is a directory.
@@ -48,15 +52,38 @@ func (p *Project) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntr
 	name := d.Name()
 	switch {
 	case slices.Contains(vcsDirs, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isTemporaryResult(at):
+	case byproducts.MatchString(name):
 	case d.IsDir() && len(list) == 0, p.isEnvironment(at, list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
 	default:
 		e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
 		isDotenv := strings.HasPrefix(name, ".env")
 		// In a directory with many projects, such as the home directory, nearly everything is left out.
-		e.unlikely = !isDotenv && (p.namedOnly && p.sparse[parent(at)] || byproducts.MatchString(name) || isPrivate(dir, d))
+		e.unlikely = !isDotenv && (p.namedOnly && p.sparse[parent(at)] || generated.MatchString(name) || isPrivate(dir, d))
 		e.likely = !e.unlikely && settings.MatchString(name)
+		if d.IsDir() && generated.MatchString(name) {
+			e.mention = name + "/" // "build" and "target" are also common words
+		}
+		if isDotenv && !p.searchesUpwardIn(parent(at)) {
+			e.likely = false
+			e.mention = path.Base(parent(at)) + "/"
+		}
 		p.omitted = append(p.omitted, e)
 	}
+}
+
+// searchesUpwardIn reports whether a search for settings may reach the directory at. Such a search goes upward from
+// the start directory, or from a file that the command names.
+func (p *Project) searchesUpwardIn(at string) bool {
+	isBelow := func(other string) bool { return at == "" || strings.HasPrefix(other+"/", at+"/") }
+	if isBelow(p.Dir) {
+		return true
+	}
+	for other := range p.named {
+		if isBelow(other) {
+			return true
+		}
+	}
+	return false
 }
 
 // Omitted returns a message that names the files which are not sent although the program may read them. Its
@@ -152,7 +179,11 @@ func (p *Project) listOmitted() []omittedEntry {
 		if companions[e.at] {
 			continue
 		}
-		e.likely = !e.excluded && (e.likely || mentioned(path.Base(e.at), !e.unlikely))
+		isMentioned := mentioned(path.Base(e.at), !e.unlikely)
+		if e.mention != "" {
+			isMentioned = isMentioned && p.Mentions(e.mention)
+		}
+		e.likely = !e.excluded && (e.likely || isMentioned)
 		if e.likely || !e.unlikely {
 			list = append(list, e)
 			siblings[parent(e.at)]++
