@@ -58,5 +58,9 @@ func ProgramNotFound(line string) string {
 	if m == nil {
 		return ""
 	}
-	return path.Base(cmp.Or(m[1:]...))
+	program := cmp.Or(m[1:]...)
+	if strings.Contains(program, "/") && !path.IsAbs(program) {
+		return "" // a file of the project, which no package provides
+	}
+	return path.Base(program)
 }

@@ -26,6 +26,7 @@ func TestProgramNotFound(t *testing.T) {
 	for line, want := range map[string]string{
 		"/usr/bin/sh: 1: Rscript: not found":                "Rscript",
 		"job.sh: line 3: julia: command not found":          "julia",
+		"sh: 1: ./sim: not found":                           "",
 		"zsh:1: command not found: node":                    "node",
 		"/usr/bin/env: ‘lua’: No such file or directory":    "lua",
 		"sim: error while loading shared libraries: lib.so": "",

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/failure"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -55,10 +56,11 @@ type jobRun struct {
 	jobInputs
 	followed
 
-	history  workerHistory
-	meter    session.Meter
-	warnings warningCounts
-	managers managers
+	history   workerHistory
+	meter     session.Meter
+	warnings  warningCounts
+	explainer *failure.Explainer
+	managers  managers
 
 	requests  stopRequests
 	ended     chan core.JobEnded // receives the event of the job's end, once
@@ -132,6 +134,7 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 		requests:  newStopRequests(),
 		ended:     make(chan core.JobEnded, 1),
 	}
+	j.explainer = newExplainer(&j.job)
 	rand.Read(j.jobID[:])
 	rand.Read(j.secret[:])
 	return j

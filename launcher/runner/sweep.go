@@ -431,10 +431,10 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		switch {
 		case !t.Exit.OK():
 			row.State = tasks.Failed
-			if script := s.j.job.Script; script != nil && script.Join {
-				text.lastError = cmp.Or(text.lastError, text.result)
+			if script := s.j.job.Script; script != nil && script.Join && text.lastError == "" {
+				text.lastError, text.errorEnd = text.result, []byte(text.result)
 			}
-			if text := notFoundWarning(t.Exit, text.lastError); text != "" {
+			if text := s.j.explainer.Explain(t.Exit, text.errorEnd); text != "" {
 				s.j.warnings.add(s.j.events, warning{aboutTask, text}, one.Task, e.Peer.Site)
 			}
 			one.Reason = format.Shortened(cmp.Or(format.Reason(t.Exit.Why), text.lastError), maxEventText)

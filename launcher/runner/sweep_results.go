@@ -47,6 +47,7 @@ type receivedBundle struct {
 type taskOutput struct {
 	result       string // the last line of its standard output
 	lastError    string // the last line of its standard error
+	errorEnd     []byte // the end of its standard error
 	printed      bool   // the task wrote to stdout or stderr
 	hasDir       bool   // the task has a directory in the bundle
 	sweep.Output        // the task's short stdout and stderr, from the bundle's combined output file; Attempt is 0 if that has none
@@ -178,11 +179,11 @@ func readOutputs(b *receivedBundle) error {
 			continue
 		}
 		one.hasDir = true
-		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stdout")); ok {
-			one.result, one.printed = line, true
+		if end := readEnd(filepath.Join(b.taskDir(index), "stdout")); len(end) > 0 {
+			one.result, one.printed = tasks.LastLine(end), true
 		}
-		if line, ok := lastLine(filepath.Join(b.taskDir(index), "stderr")); ok {
-			one.lastError, one.printed = line, true
+		if end := readEnd(filepath.Join(b.taskDir(index), "stderr")); len(end) > 0 {
+			one.lastError, one.errorEnd, one.printed = tasks.LastLine(end), end, true
 		}
 		b.outputs[index] = one
 	}
@@ -213,11 +214,13 @@ func decodePack(r io.Reader, all map[uint32]taskOutput) error {
 			return fmt.Errorf("%w: more than %d bytes of packed outputs", wire.ErrInvalid, sweep.MaxPackSize)
 		}
 		if _, ok := all[o.Index]; ok {
+			stderr := bytes.Clone(o.Stderr)
 			all[o.Index] = taskOutput{
+				errorEnd:  stderr,
 				result:    tasks.LastLine(o.Stdout),
 				lastError: tasks.LastLine(o.Stderr),
 				printed:   len(o.Stdout)+len(o.Stderr) > 0,
-				Output:    sweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: bytes.Clone(o.Stderr)},
+				Output:    sweep.Output{Index: o.Index, Attempt: o.Attempt, Stdout: bytes.Clone(o.Stdout), Stderr: stderr},
 			}
 		}
 	}
@@ -376,23 +379,24 @@ func (s *sweepRun) reportParked() (list []record.Undelivered) {
 	return list
 }
 
-// endSize is the number of bytes at the end of an output file that are searched for the last line.
+// endSize is the number of bytes at the end of an output file that are searched for the last line, and for the
+// cause of a failure.
 const endSize = 2 * tasks.MaxObject
 
-// lastLine returns the last line of a file, and reports whether the file has any content.
-func lastLine(path string) (line string, any bool) {
+// readEnd returns up to endSize bytes from the end of a file. The result is empty if the file cannot be read.
+func readEnd(path string) []byte {
 	info, err := os.Stat(path) // most files are empty, and Stat is cheaper than Open
 	if err != nil || info.Size() == 0 {
-		return "", false
+		return nil
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return "", false
+		return nil
 	}
 	defer f.Close()
 	buf := make([]byte, min(info.Size(), endSize))
 	n, _ := f.ReadAt(buf, max(0, info.Size()-endSize))
-	return tasks.LastLine(buf[:n]), true
+	return buf[:n]
 }
 
 // print emits the stdout and stderr of the tasks, one complete task after another. It skips the checks of

@@ -117,7 +117,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	var undelivered *record.Undelivered
 	if e.Change.Final() {
 		undelivered = j.sink.Undelivered(e.Key)
-		j.warnIfNotFound(e)
+		j.explainFailure(e)
 	}
 	if undelivered != nil {
 		j.events.Emit(record.WorkerWarning(e.Peer.Site, int(e.Key.Rank), "some results were not downloaded: "+undelivered.String()))

@@ -109,9 +109,6 @@ func readExtensions(files []string) (extensions []*native.File) {
 	return extensions
 }
 
-// commonLibraries are the libraries that published wheels also expect on every host.
-var commonLibraries = []string{"libgcc_s.so.1", "libstdc++.so.6", "libz.so.1"}
-
 // librariesWarning returns a warning if compiled modules use shared libraries of this machine that are not sent,
 // and "" otherwise. The modules are sent with the directory dir, and name is that of their package.
 func (o *Options) librariesWarning(name string, extensions []*native.File, dir string) string {
@@ -127,7 +124,7 @@ func (o *Options) librariesWarning(name string, extensions []*native.File, dir s
 		switch {
 		case searchesNearby && native.Contains(dir, f.Path):
 		case o.hasCondaProject() && isDir(filepath.Join(f.Path, "..", "..", "conda-meta")):
-		case !f.Own && slices.Contains(commonLibraries, f.Name):
+		case !f.Own && slices.Contains(native.CommonLibraries, f.Name):
 		default:
 			unsent = append(unsent, f.Name)
 		}

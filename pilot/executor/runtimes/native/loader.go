@@ -185,6 +185,9 @@ var driverLibrary = lazyregexp.New(`^lib(cuda|cudadebugger|nvcuvid|nvoptix|nvidi
 // mpirun, network and daemons, and they load plugins from their installation.
 var clusterLibrary = lazyregexp.New(`^lib(mpi|mpi_\w+|mpich\w*|mpicxx|mpifort\w*|open-(pal|rte)|oshmem|pmi[2x]?|pals|slurm|uc[cmpst]|hcoll|fabric|ibverbs|ibumad|rdmacm|mlx[45]|efa|psm2|psm_infinipath|cxi|xpmem|gdrapi)\.so`)
 
+// CommonLibraries are the libraries that published Python wheels expect on every host.
+var CommonLibraries = []string{"libgcc_s.so.1", "libstdc++.so.6", "libz.so.1"}
+
 // belongsToHost reports whether a library must never be sent to a host.
 func belongsToHost(name string) bool {
 	return glibcLibrary.MatchString(name) || driverLibrary.MatchString(name) || clusterLibrary.MatchString(name)
