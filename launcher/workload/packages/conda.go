@@ -192,6 +192,7 @@ func (w *preparation) condaArtefacts(list []condaPackage) (files []artefact, err
 // fetchConda is like [preparation.fetch], but uses the settings and credentials for conda channels.
 func (w *preparation) fetchConda(files []artefact) error {
 	d := newDownloader(&w.logins)
+	d.forbidden = condaOffline(w.condaSettings())
 	if base, ok := d.client.HTTPClient.Transport.(*http.Transport); ok {
 		defer base.CloseIdleConnections()
 		d.client.HTTPClient.Transport = w.condaSettings().Transport(base)

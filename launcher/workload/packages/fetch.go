@@ -33,10 +33,12 @@ const (
 	maxResumes   = 20          // resumptions per download
 )
 
-// fetch downloads the artefacts that are not in the cache, and verifies each against the hash in the lock
+// fetch downloads the Python packages that are not in the cache, and verifies each against the hash in the lock
 // file.
 func (w *preparation) fetch(list []artefact) error {
-	return w.fetchWith(newDownloader(&w.logins), list)
+	d := newDownloader(&w.logins)
+	d.forbidden = uvOffline()
+	return w.fetchWith(d, list)
 }
 
 // fetchWith is like fetch, but uses the given downloader.
@@ -135,6 +137,8 @@ type downloader struct {
 	logins  *logins
 	step    *progress.Step // counts the downloaded bytes
 	relayed bool           // connections go through another machine, which can read unencrypted data
+
+	forbidden prohibition // if set, only local files can be opened
 }
 
 func newDownloader(l *logins) *downloader {
@@ -154,6 +158,9 @@ func (d *downloader) open(ctx context.Context, a artefact) (io.ReadCloser, error
 	}
 	if path, ok := strings.CutPrefix(a.URL, "file://"); ok {
 		return os.Open(path)
+	}
+	if err := d.forbidden.check("it"); err != nil {
+		return nil, err
 	}
 	r := &resuming{get: func(from int64) (io.ReadCloser, error) { return d.get(ctx, a.URL, from) }}
 	var err error

@@ -113,8 +113,7 @@ func settings(getenv func(string) string, files ...string) map[string]string {
 // readNPM adds the logins in the user's .npmrc and in the .npmrc in dir. The second file gets its variables from
 // getenv.
 func (l *logins) readNPM(dir string, getenv func(string) string) {
-	home, _ := os.UserHomeDir()
-	all := settings(os.Getenv, cmp.Or(os.Getenv("NPM_CONFIG_USERCONFIG"), os.Getenv("npm_config_userconfig"), filepath.Join(home, ".npmrc")))
+	all := settings(os.Getenv, npmUserConfig())
 	maps.Copy(all, settings(getenv, filepath.Join(dir, ".npmrc")))
 	for key, value := range all {
 		switch address, name, _ := cutLast(key, ":"); name {

@@ -227,7 +227,9 @@ func (s *nodeSource) download(w *preparation, lock *nodeLock, places []string) (
 		w.add(w.cache.fileOf(files[dst]), dst)
 	}
 	w.logins.readNPM(dir, w.getenv)
-	return archives, w.fetch(slices.Collect(maps.Values(files)))
+	d := newDownloader(&w.logins)
+	d.forbidden = npmOffline()
+	return archives, w.fetchWith(d, slices.Collect(maps.Values(files)))
 }
 
 // addManifests adds the lock file, and the package.json of the project and of each workspace member.

@@ -320,6 +320,9 @@ func (w *preparation) addInterpreter(version, home string) error {
 		w.recipe.Steps = append(w.recipe.Steps, install.Step{Argv: []string{"cp", "-R", "python", home}})
 		return nil
 	}
+	if err := noPythonDownloads().check("Python"); err != nil {
+		return err
+	}
 	list, err := w.solveConda(condaRequest{Specs: []string{"python=" + version}})
 	if err != nil {
 		return errors.Join(standaloneErr, err)
@@ -328,7 +331,7 @@ func (w *preparation) addInterpreter(version, home string) error {
 }
 
 // standalone runs uv to download a Python that runs on any host of the platform, and returns its
-// directory.
+// directory. If the user forbids such downloads, it returns only a Python that is in the cache.
 func (w *preparation) standalone(version string) (string, error) {
 	if !w.platform.linux() {
 		return "", fmt.Errorf("no standalone Python %s exists for %v", version, w.platform)
@@ -339,14 +342,16 @@ func (w *preparation) standalone(version string) (string, error) {
 	}
 	dir := w.cache.join(toolsName, "python")
 	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, w.platform.machine, libc)
-	w.report("downloading Python " + version)
-	fetcher := &tool{path: w.uv.path, env: append(slices.Clone(w.uv.env), "UV_PYTHON_DOWNLOADS=manual", "UV_HTTP_RETRIES=0")}
-	if _, err := fetcher.run(w.ctx, w.dir, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
-		return "", err
+	if noPythonDownloads() == "" {
+		w.report("downloading Python " + version)
+		fetcher := &tool{path: w.uv.path, env: append(slices.Clone(w.uv.env), "UV_PYTHON_DOWNLOADS=manual", "UV_HTTP_RETRIES=0")}
+		if _, err := fetcher.run(w.ctx, w.dir, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
+			return "", err
+		}
 	}
 	found, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("cpython-%s.*-linux-%s-%s", version, w.platform.machine, libc)))
 	if len(found) == 0 {
-		return "", errors.New("uv python install succeeded, but installed no Python")
+		return "", fmt.Errorf("uv has not installed %s", name)
 	}
 	return found[len(found)-1], nil
 }

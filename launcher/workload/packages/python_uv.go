@@ -67,6 +67,9 @@ func (c *Cache) uv(ctx context.Context, report func(string)) (*tool, error) {
 	if t != nil {
 		return t, nil
 	}
+	if err := uvOffline().check("uv"); err != nil {
+		return nil, err
+	}
 	t = c.uvAt(c.join(toolsName, uvName()))
 	report("downloading uv with pip")
 	err := c.uvByPip(ctx, t.path)
@@ -84,7 +87,7 @@ func toolEnvironment() []string {
 	for _, kv := range os.Environ() {
 		name, _, _ := strings.Cut(kv, "=")
 		switch name {
-		case "VIRTUAL_ENV", "CONDA_PREFIX", "UV_PROJECT_ENVIRONMENT", "UV_PYTHON", "UV_OFFLINE", "UV_LOCKED", "UV_FROZEN", "UV_PROJECT", "UV_WORKING_DIR":
+		case "VIRTUAL_ENV", "CONDA_PREFIX", "UV_PROJECT_ENVIRONMENT", "UV_PYTHON", "UV_LOCKED", "UV_FROZEN", "UV_PROJECT", "UV_WORKING_DIR":
 		default:
 			env = append(env, kv)
 		}

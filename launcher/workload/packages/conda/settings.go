@@ -46,6 +46,7 @@ var (
 	variable    = lazyregexp.New(`\$\{\w+\}|\$\w+`)
 	comment     = lazyregexp.New(`(?m)(^|[ \t])#.*`)
 	sslVerify   = lazyregexp.New(`(?m)^(?:ssl_verify|verify_ssl)\s*:[ \t]*["']?([^\n"'#]*)`)
+	offline     = lazyregexp.New(`(?mi)^offline\s*:[ \t]*(true|yes|on)\b`)
 	noTLSVerify = lazyregexp.New(`(?m)^tls-no-verify\s*=\s*true`)
 	proxy       = lazyregexp.New(`(?m)^\s*(https?)\s*[:=][ \t]+["']?(\w+://[^\s"']+)`)
 )
@@ -126,6 +127,9 @@ func ReadSettings() *Settings {
 func expand(text string) string {
 	return variable.ReplaceAllStringFunc(text, func(name string) string { return cmp.Or(os.ExpandEnv(name), name) })
 }
+
+// Offline reports whether a configuration file forbids downloads.
+func (s *Settings) Offline() bool { return offline.MatchString(s.text) }
 
 // Identify writes the settings without their credentials to w. It writes the same text as long as the same
 // channels are used.
