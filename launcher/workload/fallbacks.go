@@ -36,6 +36,9 @@ func (r *resolver) addFallbacks() error {
 	if j.Project != nil {
 		query.Root = j.Project.Root
 	}
+	if j.Project != nil && r.target.Remote && r.spec.Batch == nil {
+		query.Executables = j.Project.Executables(j.localInputs())
+	}
 	if !r.spec.Build {
 		query.Untrusted = r.boundary
 	}
@@ -56,6 +59,16 @@ func (r *resolver) addFallbacks() error {
 		j.Packages = slices.Concat(j.Packages, fallbacks)
 	}
 	return nil
+}
+
+// localInputs returns the paths of the job's additional inputs that are on this machine.
+func (j *Job) localInputs() (paths []string) {
+	for _, in := range j.Inputs {
+		if path, err := filepath.Abs(j.Path(in.Src)); err == nil && !in.IsRemote() {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // addQEMU adds the layer that supplies QEMU to hosts that lack it.

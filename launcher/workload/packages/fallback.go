@@ -20,6 +20,7 @@ type FallbackOptions struct {
 	Dir         string         // absolute path of the command's directory
 	Root        string         // absolute path of the project; empty if there is none
 	LibraryPath string         // the value of LD_LIBRARY_PATH
+	Executables []string       // local paths of executable files that are sent; a script may start any of them
 	Cache       string         // cache directory; empty means the user's default
 	// Untrusted limits the shared libraries that the project's programs can choose; see [Options.Untrusted].
 	Untrusted project.Boundary

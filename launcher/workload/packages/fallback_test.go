@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -128,6 +130,48 @@ func TestPrepareRejectsUnsafePlatform(t *testing.T) {
 		_, err := l.Prepare(t.Context(), tag, []string{lib.Name}, func(string) {})
 		if (err == nil) != valid {
 			t.Errorf("%q: got %v, want valid = %t", tag, err, valid)
+		}
+	}
+}
+
+// A program that the command does not name gets its own libraries, unless they conflict with another program's.
+func TestUnnamedPrograms(t *testing.T) {
+	if _, err := exec.LookPath("cc"); err != nil || runtime.GOOS != "linux" {
+		t.Skip("needs a C compiler for Linux")
+	}
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{"f.c": "int f(void) { return 0; }", "m.c": "int f(void); int main(void) { return f(); }"})
+	sh(t, dir, `cc -o plain m.c f.c
+		for d in debug release; do mkdir $d; cc -shared -fPIC -o $d/libf.so f.c; cc -o $d/sim m.c -L$d -lf -Wl,-rpath,"$PWD/$d"; done`)
+	var executables []string
+	for _, name := range []string{"plain", "debug/libf.so", "debug/sim", "release/sim"} {
+		executables = append(executables, filepath.Join(dir, name))
+	}
+
+	for line, want := range map[string]struct{ program, warning string }{
+		"sh -c $SIM":    {"debug/sim", "release/sim"},
+		"./release/sim": {"release/sim", ""},
+	} {
+		c, err := command.Read(dir, []string{"true; " + line})
+		if err != nil {
+			t.Fatal(err)
+		}
+		warning := ""
+		o := FallbackOptions{
+			Calls:       c.Calls(),
+			Runtime:     "command",
+			Dir:         dir,
+			Root:        dir,
+			Executables: executables,
+			WorkerPath:  func(file string) (string, bool) { return strings.CutPrefix(file, dir+"/") },
+			Warn:        func(text string) { warning += text },
+		}
+		_, needs := o.findLibraries()
+		if needs == nil || len(needs.Programs) != 1 || needs.Programs[0].Name != want.program || len(needs.Libraries) != 1 {
+			t.Errorf("%s: got %+v, want %s with one library", line, needs, want.program)
+		}
+		if !strings.Contains(warning, want.warning) || (warning == "") != (want.warning == "") {
+			t.Errorf("%s: got the warning %q, want %q in it", line, warning, want.warning)
 		}
 	}
 }

@@ -33,24 +33,27 @@ type library struct {
 	Stamp string // the result of [fileStamp] when the job was submitted
 }
 
-// findLibraries returns the fallback for the compiled programs that the command starts, or nil if there are
-// none.
+// findLibraries returns the fallback for the compiled programs that the command may start, or nil if there
+// are none.
 func (o *FallbackOptions) findLibraries() (source, *wire.Needs) {
 	builds := o.calls(builder.MatchString)
 	programs, assigned := o.compiledPrograms()
+	libraryPath := strings.ReplaceAll(cmp.Or(assigned, command.InheritedPath), command.InheritedPath, o.LibraryPath)
+	loader := native.NewLoader(o.Dir, libraryPath)
+	named := len(programs)
+	programs = o.addUnnamedPrograms(loader, programs)
 	if len(programs) == 0 || o.Local && !slices.ContainsFunc(programs, o.dependsOnItsPlace) {
 		return nil, nil
 	}
 	needs := &wire.Needs{Lenient: assigned != "" || o.calls(environmentChanger.MatchString)}
-	for _, p := range programs {
+	for i, p := range programs {
 		p.Optional = p.Optional || builds
 		needs.Programs = append(needs.Programs, p.Binary)
-		if p.Machine == runtime.GOARCH && needs.Features == nil && !o.Local {
+		if i < named && p.Machine == runtime.GOARCH && needs.Features == nil && !o.Local {
 			needs.Features = native.Features()
 		}
 	}
-	libraryPath := strings.ReplaceAll(cmp.Or(assigned, command.InheritedPath), command.InheritedPath, o.LibraryPath)
-	found := native.NewLoader(o.Dir, libraryPath).Resolve(programs)
+	found := loader.Resolve(programs)
 	s := new(librarySource)
 	for _, f := range found.Libraries {
 		if builds && native.Contains(o.Root, f.Path) {
@@ -78,6 +81,48 @@ func (o *FallbackOptions) findLibraries() (source, *wire.Needs) {
 		o.Warn(hint.Add(text, "start each program with its own zorilla run"))
 	}
 	return s, needs
+}
+
+// Limits on all programs and libraries of a job, beyond which no program is added that the command does not name.
+const (
+	maxPrograms  = 64
+	maxLibraries = 128
+)
+
+// addUnnamedPrograms appends to the command's programs the other programs that are sent and use a library of the
+// user. A script may start them in ways that no analysis finds. It skips a program that needs another file than an
+// earlier one for the same library name, as in a debug build beside a release build.
+func (o *FallbackOptions) addUnnamedPrograms(loader *native.Loader, programs []*native.File) []*native.File {
+	named := len(programs)
+	conflicts := len(loader.Resolve(programs).Conflicts)
+	isOwn := func(f *native.File) bool { return f.Own }
+
+	var skipped []string
+	for _, path := range o.Executables {
+		f := o.compiledProgram(path)
+		isKnown := func(other *native.File) bool { return other.Name == f.Name }
+		if f == nil || f.Loader == "" || slices.ContainsFunc(programs, isKnown) {
+			continue
+		}
+		if !slices.ContainsFunc(loader.Resolve([]*native.File{f}).Libraries, isOwn) {
+			continue
+		}
+
+		f.Optional = true
+		more := append(slices.Clip(programs), f)
+		found := loader.Resolve(more)
+		if len(found.Conflicts) > conflicts || len(more) > maxPrograms || len(found.Libraries) > maxLibraries {
+			skipped = append(skipped, f.Name)
+			continue
+		}
+		programs = more
+	}
+
+	if len(skipped) > 0 && named == 0 {
+		text := "workers do not get the shared libraries of " + someOf(skipped) + ", because the project has too many builds"
+		o.Warn(hint.Add(text, "list the builds that this run does not use in .zorillaignore"))
+	}
+	return programs
 }
 
 // checkLibrary returns an error if a program of an untrusted project has chosen a library of the user. The system's

@@ -146,6 +146,7 @@ func (p *Project) scanPlace(o place) error {
 		if err != nil {
 			return nil // the file was removed meanwhile
 		}
+		p.recordExecutable(file, info)
 		if file == src {
 			p.recordSource(file, o.at)
 			return p.tally.file(name, info, o.kind == named)

@@ -27,6 +27,7 @@ type contents struct {
 	unreadable     []string                // entries that cannot be read
 	links          []link                  // symbolic links that are sent
 	sources        []string                // local paths of the source files that are sent
+	executables    []string                // see [Project.Executables]
 	shared         map[string]bool         // per-task files that are sent to every task; see [Project.Shared]
 	companionFiles map[string][]string     // extra files for each per-task file; see [Project.Companions]
 	notes          []string                // warnings about other ways in which workers see different files than a local run
@@ -210,6 +211,7 @@ func (p *Project) file(path, at string, d fs.DirEntry) error {
 	}
 	if info.Mode().IsRegular() {
 		p.recordSource(path, at)
+		p.recordExecutable(path, info)
 	}
 	return p.tally.file(at, info, p.named[at] || p.all)
 }

@@ -1,0 +1,38 @@
+package project
+
+import (
+	"io/fs"
+	"path/filepath"
+)
+
+// maxExecutables limits the result of [Project.Executables]. On some file systems every file is executable.
+const maxExecutables = 1000
+
+// Executables returns the local paths of the executable files that are sent, other than source files. The list
+// includes those at or below the paths of the additional inputs. It is incomplete for a project that is too large.
+func (p *Project) Executables(inputs []string) []string {
+	_ = p.scanOnce() // [Project.Scan] reports the error
+
+	examined := 0
+	for _, input := range inputs {
+		filepath.WalkDir(Real(input), func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // staging reports unreadable files
+			examined++
+			if err != nil || examined > maxExamined {
+				return fs.SkipAll
+			}
+			if info, err := d.Info(); err == nil {
+				p.recordExecutable(file, info)
+			}
+			return nil
+		})
+	}
+	return p.executables
+}
+
+// recordExecutable records a file that is sent, if it may be a compiled program.
+func (c *contents) recordExecutable(file string, info fs.FileInfo) {
+	isExecutable := info.Mode().IsRegular() && info.Mode()&0o111 != 0
+	if isExecutable && len(c.executables) < maxExecutables && !sourceName.MatchString(info.Name()) {
+		c.executables = append(c.executables, file)
+	}
+}
