@@ -241,16 +241,21 @@ func (a *capture) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// environment returns the captured variables, or nil if the output is incomplete.
-func (a *capture) environment() []string {
+// sections returns the captured text, split at the markers.
+func (a *capture) sections() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	parts := bytes.SplitN(a.text, a.mark, 3)
+	return strings.Split(string(a.text), string(a.mark))
+}
+
+// environment returns the captured variables, or nil if the output is incomplete.
+func (a *capture) environment() []string {
+	parts := a.sections()
 	if len(parts) < 3 {
 		return nil
 	}
 	var env []string
-	for kv := range strings.SplitSeq(strings.TrimLeft(string(parts[1]), "\r\n"), "\x00") {
+	for kv := range strings.SplitSeq(strings.TrimLeft(parts[1], "\r\n"), "\x00") {
 		if i := strings.IndexByte(kv, '='); i > 0 {
 			env = append(env, kv)
 		}

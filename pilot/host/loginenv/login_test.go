@@ -163,6 +163,8 @@ func TestSetup(t *testing.T) {
 		{[]string{"true", "no-such-tool load java", "true"}, loginenv.SetupError{Number: 2, Line: "no-such-tool load java", Status: 127, Stderr: "no-such-tool: command not found"}},
 		{[]string{"echo no licence today >&2; exit 7"}, loginenv.SetupError{Number: 1, Line: "echo no licence today >&2; exit 7", Status: 7, Stderr: "no licence today"}},
 		{[]string{"true", "source ~/nowhere"}, loginenv.SetupError{Number: 2, Line: "source ~/nowhere", Status: 1, Stderr: dir + "/nowhere: No such file or directory"}},
+		{[]string{"seq 20 29", "seq 9; false"}, loginenv.SetupError{Number: 2, Line: "seq 9; false", Status: 1, Stderr: "1; 2; 3; ...; 8; 9"}},
+		{[]string{"echo noise", "f() { echo a; echo b; return 3; }", "f"}, loginenv.SetupError{Number: 3, Line: "f", Status: 3, Stderr: "a; b"}},
 	} {
 		_, err := shells(t).Setup(t.Context(), base, c.lines)
 		golden.Check(t, c.want.Line, err, dir, "$HOME")

@@ -2,15 +2,18 @@ package loginenv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // SetupTimeout is the timeout for all setup lines of a site together. A pilot joins the session only
@@ -35,12 +38,20 @@ const (
 const Functions = modules + `declare -F conda >/dev/null || ` + conda +
 	`[ -x "$MAMBA_EXE" ] && ! declare -F "${MAMBA_EXE##*/}" >/dev/null && eval "$("$MAMBA_EXE" shell hook --shell bash)"`
 
+// Traps for the bash that runs the setup lines. Neither acts inside a function or a sourced file.
+const (
+	// stopAtError reports the number of a line that fails, and exits.
+	stopAtError = `trap 'gat_s=$?; [ -n "${BASH_SOURCE-}" ] || { echo "$gat_mark-$LINENO" >&9; exit "$gat_s"; }' ERR`
+	// markLines prints the marker before the output of each line.
+	markLines = `trap '{ [ "$LINENO" = "${gat_l-}" ] || { gat_l=$LINENO; printf %s "$gat_mark"; }; } 2>/dev/null' DEBUG`
+)
+
 // A setupError describes a setup line that has failed.
 type setupError struct {
 	Number int    // line number, from 1; 0 means unknown
 	Line   string // text of the line
 	Status int    // exit status
-	Stderr string // last lines of the error output
+	Stderr string // first and last lines of its output
 }
 
 func (e *setupError) Error() string {
@@ -67,7 +78,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	shell, onError := "/bin/sh", "set -e"
 	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
 		if bash, err := exec.LookPath(strings.TrimSuffix(dir, "/") + "/bash"); err == nil && strings.HasPrefix(dir, "/") {
-			shell, onError = bash, `trap 'gat_s=$?; [ -n "${BASH_SOURCE-}" ] || { echo "$gat_mark-$LINENO" >&9; exit "$gat_s"; }' ERR`
+			shell, onError = bash, stopAtError+"; "+markLines
 			break
 		}
 	}
@@ -85,7 +96,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 		"set +e; trap - 0; echo " + mark + " >&9; " + printEnvCommand() + " >&9; echo " + mark + " >&9\n"
 	cmd := exec.Command(shell, "-c", text)
 	cmd.Env = env
-	a, stderr := newCapture(mark), &tail{}
+	a, stderr := newCapture(mark), newCapture(mark)
 	cmd.Stdout, cmd.Stderr = a, stderr
 	err := s.run(ctx, cmd, a)
 	if list := a.environment(); list != nil {
@@ -100,7 +111,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	} else if err != nil {
 		return nil, fmt.Errorf("run the setup lines: %w", err)
 	}
-	number, message := stderr.last()
+	number, message := summarize(stderr.sections())
 	if _, line, ok := bytes.Cut(a.text, []byte(mark+"-")); ok {
 		number, _ = strconv.Atoi(strings.TrimSpace(string(line)))
 	}
@@ -113,22 +124,6 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 		failed.Number, failed.Line = number, lines[number-1]
 	}
 	return nil, failed
-}
-
-// tail is a writer that retains the last maxTail bytes.
-type tail struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-const maxTail = 4 << 10
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-maxTail):]
-	return len(p), nil
 }
 
 // parseShellError splits a shell's own error message, such as "bash: line 3: x: command not found", into the
@@ -146,19 +141,27 @@ func parseShellError(text string) (number int, rest string) {
 	return number, rest
 }
 
-// last returns the last two lines of output, and the script's line number if the shell reported one.
-func (t *tail) last() (number int, message string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var list []string
-	for line := range strings.Lines(string(t.text)) {
-		n, line := parseShellError(strings.TrimSpace(line))
-		if n > 0 {
-			number = n
+// summarize returns the first and last lines of the last section of output that is not blank. Lmod prints the
+// cause of a failure first, and Python prints it last. The number is the script's line, if the shell reported one.
+func summarize(sections []string) (number int, message string) {
+	const first, last, maxLine = 3, 2, 160 // the message must fit in [wire.MaxReason]
+
+	var lines []string
+	for _, section := range slices.Backward(sections) {
+		for line := range strings.Lines(section) {
+			n, line := parseShellError(strings.TrimSpace(line))
+			number = cmp.Or(n, number)
+			if line != "" {
+				lines = append(lines, wire.Clip(line, maxLine))
+			}
 		}
-		if line != "" {
-			list = append(list, line)
+		if len(lines) > 0 {
+			break
 		}
 	}
-	return number, strings.Join(list[max(0, len(list)-2):], "; ")
+
+	if len(lines) > first+last {
+		lines = slices.Replace(lines, first, len(lines)-last, "...")
+	}
+	return number, strings.Join(lines, "; ")
 }
