@@ -51,6 +51,7 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 		l.peers.variables(),
 	)
 	l.spec.Env = l.network.Environ(env)
+	l.spec.Limits = host.limits
 	return nil, nil
 }
 

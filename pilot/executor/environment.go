@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -26,11 +27,12 @@ type Environment struct {
 	stop         context.CancelFunc
 	ready        chan struct{} // closed when env and the other results are set
 	env          []string
-	beforeSetup  []string // the environment in which the site's setup lines have started
-	fromSetup    []string // the variables that the site's setup lines have set, as K=V
-	fromTerminal bool     // env comes from the user's terminal
-	desktop      bool     // env comes from a terminal on this machine
-	warnings     []string // why env may differ from the user's login environment
+	beforeSetup  []string        // the environment in which the site's setup lines have started
+	fromSetup    []string        // the variables that the site's setup lines have set, as K=V
+	limits       []process.Limit // the resource limits of the login shell and the setup lines
+	fromTerminal bool            // env comes from the user's terminal
+	desktop      bool            // env comes from a terminal on this machine
+	warnings     []string        // why env may differ from the user's login environment
 }
 
 // FindEnvironment starts to determine the environment, which workers wait for. inJob means that a
@@ -65,31 +67,50 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		if s.desktop || rec.Container {
 			return
 		}
-		env, err := s.shells.Environment(ctx, base)
+		login, err := s.shells.Environment(ctx, base)
 		if err != nil {
 			s.warnings = []string{wire.Text(fmt.Sprintf("cannot read the login environment, so variables and modules may be missing: %v", err))}
 		}
-		s.env = env
 		if hasTerminal {
 			// Add the shell functions of the login environment, such as module, because the shells between
 			// the terminal and the pilot drop them.
-			s.env = append(slices.Clone(base), slices.DeleteFunc(env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
+			s.env = append(slices.Clone(base), slices.DeleteFunc(login.Env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
+			return
 		}
+		s.env = login.Env
+		s.limits, _ = workerLimits(login.Limits) // a profile limits memory and processes to protect a login node
 	}
 	if len(rec.Setup) == 0 {
 		go find() // finishes within seconds
 		return s, nil
 	}
 	find()
-	env, err := s.shells.Setup(ctx, s.env, rec.Setup)
+	setup, err := s.shells.Setup(ctx, s.env, rec.Setup)
 	if err != nil {
 		s.End()
 		return nil, boot.SetupFailed(rec.SetupAt, err)
 	}
 	s.beforeSetup = s.env
-	s.fromSetup = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return slices.Contains(s.env, kv) })
-	s.env = env
+	s.fromSetup = slices.DeleteFunc(slices.Clone(setup.Env), func(kv string) bool { return slices.Contains(s.env, kv) })
+	s.env = setup.Env
+
+	limits, complete := workerLimits(setup.Limits)
+	s.limits = append(s.limits, limits...)
+	if !complete {
+		s.warnings = append(s.warnings, hint.Add("the site's setup cannot lower ulimit -v, -d or -u for workers",
+			"limit memory with --memory SIZE, or put ulimit in the command"))
+	}
 	return s, nil
+}
+
+// workerLimits returns those of a shell's limits that a worker can get, and reports whether that is all of them.
+func workerLimits(shell loginenv.Limits) (limits []process.Limit, complete bool) {
+	for resource, l := range shell {
+		if limit := (process.Limit{Resource: resource, Soft: l.Soft}); limit.Allowed() {
+			limits = append(limits, limit)
+		}
+	}
+	return limits, len(limits) == len(shell)
 }
 
 // End cancels the search for the environment and waits for the user's shells, which may still be busy.

@@ -1,9 +1,10 @@
+//go:build linux
+
 package executor
 
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -15,9 +16,6 @@ import (
 // Workers get the login environment of their host, or the terminal's environment if the pilot was started
 // from a terminal.
 func TestFindEnvironment(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("the test relies on Linux shell startup files")
-	}
 	home := t.TempDir()
 	for _, name := range []string{".profile", ".bash_profile"} { // for sh and for bash
 		if err := os.WriteFile(filepath.Join(home, name), []byte("WHO=login; export WHO\nif [ -n \"$BASH_VERSION\" ]; then eval 'module() { :; }; export -f module'; fi\n"), 0o600); err != nil {
@@ -83,5 +81,31 @@ func TestProgramsMissing(t *testing.T) {
 	}
 	if r := wire.ReasonOf(err); r.Code != wire.ReasonMissingProgram || r.Name != "no-such-program" {
 		t.Errorf("the reason is %v", r)
+	}
+}
+
+// Workers get the limits of the login shell, and those of the setup lines on top.
+func TestWorkerLimits(t *testing.T) {
+	home := t.TempDir()
+	if err := os.WriteFile(filepath.Join(home, ".profile"), []byte("ulimit -Ss 4000; ulimit -Sn 300\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("HOME", home)
+	t.Setenv(terminalVariable, "")
+
+	s, err := FindEnvironment(t.Context(), &boot.Record{Setup: []string{"ulimit -n 200", "ulimit -Sv 500000"}}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.End()
+	if len(s.warnings) != 1 {
+		t.Errorf("got the warnings %q, want one about the address space", s.warnings)
+	}
+
+	x := newExecutor(t, 1)
+	x.Environment = s
+	got, err := outputOf(t, x, wire.Program{Argv: []string{"sh", "-c", `[ $(ulimit -v) != 500000 ] && echo $(ulimit -s) $(ulimit -n)`}})
+	if want := "4000 200"; err != nil || got != want {
+		t.Errorf("the worker has the limits %q, %v; want %q", got, err, want)
 	}
 }

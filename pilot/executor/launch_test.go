@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +27,22 @@ func runWorker(t *testing.T, x *Executor, p wire.Program) (wire.Result, error) {
 	a, ctx := newAttempt(t.Context(), x, start)
 	x.attempts[start.Key] = a
 	return a.execute(ctx)
+}
+
+// outputOf prepares a worker of a command, and returns the output of its process.
+func outputOf(t *testing.T, x *Executor, p wire.Program) (string, error) {
+	t.Helper()
+	p.Runtime = "command"
+	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Size: 1, Program: &p})
+	l := a.newLaunch()
+	undo, err := x.pipeline.prepare(ctx, l)
+	if err != nil {
+		return "", err
+	}
+	defer undo.run()
+
+	output, err := l.runHook(ctx, l.spec.Argv, l.spec.Env)
+	return strings.TrimSpace(output), err
 }
 
 func TestUnknownRuntime(t *testing.T) {

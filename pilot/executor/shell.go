@@ -60,9 +60,10 @@ func newShellLaunch(worker *launch) *launch {
 		attempt: worker.attempt,
 		program: worker.program,
 		spec: process.Spec{
-			ID:    "shell-" + rand.Text()[:8],
-			Env:   slices.Concat(worker.spec.Common, worker.spec.Env),
-			Umask: worker.spec.Umask,
+			ID:     "shell-" + rand.Text()[:8],
+			Env:    slices.Concat(worker.spec.Common, worker.spec.Env),
+			Umask:  worker.spec.Umask,
+			Limits: worker.spec.Limits,
 		},
 		entry:   worker.entry,
 		engine:  worker.engine,

@@ -26,7 +26,7 @@ import (
 type frameKind byte
 
 const (
-	frameLaunch  frameKind = iota + 1 // start a worker; fields: seq, flags, umask, program, dir, group, argv, common (unless keepCommon is set), env
+	frameLaunch  frameKind = iota + 1 // start a worker; fields: seq, flags, umask, limits, program, dir, group, argv, common (unless keepCommon is set), env
 	frameKill                         // stop the worker; fields: seq, grace period in ns
 	frameLeave                        // make the guard exit and leave the cleanup to the pilot; no fields
 	frameStarted                      // the worker has started; fields: seq, pid
@@ -48,6 +48,7 @@ type launch struct {
 	stdin        bool
 	unshare      bool // see Spec.UserNamespace
 	umask        disk.Umask
+	limits       []Limit
 	program, dir string
 	group        string // directory of the worker's control group; "" for none
 	argv, env    []string
@@ -107,6 +108,11 @@ func (l launch) append(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(l.umask))
+	b = binary.AppendUvarint(b, uint64(len(l.limits)))
+	for _, limit := range l.limits {
+		b = binary.AppendUvarint(b, uint64(limit.Resource))
+		b = binary.AppendUvarint(b, limit.Soft)
+	}
 	b = appendString(b, l.program)
 	b = appendString(b, l.dir)
 	b = appendString(b, l.group)
@@ -185,6 +191,9 @@ func (f *fields) launch() launch {
 	l.stdin, l.keep = flags&withStdin != 0, flags&keepCommon != 0
 	l.unshare = flags&unshareUser != 0
 	l.umask = disk.Umask(f.number())
+	for n := f.number(); n > 0 && f.err == nil; n-- {
+		l.limits = append(l.limits, Limit{Resource: int(f.number()), Soft: f.number()})
+	}
 	l.program, l.dir, l.group = f.string(), f.string(), f.string()
 	l.argv = f.strings()
 	if !l.keep {

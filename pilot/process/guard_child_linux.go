@@ -52,6 +52,12 @@ func (g *guardState) launch(l launch) error {
 	if l.unshare {
 		mountns.Unshare(attr.Sys)
 	}
+	if !slices.Equal(l.limits, g.limits) { // Go cannot set limits between fork and exec, so the worker inherits them
+		g.limits = l.limits
+		for _, limit := range l.limits {
+			limit.set()
+		}
+	}
 	var pid int
 	var err error
 	for range textBusyTries {

@@ -162,6 +162,7 @@ type guardState struct {
 	out  []byte
 
 	common []string // environment variables that the last worker got as Spec.Common, which the next may reuse
+	limits []Limit  // the limits that this process has set last
 
 	leave bool // the pilot is exiting cleanly
 

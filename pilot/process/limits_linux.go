@@ -51,6 +51,26 @@ func CheckAddressSpace() error {
 	return hint.Errorf(err, "raise the limit with ulimit -v")
 }
 
+// Allowed reports whether a worker can get the limit. Its guard and helper processes get the limit too, and the Go
+// runtime crashes without enough address space or threads. Those limits can therefore only be raised.
+func (l Limit) Allowed() bool {
+	switch l.Resource {
+	case unix.RLIMIT_AS, unix.RLIMIT_DATA, unix.RLIMIT_NPROC:
+		var own unix.Rlimit
+		return unix.Getrlimit(l.Resource, &own) == nil && l.Soft >= own.Cur
+	}
+	return true
+}
+
+// set gives this process the limit, or the nearest one that its hard limit permits.
+func (l Limit) set() {
+	var own unix.Rlimit
+	if unix.Getrlimit(l.Resource, &own) == nil {
+		own.Cur = min(l.Soft, own.Max)
+		unix.Setrlimit(l.Resource, &own) //nolint:errcheck // any soft limit up to the hard one is permitted
+	}
+}
+
 // threads counts the visible threads of a user.
 func threads(uid int) (n int) {
 	all, _ := processes() // without /proc none is visible

@@ -108,6 +108,9 @@ type Spec struct {
 	OutsideDir string
 	// Umask is the worker's umask. Zero means that of this process.
 	Umask disk.Umask
+	// Limits are set in this order, on Linux. Each must be [Limit.Allowed]. They also apply to the later workers of
+	// the slot.
+	Limits []Limit
 	// Stdin is the standard input, or /dev/null if nil. The caller still owns the file, and may close it
 	// once Start has returned. A pipe is set to blocking mode.
 	Stdin *os.File
@@ -128,6 +131,12 @@ type Spec struct {
 	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
 	// the supervisor is closed, and for Kill with a negative grace.
 	KillGrace time.Duration
+}
+
+// A Limit is a soft resource limit of a worker.
+type Limit struct {
+	Resource int // such as RLIMIT_STACK
+	Soft     uint64
 }
 
 // Exit describes how a worker ended.

@@ -82,6 +82,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		stdin:   p.spec.Stdin != nil,
 		unshare: p.spec.UserNamespace,
 		umask:   p.spec.Umask,
+		limits:  p.spec.Limits,
 		program: program,
 		dir:     dir,
 		group:   groupDir,

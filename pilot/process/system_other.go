@@ -38,3 +38,6 @@ func Family(pid int) []int { return []int{pid} }
 
 // Descendants returns nil on this system.
 func Descendants(int) []int { return nil }
+
+// Allowed reports false, because workers get limits only on Linux.
+func (Limit) Allowed() bool { return false }

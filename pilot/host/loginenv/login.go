@@ -55,15 +55,21 @@ type Shells struct {
 // were abandoned. Once their contexts have ended, this takes some seconds at most.
 func (s *Shells) Wait() { s.running.Wait() }
 
+// A State is what a shell passes on to the programs that it starts.
+type State struct {
+	Env    []string
+	Limits Limits
+}
+
 // Environment returns the environment that the user's interactive login shell passes to programs when it
 // starts with base.
 //
 // If that fails, Environment returns an error together with a fallback: the environment of a
 // non-interactive login shell or, failing that, base. Variables that belong to one connection are always
 // removed.
-func (s *Shells) Environment(ctx context.Context, base []string) ([]string, error) {
+func (s *Shells) Environment(ctx context.Context, base []string) (State, error) {
 	if runtime.GOOS == "windows" {
-		return base, nil
+		return State{Env: base}, nil
 	}
 	shell := s.shell
 	if shell == "" {
@@ -77,23 +83,24 @@ func (s *Shells) Environment(ctx context.Context, base []string) ([]string, erro
 	start = append(start, "TMUX=none", "STY=none")
 	var errs []error
 	for _, interactive := range []bool{true, false} {
-		env, err := s.query(ctx, shell, interactive, start)
+		state, err := s.query(ctx, shell, interactive, start)
+		state.Env = withoutTransient(state.Env, base)
 		if err == nil && interactive {
-			return withoutTransient(env, base), nil
+			return state, nil
 		}
 		if err == nil {
-			return withoutTransient(env, base), fmt.Errorf("%w %s: %w", errNotInteractive, shell, errors.Join(errs...))
+			return state, fmt.Errorf("%w %s: %w", errNotInteractive, shell, errors.Join(errs...))
 		}
 		errs = append(errs, err)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return withoutTransient(base, base), fmt.Errorf("%w %s: %w", errNoEnvironment, shell, errors.Join(errs...))
+	return State{Env: withoutTransient(base, base)}, fmt.Errorf("%w %s: %w", errNoEnvironment, shell, errors.Join(errs...))
 }
 
 // query starts the shell once and returns the environment that it prints.
-func (s *Shells) query(ctx context.Context, shell string, interactive bool, env []string) ([]string, error) {
+func (s *Shells) query(ctx context.Context, shell string, interactive bool, env []string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, shellTimeout)
 	defer cancel()
 	mark := rand.Text()
@@ -124,7 +131,7 @@ func (s *Shells) query(ctx context.Context, shell string, interactive bool, env 
 	cmd.Stdout = a
 	err := s.run(ctx, cmd, a)
 	if list := a.environment(); list != nil {
-		return list, nil
+		return State{list, a.limits()}, nil
 	}
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -132,14 +139,14 @@ func (s *Shells) query(ctx context.Context, shell string, interactive bool, env 
 	case err == nil:
 		err = errors.New("the shell exited without printing its environment")
 	}
-	return nil, err
+	return State{}, err
 }
 
 // printEnvCommand returns a command that prints the environment with a NUL byte after each variable. Newlines
-// would not do, because functions exported by bash have several lines.
+// would not do, because functions exported by bash have several lines. On Linux the resource limits follow.
 func printEnvCommand() string {
 	if runtime.GOOS == "linux" {
-		return "/usr/bin/env cat /proc/self/environ"
+		return "/usr/bin/env cat /proc/self/environ " + limitsFile
 	}
 	return "/usr/bin/env -0"
 }

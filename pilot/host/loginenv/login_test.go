@@ -48,7 +48,8 @@ b=c'
 trap 'echo bye; sleep 1000' EXIT
 `,
 	})
-	env, err := shells(t).Environment(t.Context(), append(base, "SSH_CONNECTION=1 2 3 4", "GAT_JOB=7", "OF_SSHD=yes"))
+	state, err := shells(t).Environment(t.Context(), append(base, "SSH_CONNECTION=1 2 3 4", "GAT_JOB=7", "OF_SSHD=yes"))
+	env := state.Env
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +81,8 @@ func shells(t *testing.T) *loginenv.Shells {
 func TestHangingStartupFileFallsBackToNonInteractive(t *testing.T) {
 	t.Parallel()
 	_, base := makeHome(t, map[string]string{".bash_profile": "export MINE=yes\ncase $- in *i*) trap '' TERM; while :; do sleep 1000; done ;; esac\n"})
-	env, err := shells(t).Environment(t.Context(), base)
+	state, err := shells(t).Environment(t.Context(), base)
+	env := state.Env
 	if !errors.Is(err, loginenv.ErrNotInteractive) || !has(env, "MINE=yes") {
 		t.Errorf("Environment = %q, %v; want MINE=yes and ErrNotInteractive", env, err)
 	}
@@ -90,7 +92,8 @@ func TestHangingStartupFileFallsBackToNonInteractive(t *testing.T) {
 func TestStartupFilesDoNotStartTmux(t *testing.T) {
 	t.Parallel()
 	_, base := makeHome(t, map[string]string{".bash_profile": "export MINE=yes\n[ -n \"$TMUX\" ] || exec tmux\n[ -n \"$STY\" ] || exec screen\n"})
-	env, err := shells(t).Environment(t.Context(), base)
+	state, err := shells(t).Environment(t.Context(), base)
+	env := state.Env
 	if err != nil || !has(env, "MINE=yes") || has(env, "TMUX=none") || has(env, "STY=none") {
 		t.Errorf("Environment = %q, %v; want MINE=yes, without TMUX and STY", env, err)
 	}
@@ -106,7 +109,8 @@ func TestCshIsInteractive(t *testing.T) {
 		}
 		_, base := makeHome(t, map[string]string{".cshrc": "setenv ALWAYS yes\nif (! $?prompt) exit\nsetenv TYPED yes\n"})
 		for _, interactive := range []bool{true, false} {
-			env, err := loginenv.Query(shells(t), t.Context(), shell, interactive, base)
+			state, err := loginenv.Query(shells(t), t.Context(), shell, interactive, base)
+			env := state.Env
 			if err != nil || !has(env, "ALWAYS=yes") || has(env, "TYPED=yes") != interactive {
 				t.Errorf("%s, interactive %v: %q, %v", shell, interactive, env, err)
 			}
@@ -118,7 +122,8 @@ func TestCshIsInteractive(t *testing.T) {
 func TestFailingShellReturnsBaseEnvironment(t *testing.T) {
 	t.Parallel()
 	_, base := makeHome(t, map[string]string{".bash_profile": "exit 3\n"})
-	env, err := shells(t).Environment(t.Context(), append(base, "SSH_CLIENT=x"))
+	state, err := shells(t).Environment(t.Context(), append(base, "SSH_CLIENT=x"))
+	env := state.Env
 	if !errors.Is(err, loginenv.ErrNoEnvironment) {
 		t.Errorf("got error %v, want ErrNoEnvironment", err)
 	}
@@ -147,7 +152,8 @@ func TestSetup(t *testing.T) {
 		t.Fatal(err)
 	}
 	base = append(base, "BASH_FUNC_module%%=() {  export LOADED=$2\n}")
-	env, err := shells(t).Setup(t.Context(), base, []string{"source ~/activate", "echo noise; cat", "conda activate lab", "module load java", "if false; then", "X=1", "fi"})
+	state, err := shells(t).Setup(t.Context(), base, []string{"source ~/activate", "echo noise; cat", "conda activate lab", "module load java", "if false; then", "X=1", "fi"})
+	env := state.Env
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,6 +181,23 @@ func TestSetup(t *testing.T) {
 	_, err = shells(t).Setup(t.Context(), base, []string{"true", "if then"})
 	if got, ok := errors.AsType[*loginenv.SetupError](err); !ok || got.Number != 2 || got.Line != "if then" || !strings.Contains(got.Stderr, "syntax error") {
 		t.Errorf("got %v, want the shell's syntax error in line 2", err)
+	}
+}
+
+// The login shell reports all its limits, and the setup lines report those that they change.
+func TestLimits(t *testing.T) {
+	t.Parallel()
+	const cpu, stack = 0, 3 // the numbers of these resources on all processors
+	_, base := makeHome(t, map[string]string{".profile": "ulimit -Ss 4000\n"})
+
+	login, err := shells(t).Environment(t.Context(), base)
+	if err != nil || login.Limits[stack].Soft != 4000<<10 {
+		t.Errorf("the login has the limits %v, %v; want a stack of 4000 KiB", login.Limits, err)
+	}
+
+	setup, err := shells(t).Setup(t.Context(), base, []string{"ulimit -t 900"})
+	if err != nil || len(setup.Limits) != 1 || setup.Limits[cpu] != (loginenv.Limit{Soft: 900, Hard: 900}) {
+		t.Errorf("the setup has changed the limits %v, %v; want only 900 s of processor time", setup.Limits, err)
 	}
 }
 

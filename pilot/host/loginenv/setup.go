@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -66,13 +67,13 @@ func (e *setupError) Error() string {
 	return text
 }
 
-// Setup runs lines in the environment env and returns the resulting environment. It uses bash if
-// available, because the lines that users copy, such as source, conda activate and module load, are
-// written for bash. Otherwise it uses sh.
+// Setup runs lines in the environment env and returns the resulting environment, with the limits that
+// the lines have changed. It uses bash if available, because the lines that users copy, such as source,
+// conda activate and module load, are written for bash. Otherwise it uses sh.
 //
 // Setup stops at the first line that fails. The lines get no input, and their output is used only to
 // explain a failure.
-func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, error) {
+func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, SetupTimeout)
 	defer cancel()
 	shell, onError := "/bin/sh", "set -e"
@@ -85,7 +86,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	mark := rand.Text()
 	const before = 1 // number of script lines before the user's lines
 	all := strings.Join(lines, "\n")
-	text := "exec 9>&1 >&2; gat_mark=" + mark + "; "
+	text := "/usr/bin/env cat " + limitsFile + " 2>/dev/null; exec 9>&1 >&2; gat_mark=" + mark + "; "
 	if strings.Contains(all, "module") || strings.HasPrefix(all, "ml ") || strings.Contains(all, "\nml ") {
 		text += modules
 	}
@@ -100,16 +101,18 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	cmd.Stdout, cmd.Stderr = a, stderr
 	err := s.run(ctx, cmd, a)
 	if list := a.environment(); list != nil {
-		return withoutTransient(list, env), nil
+		initial, changed := parseLimits(a.sections()[0]), a.limits()
+		maps.DeleteFunc(changed, func(resource int, l Limit) bool { return l == initial[resource] })
+		return State{withoutTransient(list, env), changed}, nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, fmt.Errorf("the setup lines did not finish within %v", SetupTimeout)
+		return State{}, fmt.Errorf("the setup lines did not finish within %v", SetupTimeout)
 	}
 	failed := &setupError{}
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {
 		failed.Status = e.ExitCode()
 	} else if err != nil {
-		return nil, fmt.Errorf("run the setup lines: %w", err)
+		return State{}, fmt.Errorf("run the setup lines: %w", err)
 	}
 	number, message := summarize(stderr.sections())
 	if _, line, ok := bytes.Cut(a.text, []byte(mark+"-")); ok {
@@ -123,7 +126,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) ([]string, erro
 	if number >= 1 && number <= len(lines) {
 		failed.Number, failed.Line = number, lines[number-1]
 	}
-	return nil, failed
+	return State{}, failed
 }
 
 // parseShellError splits a shell's own error message, such as "bash: line 3: x: command not found", into the
