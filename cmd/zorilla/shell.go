@@ -61,7 +61,7 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	command := access.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
 	// A single argument with spaces is a shell command line, as in "zorilla run".
 	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") {
-		command.Argv = []string{"sh", "-c", command.Argv[0]}
+		command.Argv = []string{"sh", "-c", `command -v bash >/dev/null && exec bash --norc -c "$0"; exec sh -c "$0"`, command.Argv[0]}
 	}
 	if in := int(os.Stdin.Fd()); term.IsTerminal(in) && term.IsTerminal(int(stdout.Fd())) {
 		before, err := term.MakeRaw(in)

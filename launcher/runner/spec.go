@@ -118,6 +118,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Holders:       []wire.NodeID{j.session.NodeID()},
 		Swarm:         session.SwarmFrom(j.session.Requests(), want.Workers, j.mayGetGuests(j.session.Requests())),
 		Umask:         uint16(want.Umask),
+		ShellLine:     want.ShellLine,
 
 		Channel: want.Channel != "",
 	}

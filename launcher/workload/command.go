@@ -73,6 +73,7 @@ func (r *resolver) readCommand() (err error) {
 	r.calls = c.CallsIn(r.startDir())
 	r.redirected = c.Redirected()
 	j.App, j.Args, j.Name = c.App, c.Args, name
+	j.ShellLine = c.IsLine()
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
 	if c.Site {
 		j.Runtime = "command"

@@ -34,6 +34,8 @@ type Job struct {
 	Args    []string // arguments of the program
 	Name    string   // name shown to the user; empty means App
 	Runtime string   // "auto" or the name of a runtime; empty means "auto"
+	// ShellLine is [wire.Program.ShellLine].
+	ShellLine bool
 	// ScriptToFix is the local path of a script that must be fixed for the workers: they get a copy without
 	// Windows line endings and byte order mark. It is empty if no script needs that.
 	ScriptToFix string

@@ -66,6 +66,9 @@ type Program struct {
 
 	// Umask is the umask of the user's command, as a value of disk.Umask. Zero means the pilot's own.
 	Umask uint16 `cbor:"80,keyasint,omitempty"`
+	// ShellLine is set if Argv is "sh -c LINE" or "bash -c LINE", and the user has not chosen that shell. Workers then
+	// use bash where they have it.
+	ShellLine bool `cbor:"81,keyasint,omitempty"`
 
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`

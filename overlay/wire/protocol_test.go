@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "ea136d969382892119ce473e74737744",
+	1: "671ae66d01c46bef8b4984b562d68ba3",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -5,14 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
@@ -99,18 +102,45 @@ func (l *launch) workerVariables() []string {
 	return env
 }
 
-// buildCommand sets the command line, the start directory and the limits of the process.
+// buildCommand sets the command line, the start directory and the limits of the process. A shell command line runs in
+// bash if the worker has it. The choice is made here so that a task starts only one shell.
 func buildCommand(ctx context.Context, l *launch) (func(), error) {
+	const line = 2 // index in "sh -c LINE"
+	given := l.program
+	if !given.ShellLine || len(given.Argv) <= line || runtime.GOOS == "windows" { // there, bash may start WSL
+		return nil, setCommand(ctx, l)
+	}
+
+	inBash := *given
+	inBash.Argv = slices.Clone(given.Argv)
+	inBash.Argv[0] = "bash"
+	inBash.Argv[line] = loginenv.WithFunctions(given.Argv[line])
+	l.program = &inBash
+
+	err := setCommand(ctx, l)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, exec.ErrNotFound) {
+		l.program = given
+		return nil, setCommand(ctx, l)
+	}
+	if err == nil {
+		// Below sshd, bash would read ~/.bashrc, which may put other programs before the job's packages.
+		l.spec.Argv = slices.Insert(l.spec.Argv, 1, "--norc")
+	}
+	return nil, err
+}
+
+// setCommand is [buildCommand] for the command as l.program has it.
+func setCommand(ctx context.Context, l *launch) error {
 	p := l.program
 	kind, command, err := l.resolve(ctx, expandArgs(l, p.Argv))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if kind == runtimes.Command && l.image == nil {
 		name := command.Argv[0]
 		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.mayInspect)
 		if err != nil {
-			return nil, unfit(missingProgram{err, name})
+			return unfit(missingProgram{err, name})
 		}
 	}
 	if l.isOnHostPath(command.Argv[0]) || kind != runtimes.Command {
@@ -124,7 +154,7 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	l.spec.Memory = p.Memory
 	l.spec.LowPriority = l.attempt.start.LowPriority
 	l.entry.LowPriority = l.attempt.start.LowPriority
-	return nil, l.checkEntry(ctx)
+	return l.checkEntry(ctx)
 }
 
 // checkEntry enters a sandbox or container once, and looks for the program there. A mount that fails or a missing

@@ -29,7 +29,7 @@ var guestFields = map[string]string{
 		Once.MPI Once.Threads`,
 	"checkGuestProgram refuses some values": "Program.Network Layer.Name Layer.Image",
 	"it is refused in any sandbox":          "Needs.Apptainer",
-	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask
+	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
 		Script.Withheld Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,

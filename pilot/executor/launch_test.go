@@ -45,6 +45,40 @@ func outputOf(t *testing.T, x *Executor, p wire.Program) (string, error) {
 	return strings.TrimSpace(output), err
 }
 
+// A shell command line runs in bash if the worker has it, and otherwise in the shell that it needs.
+func TestShellLine(t *testing.T) {
+	if _, err := os.Stat("/bin/bash"); err != nil {
+		t.Skip("the test needs bash")
+	}
+	dir := t.TempDir()
+	err := errors.Join(
+		os.Symlink("/bin/sh", filepath.Join(dir, "sh")),
+		os.Mkdir(filepath.Join(dir, "init"), 0o700),
+		os.WriteFile(filepath.Join(dir, "init", "sh"), []byte("module() { echo $2; }"), 0o600),
+		os.WriteFile(filepath.Join(dir, ".bashrc"), []byte("echo bashrc"), 0o600),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, tt := range []struct {
+		shell, line, variable string
+		want                  string
+		err                   error
+	}{
+		{"sh", "echo {1..3}", "SSH_CLIENT=x", "1 2 3", nil},
+		{"sh", "module load solver", "MODULESHOME=" + dir, "solver", nil},
+		{"sh", "echo plain", "PATH=" + dir, "plain", nil},
+		{"bash", "echo {1..3}", "PATH=" + dir, "", fs.ErrNotExist},
+	} {
+		p := wire.Program{Argv: []string{tt.shell, "-c", tt.line}, ShellLine: true}
+		p.Env = []string{"HOME=" + dir, tt.variable}
+		if got, err := outputOf(t, newExecutor(t, 1), p); got != tt.want || !errors.Is(err, tt.err) {
+			t.Errorf("%q with %s: got %q, %v; want %q, %v", p.Argv, tt.variable, got, err, tt.want, tt.err)
+		}
+	}
+}
+
 func TestUnknownRuntime(t *testing.T) {
 	x := newExecutor(t, 1)
 	marker := filepath.Join(t.TempDir(), "ran")

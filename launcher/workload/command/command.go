@@ -163,6 +163,9 @@ func (c *Command) setLine(line string) error {
 	return nil
 }
 
+// IsLine reports whether the user gave only a shell command line, and so has not chosen its shell.
+func (c *Command) IsLine() bool { return c.lineOnly }
+
 // findScript sets c.Script to the script among the interpreter's arguments, if there is one.
 func (c *Command) findScript() {
 	for _, a := range c.Args {

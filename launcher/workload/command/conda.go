@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"mvdan.cc/sh/v3/syntax"
-
 	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
 )
 
@@ -41,16 +39,4 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 		path = strings.TrimSuffix(path, script)
 	}
 	return word, condaenv.Is(path)
-}
-
-// activatesConda reports whether a shell command line activates a conda environment.
-func activatesConda(f *syntax.File) bool {
-	a := &analysis{parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
-	a.walk(&scope{dirs: []string{""}, values: make(map[string]string)}, f)
-	return slices.ContainsFunc(a.calls, func(c Call) bool {
-		words := c.Words
-		call, ok := condaenv.ParseCall(words)
-		mayBeVenv := len(words) == 2 && condaenv.IsSource(words[0])
-		return ok && call.Activate && !mayBeVenv
-	})
 }

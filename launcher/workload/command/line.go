@@ -56,17 +56,18 @@ func parse(shell, line string) (*syntax.File, error) {
 	return f, nil
 }
 
-// shellFor returns the shell for a command line. That is sh, unless only bash can parse the line, or the line
-// activates a conda environment.
+// shellFor returns the shell that a command line needs: bash if it uses a feature of bash, and otherwise sh. Workers
+// prefer bash in either case, so the result only decides whether a host without bash may run the line.
 func shellFor(line string) (string, error) {
-	f, err := parse("sh", line)
-	if err == nil && !activatesConda(f) {
-		return "sh", nil
-	}
-	if _, err := parse("bash", line); err == nil {
+	_, shErr := parse("sh", line)
+	f, bashErr := parse("bash", line)
+	switch {
+	case bashErr != nil:
+		return "sh", shErr
+	case shErr != nil || usesBash(f):
 		return "bash", nil
 	}
-	return "", err
+	return "sh", nil
 }
 
 // A quoting is the quoting context of a piece of shell text.

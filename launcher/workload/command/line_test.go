@@ -132,3 +132,21 @@ func TestPaths(t *testing.T) {
 		}
 	}
 }
+
+// A line needs bash if sh would run it differently.
+func TestShellOfLine(t *testing.T) {
+	for shell, lines := range map[string][]string{
+		"sh": {`a | b >c 2>&1`, `echo {} {n} '{1..3}' "{a,b}" ${A:-b}`, `. ./vars; export A=1`, `awk '{print $1,$2}'`, `[ a = b ]`},
+		"bash": {
+			`echo {1..3}`, `cp a{,.old} b`, `source vars`, `[[ a < b ]]`, `((n > 1))`, `a &>log`, `echo $'a'`, `echo "$RANDOM"`, `echo -e a`,
+			`set -euo pipefail; a`, `[ a == b ]`, `a=1; a+=2`, `declare -i a`, `cat <(a)`, `conda activate lab && a`,
+		},
+	} {
+		for _, line := range lines {
+			c, err := command.Read("", []string{line})
+			if err != nil || c.App != shell || !c.IsLine() {
+				t.Errorf("%s: got %+v, %v; want a line for %s", line, c, err, shell)
+			}
+		}
+	}
+}

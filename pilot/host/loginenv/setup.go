@@ -39,6 +39,19 @@ const (
 const Functions = modules + `declare -F conda >/dev/null || ` + conda +
 	`[ -x "$MAMBA_EXE" ] && ! declare -F "${MAMBA_EXE##*/}" >/dev/null && eval "$("$MAMBA_EXE" shell hook --shell bash)"`
 
+// WithFunctions returns a command line for bash that starts with [Functions] if it mentions one of them. Other lines
+// are unchanged, because the definitions take time.
+func WithFunctions(line string) string {
+	isSeparator := func(r rune) bool { return strings.ContainsRune(" \t\n;&|(`", r) }
+	for word := range strings.FieldsFuncSeq(line, isSeparator) {
+		switch word {
+		case "module", "ml", "conda", "mamba", "micromamba":
+			return Functions + "; " + line
+		}
+	}
+	return line
+}
+
 // Traps for the bash that runs the setup lines. Neither acts inside a function or a sourced file.
 const (
 	// stopAtError reports the number of a line that fails, and exits.
