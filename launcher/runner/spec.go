@@ -119,6 +119,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Swarm:         session.SwarmFrom(j.session.Requests(), want.Workers, j.mayGetGuests(j.session.Requests())),
 		Umask:         uint16(want.Umask),
 		ShellLine:     want.ShellLine,
+		Locale:        want.Locale,
 
 		Channel: want.Channel != "",
 	}

@@ -101,6 +101,8 @@ type Job struct {
 	// Uncompared is set if an interpreter, here or at a site, also loads packages from a directory that is not
 	// sent. Equal lists of packages then do not show that workers load the same versions.
 	Uncompared bool
+	// Locale is [wire.Program.Locale].
+	Locale string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is
 	// warned if the program appears to read one of them.
 	Unsent []string

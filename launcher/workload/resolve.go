@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 // A Target describes where a job is to run, as far as that changes the meaning of a [Spec].
@@ -168,6 +169,7 @@ func (r *resolver) begin() error {
 		Inputs:        slices.Clone(spec.Inputs),
 		Stdin:         spec.Stdin,
 		Umask:         spec.Umask,
+		Locale:        loginenv.UserLocale(os.Getenv),
 		Out:           spec.Out,
 		Unlisted:      spec.Unlisted,
 		Sites:         r.target.Sites,

@@ -69,6 +69,8 @@ type Program struct {
 	// ShellLine is set if Argv is "sh -c LINE" or "bash -c LINE", and the user has not chosen that shell. Workers then
 	// use bash where they have it.
 	ShellLine bool `cbor:"81,keyasint,omitempty"`
+	// Locale is the name of the user's locale if that uses UTF-8, and otherwise empty.
+	Locale string `cbor:"82,keyasint,omitempty"`
 
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
@@ -145,6 +147,7 @@ func (p *Program) Validate() error {
 		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
 		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),
+		checkText("locale", p.Locale, MaxName),
 		checkText("runtime", p.Runtime, 64),
 		checkTime("grace period", p.KillGrace))
 }

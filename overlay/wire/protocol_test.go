@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "671ae66d01c46bef8b4984b562d68ba3",
+	1: "3b3e982c1ebcd5eb228ea9bb7fb8769c",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

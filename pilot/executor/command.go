@@ -61,13 +61,20 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 // baseEnvironment returns the login environment of the user, reduced and extended for a sandbox or an image.
 func (l *launch) baseEnvironment(ctx context.Context) ([]string, error) {
 	env, err := l.x.Environment.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	if locale := l.x.Environment.localeFor(ctx, l.program.Locale, l.imageKind() != ""); locale != "" {
+		env = mergeEnv(env, []string{"LANG=" + locale})
+	}
 	if l.entry.Sandbox != "" {
 		env = l.forSandbox(env)
 	}
 	if l.imageKind() != "" {
 		env = slices.Concat(forImage(env), l.imageEnv)
 	}
-	return env, err
+	return env, nil
 }
 
 // homeVariable returns the variable that makes dir the home directory, if the worker cannot use the user's. A virtual

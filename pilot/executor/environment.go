@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -33,6 +35,9 @@ type Environment struct {
 	fromTerminal bool            // env comes from the user's terminal
 	desktop      bool            // env comes from a terminal on this machine
 	warnings     []string        // why env may differ from the user's login environment
+
+	findLocales sync.Once
+	locales     loginenv.Locales
 }
 
 // FindEnvironment starts to determine the environment, which workers wait for. inJob means that a
@@ -150,6 +155,23 @@ func (s *Environment) Check(ctx context.Context, programs []string) error {
 func (s *Environment) getenv(name string) string {
 	<-s.ready
 	return valueOf(s.env, name)
+}
+
+// localeFor returns the value of LANG for the workers of a user who has the given UTF-8 locale, or "" if it should not
+// change. The environment must be ready.
+func (s *Environment) localeFor(ctx context.Context, user string, inImage bool) string {
+	host := valueOf(s.env, "LANG")
+	switch {
+	case user == "" || valueOf(s.fromSetup, "LANG") != "":
+		return ""
+	case inImage: // few images have another locale
+		return loginenv.PlainUTF8
+	case s.desktop && (host == user || runtime.GOOS == "windows"):
+		return ""
+	}
+
+	s.findLocales.Do(func() { s.locales = loginenv.InstalledLocales(context.WithoutCancel(ctx), s.env) })
+	return s.locales.Choose(host, user)
 }
 
 // valueOf returns the last value of the variable name in env.

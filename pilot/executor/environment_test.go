@@ -109,3 +109,28 @@ func TestWorkerLimits(t *testing.T) {
 		t.Errorf("the worker has the limits %q, %v; want %q", got, err, want)
 	}
 }
+
+// A worker has a UTF-8 locale if the user has one, unless the user has set another for it.
+func TestWorkerLocale(t *testing.T) {
+	for _, tt := range []struct {
+		user       string
+		setup, env []string
+		want       string
+	}{
+		{"", nil, nil, ""},
+		{"de_DE.UTF-8", nil, nil, "C.UTF-8"},
+		{"de_DE.UTF-8", nil, []string{"LANG=C"}, "C"},
+		{"de_DE.UTF-8", []string{"LANG=C"}, nil, "C"},
+	} {
+		x := newExecutor(t, 1)
+		s := x.Environment
+		s.findLocales.Do(func() { s.locales = []string{"C", "C.utf8"} })
+		s.env, s.fromSetup = append(s.env, tt.setup...), tt.setup
+
+		p := wire.Program{Argv: []string{"sh", "-c", "echo $LANG"}, Locale: tt.user}
+		p.Env = tt.env
+		if got, err := outputOf(t, x, p); err != nil || got != tt.want {
+			t.Errorf("%+v: got %q, %v", tt, got, err)
+		}
+	}
+}
