@@ -120,6 +120,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Umask:         uint16(want.Umask),
 		ShellLine:     want.ShellLine,
 		Locale:        want.Locale,
+		Cores:         uint32(want.Cores),
 
 		Channel: want.Channel != "",
 	}

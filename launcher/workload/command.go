@@ -221,9 +221,6 @@ func (r *resolver) decideOnce() error {
 		return hint.Errorf(errors.New("a command that runs only in worker 0 needs all of its workers"), "remove --min and --on-failure ignore")
 	}
 	j.Once = &wire.Once{MPI: r.command.MPIRun()}
-	if script == nil {
-		j.Once.Threads = uint32(max(j.Cores, 1))
-	}
 	return nil
 }
 

@@ -3,7 +3,6 @@ package workload
 import (
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -24,7 +23,7 @@ func (r *resolver) resolvePool() {
 	j, pool, remote := r.job, r.spec.Pool, r.target.Remote
 	j.Channel = pool.Channel
 	j.App = "python3" // the worker script looks for the right version
-	env := []string{"OMP_NUM_THREADS=" + strconv.Itoa(max(1, j.Cores))}
+	var env []string
 	remote = remote || r.hasImage() // an image lacks the files of this machine
 	if !remote && len(j.Packages.ToInstall()) == 0 {
 		dir, name := filepath.Split(pool.Python)

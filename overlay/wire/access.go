@@ -31,8 +31,6 @@ type Once struct {
 	// MPI is the name of mpirun, if the program is known to use it. All hosts then need the same MPI
 	// version.
 	MPI string `cbor:"1,keyasint,omitempty"`
-	// Threads is how many cores each rank has; 0 means that the program decides.
-	Threads uint32 `cbor:"2,keyasint,omitempty"`
 }
 
 func (o *Once) validate() error {

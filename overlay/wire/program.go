@@ -71,6 +71,8 @@ type Program struct {
 	ShellLine bool `cbor:"81,keyasint,omitempty"`
 	// Locale is the name of the user's locale if that uses UTF-8, and otherwise empty.
 	Locale string `cbor:"82,keyasint,omitempty"`
+	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.
+	Cores uint32 `cbor:"83,keyasint,omitempty"`
 
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
@@ -132,6 +134,9 @@ func (p *Program) Validate() error {
 	}
 	if p.GPUs > MaxCores {
 		return invalidf("too many GPUs: %d", p.GPUs)
+	}
+	if p.Cores > MaxCores {
+		return invalidf("too many cores: %d", p.Cores)
 	}
 	if p.Java > maxJavaRelease {
 		return invalidf("Java release %d is out of range", p.Java)

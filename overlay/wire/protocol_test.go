@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "3b3e982c1ebcd5eb228ea9bb7fb8769c",
+	1: "5983fa6c7403ed634c688e31ef18aa25",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

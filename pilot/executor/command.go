@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -219,7 +218,6 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {
 		return kind, runtimes.Launch{Argv: argv}, nil
 	}
-	slots := len(l.attempt.start.Slots)
 	app := runtimes.App{Kind: kind, Path: argv[0], Java: int(p.Java)}
 	command, err := l.attempt.runtimeFinder().Prepare(ctx, app, runtimes.Options{
 		Dir:     l.dir.Path(),
@@ -227,8 +225,8 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 		App:     argv[0],
 		From:    p.Dir,
 		Args:    argv[1:],
-		Memory:  cmp.Or(p.Memory, l.x.slotMemory*int64(slots)),
-		Cores:   slots,
+		Share:   slotShare(l),
+		Env:     slices.Concat(l.spec.Common, l.spec.Env),
 		JVMOpts: p.JVM,
 
 		JavaPath: l.attempt.trustedJavaPath(packagesVariable(l.layers, "PATH")),

@@ -26,7 +26,7 @@ import (
 // guestFields lists every field that a launcher sends for a job, under the reason why it cannot harm a guest's owner.
 var guestFields = map[string]string{
 	"checkGuestProgram refuses it": `WorkerOptions.Binds WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
-		Once.MPI Once.Threads`,
+		Once.MPI`,
 	"checkGuestProgram refuses some values": "Program.Network Layer.Name Layer.Image",
 	"it is refused in any sandbox":          "Needs.Apptainer",
 	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine
@@ -42,7 +42,7 @@ var guestFields = map[string]string{
 	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
 	"only the offered resources can be reserved":                            "Program.GPUs Script.Exclusive",
-	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size Program.Locale
+	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size Program.Locale Program.Cores
 		WorkerOptions.Memory WorkerOptions.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
 		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers From.Used Batch.Seq
 		Batch.Attempt Batch.Ranges Batch.Recall Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost

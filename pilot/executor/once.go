@@ -339,9 +339,6 @@ func (o *once) applyPlace(place mpi.Place) {
 	if place.Beside { // use a private directory, because in /dev/shm the ranks of two Open MPI daemons would use the same files
 		env = append(env, "OMPI_MCA_btl_vader_backing_directory="+o.dir)
 	}
-	if p.Once.Threads > 0 && valueOf(p.Env, "OMP_NUM_THREADS") == "" {
-		env = append(env, fmt.Sprint("OMP_NUM_THREADS=", p.Once.Threads))
-	}
 	l.spec.Env = mergeEnv(l.spec.Env, env)
 }
 

@@ -54,6 +54,7 @@ func newPipeline() pipeline {
 		{worker, joinMembership},
 		{worker | sweep, activatePackages},
 		{worker | sweep, runPackageHooks},
+		{worker | sweep, fitToShare},
 		{worker | sweep, buildCommand},
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},

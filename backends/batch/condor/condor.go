@@ -55,7 +55,8 @@ var (
 // variables lists the variables that HTCondor sets in a job. Other names that start with _CONDOR_ are
 // configuration, or let HTCondor find a job's processes.
 var variables = batch.Variables{
-	Job: []string{"_CONDOR_JOB_*", "_CONDOR_MACHINE_AD", "_CONDOR_SCRATCH_DIR", "_CONDOR_SLOT", "_CONDOR_CHIRP_CONFIG"},
+	Job: []string{"_CONDOR_JOB_*", "_CONDOR_MACHINE_AD", "_CONDOR_SCRATCH_DIR", "_CONDOR_SLOT", "_CONDOR_CHIRP_CONFIG",
+		"*_NUM_THREADS"}, // HTCondor sets these to the cores of the whole pilot
 }
 
 // Dialect returns the dialect of HTCondor.

@@ -137,11 +137,11 @@ func TestPrepare(t *testing.T) {
 	java := fakeJava(t, dir, "17", true)
 	f := runtimes.Finder{Getenv: env("JAVA_HOME", dir), Dirs: []string{}}
 	got, err := f.Prepare(t.Context(), runtimes.App{Kind: runtimes.JVM, Java: 11, MainClass: "M"}, runtimes.Options{
-		Dir: "/work", Temp: "/tmp/0", App: "app.jar", Args: []string{"-x", "y"}, Memory: 2 << 30, Cores: 2, JVMOpts: []string{"-Xmx1g"},
+		Dir: "/work", Temp: "/tmp/0", App: "app.jar", Args: []string{"-x", "y"}, Share: runtimes.Share{Cores: 2, Memory: 2 << 30}, JVMOpts: []string{"-ea"},
 	})
 	want := runtimes.Launch{
 		Argv: []string{java, "-XX:-UsePerfData", "-XX:ErrorFile=/work/hs_err_pid%p.log", "-Djava.io.tmpdir=/tmp/0",
-			"-XX:ActiveProcessorCount=2", "-Xmx1792m", "-Xmx1g", "-jar", "./app.jar", "-x", "y"},
+			"-XX:ActiveProcessorCount=2", "-Xmx1792m", "-ea", "-jar", "./app.jar", "-x", "y"},
 		Env: []string{"JAVA_HOME=" + filepath.Dir(filepath.Dir(java))},
 	}
 	if d := cmp.Diff(want, got); err != nil || d != "" {
@@ -212,7 +212,7 @@ func TestRealJava(t *testing.T) {
 		t.Fatalf("Inspect = %+v, %v; want %+v", app, err, want)
 	}
 	var f runtimes.Finder
-	l, err := f.Prepare(t.Context(), app, runtimes.Options{Dir: dir, App: "app.jar", Args: []string{"hello"}, Memory: 256 << 20, Temp: dir,
+	l, err := f.Prepare(t.Context(), app, runtimes.Options{Dir: dir, App: "app.jar", Args: []string{"hello"}, Share: runtimes.Share{Memory: 256 << 20}, Temp: dir,
 		JVMOpts: []string{"-XX:+UseSerialGC"}})
 	if err != nil {
 		t.Fatal(err)

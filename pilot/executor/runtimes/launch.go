@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -22,12 +21,10 @@ type Options struct {
 	From string
 	// Args are the arguments of the application.
 	Args []string
-	// Memory is the memory of the worker's slots in bytes. If the site does not specify it, pass the
-	// machine's memory divided by its slots. Zero leaves the choice to the runtime, which takes a quarter
-	// of the machine's memory for each worker.
-	Memory int64
-	// Cores is the number of cores that the worker may use. 0 means all.
-	Cores int
+	// Share holds the worker's cores and memory.
+	Share Share
+	// Env is the worker's environment.
+	Env []string
 	// JVMOpts are the user's options for the JVM. They come last, so they override the defaults.
 	JVMOpts []string
 	// JavaPath lists the directories, as in PATH, whose java is preferred to the machine's own.
@@ -92,13 +89,8 @@ func jvmFlags(o Options) []string {
 	if o.Temp != "" { // Java ignores TMPDIR
 		flags = append(flags, "-Djava.io.tmpdir="+o.Temp)
 	}
-	if o.Cores > 0 {
-		flags = append(flags, "-XX:ActiveProcessorCount="+strconv.Itoa(o.Cores))
-	}
-	if heap := Heap(o.Memory); heap > 0 {
-		flags = append(flags, "-Xmx"+strconv.FormatInt(heap>>20, 10)+"m")
-	}
-	return flags
+	settings := append(javaSettings(o.Env), o.JVMOpts...)
+	return slices.Concat(flags, o.Share.processorFlags(settings), o.Share.heapFlags(settings))
 }
 
 // Heap returns the maximum heap size in bytes for a JVM that may use memory bytes in total. It reserves an

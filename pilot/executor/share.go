@@ -1,0 +1,62 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+)
+
+// threadVariables set the default number of threads. OpenBLAS, MKL and PyTorch follow the first one. Their own
+// variables are not set, because those would override a script that sets only OMP_NUM_THREADS.
+var threadVariables = []string{"OMP_NUM_THREADS", "RAYON_NUM_THREADS", "POLARS_MAX_THREADS"}
+
+// fitToShare sets the variables that fit thread pools and Java heaps to the worker's share of the host. Variables reach
+// a program behind any wrapper. It keeps all values that are already set.
+func fitToShare(_ context.Context, l *launch) (func(), error) {
+	share := shareOf(l)
+
+	if share.Cores > 0 && valueOf(l.spec.Env, threadVariables[0]) == "" {
+		var defaults []string
+		for _, name := range threadVariables {
+			defaults = append(defaults, name+"="+strconv.Itoa(share.Cores))
+		}
+		l.spec.Env = mergeEnv(defaults, l.spec.Env)
+	}
+
+	if l.program.Runtime != runtimes.JVM.String() { // a jar gets options instead
+		l.spec.Env = mergeEnv(l.spec.Env, share.JavaVariables(l.spec.Env, l.program.Argv))
+	}
+	return nil, nil
+}
+
+// shareOf returns the cores and the memory for a process of a worker.
+func shareOf(l *launch) runtimes.Share {
+	p, script := l.program, l.program.Script
+	share := slotShare(l)
+
+	alone := l.kind == kindWorker && l.attempt.start.Size == 1 && p.Cores == 0
+	scriptDivides := script != nil && (script.Processes > 1 || script.Hosts > 1 || script.Exclusive)
+	switch {
+	case l.machine != nil: // a virtual machine has only its share
+		return runtimes.Share{}
+	case alone || scriptDivides:
+		return runtimes.Share{Memory: p.Memory}
+	case script != nil:
+		share.Cores = cmp.Or(script.ProcessCores, share.Cores)
+	case p.Once != nil: // mpirun binds each rank to one core
+		share.Cores = max(1, int(p.Cores))
+	}
+	return share
+}
+
+// slotShare returns the cores and the memory that the job has requested, or else those of the worker's slots.
+func slotShare(l *launch) runtimes.Share {
+	slots, offer := len(l.attempt.start.Slots), l.x.Offer
+	cores := max(1, slots*int(offer.Cores)/int(max(offer.Slots, 1)))
+	return runtimes.Share{
+		Cores:  cmp.Or(int(l.program.Cores), cores),
+		Memory: cmp.Or(l.program.Memory, l.x.slotMemory*int64(slots)),
+	}
+}
