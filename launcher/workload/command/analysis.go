@@ -32,10 +32,13 @@ func (c *Command) CallsIn(dir string) Calls {
 	return a.calls
 }
 
-// Limits on the work of an analysis. A call that exceeds one counts as an unknown program.
+// Limits on the work of an analysis, whose scripts may be hostile. Anything beyond them counts as unknown.
 const (
-	maxScripts = 200
-	maxDepth   = 16 // of nested scripts, command lines and functions
+	maxScripts   = 200
+	maxCalls     = 20000 // after which no further text is read
+	maxVariables = 500
+	maxDirs      = 8
+	maxDepth     = 16 // of nested scripts, command lines and functions
 )
 
 // An analysis is the state of [Command.Calls].
@@ -67,6 +70,19 @@ func (s *scope) child() *scope {
 	return &child
 }
 
+// enter makes dir the current directory.
+func (s *scope) enter(dir string) {
+	s.dirs = append([]string{dir}, slices.DeleteFunc(slices.Clone(s.dirs), func(d string) bool { return d == dir })...)
+	s.dirs = s.dirs[:min(len(s.dirs), maxDirs)]
+}
+
+// set assigns a variable.
+func (s *scope) set(name, value string) {
+	if _, isSet := s.values[name]; isSet || len(s.values) < maxVariables {
+		s.values[name] = value
+	}
+}
+
 // add adds a call, and the calls that it leads to.
 func (a *analysis) add(s *scope, words []string) {
 	call := Call{
@@ -86,7 +102,7 @@ func (a *analysis) add(s *scope, words []string) {
 	index := len(a.calls)
 	a.calls = append(a.calls, call)
 
-	if a.depth < maxDepth {
+	if a.depth < maxDepth && len(a.calls) < maxCalls {
 		a.depth++
 		understood := a.follow(s, &call)
 		a.depth--
@@ -167,7 +183,7 @@ func (a *analysis) followBuiltin(s *scope, call *Call) bool {
 	case "cd", "pushd":
 		dir := pathIn(s.dirs[0], args[0])
 		if info, err := os.Stat(dir); err == nil && info.IsDir() && args[0] != "" {
-			s.dirs = append([]string{dir}, s.dirs...)
+			s.enter(dir)
 		}
 		return true
 	}
@@ -226,20 +242,24 @@ func (a *analysis) scriptPath(call *Call, word string) string {
 	return path
 }
 
-// addScript adds the calls in the shell script at path, and reports whether its syntax was understood.
+// addScript adds the calls in the shell script at path, and reports whether its syntax was understood. It reads a
+// script once for each directory in which that runs.
 func (a *analysis) addScript(s *scope, path string) bool {
-	if ok, seen := a.parsed[path]; seen || path == "" || len(a.parsed) == maxScripts {
+	key := path + unknown + s.dirs[0]
+	if ok, seen := a.parsed[key]; seen || path == "" || len(a.parsed) >= maxScripts {
 		return ok
 	}
-	a.parsed[path] = true
+	a.parsed[key] = true
 
 	outer := s.script
 	s.script = path
-	s.dirs = append(slices.Clip(s.dirs), filepath.Dir(path))
+	if dir := filepath.Dir(path); !slices.Contains(s.dirs, dir) {
+		s.dirs = append(slices.Clip(s.dirs), dir)
+	}
 	text := ScriptText(path)
-	a.parsed[path] = text != "" && a.addText(s, text)
+	a.parsed[key] = text != "" && a.addText(s, text)
 	s.script = outer
-	return a.parsed[path]
+	return a.parsed[key]
 }
 
 // addText adds the calls in shell text, and reports whether its syntax was understood.
@@ -287,7 +307,7 @@ func (a *analysis) walk(s *scope, tree syntax.Node) {
 		case *syntax.IfClause, *syntax.CaseClause:
 			s.conditional = true
 		case *syntax.WordIter:
-			s.values[n.Name.Value] = unknown
+			s.set(n.Name.Value, unknown)
 		case *syntax.Assign:
 			a.addStored(s, n)
 		case *syntax.DeclClause:
@@ -319,7 +339,11 @@ func (a *analysis) addExpr(s *scope, expr *syntax.CallExpr) {
 // assign applies assignments to s.
 func (a *analysis) assign(s *scope, list []*syntax.Assign) {
 	for _, assignment := range list {
-		if assignment.Name == nil || assignment.Value == nil {
+		if assignment.Name == nil || assignment.Naked {
+			continue
+		}
+		if assignment.Value == nil { // the value is empty, or an array
+			s.set(assignment.Name.Value, unknown)
 			continue
 		}
 		name, value := assignment.Name.Value, s.expand(assignment.Value.Parts)
@@ -340,7 +364,7 @@ func (a *analysis) assign(s *scope, list []*syntax.Assign) {
 		if isAmbiguous || assignment.Append || len(value) > maxValue {
 			value = unknown
 		}
-		s.values[name] = value
+		s.set(name, value)
 	}
 }
 

@@ -139,6 +139,15 @@ func TestWordsAndDirs(t *testing.T) {
 	}
 }
 
+// Text that runs itself does not make the analysis take exponential time.
+func TestRecursiveText(t *testing.T) {
+	line := `X='` + strings.Repeat(`eval "$X"; `, 20) + `'; eval "$X"`
+	calls := Literal(t.TempDir(), []string{"sh", "-c", line}, true).Calls()
+	if len(calls) > 2*maxCalls || !calls.NeedPackages() {
+		t.Errorf("got %d calls, and NeedPackages() = %v; want at most %d, and true", len(calls), calls.NeedPackages(), 2*maxCalls)
+	}
+}
+
 func TestReachableRecipes(t *testing.T) {
 	const makefile = ".PHONY: all\nOUT = b\nall: a \\\n $(OUT)\na:\n\t@a\n$(OUT):\n\t-$(OUT)\nc:\n\tc\n%.o: %.c\n\to\n"
 	for goal, want := range map[string]string{"": "abo", "c": "co", "a c": "aco", "x.o": "abco"} {

@@ -38,7 +38,7 @@ func (a *analysis) followMake(s *scope, args []string) {
 	}
 	a.parsed[key] = true
 
-	s.dirs = append([]string{dir}, s.dirs...)
+	s.enter(dir)
 	s.script = path
 	s.conditional = true
 	for _, line := range reachableRecipes(a.readMakefile(path, dir), goals) {
