@@ -181,8 +181,7 @@ func (w *world) sinkOf(id wire.JobID) *spool.Sink {
 // wait discards events until one has the type E and satisfies ok.
 func wait[E core.Event](w *world, ok func(E) bool) E {
 	w.t.Helper()
-	timer := time.NewTimer(testTimeout)
-	defer timer.Stop()
+	late := load.After(testTimeout) // a guest's processes have the lowest priority
 	var seen []string
 	for {
 		select {
@@ -194,7 +193,7 @@ func wait[E core.Event](w *world, ok func(E) bool) E {
 			if c, is := e.(core.WorkerChanged); is {
 				seen = append(seen, c.Change.String()+" "+c.Reason.String())
 			}
-		case <-timer.C:
+		case <-late:
 			var none E
 			w.t.Fatalf("timed out waiting for a %T; got %q", none, seen)
 		}
