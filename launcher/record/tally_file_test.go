@@ -239,11 +239,13 @@ func FuzzLexer(f *testing.F) {
 			TasksEnded
 		}
 		var got, want event
-		var headOK, ok bool
+		var ok bool
 		l := &jlexer.Lexer{Data: line}
-		got.eventHead, headOK = lexHead(l)
+		if got.eventHead, ok = lexHead(l); !ok {
+			return
+		}
 		got.TasksEnded, ok = lexTasksEnded(l)
-		if !headOK || !ok || !json.Valid(line) {
+		if !ok || !json.Valid(line) {
 			return
 		}
 		err := json.Unmarshal(line, &want)
