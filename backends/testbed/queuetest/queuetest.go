@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
@@ -206,7 +207,7 @@ func (s *site) target() gat.Target { return s.Cluster.Target(s.T, s.Scheme, s.Cl
 // the test after any other error.
 func (s *site) until(what string, ids []gat.JobID, ok func(gat.JobStatus) bool) []gat.JobStatus {
 	s.Helper()
-	deadline := time.Now().Add(waitTimeout)
+	deadline := time.Now().Add(load.Stretch(waitTimeout))
 	var all []gat.JobStatus
 	for {
 		now, err := s.login.Status(s.ctx, ids...)
@@ -296,7 +297,7 @@ func (s *site) read(file, text string) string {
 // await is like read, but does not remove the file.
 func (s *site) await(file, text string) string {
 	s.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; {
+	for deadline := time.Now().Add(load.Stretch(waitTimeout)); ; {
 		out := s.sh("cat " + file + " 2>/dev/null || true")
 		if strings.Contains(out, text) {
 			return out
