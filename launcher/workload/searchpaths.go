@@ -21,7 +21,7 @@ import (
 )
 
 // findSearchPaths finds the code that interpreters on this machine load from outside their environment. Workers
-// get the directories that are sent with the job. The user is told about the rest.
+// get the directories that are sent with the job. It reports the other directories and files to the user.
 func (r *resolver) findSearchPaths() error {
 	j := r.job
 	dir, err := filepath.Abs(j.Dir)

@@ -1,9 +1,8 @@
 // Package searchpath describes where each language searches for code outside an environment: in the directories
 // of some variables, in per-user package directories, and in start-up files.
 //
-// One table, [Languages], is used in both directions. The launcher sends or reports what the user's machine has in
-// those places. A pilot hides what the site has there, if the job's packages include the language. The order of a
-// worker's search path is:
+// One table, [Languages], is used in both directions. The launcher sends or reports the user's directories and files.
+// A pilot hides those of the site, if the job's packages include the language. The order of a worker's search path is:
 //
 //  1. the user's own directories that were sent;
 //  2. the job's packages;

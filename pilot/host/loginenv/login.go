@@ -55,7 +55,7 @@ type Shells struct {
 // were abandoned. Once their contexts have ended, this takes some seconds at most.
 func (s *Shells) Wait() { s.running.Wait() }
 
-// A State is what a shell passes on to the programs that it starts.
+// A State holds the variables and resource limits that a shell's programs inherit.
 type State struct {
 	Env    []string
 	Limits Limits
