@@ -105,7 +105,7 @@ func chooseGuestSandbox(ctx context.Context, l *launch) error {
 	l.entry.Sandbox = sandbox.Level
 	l.entry.Hidden = slices.Concat(x.secrets(login), x.privateFiles())
 	l.entry.System = guestSystem(l.program.GPUs > 0 || l.program.Script != nil && l.program.Script.Exclusive && len(x.GPUs) > 0)
-	l.hideHome()
+	l.entry.HideHome(l.x.home())
 	if l.imageKind() == wire.ImageContainer {
 		l.entry.System = slices.DeleteFunc(l.entry.System, func(b mountns.Bind) bool { return !isBelow(b.Path, "/sys") })
 	}

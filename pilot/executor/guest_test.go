@@ -112,7 +112,7 @@ func TestGuestSandboxLevels(t *testing.T) {
 		if !errors.Is(err, c.want) || err == nil && l.entry.Sandbox != c.host {
 			t.Errorf("%s: got the level %q and the error %v, want %v", name, l.entry.Sandbox, err, c.want)
 		}
-		if l.entry.Sandbox != "" && !l.isHidden("/etc/private") {
+		if l.entry.Sandbox != "" && !l.entry.Hides("/etc/private") {
 			t.Errorf("%s: the sandbox does not hide private files", name)
 		}
 	}

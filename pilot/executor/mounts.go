@@ -46,7 +46,7 @@ func (l *launch) expose(path string, access bool) {
 		return
 	}
 	for _, b := range bindsFor(path, real, access) {
-		if !l.isVisible(b) {
+		if !l.entry.Shows(b) {
 			l.mount(b)
 		}
 	}
@@ -59,21 +59,6 @@ func bindsFor(path, real string, access bool) []mountns.Bind {
 
 // mount adds a bind to the worker's mounts. Other launches may share the list, so it is copied.
 func (l *launch) mount(b mountns.Bind) { l.entry.Mounts = append(slices.Clip(l.entry.Mounts), b) }
-
-// isVisible reports whether an existing mount makes b unnecessary.
-func (l *launch) isVisible(b mountns.Bind) bool {
-	if b.CoveredBy(l.entry.Mounts) && !l.isHidden(b.Real) || slices.Contains(l.entry.Mounts, b) || slices.Contains(l.entry.System, b) {
-		return true
-	}
-	// A path in a system directory leads through the same links as on the host.
-	unresolved := mountns.Bind{Path: b.Path, Real: b.Path, ReadOnly: true}
-	isSystem := b.CoveredBy(l.entry.System) || b.Path != b.Real && unresolved.CoveredBy(l.entry.System)
-	return isSystem && !l.isHidden(b.Path)
-}
-
-func (l *launch) isHidden(path string) bool {
-	return slices.ContainsFunc(l.entry.Hidden, func(hidden string) bool { return isBelow(path, hidden) })
-}
 
 // exposeBinds makes the paths of --bind, and the mounts of a job script, visible to an isolated worker.
 func exposeBinds(_ context.Context, l *launch) (func(), error) {
@@ -105,7 +90,7 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		switch {
 		case err != nil:
 			return nil, unfit(hint.Errorf(fmt.Errorf("--bind %s: %w", text, err), "to send a file from your machine, use --input"))
-		case l.isHidden(real):
+		case l.entry.Hides(real):
 			return nil, unfit(fmt.Errorf("--bind %s: the path holds keys or other jobs' files", text))
 		case source == target:
 			for _, bind := range slices.Compact(bindsFor(source, real, b.ReadOnly)) {
@@ -263,7 +248,7 @@ func (l *launch) resolveVisible(path string) (real string, visible bool) {
 	if inJobDir() {
 		return real, slices.ContainsFunc(own, contains)
 	}
-	return real, slices.ContainsFunc(slices.Concat(l.entry.System, l.entry.Mounts), contains) && !l.isHidden(real)
+	return real, slices.ContainsFunc(slices.Concat(l.entry.System, l.entry.Mounts), contains) && !l.entry.Hides(real)
 }
 
 // realPath returns path without symbolic links, or unchanged if it does not exist.

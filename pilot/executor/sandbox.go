@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,17 +66,10 @@ func chooseSandbox(ctx context.Context, l *launch) (_ func(), err error) {
 		return nil, nil
 	}
 	l.entry.System = enter.SystemMounts()
-	l.hideHome()
+	l.entry.HideHome(l.x.home())
 	l.exposeSoftware(l.forSandbox(login))
 	l.shareMemory()
 	return nil, nil
-}
-
-// hideHome hides the user's home directory if it is inside a system directory.
-func (l *launch) hideHome() {
-	if home := l.x.home(); (mountns.Bind{Path: home, Real: home, ReadOnly: true}).CoveredBy(l.entry.System) {
-		l.entry.Hidden = append(l.entry.Hidden, home)
-	}
 }
 
 const sharedMemory = "/dev/shm"
@@ -101,13 +93,10 @@ func (x *Executor) secrets(login []string) []string {
 		state = filepath.Join(x.home(), ".local", "state")
 	}
 	paths := []string{filepath.Dir(x.Dir.Path), filepath.Join(state, "zorilla")}
-	if os.Geteuid() == 0 { // root owns the system's secrets, so it needs no capability to read them
-		paths = append(paths, "/etc/shadow", "/etc/shadow-", "/etc/gshadow", "/etc/gshadow-", "/etc/krb5.keytab", "/etc/ssh", "/etc/ssl/private", "/etc/munge")
-	}
 	for i := range paths {
 		paths[i] = realPath(paths[i])
 	}
-	return paths
+	return append(paths, enter.SystemSecrets()...)
 }
 
 // home returns the user's home directory without symbolic links.
@@ -210,41 +199,20 @@ func (l *launch) exposeSoftware(env []string) {
 	}
 	l.exposeSystem(filepath.Join(valueOf(env, "PYTHONUSERBASE"), "lib"))
 	for _, name := range softwareVariables {
+		if name == "PATH" {
+			l.software().AddPath(valueOf(env, name))
+			continue
+		}
 		for _, dir := range filepath.SplitList(valueOf(env, name)) {
-			if name != "PATH" {
-				l.exposeSystem(dir)
-				continue
-			}
-			l.exposeInstallation(dir)
-			l.exposeProgram(filepath.Join(dir, "python3")) // in a virtual environment, it is a link to another installation
+			l.exposeSystem(dir)
 		}
 	}
 }
 
 // exposeProgram lets a sandboxed worker read the installation of a program, and those that its links lead through.
 func (l *launch) exposeProgram(path string) {
-	if _, err := exec.LookPath(path); err != nil || l.entry.Sandbox == "" || l.image != nil || !filepath.IsAbs(path) {
-		return
-	}
-	program := realPath(path)
-	for range maxLinks {
-		if l.isJobFile(path) {
-			return
-		}
-		dir := filepath.Dir(path)
-		l.exposeInstallation(dir)
-		target, err := os.Readlink(path)
-		if err != nil {
-			return
-		}
-		path = target
-		if !filepath.IsAbs(target) {
-			path = filepath.Join(realPath(dir), target)
-		}
-		path = filepath.Clean(path)
-		if realPath(path) != program { // the target has ".." after a link
-			path = program
-		}
+	if l.entry.Sandbox != "" && l.image == nil {
+		l.software().AddProgram(path)
 	}
 }
 
@@ -255,48 +223,14 @@ func (l *launch) isJobFile(path string) bool {
 	return isBelow(dir, realPath(l.x.Dir.Path)) || l.x.Packages.Dir != "" && isBelow(dir, realPath(l.x.Packages.Dir))
 }
 
-// installationEntries are the entries beside a directory of programs that belong to the same installation.
-var installationEntries = strings.Fields("lib lib64 libexec bin include share etc ssl conf release pyvenv.cfg conda-meta versions version")
+// exposeSystem adds a path to the host's software in a sandbox.
+func (l *launch) exposeSystem(path string) { l.software().Add(path) }
 
-// exposeInstallation lets a sandboxed worker read a directory of programs, and the libraries beside it. It does not
-// expose their whole parent, which may be a directory of the user's own. It does not follow a link out of that
-// parent, because the installation may belong to an untrusted project.
-func (l *launch) exposeInstallation(programs string) {
-	if !l.exposeSystem(programs) {
-		return
-	}
-	prefix, home := filepath.Dir(programs), l.x.home()
-	entries := installationEntries
-	switch name := filepath.Base(programs); {
-	case name != "bin" && name != "shims":
-		return
-	case realPath(prefix) == home || realPath(prefix) == filepath.Join(home, ".local"):
-		entries = entries[:1]
-	}
-	for _, name := range entries {
-		if entry := filepath.Join(prefix, name); isBelow(realPath(entry), realPath(prefix)) {
-			l.exposeSystem(entry)
-		}
-	}
-}
-
-// exposeSystem adds a path to the host's software in a sandbox, and reports whether the path is new there. It never
-// adds the home directory or a directory above it. On a guest it adds nothing, because the launcher chooses the path.
-func (l *launch) exposeSystem(path string) bool {
-	if l.x.Guest != nil {
-		return false
-	}
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil || !filepath.IsAbs(path) || real == "/" || isBelow(l.x.home(), real) || l.isJobFile(path) {
-		return false
-	}
-	before := len(l.entry.System)
-	for _, b := range bindsFor(filepath.Clean(path), real, true) {
-		if !l.isVisible(b) {
-			l.entry.System = append(slices.Clip(l.entry.System), b)
-		}
-	}
-	return len(l.entry.System) > before
+// software returns the host's software in the worker's sandbox. A guest adds nothing to it, because the launcher
+// chooses the paths.
+func (l *launch) software() enter.Software {
+	isUntrusted := func(path string) bool { return l.x.Guest != nil || l.isJobFile(path) }
+	return enter.Software{Spec: &l.entry, Home: l.x.home(), IsUntrusted: isUntrusted}
 }
 
 // isOnHostPath reports whether a sandboxed worker's program is in a directory of the host's software. The worker's
