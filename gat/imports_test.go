@@ -45,7 +45,7 @@ var rules = []rule{
 		reason: "the pilot is copied to every host and must stay small"},
 	{packages: "launcher/...", except: "launcher launcher/e2e/...", never: "backends/... cmd/... examples/... github.com/urfave/cli/...",
 		reason: "the launcher gets its backends and its arguments from the caller"},
-	{packages: "launcher/format launcher/sites launcher/workload/... launcher/record/... launcher/control/...",
+	{packages: "launcher/format launcher/sites launcher/software/... launcher/tool launcher/workload/... launcher/record/... launcher/control/...",
 		never:  "launcher launcher/provision/... launcher/session launcher/results/... launcher/runner launcher/daemon/...",
 		reason: "descriptions and records do not depend on a running session"},
 	{packages: "launcher/provision/... launcher/results/...", never: "launcher launcher/session launcher/runner launcher/daemon/...",

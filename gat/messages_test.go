@@ -30,7 +30,7 @@ var foreignText = []string{
 	"backends/ssh.noAuthority",              // x/crypto/ssh
 	"cmd/zorilla/help.FlagMistake",          // the flag parser
 	"launcher/sites.tomlProblem",            // the TOML parser
-	"launcher/workload/packages.runCompile", // uv
+	"launcher/software/internal/python.runCompile", // uv
 }
 
 var (

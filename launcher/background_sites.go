@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -161,7 +161,7 @@ func onlySites(info Info, names []string) Info {
 	}
 	info.Sites = slices.DeleteFunc(info.Sites, func(s record.SiteChanged) bool { return !slices.Contains(names, s.Site) })
 	info.RemoteSites = slices.DeleteFunc(info.RemoteSites, func(name string) bool { return !slices.Contains(names, name) })
-	info.PackageSites = slices.DeleteFunc(info.PackageSites, func(s packages.Site) bool { return !slices.Contains(names, s.Name) })
+	info.PackageSites = slices.DeleteFunc(info.PackageSites, func(s software.Site) bool { return !slices.Contains(names, s.Name) })
 	info.Remote = len(info.RemoteSites) > 0
 	info.Pilots = slices.DeleteFunc(info.Pilots, func(p wire.Peer) bool { return !slices.Contains(names, p.Site) })
 	return info

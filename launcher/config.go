@@ -146,6 +146,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		Remote:       slices.ContainsFunc(list, provision.IsRemote),
 		PackageSites: runner.PackageSites(list),
 		Sandbox:      cfg.sessionSandbox || slices.ContainsFunc(list, func(s *sites.Site) bool { return s.Sandbox }),
+		Self:         cfg.Self,
 		OwnDirs:      cfg.ownDirs(),
 		Packages:     new(workload.PackageCache),
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 // A Submission is a job that is checked and ready to run, once.
@@ -159,7 +159,7 @@ func resolveAlone(cfg Config, spec Spec) (job soleJob, err error) {
 	cfg.Sandbox = spec.Sandbox
 	session, sitesErr := cfg.forRunner()
 	if sitesErr != nil { // a site may require a sandbox, and the search for packages may run code of the project
-		spec.Packages = packages.None
+		spec.Packages = software.None
 	}
 	job.session = session
 	job.Job, err = workload.Resolve(spec, cfg.target(session.Sites))

@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 func gcCommand(stdout, stderr *os.File) *cli.Command {
@@ -165,14 +165,14 @@ type packageCache struct {
 
 // cleanPackageCache removes old entries from the package cache, or all entries if empty is set.
 func cleanPackageCache(empty bool) (cache packageCache, err error) {
-	packages.Sweep("")
-	cache.Path, cache.Bytes = packages.CacheSize("")
+	software.Sweep("")
+	cache.Path, cache.Bytes = software.CacheSize("")
 	if !empty {
 		return cache, nil
 	}
 	before := cache.Bytes
-	err = packages.Clear("")
-	cache.Path, cache.Bytes = packages.CacheSize("")
+	err = software.Clear("")
+	cache.Path, cache.Bytes = software.CacheSize("")
 	if err != nil {
 		return cache, fmt.Errorf("empty the package cache of this machine: %w", err)
 	}
@@ -237,7 +237,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 		screen.Printf("removed %s from the package cache", bytesize.Format(*cache.Removed))
 	}
 	if cache.Bytes > 0 {
-		limit := bytesize.Format(packages.MaxCache + packages.MaxInstalled)
+		limit := bytesize.Format(software.MaxCache + software.MaxInstalled)
 		text := fmt.Sprintf("the package cache %s uses %s of at most %s", terminal.ShortPath(cache.Path), bytesize.Format(cache.Bytes), limit)
 		screen.Printf("%s", hint.Add(text, "empty it with zorilla gc --packages"))
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/python"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 // poolCommand returns the hidden command that Zorilla's Python package starts to run the calls submitted
@@ -58,7 +58,7 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	// Install no packages, because local workers run in the Python program's own environment. With --with,
 	// that environment must be a layer, so that it stays first on the PATH.
 	if !info.Remote && !r.Spec.WantsGuests() && r.Spec.Packages == "" && len(r.Spec.With) == 0 {
-		r.Spec.Packages = packages.None
+		r.Spec.Packages = software.None
 	}
 	pool := &python.Pool{
 		Session: session,

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 // packagePlatforms maps the platforms of hosts to those for which their packages are resolved.
@@ -23,7 +23,7 @@ func (c *SiteCheck) resolveWith(ctx context.Context, site *sites.Site) {
 	if len(site.With) == 0 || platform == "" {
 		return
 	}
-	layers, err := packages.Find(packages.Options{Command: []string{"true"}, Choice: packages.None, With: site.With})
+	layers, err := software.Find(software.Options{Command: []string{"true"}, Choice: software.None, With: site.With})
 	if err != nil {
 		c.fail("%v", err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -203,7 +203,7 @@ func (c *Client) process() (pid int, ok bool) {
 // session.
 type submittedJob struct {
 	events   func(record.Event) // receives the job's events; may be nil
-	packages packages.List
+	packages software.List
 
 	mu  sync.Mutex // serializes the calls of events
 	run string     // the run name from the first event

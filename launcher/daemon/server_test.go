@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -133,7 +133,7 @@ func TestJobIsExact(t *testing.T) {
 		output := bytes.Repeat([]byte(controltest.Awkward), 10_000)
 
 		s := startTestServer(t, func(_ context.Context, got workload.Job, opts runner.Options, _ runner.Stopper) runner.Result {
-			if d := cmp.Diff(job, got, cmpopts.IgnoreUnexported(jobscript.Directive{}, packages.Options{})); d != "" {
+			if d := cmp.Diff(job, got, cmpopts.IgnoreUnexported(jobscript.Directive{}, software.Options{})); d != "" {
 				t.Errorf("job (-want +got):\n%s", d)
 			}
 			opts.Events(outputEvent(output))
@@ -348,9 +348,9 @@ func TestPackagesComeFromTheCommand(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "requirements.txt"), []byte("six==1.16.0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	found, err := packages.Find(packages.Options{Command: []string{"python3"}, Dir: dir, Choice: "requirements.txt", Cache: filepath.Join(dir, "cache")})
+	found, err := software.Find(software.Options{Command: []string{"python3"}, Dir: dir, Choice: "requirements.txt", Cache: filepath.Join(dir, "cache")})
 	if err != nil || found == nil {
-		t.Fatalf("packages.Find = %v, %v", found, err)
+		t.Fatalf("software.Find = %v, %v", found, err)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := startTestServer(t, func(ctx context.Context, job workload.Job, _ runner.Options, _ runner.Stopper) runner.Result {

@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
@@ -34,13 +34,13 @@ func (j *jobRun) moveImageToPilots() string {
 			layer.Sites = append(layer.Sites, site.Name)
 		}
 	}
-	job.Packages = slices.Concat(packages.List{&layer}, job.Packages[1:])
+	job.Packages = slices.Concat(software.List{&layer}, job.Packages[1:])
 	return reference
 }
 
 // stepEvent returns the event for a step in the preparation of a layer, or in its installation at a site. The site
 // may be empty.
-func stepEvent(layer *packages.Layer, site, step string) record.EventData {
+func stepEvent(layer *software.Layer, site, step string) record.EventData {
 	if layer.Image == "" {
 		return record.PackagesFound{From: layer.From, Step: step, Site: site}
 	}
@@ -51,7 +51,7 @@ func stepEvent(layer *packages.Layer, site, step string) record.EventData {
 }
 
 // foundEvent returns the event that reports the size of a prepared layer.
-func foundEvent(layer *packages.Layer, set *packages.Set) record.EventData {
+func foundEvent(layer *software.Layer, set *software.Set) record.EventData {
 	if layer.Image == "" {
 		return record.PackagesFound{From: layer.From, Bytes: set.Bytes}
 	}
@@ -63,7 +63,7 @@ func foundEvent(layer *packages.Layer, set *packages.Set) record.EventData {
 }
 
 // reportImage reports how long the first host of a site took to install the job's image.
-func (j *jobRun) reportImage(layer *packages.Layer, site string, report *inventory.Report) {
+func (j *jobRun) reportImage(layer *software.Layer, site string, report *inventory.Report) {
 	if report.Took > 0 {
 		j.events.Emit(record.Noted{Site: site, Text: fmt.Sprintf("installed the %s in %.1f s", layer, report.Took.Seconds())})
 	}

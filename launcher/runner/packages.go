@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -24,10 +24,10 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-// PackageSites describes sites for [packages.Find].
-func PackageSites(list []*sites.Site) (described []packages.Site) {
+// PackageSites describes sites for [software.Find].
+func PackageSites(list []*sites.Site) (described []software.Site) {
 	for _, site := range list {
-		described = append(described, packages.Site{Name: site.Name, Local: !provision.IsRemote(site), Sandbox: site.Sandbox, With: site.With})
+		described = append(described, software.Site{Name: site.Name, Local: !provision.IsRemote(site), Sandbox: site.Sandbox, With: site.With})
 	}
 	return described
 }
@@ -82,9 +82,9 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 	return nil
 }
 
-// prepareLayer calls [packages.Layer.Prepare], and emits the size of the layer and its warnings once for the
+// prepareLayer calls [software.Layer.Prepare], and emits the size of the layer and its warnings once for the
 // job.
-func (j *jobRun) prepareLayer(ctx context.Context, layer *packages.Layer, platform string, lacks []string) (*packages.Set, error) {
+func (j *jobRun) prepareLayer(ctx context.Context, layer *software.Layer, platform string, lacks []string) (*software.Set, error) {
 	set, err := layer.Prepare(ctx, platform, lacks, func(doing string) {
 		j.events.Emit(stepEvent(layer, "", doing))
 	})
@@ -132,7 +132,7 @@ func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.Package
 }
 
 // buildPackageSet prepares a layer for the host that a request describes, and offers the files to pilots.
-func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *packages.Layer, want *wire.PackagesWanted) (packageSet, error) {
+func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *software.Layer, want *wire.PackagesWanted) (packageSet, error) {
 	made, err := j.prepareLayer(ctx, layer, want.Platform, want.Lacks)
 	if err != nil {
 		return packageSet{}, err

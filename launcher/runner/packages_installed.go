@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -30,7 +30,7 @@ type packageLists struct {
 	reading sync.WaitGroup // waits for [jobRun.reportInPlace]
 
 	mu     sync.Mutex
-	layers map[*packages.Layer]*layerLists
+	layers map[*software.Layer]*layerLists
 }
 
 // layerLists holds the lists of one layer.
@@ -66,11 +66,11 @@ type siteLists struct {
 }
 
 // at returns the state of a layer, and its state at a site.
-func (p *packageLists) at(layer *packages.Layer, site string) (*layerLists, *siteLists) {
+func (p *packageLists) at(layer *software.Layer, site string) (*layerLists, *siteLists) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.layers == nil {
-		p.layers = make(map[*packages.Layer]*layerLists)
+		p.layers = make(map[*software.Layer]*layerLists)
 	}
 	l := p.layers[layer]
 	if l == nil {
@@ -95,14 +95,14 @@ func (j *jobRun) reportInPlace() {
 				continue
 			}
 			l, _ := j.lists.at(layer, site.Name)
-			report := inventory.Report{Platform: packages.LocalPlatform(), List: l.here().Digest()}
+			report := inventory.Report{Platform: software.LocalPlatform(), List: l.here().Digest()}
 			j.recordList(layer, site.Name, &report, l.here())
 		}
 	}
 }
 
 // installing reports, once for each site, that a pilot there has been offered the files of a layer.
-func (j *jobRun) installing(site string, layer *packages.Layer, files []string) {
+func (j *jobRun) installing(site string, layer *software.Layer, files []string) {
 	l, s := j.lists.at(layer, site)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,7 +120,7 @@ func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, repor
 	if queryNode(ctx, r.agent, func(n *core.Node) bool { return n.MayRead(report.Job, pilot.ID) }) {
 		r.jobs.with(ctx, report.Job, func(ctx context.Context, j *jobRun) {
 			layer := j.job.Packages.UsedAt(pilot.Site).Named(report.Layer)
-			if layer == nil || packages.DescribePlatform(report.Platform) == "" {
+			if layer == nil || software.DescribePlatform(report.Platform) == "" {
 				return
 			}
 			isNew, err := j.receiveList(ctx, st, layer, pilot.Site, report)
@@ -145,7 +145,7 @@ func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, repor
 
 // receiveList records the list that a pilot of the site reports, and reports whether the list is new for the
 // site. It asks the pilot for the list only if this machine does not have it.
-func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, layer *packages.Layer, site string, report *inventory.Report) (isNew bool, err error) {
+func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, layer *software.Layer, site string, report *inventory.Report) (isNew bool, err error) {
 	l, s := j.lists.at(layer, site)
 	s.turn.Lock()
 	defer s.turn.Unlock()
@@ -196,7 +196,7 @@ func (l *layerLists) find(digest wire.Digest) (list inventory.List, ok bool) {
 
 // recordList emits the event for a site's list. The first time that it sees a list, it also compares the list
 // and warns of unexpected differences. The reference is this machine's list, or else the first one of any site.
-func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventory.Report, list inventory.List) {
+func (j *jobRun) recordList(layer *software.Layer, site string, report *inventory.Report, list inventory.List) {
 	l, _ := j.lists.at(layer, site)
 	here := l.here()
 	l.mu.Lock()
@@ -210,14 +210,14 @@ func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventor
 	l.recorded[report.List] = list
 	e.Packages = list
 	if len(here) > 0 && !layer.InPlace() {
-		l.reference = &reference{"this machine", packages.LocalPlatform(), here}
+		l.reference = &reference{"this machine", software.LocalPlatform(), here}
 	}
 	if l.reference == nil {
 		l.reference = &reference{"site " + site, report.Platform, list}
 	} else {
 		e.ComparedWith = l.reference.name
 		e.Differences = inventory.Compare(l.reference.list, list, inventory.Circumstances{
-			OtherPlatform: !packages.SameSystem(l.reference.platform, report.Platform),
+			OtherPlatform: !software.SameSystem(l.reference.platform, report.Platform),
 			Extended:      layer.Extended && len(here) > 0,
 		})
 	}
@@ -236,7 +236,7 @@ func (j *jobRun) recordList(layer *packages.Layer, site string, report *inventor
 }
 
 // noteInstalled records a site's platform and the contents of its cache, for later plans and runs.
-func (j *jobRun) noteInstalled(layer *packages.Layer, site string, report *inventory.Report) {
+func (j *jobRun) noteInstalled(layer *software.Layer, site string, report *inventory.Report) {
 	all := j.session.Sites() // includes the sites that were added after the job's start
 	i := slices.IndexFunc(all, func(s *sites.Site) bool { return s.Name == site })
 	if i < 0 {

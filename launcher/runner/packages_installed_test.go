@@ -10,7 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
@@ -20,13 +20,13 @@ import (
 type listsTest struct {
 	*testing.T
 	j        *jobRun
-	layer    *packages.Layer
+	layer    *software.Layer
 	warnings []record.Warned
 }
 
 func newListsTest(t *testing.T, dirs ...string) *listsTest {
 	t.Helper()
-	x := &listsTest{T: t, layer: &packages.Layer{From: "uv.lock", Dirs: dirs}}
+	x := &listsTest{T: t, layer: &software.Layer{From: "uv.lock", Dirs: dirs}}
 	x.layer.Name = wire.Digest{1}
 	cfg := Config{State: filepath.Join(t.TempDir(), "state")}
 	rec, err := createRecord(&cfg, record.Header{Run: "abcdefgh"}, nil, func(e record.Event) {
@@ -51,7 +51,7 @@ func (x *listsTest) send(site, version string) (asked bool) {
 	defer sending.Wait()
 	sending.Go(func() {
 		list := inventory.List{{Ecosystem: inventory.Python, Name: "six", Version: version}}
-		if err := inventory.Send(x.Context(), pilot, inventory.Report{Platform: packages.LocalPlatform()}, list); err != nil {
+		if err := inventory.Send(x.Context(), pilot, inventory.Report{Platform: software.LocalPlatform()}, list); err != nil {
 			x.Error(err)
 		}
 	})

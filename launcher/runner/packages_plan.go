@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
@@ -19,9 +19,9 @@ import (
 
 // planPackages describes the layers that workers would get, by the name of the site. It also returns the
 // warnings that a run would print about them.
-func planPackages(ctx context.Context, layers packages.List, list []*sites.Site) (plans map[string][]provision.PackagesPlan, warnings []string) {
+func planPackages(ctx context.Context, layers software.List, list []*sites.Site) (plans map[string][]provision.PackagesPlan, warnings []string) {
 	type result struct {
-		packages.Estimate
+		software.Estimate
 		err error
 	}
 	plans = make(map[string][]provision.PackagesPlan)
@@ -64,7 +64,7 @@ func planPackages(ctx context.Context, layers packages.List, list []*sites.Site)
 }
 
 // planLayer describes a layer that a site installs, and how much of it the site has.
-func planLayer(layer *packages.Layer, e packages.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
+func planLayer(layer *software.Layer, e software.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
 	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes, Estimated: !e.Exact}
 	if layer.Image != "" {
 		plan.Image, plan.Digest, plan.Estimated = true, e.Digest, false
@@ -76,7 +76,7 @@ func planLayer(layer *packages.Layer, e packages.Estimate, site *sites.Site, pla
 	}
 	if provision.IsRemote(site) {
 		known := provision.KnownPackages(site)
-		plan.Platform = packages.DescribePlatform(platform)
+		plan.Platform = software.DescribePlatform(platform)
 		plan.Assumed = known.Platform == ""
 		plan.Installed = known.Has(install.NameOf(layer.Name, platform))
 		plan.Send = e.Bytes

@@ -8,7 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -22,7 +22,7 @@ const platformTimeout = 10 * time.Second
 // platformOf returns the platform that is expected at a site.
 func platformOf(site *sites.Site) string {
 	if !provision.IsRemote(site) {
-		return packages.LocalPlatform()
+		return software.LocalPlatform()
 	}
 	return cmp.Or(provision.KnownPackages(site).Platform, assumedPlatform)
 }
@@ -55,7 +55,7 @@ func (j *jobRun) learnPlatform(ctx context.Context, site *sites.Site) {
 		return
 	}
 	platform, err := transport.Call[string](ctx, j.agent, pilot.ID, wire.StreamPlatform, new(struct{}))
-	if err == nil && packages.DescribePlatform(*platform) != "" {
+	if err == nil && software.DescribePlatform(*platform) != "" {
 		provision.NotePackages(site, *platform, nil, 0)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -238,7 +238,7 @@ type Info struct {
 	Remote       bool     // some site is another machine
 	RemoteSites  []string // the names of the sites that are other machines
 	Sites        []record.SiteChanged
-	PackageSites []packages.Site          // the properties of each site that determine its packages
+	PackageSites []software.Site          // the properties of each site that determine its packages
 	Addresses    map[string]string        // the [sites.Site.Address] of each site, by name
 	Installed    map[string][]wire.Digest // by site: the layers of packages that some pilot that is up has installed
 	Pilots       []wire.Peer              // the pilots that are up
@@ -248,7 +248,7 @@ type Info struct {
 
 // RequiresSandbox reports whether some site runs all jobs in a sandbox.
 func (info *Info) RequiresSandbox() bool {
-	return slices.ContainsFunc(info.PackageSites, func(s packages.Site) bool { return s.Sandbox })
+	return slices.ContainsFunc(info.PackageSites, func(s software.Site) bool { return s.Sandbox })
 }
 
 // Slots returns the number of slots of all pilots that are up.

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
@@ -156,14 +156,14 @@ func TestStrangerCannotReportPackages(t *testing.T) {
 	s, x := newStranger(t), newListsTest(t)
 	defer x.j.events.Close()
 	x.layer.Except = true // all sites use the layer
-	x.j.jobID, x.j.job = wire.JobID{1}, workload.Job{Packages: packages.List{x.layer}}
+	x.j.jobID, x.j.job = wire.JobID{1}, workload.Job{Packages: software.List{x.layer}}
 	s.runner.jobs.add(x.j, nil)
 	defer s.runner.jobs.remove(x.j)
 
 	stream, err := s.endpoint.OpenStream(t.Context(), s.runner.session.NodeID(), wire.StreamInventory)
 	s.must(err)
 	defer stream.Close()
-	report := inventory.Report{Job: x.j.jobID, Layer: x.layer.Name, Platform: packages.LocalPlatform(), Emulated: "forged warning"}
+	report := inventory.Report{Job: x.j.jobID, Layer: x.layer.Name, Platform: software.LocalPlatform(), Emulated: "forged warning"}
 	if inventory.Send(t.Context(), stream, report, nil) == nil {
 		t.Error("the launcher accepted the report")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -61,7 +61,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 	if job.Packages == nil {
 		return saved
 	}
-	if now, err := packages.Find(job.PackagesFrom); err == nil && now.Digest() == job.Packages.Digest() {
+	if now, err := software.Find(job.PackagesFrom); err == nil && now.Digest() == job.Packages.Digest() {
 		job.Packages = append(now, job.Packages.Fallbacks()...)
 		return saved
 	}

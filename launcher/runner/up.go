@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 // Defaults and limits of [Up].
@@ -93,9 +93,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}, Idle: cmp.Or(cfg.Idle, defaultIdle)},
 	}
 	pilots.RequiredWalltime = cfg.Size.Walltime
-	if cache, err := packages.OpenCache(""); err == nil { // ignore an error here; the first job with packages reports it
-		pilots.PackageDir = cache.Installed()
-	}
+	pilots.PackageDir, _ = software.InstallDir("") // the first job with packages reports the error
 	return pilots
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -54,8 +54,8 @@ func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err erro
 // happen on this machine. The begin function is called with the name of each site that is tried, and with
 // "" for this machine.
 func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site string)) (string, error) {
-	file, failed := packages.Download(ctx, "", url, sha256, nil, func() { begin("") })
-	if !errors.Is(failed, packages.ErrUnreachable) {
+	file, failed := software.Download(ctx, "", url, sha256, nil, func() { begin("") })
+	if !errors.Is(failed, software.ErrUnreachable) {
 		return file, failed
 	}
 	for _, s := range h.sites {
@@ -64,7 +64,7 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 		}
 		hub, err := h.await(ctx, s.Name)
 		if err == nil {
-			file, err = packages.Download(ctx, "", url, sha256, h.dialFrom(hub), func() { begin(s.Name) })
+			file, err = software.Download(ctx, "", url, sha256, h.dialFrom(hub), func() { begin(s.Name) })
 		}
 		if err == nil {
 			return file, nil
@@ -74,7 +74,7 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 	return "", failed
 }
 
-func (h Hubs) dialFrom(hub wire.NodeID) packages.Dial {
+func (h Hubs) dialFrom(hub wire.NodeID) software.Dial {
 	return func(ctx context.Context, _, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/conda"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 // hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
@@ -411,7 +411,7 @@ func (f *siteField) lines() []string {
 func (f *siteField) condaSpecs() []string {
 	specs := f.texts("r-base", true)
 	for _, spec := range specs {
-		if err := conda.CheckSpec(spec); err != nil {
+		if err := software.CheckWith(spec); err != nil {
 			text, hints := hint.Split(err.Error())
 			f.errorf("%s", text)
 			f.hintf("%s", strings.Join(hints, "; "))

@@ -10,7 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
@@ -53,7 +53,7 @@ func (cfg *Config) Complete() (err error) {
 		}
 	}
 	if cfg.Spec.Image != "" {
-		image, err := packages.ParseImage("", cfg.Spec.Image)
+		image, err := software.ParseImage("", cfg.Spec.Image)
 		if err != nil {
 			return err
 		}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
 // pythonPath matches the absolute path of a Python interpreter, or of the script that activates its
@@ -28,7 +28,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 	if named != nil && isEnvironment(named[1]) {
 		return filepath.Clean(named[1])
 	}
-	if named != nil && named[2] == "python" && q.remote() && q.Spec.Packages != packages.None && q.Spec.Image == "" {
+	if named != nil && named[2] == "python" && q.remote() && q.Spec.Packages != software.None && q.Spec.Image == "" {
 		text := fmt.Sprintf("jobs use the Python in %s, so that Python and its packages must be installed on every host", named[1])
 		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}
@@ -36,7 +36,7 @@ func (q *Queue) environmentOf(script, path, root string) string {
 		dir := filepath.Dir(filepath.Clean(bin))
 		switch {
 		case !filepath.IsAbs(dir) || !isEnvironment(dir):
-		case !condaenv.IsBase(dir):
+		case !envdir.IsCondaBase(dir):
 			return dir
 		case filepath.Base(bin) == "bin" && runsPython.MatchString(script) && !preparesShell.MatchString(script):
 			return dir // conda's base environment is on the PATH of every shell, so the script must use it

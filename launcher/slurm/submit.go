@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -142,7 +142,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	}
 	script := &t.script
 	if script.Image != "" && q.Spec.Image == "" { // a file is relative to the directory of sbatch
-		image, err := packages.ParseImage(s.Dir, script.Image)
+		image, err := software.ParseImage(s.Dir, script.Image)
 		if err != nil {
 			return nil, err
 		}

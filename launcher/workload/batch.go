@@ -9,12 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pixi"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/pytool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -83,7 +80,7 @@ func (r *resolver) resolveBatch() (err error) {
 		j.Inputs = append(j.Inputs, in)
 	}
 	r.calls = r.batchCalls()
-	query := packages.Options{
+	query := software.Options{
 		Command: []string{"sh"},
 		Calls:   environmentCalls(r.calls, submitted.Root),
 		Dir:     submitted.Root,
@@ -95,12 +92,12 @@ func (r *resolver) resolveBatch() (err error) {
 		Sites:   slices.Clone(r.target.PackageSites),
 	}
 	query.JuliaProject = valueOf(r.spec.Env, "JULIA_PROJECT")
-	usesTool := slices.ContainsFunc(query.Calls, callsProjectTool)
+	usesTool := slices.ContainsFunc(query.Calls, software.CallsProjectTool)
 
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
 	// project, which the worker's copy of the project hides. Packages of --with would also hide it.
 	if !r.target.Remote && !usesTool && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" && len(query.With) == 0 {
-		query.Choice = packages.None
+		query.Choice = software.None
 	}
 	for i := range query.Sites {
 		query.Sites[i].Local = false
@@ -141,14 +138,14 @@ func (r *resolver) batchCalls() command.Calls {
 func environmentCalls(calls command.Calls, root string) command.Calls {
 	list := command.Calls{{Words: []string{""}, Dirs: []string{root}}}
 	for _, call := range calls {
-		_, selectsConda := condaenv.ParseCall(call.Words)
-		preparesShell := condaenv.IsSource(call.Words[0]) || condaenv.IsModule(call.Words[0])
+		_, selectsConda := command.ParseConda(call.Words)
+		preparesShell := command.IsSource(call.Words[0]) || command.IsModule(call.Words[0])
 		searchesProject := slices.ContainsFunc(call.Words, func(word string) bool {
 			return slices.Contains([]string{"uv", "R", "Rscript", "julia"}, filepath.Base(word))
 		})
 
 		switch {
-		case searchesProject || callsProjectTool(call):
+		case searchesProject || software.CallsProjectTool(call):
 			call.Dirs = call.Dirs[:1]
 		case selectsConda || preparesShell:
 			call.Dirs = []string{root}
@@ -163,12 +160,6 @@ func environmentCalls(calls command.Calls, root string) command.Calls {
 
 // scriptOfBatchJob replaces the path of a batch job's script, which differs from job to job.
 const scriptOfBatchJob = os.DevNull
-
-// callsProjectTool reports whether a call runs pixi, Poetry or a similar tool, which finds its environment by the
-// project's path.
-func callsProjectTool(call command.Call) bool {
-	return call.Command(pytool.IsTool) != nil || len(pixi.CallsIn(call.Words)) > 0
-}
 
 func isBelow(dir, path string) bool {
 	rel, err := filepath.Rel(dir, path)
@@ -185,15 +176,15 @@ type PackageCache struct {
 	mu       sync.Mutex
 	key      string
 	found    time.Time
-	packages packages.List
+	packages software.List
 	warnings []string
 	err      error
 
-	images map[packages.Image]packages.Image // see [PackageCache.pin]
+	images map[software.Image]software.Image // see [PackageCache.pin]
 }
 
-// find calls [packages.Find], or returns its recent result for the same query.
-func (c *PackageCache) find(query packages.Options, updating func(string)) (list packages.List, warnings []string, err error) {
+// find calls [software.Find], or returns its recent result for the same query.
+func (c *PackageCache) find(query software.Options, updating func(string)) (list software.List, warnings []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := fmt.Sprintf("%#v", query)
@@ -201,7 +192,7 @@ func (c *PackageCache) find(query packages.Options, updating func(string)) (list
 		c.warnings = nil
 		query.Updating = updating
 		query.Warn = func(text string) { c.warnings = append(c.warnings, text) }
-		c.packages, c.err = packages.Find(query)
+		c.packages, c.err = software.Find(query)
 		c.key = key
 		c.found = time.Now()
 	}

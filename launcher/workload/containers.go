@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -37,7 +37,7 @@ func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 
 // checkScriptImage returns an error if a script's image is invalid, or is a file that the script must not read.
 func (r *resolver) checkScriptImage(text string) error {
-	image, err := packages.ParseImage(r.job.Dir, text)
+	image, err := software.ParseImage(r.job.Dir, text)
 	switch {
 	case err != nil:
 		return err

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -21,10 +21,10 @@ func (r *resolver) addFallbacks() error {
 	if r.image.Kind == wire.ImageMachine {
 		return r.addQEMU()
 	}
-	if r.spec.Packages == packages.None || r.hasImage() || len(r.calls) == 0 {
+	if r.spec.Packages == software.None || r.hasImage() || len(r.calls) == 0 {
 		return nil
 	}
-	query := packages.FallbackOptions{
+	query := software.FallbackOptions{
 		Calls:       r.calls,
 		Runtime:     j.Runtime,
 		Dir:         r.calls[0].Dirs[0],
@@ -51,7 +51,7 @@ func (r *resolver) addFallbacks() error {
 			query.LibraryPath = value
 		}
 	}
-	fallbacks, err := packages.FindFallbacks(query)
+	fallbacks, err := software.FindFallbacks(query)
 	if err != nil {
 		return fmt.Errorf("packages: %w", err)
 	}
@@ -73,7 +73,7 @@ func (j *Job) localInputs() (paths []string) {
 
 // addQEMU adds the layer that supplies QEMU to hosts that lack it.
 func (r *resolver) addQEMU() error {
-	layer, err := packages.QEMUFallback("")
+	layer, err := software.QEMUFallback("")
 	if err != nil {
 		return fmt.Errorf("packages: %w", err)
 	}

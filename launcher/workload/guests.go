@@ -7,7 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -79,7 +79,7 @@ func (r *resolver) decideGuests() {
 		return
 	}
 	j.Remarks = append(j.Remarks, "guests can read the job's files, arguments, variables and standard input, and can fake its results")
-	unconfined := slices.ContainsFunc(r.target.PackageSites, func(s packages.Site) bool { return !s.Sandbox && s.Name != wire.AllGuests })
+	unconfined := slices.ContainsFunc(r.target.PackageSites, func(s software.Site) bool { return !s.Sandbox && s.Name != wire.AllGuests })
 	if unconfined && !j.Sandbox {
 		text := "at guests the job runs in a sandbox, without the network and the host's files, so its results may differ there"
 		j.Remarks = append(j.Remarks, hint.Add(text, "add --sandbox to run it in the same way at your own sites"))

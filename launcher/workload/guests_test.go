@@ -9,12 +9,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 func localTarget() workload.Target {
-	return workload.Target{PackageSites: []packages.Site{{Name: "local", Local: true}}, Packages: new(workload.PackageCache)}
+	return workload.Target{PackageSites: []software.Site{{Name: "local", Local: true}}, Packages: new(workload.PackageCache)}
 }
 
 func TestTrustingGuestsNeedsConsent(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -21,10 +21,10 @@ func (r *resolver) readImage() (err error) {
 	if spec.Image == "" {
 		return nil
 	}
-	if r.image, err = packages.ParseImage(r.job.Dir, spec.Image); err != nil {
+	if r.image, err = software.ParseImage(r.job.Dir, spec.Image); err != nil {
 		return err
 	}
-	spec.Packages = cmp.Or(spec.Packages, packages.None)
+	spec.Packages = cmp.Or(spec.Packages, software.None)
 	if r.image.Kind == wire.ImageContainer && (len(spec.Command) == 0 || strings.HasPrefix(spec.Command[0], "-")) {
 		spec.Command = append([]string{wire.EntryPoint}, spec.Command...)
 	}
@@ -77,7 +77,7 @@ func (r *resolver) warnOfUnsentPaths(p *project.Project) {
 
 // useImage adds the job's image, if any, to a query for packages. It pins a reference to a registry in the job's
 // request, so that a rerun uses the same image.
-func (r *resolver) useImage(query *packages.Options) (err error) {
+func (r *resolver) useImage(query *software.Options) (err error) {
 	j := r.job
 	if !r.hasImage() {
 		return nil
@@ -95,7 +95,7 @@ func (r *resolver) useImage(query *packages.Options) (err error) {
 	// The environments of this machine and the packages of a site's key "with" do not belong in the image.
 	query.Sites = slices.Clone(query.Sites)
 	for i, site := range query.Sites {
-		query.Sites[i] = packages.Site{Name: site.Name}
+		query.Sites[i] = software.Site{Name: site.Name}
 	}
 	return nil
 }
@@ -122,9 +122,9 @@ func (r *resolver) compareImage() error {
 	return nil
 }
 
-// pin calls [packages.Image.Pin] once for each reference, so that all jobs of a session's client use the same image
+// pin calls [software.Image.Pin] once for each reference, so that all jobs of a session's client use the same image
 // and the registry gets one request. C may be nil.
-func (c *PackageCache) pin(img packages.Image, warn func(string)) (packages.Image, error) {
+func (c *PackageCache) pin(img software.Image, warn func(string)) (software.Image, error) {
 	if c == nil {
 		return img.Pin("", warn)
 	}
@@ -138,7 +138,7 @@ func (c *PackageCache) pin(img packages.Image, warn func(string)) (packages.Imag
 		return img, err
 	}
 	if c.images == nil {
-		c.images = make(map[packages.Image]packages.Image)
+		c.images = make(map[software.Image]software.Image)
 	}
 	c.images[img] = pinned
 	return pinned, nil

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/image/imagetest"
 )
@@ -51,7 +51,7 @@ func TestCommandInImage(t *testing.T) {
 	} {
 		spec := workload.Spec{Dir: dir, Image: "image.tar", Command: c.command}
 		spec.Binds = c.binds
-		job := resolve(t, spec, workload.Target{SamePath: true, PackageSites: []packages.Site{{Name: "here", Local: true, With: []string{"lua"}}}})
+		job := resolve(t, spec, workload.Target{SamePath: true, PackageSites: []software.Site{{Name: "here", Local: true, With: []string{"lua"}}}})
 		if c.want == nil {
 			c.want = c.command
 		}

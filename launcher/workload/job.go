@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -93,9 +93,9 @@ type Job struct {
 	// chosen any variable or any file outside the project.
 	Untrusted bool
 	// Packages are installed for the workers.
-	Packages packages.List
+	Packages software.List
 	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.
-	PackagesFrom packages.Options
+	PackagesFrom software.Options
 	// SearchPaths lists the directories that workers get in the search paths of their interpreters.
 	SearchPaths []wire.SearchDir
 	// Uncompared is set if an interpreter, here or at a site, also loads packages from a directory that is not
@@ -180,7 +180,7 @@ func (j *Job) PackagesMayProvide(program string) bool {
 		return true
 	}
 	programs := j.Packages.Programs()
-	return programs == packages.AnyProgram || programs == packages.LanguagePrograms && command.Packaged(program)
+	return programs == software.AnyProgram || programs == software.LanguagePrograms && command.Packaged(program)
 }
 
 // TypedCommand returns the command as the user wrote it.

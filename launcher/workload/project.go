@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
@@ -26,7 +26,7 @@ func (r *resolver) findProject() error {
 		Script:     c.Reads,
 		Command:    slices.Clone(c.Args),
 		Own:        r.unsentPaths(),
-		NoPackages: r.spec.Packages == packages.None,
+		NoPackages: r.spec.Packages == software.None,
 		Image:      r.imagePaths(),
 		Untrusted:  r.boundary,
 		Remote:     r.target.Remote,
@@ -64,7 +64,7 @@ func (r *resolver) findProject() error {
 		if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
 			return word // the argument differs from task to task
 		}
-		if r.hasImage() && r.spec.Packages == packages.None {
+		if r.hasImage() && r.spec.Packages == software.None {
 			return addArg(word) // no environment of this machine is sent
 		}
 		if to, ok := c.CondaWord(word); ok {
@@ -112,7 +112,7 @@ func (r *resolver) environmentWord(word string) (to string, ok bool) {
 		return "", false
 	case filepath.IsLocal(word) && file == filepath.Join(r.job.Request.Spec.Dir, word) && r.spec.Packages == "":
 		return word, true // each worker has a link to its environment at the same path
-	case !r.target.Remote || r.spec.Packages == packages.None:
+	case !r.target.Remote || r.spec.Packages == software.None:
 		return file, true
 	case filepath.Base(file) == "activate":
 		return "/dev/null", true // the worker's environment is already active

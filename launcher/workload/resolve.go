@@ -12,8 +12,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -36,11 +36,13 @@ type Target struct {
 	// a cluster whose login node is this machine.
 	SameLogin bool
 	// PackageSites describes each site, so that it gets the right packages.
-	PackageSites []packages.Site
+	PackageSites []software.Site
 	// MoreSites is set if sites may be added while the job runs.
 	MoreSites bool
 	// Sandbox is set if some site requires a sandbox. As with Spec.Sandbox, the project is then not trusted.
 	Sandbox bool
+	// Self is set if this program can be executed as the helper of a sandbox. The tools of an untrusted project need that.
+	Self bool
 
 	// Session is the name of the session in the background, if the job runs in one.
 	Session string
@@ -53,7 +55,7 @@ type Target struct {
 	OwnDirs []string
 	// Stdin is read if Spec.Each contains "-". It may be nil.
 	Stdin io.Reader
-	// Updating is [packages.Options.Updating]. It is nil for a plan.
+	// Updating is [software.Options.Updating]. It is nil for a plan.
 	Updating func(string)
 	// Packages caches the packages of jobs with Spec.Batch. It is needed only for such jobs. It also pins
 	// the images of all jobs that share it.
@@ -63,7 +65,7 @@ type Target struct {
 // withGuests returns the target of a job that may also run at guests, which are other machines.
 func (t Target) withGuests() Target {
 	t.Remote, t.SamePath, t.SameLogin = true, false, false
-	t.PackageSites = append(slices.Clip(t.PackageSites), packages.Site{Name: wire.AllGuests})
+	t.PackageSites = append(slices.Clip(t.PackageSites), software.Site{Name: wire.AllGuests})
 	return t
 }
 
@@ -141,7 +143,7 @@ type resolver struct {
 
 	job     *Job
 	script  *scriptFile    // nil unless the command is a job script
-	image   packages.Image // zero unless the workers run in an image
+	image   software.Image // zero unless the workers run in an image
 	command *command.Command
 	calls   command.Calls // the commands that the job may run, with the paths of this machine
 
@@ -277,7 +279,7 @@ func (r *resolver) hasGPUs() bool { return r.job.GPUs > 0 || r.target.GPUs > 0 }
 // findPackages finds the packages that the command needs.
 func (r *resolver) findPackages() (err error) {
 	j := r.job
-	query := packages.Options{
+	query := software.Options{
 		Command:   append([]string{j.App}, j.Args...),
 		Calls:     r.calls,
 		Typed:     j.Name,
@@ -306,7 +308,7 @@ func (r *resolver) findPackages() (err error) {
 	query.Updating = r.target.Updating
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
 	query.Remark = func(text string) { j.Remarks = append(j.Remarks, text) }
-	if j.Packages, err = packages.Find(query); err != nil {
+	if j.Packages, err = software.Find(query); err != nil {
 		return fmt.Errorf("packages: %w", err)
 	}
 	if j.Project != nil {

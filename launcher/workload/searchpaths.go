@@ -13,7 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
@@ -34,7 +34,7 @@ func (r *resolver) findSearchPaths() error {
 		userEnv:   r.userEnv(),
 		programs:  r.calls.Programs(),
 		inSession: r.target.Session != "" && !r.target.Remote,
-		reports:   r.target.Remote && !r.target.SameLogin && !r.hasImage() && r.spec.Packages != packages.None,
+		reports:   r.target.Remote && !r.target.SameLogin && !r.hasImage() && r.spec.Packages != software.None,
 	}
 	f.installed = sync.OnceValue(func() (lists []inventory.List) {
 		for _, layer := range j.Packages.ToInstall() {
@@ -196,7 +196,7 @@ func (f *pathFinder) mayUse(language *searchpath.Language) bool {
 	if slices.ContainsFunc(f.programs, isInterpreter) || f.packagesOf(language) != nil {
 		return true
 	}
-	isList := func(l *packages.Layer) bool { return l.Programs == packages.LanguagePrograms && len(l.Dirs) == 0 }
+	isList := func(l *software.Layer) bool { return l.Programs == software.LanguagePrograms && len(l.Dirs) == 0 }
 	return language.Ecosystem == inventory.Python && slices.ContainsFunc(f.job.Packages, isList)
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
@@ -41,6 +41,7 @@ func (r *resolver) findBoundary() {
 			r.boundary.Grant(j.Path(in.Src))
 		}
 	}
+	r.boundary.Self = r.target.Self
 	j.Untrusted = true
 }
 
@@ -148,7 +149,7 @@ func (r *resolver) userEnv() []string {
 }
 
 // distrust applies the boundary of an untrusted project to a query for packages. With --build, it warns instead.
-func (r *resolver) distrust(query *packages.Options) error {
+func (r *resolver) distrust(query *software.Options) error {
 	j := r.job
 	switch {
 	case !j.Untrusted:

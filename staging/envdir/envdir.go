@@ -90,3 +90,9 @@ func (f *Filter) LeavesOut(dir string, has func(name string) bool) bool {
 	}
 	return true
 }
+
+// IsConda reports whether dir is a conda environment.
+func IsConda(dir string) bool { return dir != "" && Entries(dir)("conda-meta") }
+
+// IsCondaBase reports whether the conda environment dir is the base environment of its installation.
+func IsCondaBase(dir string) bool { return Entries(dir)("condabin") }

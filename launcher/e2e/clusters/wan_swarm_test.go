@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
@@ -147,7 +147,7 @@ func servedAt(t *testing.T, h *testbed.Host) (workload.Input, *http.Server) {
 	text := "inside " + rand.Text()
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 	t.Cleanup(func() { // remove the download from the user's cache
-		file, _ := packages.Download(context.WithoutCancel(t.Context()), "", "", sum, nil, func() {})
+		file, _ := software.Download(context.WithoutCancel(t.Context()), "", "", sum, nil, func() {})
 		os.Remove(file)
 	})
 	var l net.Listener

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 
@@ -24,7 +24,7 @@ func TestPackages(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	site := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\n", b.URL(farm.Plain))
 	command := []string{"python3", "-c", "import small, sys; print(small.word, sys.prefix)"}
-	found, err := packages.Find(packages.Options{Command: command, Dir: e2e.LockedProject(t), Cache: filepath.Join(t.TempDir(), "cache")})
+	found, err := software.Find(software.Options{Command: command, Dir: e2e.LockedProject(t), Cache: filepath.Join(t.TempDir(), "cache")})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -159,7 +159,7 @@ func (lab *condaLab) run(settings string, withPackages bool) (m labRun) {
 	job := workload.Job{App: "true", Runtime: "command", Workers: len(lab.site.Inner), Network: wire.NetworkHost}
 	if withPackages {
 		var err error
-		job.Packages, err = packages.Find(packages.Options{Command: []string{"python"}, Dir: lab.Dir, Prefix: lab.prefix})
+		job.Packages, err = software.Find(software.Options{Command: []string{"python"}, Dir: lab.Dir, Prefix: lab.prefix})
 		must(lab.b, err)
 		if !lab.started {
 			job.App, job.Args = "python", []string{"-c", importPackages}

@@ -157,3 +157,29 @@ func TestReachableRecipes(t *testing.T) {
 		}
 	}
 }
+
+func TestParseConda(t *testing.T) {
+	for command, want := range map[string]Conda{
+		"conda run -n lab --no-capture-output python -n x": {Tool: "conda", Name: "lab"},
+		"srun -n 4 /opt/bin/mamba run --prefix=./e x":      {Tool: "mamba", Prefix: "./e"},
+		"micromamba -r /m run --cwd d --name lab x":        {Tool: "micromamba", Name: "lab", Root: "/m"},
+		"conda run x":                 {Tool: "conda"},
+		"conda run -n  x":             {Tool: "conda", Unknown: true},
+		"conda activate --stack lab":  {Tool: "conda", Activate: true, Name: "lab"},
+		"conda activate":              {Tool: "conda", Activate: true, Name: "base"},
+		"conda activate ":             {Tool: "conda", Activate: true, Unknown: true},
+		"micromamba activate ~/e":     {Tool: "micromamba", Activate: true, Prefix: "~/e"},
+		"source activate lab":         {Tool: "conda", Activate: true, Name: "lab"},
+		". /c/bin/activate lab":       {Tool: "conda", Activate: true, Name: "lab", Root: "/c"},
+		". /c/bin/activate":           {Tool: "conda", Activate: true, Prefix: "/c"},
+		"conda install -n lab run":    {},
+		"conda run":                   {},
+		"echo conda activate lab":     {},
+		". /c/etc/profile.d/conda.sh": {},
+	} {
+		got, ok := ParseConda(strings.Split(command, " "))
+		if ok != (want != Conda{}) || ok && got != want {
+			t.Errorf("ParseConda(%q) = %+v, %v; want %+v", command, got, ok, want)
+		}
+	}
+}

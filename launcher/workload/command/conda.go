@@ -1,12 +1,13 @@
 package command
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/workload/packages/condaenv"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
 // isCondaProgram reports whether path is a program in a conda environment, or a tool that manages those.
@@ -16,7 +17,7 @@ func isCondaProgram(path string) bool {
 		return false
 	}
 	dir := filepath.Dir(path)
-	return filepath.Base(dir) == "bin" && condaenv.Is(filepath.Dir(dir)) || filepath.IsAbs(path) && condaenv.IsTool(path)
+	return filepath.Base(dir) == "bin" && envdir.IsConda(filepath.Dir(dir)) || filepath.IsAbs(path) && IsCondaTool(path)
 }
 
 // CondaWord returns the form in which workers get an argument that names a conda environment, one of its
@@ -25,7 +26,7 @@ func isCondaProgram(path string) bool {
 func (c *Command) CondaWord(word string) (_ string, ok bool) {
 	path := strings.TrimPrefix(word, "--prefix=")
 	if !strings.Contains(path, "/") { // search the arguments last, because there may be very many
-		return word, condaenv.Is(c.path(path)) && (slices.Contains(c.Args, "-p") || slices.Contains(c.Args, "--prefix"))
+		return word, envdir.IsConda(c.path(path)) && (slices.Contains(c.Args, "-p") || slices.Contains(c.Args, "--prefix"))
 	}
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
 		home, _ := os.UserHomeDir()
@@ -38,5 +39,107 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 	for _, script := range []string{"/etc/profile.d/conda.sh", "/etc/profile.d/mamba.sh", "/bin/activate"} {
 		path = strings.TrimSuffix(path, script)
 	}
-	return word, condaenv.Is(path)
+	return word, envdir.IsConda(path)
 }
+
+// condaTools are the programs that manage conda environments.
+var condaTools = []string{"conda", "mamba", "micromamba"}
+
+// A Conda is a command that selects an environment: "conda run" or "conda activate" in one of their forms.
+type Conda struct {
+	Tool     string // conda, mamba or micromamba
+	Activate bool   // the command activates the environment in the shell, instead of running a program in it
+	// Name is the environment's name, and Prefix is its directory as typed. Both are empty if the command
+	// selects the active environment, or if Unknown is set.
+	Name, Prefix string
+	Unknown      bool   // the shell computes the name or the directory
+	Root         string // the directory of the tool's installation, if the command names it
+}
+
+// condaValuedFlags are the flags of "conda run" and "micromamba run" that take a value. conda.sh has the same list.
+var condaValuedFlags = strings.Fields("-n --name -p --prefix -r --root-prefix --cwd -e --env -a --attach --label --rc-file --log-level")
+
+// ParseConda recognizes a command that selects an environment. The tool may follow a wrapper such as srun. An
+// empty word stands for a shell expansion.
+func ParseConda(words []string) (Conda, bool) {
+	if len(words) > 1 && IsSource(words[0]) {
+		return parseActivation(words[1], words[2:])
+	}
+	i := slices.IndexFunc(words, IsCondaTool)
+	if i < 0 || words[0] == "echo" || words[0] == "printf" {
+		return Conda{}, false
+	}
+	c := Conda{Tool: withoutExe(words[i])}
+	verb := ""
+	for words = words[i+1:]; len(words) > 0; words = words[1:] {
+		word := words[0]
+		flag, value, joined := strings.Cut(word, "=")
+		if !joined && len(words) > 1 && slices.Contains(condaValuedFlags, flag) {
+			value, words = words[1], words[1:]
+		}
+		switch {
+		case flag == "-n" || flag == "--name":
+			c.Name, c.Unknown = value, value == ""
+		case flag == "-p" || flag == "--prefix":
+			c.Prefix, c.Unknown = value, value == ""
+		case flag == "-r" || flag == "--root-prefix":
+			c.Root = value
+		case strings.HasPrefix(word, "-"):
+		case verb == "":
+			verb = word
+			c.Activate = verb == "activate"
+		case c.Activate:
+			c.choose(word)
+		default:
+			return c, verb == "run"
+		}
+	}
+	if c.Activate && c.Prefix == "" && !c.Unknown {
+		c.Name = cmp.Or(c.Name, "base")
+	}
+	return c, c.Activate
+}
+
+// parseActivation recognizes "source activate NAME", in which the script may also be given by its path.
+func parseActivation(script string, args []string) (Conda, bool) {
+	c := Conda{Tool: "conda", Activate: true}
+	if script != "activate" {
+		dir, ok := strings.CutSuffix(script, "/bin/activate")
+		if !ok {
+			return Conda{}, false
+		}
+		c.Root = dir
+	}
+	switch {
+	case len(args) > 0:
+		c.choose(args[0])
+	case c.Root != "":
+		c.Prefix, c.Root = c.Root, ""
+	default:
+		c.Name = "base"
+	}
+	return c, true
+}
+
+// choose records the argument of an activation, which is a name or a directory.
+func (c *Conda) choose(word string) {
+	switch {
+	case word == "":
+		c.Unknown = true
+	case strings.Contains(word, "/"):
+		c.Prefix = word
+	default:
+		c.Name = word
+	}
+}
+
+// IsSource reports whether a word is the shell's command to read a script.
+func IsSource(word string) bool { return word == "source" || word == "." }
+
+// IsModule reports whether a word is the command that loads a cluster's software.
+func IsModule(word string) bool { return word == "module" || word == "ml" }
+
+// IsCondaTool reports whether a name or path is that of conda, mamba or micromamba.
+func IsCondaTool(program string) bool { return slices.Contains(condaTools, withoutExe(program)) }
+
+func withoutExe(path string) string { return strings.TrimSuffix(filepath.Base(path), ".exe") }

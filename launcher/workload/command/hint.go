@@ -7,11 +7,11 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 // moduleName matches the module names that the user can safely copy into a shell command.
@@ -42,11 +42,7 @@ func WithHint(program string) string {
 // localPython returns the name of this machine's Python with its version, such as "python3.12", or "" if there is
 // none.
 var localPython = sync.OnceValue(func() string {
-	const timeout = 5 * time.Second
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "python3", "-I", "-S", "-c", "import sys; print('python%d.%d' % sys.version_info[:2])")
-	cmd.WaitDelay = time.Second
-	out, _ := cmd.Output() // a failure prints no name
-	return strings.TrimSpace(string(out))
+	// The root directory has no settings for a version manager, which an untrusted project could supply.
+	name, _ := tool.Runner{}.Query(context.Background(), "", "python3", "-I", "-S", "-c", "import sys; print('python%d.%d' % sys.version_info[:2])")
+	return name // a failure prints no name
 })

@@ -4,15 +4,14 @@ import (
 	"context"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
@@ -94,21 +93,18 @@ func dirWith(root, name string) (dir string) {
 // configuration of this machine, and the directory of its default font.
 func explainFonts() string {
 	const (
-		text    = "the host has no font configuration"
-		config  = "/etc/fonts/fonts.conf"
-		timeout = 5 * time.Second
+		text   = "the host has no font configuration"
+		config = "/etc/fonts/fonts.conf"
 	)
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	font, err := exec.CommandContext(ctx, "fc-match", "--format", "%{file}").Output()
-	if _, statErr := os.Stat(config); err != nil || statErr != nil || len(font) == 0 {
+	font, err := tool.Runner{}.Query(context.Background(), "", "fc-match", "--format", "%{file}")
+	if _, statErr := os.Stat(config); err != nil || statErr != nil || font == "" {
 		return hint.Add(text, "run the program in an image that has fonts: add --image NAME")
 	}
 
 	// The standard configuration searches $XDG_DATA_HOME/fonts.
 	return hint.Add(text, "to send fonts from this machine, add "+strings.Join([]string{
 		inputFlag(config, fontDir+"/fonts.conf"),
-		inputFlag(filepath.Dir(string(font)), fontDir+"/fonts"),
+		inputFlag(filepath.Dir(font), fontDir+"/fonts"),
 		"--env FONTCONFIG_PATH=" + fontDir,
 		"--env XDG_DATA_HOME=" + fontDir,
 	}, " "))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 // A Boundary limits the files that the content of an untrusted project may name. That content includes links, job
@@ -16,6 +17,7 @@ import (
 type Boundary struct {
 	Dir     string   // the project's directory, without symbolic links
 	Granted []string // files and directories outside Dir that the user has named, without symbolic links
+	Self    bool     // see [tool.Project]
 }
 
 // BoundaryOf returns the boundary of the project of a command. See [Options] for workDir and dir.
@@ -38,6 +40,14 @@ func physical(file string) string {
 
 // IsSet reports whether the project is untrusted.
 func (b Boundary) IsSet() bool { return b.Dir != "" }
+
+// Tools returns the runner for the project's tools. Those also get the user's variables of the given names.
+func (b Boundary) Tools(variables []string) tool.Runner {
+	if !b.IsSet() {
+		return tool.Runner{}
+	}
+	return tool.Runner{Project: &tool.Project{Dir: b.Dir, Shared: isShared(b.Dir), Granted: b.Granted, Variables: variables, Self: b.Self}}
+}
 
 // Grant lets the project name a file, or the files in a directory.
 func (b *Boundary) Grant(file string) { b.Granted = append(b.Granted, physical(file)) }

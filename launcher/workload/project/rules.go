@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/git-pkgs/gitignore"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 // Names of ignore files. Each applies to the directory that contains it. Rules in ownRules take
@@ -128,11 +128,21 @@ func (p *Project) isUnversioned(dir, at string, r *rules) bool {
 
 // excludes returns a repository's ignore files other than .gitignore, lowest precedence first.
 func (p *Project) excludes(top string) []string {
-	user := strings.TrimSpace(p.git(top, "config", "--path", "core.excludesFile"))
+	files := []string{p.userExcludes(top)}
+	if own := filepath.Join(gitDir(top), "info", "exclude"); !p.untrusted.Leaves(own) {
+		files = append(files, own)
+	}
+	return files
+}
+
+// userExcludes returns the path of the user's ignore file for the repository at dir. An untrusted repository cannot
+// choose it, because git is then asked outside the project.
+func (p *Project) userExcludes(dir string) string {
+	user := strings.TrimSpace(p.git(p.untrusted.Tools(nil).ForUser(), dir, "config", "--path", "core.excludesFile"))
 	if user == "" {
 		user = filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(home(), ".config")), "git", "ignore")
 	}
-	return []string{relativeTo(top, user), filepath.Join(gitDir(top), "info", "exclude")}
+	return relativeTo(dir, user)
 }
 
 // gitDir returns the directory with the settings of a work tree. In a submodule or a linked work
@@ -158,7 +168,19 @@ func (p *Project) forceTracked(dir, at string) {
 	if above(dir, ".git") == "" {
 		return
 	}
-	list := p.git(dir, "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
+
+	args := []string{"ls-files", "-z", "--cached", "--ignored", "--exclude-standard"}
+	tools := p.untrusted.Tools(nil)
+	if tools.Confines() {
+		user := p.userExcludes(dir)
+		args = append([]string{"-C", dir, "-c", "core.excludesFile=" + user}, args...)
+		tools.Project.Granted = append(slices.Clip(tools.Project.Granted), user)
+		if !tools.Project.CanConfine() { // the settings in [Project.git] still prevent it from running programs
+			tools = tools.ForUser()
+		}
+	}
+
+	list := p.git(tools, dir, args...)
 	for name := range strings.SplitSeq(list, "\x00") {
 		if name != "" {
 			p.force(join(at, name))
@@ -167,18 +189,22 @@ func (p *Project) forceTracked(dir, at string) {
 }
 
 // git returns the output of a git command in a directory, or "" if it fails or git is missing.
-func (p *Project) git(dir string, args ...string) string {
+func (p *Project) git(tools tool.Runner, dir string, args ...string) string {
 	key := [2]string{dir, args[0]}
 	if out, ok := p.gitOutput[key]; ok {
 		return out
 	}
-	ctx, stop := context.WithTimeout(context.Background(), 5*time.Second)
-	defer stop()
-	// The repository may belong to another user, so its configuration must not make git run programs.
-	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor=false", "-C", dir}, args...)...)
-	// A partial clone would fetch missing objects with the configured transport, so no transport is allowed.
-	cmd.Env = append(os.Environ(), "GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL=")
-	out, err := cmd.Output()
+
+	// The repository may belong to another user, so its configuration must not make git run programs. A partial clone
+	// would fetch missing objects with the configured transport, so no transport is allowed.
+	result, err := tools.Run(context.Background(), tool.Command{
+		Program: "git",
+		Args:    append([]string{"-c", "core.fsmonitor=false"}, args...),
+		Dir:     dir,
+		Env:     []string{"GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL="},
+		Timeout: 5 * time.Second,
+	})
+	out := result.Stdout
 	if err != nil {
 		out = nil
 	}

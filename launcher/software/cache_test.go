@@ -1,0 +1,59 @@
+package software
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+)
+
+// Recording the use of an artefact protects it from eviction. It must not change the file's modification
+// time, which a job that is sending the file relies on.
+func TestTouchPreservesModTime(t *testing.T) {
+	c, err := cache.Open(filepath.Join(t.TempDir(), "cache"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	used, unused := c.Join(cache.Files, "used"), c.Join(cache.Files, "unused")
+	old := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	for path, at := range map[string]time.Time{used: old, unused: old.Add(time.Hour)} {
+		if err := errors.Join(os.WriteFile(path, []byte("x"), 0o600), os.Chtimes(path, at, at)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Use(used)
+	if err := c.Prune(1); err != nil || localfs.IsFile(unused) {
+		t.Errorf("prune() = %v, want nil and the unused artefact removed", err)
+	}
+	if info, err := os.Stat(used); err != nil || !info.ModTime().Equal(old) {
+		t.Errorf("the used artefact was removed or modified: %v", err)
+	}
+}
+
+// Opening the cache removes the files of a killed process, but not those of a running one.
+func TestSweep(t *testing.T) {
+	c, err := cache.Open(filepath.Join(t.TempDir(), "cache"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	running, remove, err := c.TempDir(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFiles(t, c.Dir, map[string]string{"files/new-1": "", "sets/new-2/a": "", "files/complete": ""})
+	Sweep(c.Dir)
+	if !localfs.IsDir(running) {
+		t.Error("the directory of a running preparation was removed")
+	}
+	remove()
+	if _, err := cache.Open(c.Dir); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := filepath.Glob(c.Join("*", "*")); len(left) != 1 || filepath.Base(left[0]) != "complete" {
+		t.Errorf("the cache has %v, want only the complete file", left)
+	}
+}

@@ -1,0 +1,232 @@
+package software
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/imageref"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/julia"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/pixi"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/pytool"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/renv"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
+)
+
+// Options describe the command for which [Find] looks for packages.
+type Options = source.Options
+
+// A Site describes a site of the job.
+type Site = source.Site
+
+// None is the value of Options.Choice that sends only the packages of --with.
+const None = source.None
+
+// An Image is a parsed value of --image. The zero value means no image.
+type Image = imageref.Image
+
+// ParseImage parses a value of --image. Relative paths are resolved against dir.
+func ParseImage(dir, text string) (Image, error) { return imageref.Parse(dir, text) }
+
+// CheckWith returns an error if spec is not a valid value of --with.
+func CheckWith(spec string) error { return conda.CheckSpec(spec) }
+
+// CallsProjectTool reports whether a call runs pixi, Poetry or a similar tool, which finds its environment by the
+// project's path.
+func CallsProjectTool(call command.Call) bool {
+	return call.Command(pytool.IsTool) != nil || len(pixi.CallsIn(call.Words)) > 0
+}
+
+// Find returns the layers that a command needs. Unless Options.Updating is set, it downloads nothing, and changes
+// nothing in the project.
+func Find(options Options) (List, error) {
+	if len(options.Command) == 0 {
+		return nil, nil
+	}
+	for _, spec := range options.With {
+		if err := CheckWith(spec); err != nil {
+			return nil, fmt.Errorf("--with: %w", err)
+		}
+	}
+
+	o := &finder{Query: source.NewQuery(options)}
+	if err := o.CheckEnvironment(o.Prefix); err != nil { // a host may use it even without a layer
+		return nil, err
+	}
+	if o.Choice != None {
+		if err := o.findSources(); err != nil {
+			return nil, o.WithDoubt(err)
+		}
+	}
+
+	list, err := o.layers()
+	if err == nil && len(list.ToInstall()) > 0 {
+		_, err = cache.Open(o.Cache) // workers on this machine install into it
+	}
+	return list, err
+}
+
+// A finder asks the ecosystems for the sources of one command.
+type finder struct {
+	*source.Query
+
+	python *python.Finder
+	conda  *condaenv.Finder
+	pixi   *pixi.Finder
+	tools  *pytool.Finder
+
+	others       []source.Source // conda environments besides the project's own
+	interpreters []source.Source // R and Julia; each is a [source.Interpreter]
+}
+
+// findSources finds the project's own environment, and then the sources that are sent in addition.
+func (o *finder) findSources() (err error) {
+	if o.python, err = python.NewFinder(o.Query); err != nil {
+		return err
+	}
+	o.conda = condaenv.NewFinder(o.python)
+	o.pixi = pixi.NewFinder(o.python, o.conda)
+	if o.tools, err = pytool.NewFinder(o.python, o.conda); err != nil {
+		return err
+	}
+
+	own, err := o.findProject()
+	if err != nil {
+		return err
+	}
+	o.Project = o.tools.WithStandIn(own)
+	o.others = o.conda.Others()
+	o.python.WarnAboutOwnExtensions()
+
+	for _, find := range []func(*source.Query) (source.Interpreter, error){renv.Find, julia.Find} {
+		s, err := find(o.Query)
+		if err != nil {
+			return err
+		}
+		if s != nil {
+			o.interpreters = append(o.interpreters, s)
+		}
+	}
+	return nil
+}
+
+// findProject returns the source of the project's own environment, or nil if there is none. A job has at most
+// one such source. The flag --packages decides if it is given. Otherwise the first rule that returns a source
+// wins.
+func (o *finder) findProject() (source.Source, error) {
+	if o.Choice == source.Conda {
+		return o.conda.Requested()
+	}
+	if o.Choice != "" {
+		return o.named(localfs.Absolute(o.Dir, o.Choice))
+	}
+
+	for _, rule := range []func() (source.Source, error){
+		// Tools that the command names, and that find their environment through the project.
+		o.pixi.Called,  // pixi run, which may in turn run any other tool
+		o.tools.Called, // poetry run and the like
+
+		// The environment in which a batch job was submitted.
+		o.submittedEnvironment,
+
+		// Other tools that the command names.
+		o.conda.Called,     // conda run, conda activate
+		o.python.UVCommand, // uv run, uvx
+
+		// The environment that the command would use on this machine.
+		o.pixi.Active,
+		o.conda.Active,
+		o.python.ActiveVirtualEnvironment,
+
+		// The files of the project.
+		o.condaFiles,      // pixi.toml, conda-lock.yml, environment.yml
+		o.pythonFiles,     // uv.lock and other lock files, requirements.txt
+		o.python.Unlisted, // inline metadata, .venv
+	} {
+		if s, err := rule(); s != nil || err != nil {
+			return s, err
+		}
+	}
+
+	o.python.WarnAboutSystemPackages()
+	return nil, nil
+}
+
+// submittedEnvironment is the rule for Options.Prefix.
+func (o *finder) submittedEnvironment() (source.Source, error) {
+	switch {
+	case envdir.IsConda(o.Prefix):
+		return o.conda.Submitted(), nil
+	case o.Prefix == "" || o.python.RunsUVProject():
+		return nil, nil
+	}
+	return o.python.VirtualEnvironment(o.Prefix), nil
+}
+
+// condaFiles is the rule for a project's pixi workspace, conda lock file or environment.yml, in that order. It
+// returns nil if the command would not use their packages. For Python, a lock file of a Python tool takes
+// precedence. So does requirements.txt if this machine has no conda tool.
+func (o *finder) condaFiles() (source.Source, error) {
+	lock := o.Nearest(python.LockFiles...)
+	mayBePython := o.python.IsUsed() || slices.Contains(o.Calls.Programs(), "")
+	if mayBePython && lock != "" || !mayBePython && !o.MayNeedInstallation() {
+		return nil, nil
+	}
+
+	for _, find := range []func() (source.Source, error){o.pixi.Workspace, o.conda.LockFile, o.conda.EnvironmentFile} {
+		s, err := find()
+		if err != nil {
+			return nil, err
+		}
+		if s == nil {
+			continue
+		}
+		if o.Nearest("requirements.txt") != "" && !conda.HasTool() {
+			text := fmt.Sprintf("workers get the packages of requirements.txt, because %s needs conda, mamba, micromamba or pixi on this machine", s.Label())
+			o.Warn(hint.Add(text, "add --packages requirements.txt to hide this warning"))
+			return nil, nil
+		}
+		if lock != "" {
+			name := filepath.Base(lock)
+			o.Remark(hint.Add(fmt.Sprintf("workers get the packages of %s, and not those of %s", s.Label(), name), "to choose those, add --packages "+name))
+		}
+		return s, nil
+	}
+	return nil, nil
+}
+
+// pythonFiles is the rule for a project's list of Python packages.
+func (o *finder) pythonFiles() (source.Source, error) {
+	path := o.python.NearestFile()
+	if path == "" || !o.Calls.NeedPackages() || !o.python.IsUsed() && !o.MayNeedInstallation() {
+		return nil, nil
+	}
+	return o.named(path)
+}
+
+// named returns the source for the file at path, which is recognized by its name.
+func (o *finder) named(path string) (source.Source, error) {
+	if !localfs.IsFile(path) {
+		return nil, fmt.Errorf("--packages %s: the file does not exist", o.Choice)
+	}
+	for _, rule := range []func(string) (source.Source, error){o.pixi.File, o.conda.File, o.tools.LockFile} {
+		if s, err := rule(path); s != nil || err != nil {
+			return s, err
+		}
+	}
+
+	base := filepath.Base(path)
+	if s := o.python.File(path); s != nil || renv.IsLock(base) || julia.ProjectFile.MatchString(base) {
+		return s, nil // R and Julia are found later
+	}
+	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
+		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, pixi.toml, environment.yml, conda-lock.yml, renv.lock or Project.toml (see zorilla help packages)")
+}

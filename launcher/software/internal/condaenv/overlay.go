@@ -1,0 +1,382 @@
+package condaenv
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// addPip adds the Python packages that pip installed into the environment, or into its virtual environment.
+// It returns the changes that those packages do not explain.
+func (s *Source) addPip(w *conda.Preparer, changes []Change) ([]Change, error) {
+	venv := new(pydist.Env)
+	if s.venv != "" {
+		var err error
+		if venv, err = pydist.Open(s.venv); err != nil {
+			return nil, err
+		}
+	}
+	infos := make(map[string]bool)
+	files := make(map[string]bool)
+	for _, c := range changes {
+		dir, name := path.Split(c.Path)
+		if c.Removed || name != "RECORD" || !strings.HasSuffix(dir, ".dist-info/") || path.Base(path.Dir(path.Clean(dir))) != "site-packages" {
+			continue
+		}
+		// With a virtual environment, the pip packages below it are sent as files, unless it overrides them.
+		dist, _, _ := strings.Cut(path.Base(dir), "-")
+		if s.venv != "" && venv.Named(pydist.Normalize(dist)) == nil {
+			continue
+		}
+		record, err := localfs.ReadText(filepath.Join(s.prefix, c.Path))
+		if err != nil {
+			return nil, err
+		}
+		rows, err := csv.NewReader(bytes.NewReader(record)).ReadAll()
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", c.Path, err)
+		}
+		infos[filepath.Join(s.prefix, dir)] = true
+		for _, row := range rows {
+			files[path.Join(dir, "..", row[0])] = true
+		}
+	}
+	changes = slices.DeleteFunc(changes, func(c Change) bool { return files[c.Path] })
+	if s.venv != "" {
+		return changes, s.o.python.Preparer(w).AddInstalled(s.venv, func(string) bool { return true }, conda.Prefix)
+	}
+	return changes, s.o.python.Preparer(w).AddInstalled(s.prefix, func(info string) bool { return infos[info] }, conda.Prefix)
+}
+
+// applyChanges is the script that applies the changed files to the environment $1 on a host. It first removes
+// the old files, because they may be hard links into a cache. It then replaces the marker $2 with the prefix.
+const applyChanges = `set -e
+files=$PWD
+mkdir -p "$1"
+cd "$1"
+xargs -0 rm -f -- <"$files/changes.old"
+cp -RP "$files/changes/." .
+while IFS= read -r name; do
+	sed "s|$2|$1|g" "$name" >"$files/changes.new"
+	cat "$files/changes.new" >"$name"
+done <"$files/changes.marked"`
+
+// prefixMarker stands for the environment's directory in the text files that are sent.
+const prefixMarker = "/zorilla-conda-prefix"
+
+// variablesScript is the activation script that sets the configured variables on a host. Its name sorts before
+// the other scripts, which may use the variables.
+const variablesScript = ActivateDir + "/000-variables.sh"
+
+// maxRewrittenFile is the size in bytes above which a changed file is sent without replacing the environment's
+// directory in it.
+const maxRewrittenFile = 256 << 20
+
+// An overlay collects the files that hosts write over the installed packages of an environment.
+type overlay struct {
+	*Source
+	w   *conda.Preparer
+	dir string // holds the files
+
+	prefixInText *regexp.Regexp // matches the environment's directory, and captures the next character
+
+	old    []string // the files to remove first
+	marked []string // the files that contain prefixMarker
+
+	unfit   []string // the files that are left out because they do not work on the platform
+	private []string // the files that are left out because they may hold credentials
+	outside []string // the files that refer to a path which hosts do not have
+}
+
+// addChanges adds the files that were changed in the environment, and its configured variables. The hosts
+// install the packages in list.
+func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []Change) error {
+	v := &overlay{Source: s, w: w, dir: filepath.Join(w.Dir, "changes")}
+	v.prefixInText = regexp.MustCompile(regexp.QuoteMeta(s.prefix) + `([^\w.-]|$)`)
+	if err := os.Mkdir(v.dir, 0o700); err != nil {
+		return err
+	}
+	for _, c := range changes {
+		sameVersion := func(p conda.Package) bool { return p.Name == c.Owner.Name && p.Version == c.Owner.Version }
+		switch {
+		case w.Ctx.Err() != nil:
+			return w.Ctx.Err()
+		case path.Dir(c.Path) == VariablesDir: // addVariables sends the variables without the secrets
+		case c.Removed:
+			if slices.ContainsFunc(list, func(p conda.Package) bool { return p.Name == c.Owner.Name && p.SHA256 == c.Owner.SHA256 }) {
+				v.old = append(v.old, c.Path)
+			}
+		case c.Owner != nil && !slices.ContainsFunc(list, sameVersion):
+			v.unfit = append(v.unfit, c.Path)
+		default:
+			if err := v.add(c.Path); err != nil {
+				return fmt.Errorf("copy a changed file: %w", err)
+			}
+		}
+	}
+	if err := v.addVariables(); err != nil {
+		return err
+	}
+	v.warn()
+	if len(v.old) == 0 {
+		return nil
+	}
+	w.Report(fmt.Sprintf("including %d %s that changed after the installation", len(v.old), format.Plural(len(v.old), "file")))
+	w.Add(v.dir, "changes")
+	w.AddSteps(install.Step{Argv: []string{"sh", "-c", applyChanges, "sh", conda.Prefix, prefixMarker}})
+	if err := w.Write("changes.old", []byte(strings.Join(v.old, "\x00"))); err != nil {
+		return err
+	}
+	return w.Write("changes.marked", []byte(strings.Join(append(v.marked, ""), "\n")))
+}
+
+// add copies one file or symbolic link of the environment.
+func (v *overlay) add(name string) error {
+	file := filepath.Join(v.prefix, name)
+	info, err := os.Lstat(file)
+	switch {
+	case err != nil:
+		return err
+	case info.Mode()&fs.ModeSymlink != 0:
+		return v.addLink(name)
+	case !info.Mode().IsRegular():
+		return nil
+	case project.IsWithheld(filepath.Dir(file), fs.FileInfoToDirEntry(info)), hasLogin(file):
+		v.private = append(v.private, name)
+		return nil
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	switch {
+	case !RunsOn(f, conda.Subdir(v.w.Host), v.w.Host.Minor):
+		v.unfit = append(v.unfit, name)
+		return nil
+	case info.Size() > maxRewrittenFile:
+		return v.copy(name, info)
+	}
+	data, err := io.ReadAll(f)
+	if err != nil {
+		return err
+	}
+	if bytes.Contains(data, []byte{0}) {
+		if !bytes.Contains(data, []byte(v.prefix)) {
+			return v.copy(name, info)
+		}
+		if Relocate(data, v.prefix, name) {
+			v.outside = append(v.outside, name)
+		}
+		return v.write(name, data, info.Mode())
+	}
+	if path.Base(path.Dir(name)) == "activate.d" {
+		data = []byte(ExportLine.ReplaceAllStringFunc(string(data), v.filterExport))
+	}
+	return v.writeText(name, data, info.Mode())
+}
+
+var (
+	settingsName = lazyregexp.New(`^\.?(npm|yarn|conda|mamba|net)rc(\.ya?ml)?$|^pip\.(conf|ini)$`)
+	loginSetting = lazyregexp.New(`(?i)_auth|authToken|password|://[^/\s]+@|://\S+/t/`)
+)
+
+// hasLogin reports whether a file has the settings of a package manager, and contains a password or token.
+func hasLogin(file string) bool {
+	if !settingsName.MatchString(filepath.Base(file)) {
+		return false
+	}
+	text, err := localfs.ReadText(file)
+	return err != nil || loginSetting.Match(text)
+}
+
+// addLink copies a symbolic link, unless it leaves the environment.
+func (v *overlay) addLink(name string) error {
+	file := filepath.Join(v.prefix, name)
+	target, err := os.Readlink(file)
+	if err != nil {
+		return err
+	}
+	target = localfs.Absolute(filepath.Dir(file), target)
+	if !strings.HasPrefix(target, v.prefix+string(filepath.Separator)) {
+		v.outside = append(v.outside, name)
+		return nil
+	}
+	if target, err = filepath.Rel(filepath.Dir(file), target); err != nil {
+		return err
+	}
+	link, err := v.create(name)
+	if err != nil {
+		return err
+	}
+	return os.Symlink(target, link)
+}
+
+// create records a file, creates its directory, and returns its path.
+func (v *overlay) create(name string) (string, error) {
+	v.old = append(v.old, name)
+	file := filepath.Join(v.dir, name)
+	return file, os.MkdirAll(filepath.Dir(file), 0o700)
+}
+
+// write adds a file with the given content.
+func (v *overlay) write(name string, data []byte, mode fs.FileMode) error {
+	file, err := v.create(name)
+	v.w.Later(source.Size{Bytes: int64(len(data))}, func() error { return os.WriteFile(file, data, mode.Perm()|0o600) })
+	return err
+}
+
+// copy adds a file of the environment as it is.
+func (v *overlay) copy(name string, info fs.FileInfo) error {
+	file, err := v.create(name)
+	v.w.Later(source.Size{Bytes: info.Size()}, func() error {
+		from, err := os.Open(filepath.Join(v.prefix, name))
+		if err != nil {
+			return err
+		}
+		defer from.Close()
+
+		to, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, info.Mode().Perm()|0o600)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(to, from)
+		return errors.Join(err, to.Close())
+	})
+	return err
+}
+
+// absoluteLine matches a line that is an absolute path.
+var absoluteLine = lazyregexp.New(`(?m)^/.*`)
+
+// writeText is like write, but hosts replace the environment's directory in the text with their own.
+func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
+	marked := v.prefixInText.ReplaceAll(text, []byte(prefixMarker+"$1"))
+	if !bytes.Equal(marked, text) {
+		v.marked = append(v.marked, name)
+	}
+	isOutside := func(line string) bool { return !strings.HasPrefix(line, prefixMarker) }
+	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
+		v.outside = append(v.outside, name)
+	}
+	return v.write(name, marked, mode)
+}
+
+// ExportLine matches a line of a shell script that assigns a variable, and captures the name and the value.
+var ExportLine = lazyregexp.New(`(?m)^[ \t]*(?:export[ \t]+|declare[ \t]+-x[ \t]+)?(\w+)=["']?(.*)`)
+
+// allVariables yields the names and values of the variables that are configured for the environment, or that its
+// activation scripts assign. It ignores unreadable files, which prepare reports.
+func (s *Source) allVariables(yield func(name, value string) bool) {
+	configured, _ := Variables(s.prefix)
+	for name, value := range configured {
+		if !yield(name, value) {
+			return
+		}
+	}
+	scripts, _ := filepath.Glob(filepath.Join(s.prefix, ActivateDir, "*.sh"))
+	for _, script := range scripts {
+		text, _ := localfs.ReadText(script)
+		for _, m := range ExportLine.FindAllStringSubmatch(string(text), -1) {
+			if !yield(m[1], m[2]) {
+				return
+			}
+		}
+	}
+}
+
+// Variables implements [source.Setter]. It returns the names of the environment's variables that are not secret.
+func (s *Source) Variables() (names []string) {
+	for name, value := range s.allVariables {
+		if !jobscript.IsSecret(name, value) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// overriddenVariables returns the sorted names of the environment's variables that the user sets with --env.
+func (s *Source) overriddenVariables() (names []string) {
+	for name := range s.allVariables {
+		if slices.Contains(s.o.Variables, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// filterExport returns a line that exportLine matches, or a command without effect if the variable is not sent.
+func (v *overlay) filterExport(line string) string {
+	m := ExportLine.FindStringSubmatch(line)
+	if v.sends(m[1], m[2]) {
+		return line
+	}
+	return ":"
+}
+
+// sends reports whether hosts get a variable that the environment sets. It warns about a secret.
+func (v *overlay) sends(name, value string) bool {
+	if !jobscript.IsSecret(name, value) {
+		return true
+	}
+	if !slices.Contains(v.o.Variables, name) {
+		v.w.Warn(v.secretWarning(name))
+	}
+	return false
+}
+
+// addVariables adds variablesScript, if the environment has configured variables.
+func (v *overlay) addVariables() error {
+	variables, err := Variables(v.prefix)
+	if err != nil {
+		return err
+	}
+	var script []byte
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		if !slices.Contains(v.o.Variables, name) && v.sends(name, variables[name]) {
+			script = fmt.Appendf(script, "export %s\n", shellquote.Word(name+"="+variables[name]))
+		}
+	}
+	if script == nil {
+		return nil
+	}
+	return v.writeText(variablesScript, script, 0o600)
+}
+
+// warn reports the files that hosts do not get as they are here.
+func (v *overlay) warn() {
+	if len(v.unfit) > 0 {
+		text := fmt.Sprintf("%s: files that were not installed by conda or pip are left out, because they do not fit %v: %s", v.name, v.w.Host, format.SomeOf(v.unfit))
+		v.w.Warn(hint.Add(text, "install the software as a package, with conda install NAME"))
+	}
+	if len(v.private) > 0 {
+		text := fmt.Sprintf("%s: changed files are left out, because they may contain credentials: %s", v.name, format.SomeOf(v.private))
+		v.w.Warn(hint.Add(text, "if the command needs a secret, pass it with --env NAME"))
+	}
+	if len(v.outside) > 0 {
+		v.w.Warn(fmt.Sprintf("%s: these files refer to paths that exist only on this machine: %s", v.name, format.SomeOf(v.outside)))
+	}
+}

@@ -1,0 +1,312 @@
+// Package python implements the sources of Python packages: virtual environments, uv's projects, lock files, lists of
+// requirements, and scripts with inline metadata. It resolves no versions itself, but runs uv. Hosts get wheels, and
+// install them offline with uv.
+package python
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+)
+
+// A Finder finds the Python packages of one command. Its exported methods that return a source are rules, which
+// return nil if they do not apply.
+type Finder struct {
+	*source.Query
+	uv     uvRun
+	uvPath string       // the uv that checked the project; may be empty
+	system *interpreter // cache of [Finder.systemPython]
+}
+
+// NewFinder returns the finder for a query. It returns an error if the command runs uv in several projects.
+func NewFinder(q *source.Query) (o *Finder, err error) {
+	o = &Finder{Query: q}
+	o.uv, err = o.readUV()
+	return o, err
+}
+
+// File is the rule for a lock file or list of requirements, which is recognized by its name.
+func (o *Finder) File(path string) source.Source {
+	switch base := filepath.Base(path); {
+	case base == "uv.lock":
+		return &packageSource{o: o, kind: uvLock, path: path}
+	case base == "pylock.toml" || strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml"):
+		return &packageSource{o: o, kind: standardLock, path: path}
+	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
+		return &packageSource{o: o, kind: requirements, path: path}
+	}
+	return nil
+}
+
+// Unlisted is the rule for a project without a list of packages: a script's inline metadata, or else the project's
+// .venv, or else the flags of uv.
+func (o *Finder) Unlisted() (source.Source, error) {
+	script, env := o.Script(), o.ProjectEnvironment()
+	switch {
+	case !o.Calls.NeedPackages():
+		return nil, nil
+	case script != "":
+		return &packageSource{o: o, kind: scriptList, path: script}, nil
+	case env != "":
+		return o.VirtualEnvironment(env), nil
+	case o.uv.Is:
+		return &packageSource{o: o, kind: commandLine}, nil
+	}
+	return nil, nil
+}
+
+// RunsUVProject reports whether the command has "uv run" in a project, which ignores an active virtual environment.
+func (o *Finder) RunsUVProject() bool { return o.uv.Is && !o.uv.Tool && o.uvProjectDir() != "" }
+
+// IsUsed reports whether the command is known to run Python, or a program of a virtual environment.
+func (o *Finder) IsUsed() bool {
+	if source.Python.IsUsedBy(o.Calls) || len(o.namedEnvironments()) > 0 {
+		return true
+	}
+
+	env := cmp.Or(o.ActiveEnvironment(), o.ProjectEnvironment())
+	isInEnvironment := func(program string) bool { return localfs.IsFile(filepath.Join(binOf(env), program)) }
+	return env != "" && slices.ContainsFunc(source.StartedPrograms(o.Calls), isInEnvironment)
+}
+
+// UVCommand is the rule for a command that calls "uv run" or uvx.
+func (o *Finder) UVCommand() (source.Source, error) {
+	script := o.Script()
+	switch {
+	case !o.uv.Is:
+		return nil, nil
+	case !o.uv.Tool && script != "":
+		return &packageSource{o: o, kind: scriptList, path: script}, nil
+	case o.uv.Tool && !source.Python.HasWord(o.Command[0]):
+		return nil, nil // a shell may run other programs too
+	case o.uv.Tool:
+		return &packageSource{o: o, kind: commandLine}, nil
+	}
+	if project := o.uvProjectDir(); project != "" {
+		return o.uvProject(project)
+	}
+	if dir := cmp.Or(o.ActiveEnvironment(), o.ProjectEnvironment()); dir != "" && !o.uv.has("--isolated") {
+		return o.VirtualEnvironment(dir), nil
+	}
+	if o.uv.NoProject && source.Python.HasWord(o.Command[0]) {
+		return &packageSource{o: o, kind: commandLine}, nil
+	}
+	return nil, nil
+}
+
+// ActiveVirtualEnvironment is the rule for a command that would use a virtual environment on this machine.
+func (o *Finder) ActiveVirtualEnvironment() (source.Source, error) {
+	dir := o.ActiveEnvironment()
+	if dir == "" || !o.Calls.NeedPackages() {
+		return nil, nil
+	}
+	o.warnAboutNamedEnvironments()
+	return o.VirtualEnvironment(dir), nil
+}
+
+// LockFiles are the names of the lock files of Python tools, in the order of preference.
+var LockFiles = []string{"uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock"}
+
+// NearestFile returns the path of the project's Python lock file or requirements.txt, or "".
+func (o *Finder) NearestFile() string {
+	return o.Nearest(slices.Concat(LockFiles, []string{"requirements.txt"})...)
+}
+
+// isVirtualEnvironment reports whether dir is a virtual environment.
+func isVirtualEnvironment(dir string) bool {
+	return dir != "" && localfs.IsFile(filepath.Join(dir, "pyvenv.cfg"))
+}
+
+// binOf returns the directory with the programs of a virtual environment on this machine.
+func binOf(dir string) string {
+	if runtime.GOOS == "windows" {
+		return filepath.Join(dir, "Scripts")
+	}
+	return filepath.Join(dir, "bin")
+}
+
+// ProjectEnvironment returns the project's .venv, or "" if there is none.
+func (o *Finder) ProjectEnvironment() string {
+	if cfg := o.Nearest(filepath.Join(".venv", "pyvenv.cfg")); cfg != "" {
+		return filepath.Dir(cfg)
+	}
+	return ""
+}
+
+// ActiveEnvironment returns the virtual environment that the command would use on this machine, or "" if it
+// would use none. An environment that the command names comes before the one on the PATH.
+func (o *Finder) ActiveEnvironment() string {
+	if named := o.namedEnvironments(); len(named) > 0 {
+		return named[0].dir
+	}
+	program, typed := o.pythonInterpreter()
+	dir := filepath.Dir(filepath.Dir(program))
+	switch active := o.Getenv("VIRTUAL_ENV"); {
+	case program != "" && isVirtualEnvironment(dir):
+		return dir
+	case typed, program != "" && localfs.IsDir(filepath.Join(dir, "conda-meta")):
+		return ""
+	case isVirtualEnvironment(active): // pyenv-virtualenv puts only its shims on the PATH
+		return active
+	}
+	return ""
+}
+
+var interpreterName = lazyregexp.New(`^python[0-9.]*(\.exe)?$`)
+
+// pythonInterpreter returns the path of the Python interpreter that the command would start on this machine, or ""
+// if there is none. The result typed is set if the command line has that path, and nothing searches the PATH.
+func (o *Finder) pythonInterpreter() (path string, typed bool) {
+	var names []string
+	for _, program := range o.TypedPrograms() {
+		switch base := filepath.Base(program); {
+		case !interpreterName.MatchString(base):
+		case base == program:
+			names = append(names, program)
+		case path == "" && localfs.IsFile(o.ProgramPath(program)):
+			path = o.ProgramPath(program)
+		}
+	}
+	if path != "" && len(names) == 0 {
+		return path, true
+	}
+
+	names = append(names, slices.DeleteFunc(o.Calls.Programs(), func(name string) bool { return !interpreterName.MatchString(name) })...)
+	for _, name := range append(names, "python3", "python") {
+		if path := o.ProgramPath(name); path != "" {
+			return path, false
+		}
+	}
+	return "", false
+}
+
+// A namedEnvironment is a virtual environment whose path occurs in a command or its scripts.
+type namedEnvironment struct {
+	dir      string
+	typed    string // the path as it is written
+	inScript bool   // a script has the path, so it is not rewritten for the workers
+}
+
+var (
+	// createsEnvironment matches a command that creates a virtual environment.
+	createsEnvironment = lazyregexp.New(`-m +venv\s|\bvirtualenv\s|\buv +venv\b`)
+	// inBin matches the end of the path of a program in a virtual environment.
+	inBin = lazyregexp.New(`[/\\](bin|Scripts)([/\\][^/\\]*)?$`)
+)
+
+// namedEnvironments returns the virtual environments that the command or its scripts activate or run programs
+// from. It returns none for a script that creates its own environment.
+func (o *Finder) namedEnvironments() (list []namedEnvironment) {
+	add := func(call command.Call, word string) {
+		typed := inBin.ReplaceAllString(word, "")
+		if typed == word {
+			return
+		}
+		cfg := call.File(typed + "/pyvenv.cfg")
+		if cfg == "" {
+			return
+		}
+
+		dir := filepath.Dir(cfg)
+		i := slices.IndexFunc(list, func(e namedEnvironment) bool { return e.dir == dir })
+		if i < 0 {
+			i = len(list)
+			list = append(list, namedEnvironment{dir: dir, typed: typed})
+		}
+		list[i].inScript = list[i].inScript || call.Script != ""
+	}
+
+	add(o.Calls[0], o.Typed)
+	for _, call := range o.Calls {
+		for _, word := range slices.Concat(call.Assigned, call.Words) {
+			if path, ok := strings.CutPrefix(word, "PATH="); ok {
+				word, _, _ = strings.Cut(path, ":")
+			}
+			add(call, word)
+		}
+	}
+	if len(list) > 0 && createsEnvironment.MatchString(o.Calls.Text()) {
+		return nil
+	}
+	return list
+}
+
+// exportLine matches an exported variable in a shell script, and captures its name.
+var exportLine = lazyregexp.New(`(?m)^\s*export +(\w+)`)
+
+// standardVariables matches the variables that an unchanged activate script exports.
+var standardVariables = lazyregexp.New(`^(VIRTUAL_ENV\w*|PATH|PS1|SCRIPT_PATH|PYTHONHOME|TCL_LIBRARY|TK_LIBRARY|PKG_CONFIG_PATH)$`)
+
+// warnAboutNamedEnvironments warns about the uses of virtual environments that work only on this machine.
+func (o *Finder) warnAboutNamedEnvironments() {
+	named := o.namedEnvironments()
+	if len(named) == 0 || !o.HasOtherMachines() {
+		return
+	}
+	first := named[0]
+	for _, other := range named[1:] {
+		text := fmt.Sprintf("the command uses the virtual environments %s and %s, but only the first is sent", first.typed, other.typed)
+		o.Warn(hint.Add(text, "use one zorilla run for each environment"))
+	}
+	_, inProject := o.InCopy(first.dir)
+	relative := !filepath.IsAbs(first.typed) && !strings.HasPrefix(first.typed, "~")
+	if !(inProject && relative) && first.inScript {
+		text := fmt.Sprintf("a script names %s, but other machines get that virtual environment at another path", first.typed)
+		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run source %s before zorilla", filepath.Join(binOf(first.dir), "activate"))))
+	}
+	if !strings.Contains(o.Calls.Text(), "bin/activate") {
+		return
+	}
+	script := o.ReadScript(filepath.Join(binOf(first.dir), "activate")) // a missing script exports nothing
+	for _, m := range exportLine.FindAllStringSubmatch(script, -1) {
+		if !standardVariables.MatchString(m[1]) && o.Getenv(m[1]) == "" {
+			text := fmt.Sprintf("%s/bin/activate was changed to set %s, but other machines get the standard script", first.typed, m[1])
+			o.Warn(hint.Add(text, fmt.Sprintf("add --env %s=VALUE", m[1])))
+		}
+	}
+}
+
+// Script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""
+// otherwise.
+func (o *Finder) Script() string {
+	words := o.Command
+	if o.uv.Is { // only a script that uv runs directly counts: "uv run python x.py" ignores the inline dependencies
+		words = []string{o.uv.Program}
+	}
+	for _, word := range words {
+		if !strings.HasSuffix(word, ".py") && !o.uv.Is {
+			continue
+		}
+		if !filepath.IsAbs(word) {
+			word = filepath.Join(o.Dir, word)
+		}
+		if text, err := o.ReadText(word); err == nil && inlineMetadata(text) != "" {
+			return word
+		}
+		break
+	}
+	return ""
+}
+
+// inlineMetadata returns the inline metadata (PEP 723) of a script, or "" if the script lists no dependencies.
+func inlineMetadata(script []byte) string {
+	text := "\n" + strings.ReplaceAll(string(script), "\r\n", "\n") + "\n"
+	_, rest, ok := strings.Cut(text, "\n# /// script\n")
+	if !ok {
+		return ""
+	}
+	list, _, ok := strings.Cut("\n"+rest, "\n# ///\n")
+	if !ok || !strings.Contains(list, "dependencies") {
+		return ""
+	}
+	return list
+}

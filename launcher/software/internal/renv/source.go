@@ -1,0 +1,329 @@
+package renv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
+	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+)
+
+// A Source is a project with a renv.lock. Hosts get R and the packages from conda.
+type Source struct {
+	o       *source.Query
+	project *Project
+	r       string   // the version of R on this machine; empty if there is no R
+	added   []string // conda specs from --with, which take precedence over the project's versions
+}
+
+func IsLock(name string) bool { return name == LockName }
+
+// Find returns the renv project of a command that may run R, or nil.
+func Find(o *source.Query) (source.Interpreter, error) {
+	calls := o.InvocationsOf(source.R)
+	chosen := o.Chosen(IsLock)
+	lock := chosen
+	for _, call := range calls {
+		lock = cmp.Or(lock, o.NearestTo(call.Dir, LockName))
+	}
+	lock = cmp.Or(lock, o.Nearest(LockName))
+	switch {
+	case lock == "":
+		warnOfSiteR(o, calls)
+		return nil, nil
+	case chosen == "" && len(calls) == 0 && !source.R.IsUsedBy(o.Calls) && !o.MayNeedInstallation():
+		return nil, nil
+	}
+	program := "Rscript"
+	if len(calls) > 0 {
+		program = calls[0].Program
+	}
+	path, prefix := o.LookPath(program)
+	if path == "" && chosen == "" && len(calls) == 0 {
+		return nil, nil // the command cannot run R on this machine either
+	}
+	for _, name := range []string{LockName, ".Rprofile", ".Renviron"} {
+		if err := o.CheckLink(filepath.Join(filepath.Dir(lock), name)); err != nil {
+			return nil, err
+		}
+	}
+
+	s := &Source{o: o, r: versionOfR(o, path)}
+	var err error
+	if s.project, err = Open(filepath.Dir(lock), s.r, o.Getenv); err != nil {
+		return nil, err
+	}
+	if prefix != "" && chosen == "" && !s.project.Activated() {
+		return nil, nil // R uses the packages of its conda environment
+	}
+	if s.project.Activated() {
+		o.Required = append(o.Required, filepath.Join(s.project.Dir, ".Rprofile"), filepath.Join(s.project.Dir, "renv", "activate.R"))
+	}
+	return s, nil
+}
+
+// warnOfSiteR warns if R code loads packages, and workers will get them from the site's own R.
+func warnOfSiteR(o *source.Query, calls []source.Invocation) {
+	ownR := func(site source.Site) bool {
+		isR := func(spec string) bool { return IsCondaName(conda.NameOf(spec)) }
+		return !site.Local && !slices.ContainsFunc(slices.Concat(o.With, site.With), isR)
+	}
+	if len(calls) == 0 || o.HasCondaProject() || !slices.ContainsFunc(o.Sites, ownR) {
+		return
+	}
+	code := ""
+	for _, call := range calls {
+		code += o.Code(call, ".R")
+	}
+	names := Loaded(code)
+	if len(names) == 0 {
+		return
+	}
+	text := fmt.Sprintf("there is no renv.lock, so workers at other sites use the site's own R and its version of %s", strings.Join(names, ", "))
+	o.Warn(hint.Add(text, "to send your versions, run renv::init() in R; for the newest ones, add --with r-"+strings.ToLower(strings.Join(names, " --with r-"))))
+}
+
+var versionInR = lazyregexp.New(`version (\d+\.\d+\.\d+)`)
+
+// versionOfR returns the version of the program R or Rscript at path, or "" if it reports none.
+func versionOfR(o *source.Query, path string) string {
+	out, _ := o.Tools.ForUser().Run(context.Background(), tool.Command{Program: path, Args: []string{"--version"}, Dir: o.Dir, Timeout: time.Minute})
+	if m := versionInR.FindSubmatch(append(out.Stdout, out.Stderr...)); m != nil { // old versions print to standard error
+		return string(m[1])
+	}
+	return ""
+}
+
+func (s *Source) Label() string { return source.LabelWith(LockName, s.added) }
+
+func (s *Source) Programs() source.Programs { return source.AnyProgram }
+
+func (s *Source) Claims(name string) bool { return IsCondaName(name) }
+
+// Extended implements [source.Extensible].
+func (s *Source) Extended(specs []string) source.Source {
+	c := *s
+	c.added = specs
+	return &c
+}
+
+// Installed implements [source.Installed]. In a worker's copy of the project, renv starts as usual and finds
+// the library of the original project.
+func (s *Source) Installed() (*source.Installation, error) {
+	p := s.project
+	if p.Library == "" {
+		if s.r == "" || p.Activated() {
+			return nil, nil
+		}
+		return &source.Installation{}, nil // R uses the user's own library
+	}
+	in := &source.Installation{Dirs: []string{p.Library}, Untrusted: s.o.Untrusted.IsSet()} // the library has links to renv's cache
+	if rel, ok := s.o.InProject(p.LibraryRoot); ok {
+		in.Links = []wire.Link{{Path: rel, Target: p.LibraryRoot}}
+	} else {
+		in.Env = []string{"RENV_PATHS_LIBRARY=" + p.LibraryRoot}
+	}
+	return in, nil
+}
+
+// Identify implements [source.Source].
+func (s *Source) Identify(w io.Writer) error {
+	fmt.Fprintf(w, "%q %q %q %v\n", s.project.R, s.r, s.added, s.project.Activated())
+	conda.IdentifySettings(s.o, w)
+	for _, p := range s.project.Packages {
+		fmt.Fprintln(w, p)
+		if p.Dir == "" {
+			continue
+		}
+		info, err := os.Stat(filepath.Join(p.Dir, "DESCRIPTION")) // each installation writes this file
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(w, info.ModTime().UnixNano())
+	}
+	return nil
+}
+
+// Plan implements [source.Source].
+func (s *Source) Plan(p *source.Plan) error {
+	w := conda.NewPreparer(p)
+	project := s.withoutAdded()
+	list, err := s.solve(w, project)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list, func(p conda.Package) bool { return buildOf(p).Downloads() })
+	copies, differences := project.Compare(buildsOf(list))
+	s.warnOfR(w, conda.VersionIn(list, Base))
+	s.warnOfLock(w)
+	warnOfDifferences(w, differences)
+
+	if err := w.Install(list, conda.Prefix); err != nil {
+		return err
+	}
+	w.Activate(conda.Prefix)
+	for _, p := range copies {
+		w.Add(p.Dir, "library/"+p.Name)
+	}
+	if len(copies) > 0 {
+		// A copy replaces the version that another conda package depends on.
+		const replace = `for dir in library/*; do [ ! -e "$0/$dir" ] || mv "$0/$dir" "$1"; mv "$dir" "$0/$dir"; done`
+		w.AddSteps(install.Step{Argv: []string{"sh", "-ec", replace, conda.Prefix + "/lib/R", install.Temp}})
+	}
+	w.Recipe.Env = append(w.Recipe.Env,
+		"R_LIBS=",
+		// R reads these files from the home directory at the site, unless they are named explicitly.
+		"R_ENVIRON_USER=.Renviron",
+		"R_PROFILE_USER=.Rprofile",
+		// Make renv/activate.R do nothing. Old versions of renv know only the second variable.
+		"RENV_CONFIG_AUTOLOADER_ENABLED=FALSE",
+		"RENV_ACTIVATE_PROJECT=FALSE",
+		"RENV_CONFIG_USER_PROFILE=FALSE",
+		// Keep the packages visible and the home directory clean if the program calls renv itself.
+		"RENV_CONFIG_SANDBOX_ENABLED=FALSE",
+		"RENV_PATHS_ROOT="+install.Cache+"/renv",
+		"RENV_PATHS_LIBRARY="+install.Cache+"/renv/library",
+	)
+	return nil
+}
+
+// adds reports whether --with names the conda package.
+func (s *Source) adds(name string) bool {
+	return slices.ContainsFunc(s.added, func(spec string) bool { return conda.NameOf(spec) == name })
+}
+
+// withoutAdded returns the project without the packages that --with replaces.
+func (s *Source) withoutAdded() *Project {
+	p := *s.project
+	p.Packages = slices.DeleteFunc(slices.Clone(p.Packages), func(pkg Package) bool { return s.adds(pkg.CondaName()) })
+	return &p
+}
+
+// solve returns the conda packages for a project. It searches the channels once, and runs the solver once,
+// or twice if the project's versions conflict in conda.
+func (s *Source) solve(w *conda.Preparer, project *Project) ([]conda.Package, error) {
+	names := []string{Base}
+	var channels []string
+	for _, p := range project.Packages {
+		names = append(names, p.CondaName())
+		if p.Bioconductor {
+			channels = []string{"conda-forge", "bioconda"}
+		}
+	}
+	found, err := w.Search(names, channels)
+	if err != nil && channels != nil && w.Ctx.Err() == nil {
+		w.Warn("the packages of Bioconductor are not available, because the search in the channel bioconda failed: " + err.Error())
+		channels = nil
+		found, err = w.Search(names, channels)
+	}
+	if err != nil {
+		return nil, err
+	}
+	available := buildsOf(found)
+	specs := s.added
+	r := ""
+	if !s.adds(Base) {
+		r = SelectR(cmp.Or(project.R, s.r), available)
+		specs = append(slices.Clip(specs), strings.TrimSuffix(Base+"="+r, "="))
+	} else if r, err = solvedR(w, conda.Request{Specs: specs, Channels: channels}); err != nil {
+		return nil, err
+	}
+	selection := project.Select(r, available)
+	list, err := w.Solve(conda.Request{Specs: slices.Concat(specs, selection.Exact), Channels: channels})
+	if err != nil && w.Ctx.Err() == nil && !slices.Equal(selection.Exact, selection.Relaxed) {
+		return w.Solve(conda.Request{Specs: slices.Concat(specs, selection.Relaxed), Channels: channels})
+	}
+	return list, err
+}
+
+// solvedR returns the version of R in the solution of a request.
+func solvedR(w *conda.Preparer, r conda.Request) (string, error) {
+	list, err := w.Solve(r)
+	if err != nil {
+		return "", err
+	}
+	if version := conda.VersionIn(list, Base); version != "" {
+		return version, nil
+	}
+	return "", errors.New("the conda packages do not include R")
+}
+
+func buildOf(p conda.Package) Build {
+	return Build{Name: p.Name, Version: p.Version, Depends: p.Depends}
+}
+
+func buildsOf(list []conda.Package) (builds []Build) {
+	for _, p := range list {
+		builds = append(builds, buildOf(p))
+	}
+	return builds
+}
+
+// warnOfR warns if the workers' version r of R is not that of the lock file or of this machine.
+func (s *Source) warnOfR(w *conda.Preparer, r string) {
+	switch locked := s.project.R; {
+	case locked != "" && r != locked && !s.adds(Base):
+		w.Warn(hint.Add(fmt.Sprintf("renv.lock has R %s, which conda lacks, so workers get R %s", locked, r), "to choose another version, add --with r-base=VERSION"))
+	case s.r != "" && r != s.r:
+		w.Warn(hint.Add(fmt.Sprintf("this machine has R %s, but workers get R %s", s.r, r), "add --with r-base="+s.r))
+	}
+}
+
+// warnOfLock warns if R on this machine does not use the versions in the lock file.
+func (s *Source) warnOfLock(w *conda.Preparer) {
+	if s.r != "" && len(s.project.Packages) > 0 && !s.project.Activated() {
+		w.Warn(hint.Add("workers get the packages of renv.lock, but R on this machine may use other versions, because .Rprofile does not activate renv", "run renv::activate() in R"))
+	}
+	var stale []string
+	for _, p := range s.project.Packages {
+		if p.Locked != "" && p.Locked != p.Version {
+			stale = append(stale, fmt.Sprintf("%s %s instead of %s", p.Name, p.Version, p.Locked))
+		}
+	}
+	if len(stale) > 0 {
+		w.Warn(hint.Add("the project's library differs from renv.lock, and its versions are used: "+strings.Join(stale, ", "), "run renv::snapshot() or renv::restore() in R"))
+	}
+}
+
+// warnOfDifferences lists the R packages that workers lack, or get in another version.
+func warnOfDifferences(w *conda.Preparer, differences []Difference) {
+	var missing, other []string
+	advice := "to use the site's own R and packages, add --packages none"
+	for _, d := range differences {
+		name := d.Name + " " + d.Version
+		if d.Unreleased {
+			name += " (not from CRAN or Bioconductor)"
+		}
+		if d.Conda == "" {
+			missing = append(missing, name)
+		} else {
+			other = append(other, fmt.Sprintf("%s instead of %s", d.Name+" "+d.Conda, strings.TrimPrefix(name, d.Name+" ")))
+		}
+		if d.Dir == "" {
+			advice = "run renv::restore() in R, so that packages without compiled code can be sent from your library"
+		}
+	}
+	if len(missing) > 0 {
+		w.Warn(hint.Add("workers do not get these R packages, because conda lacks them: "+strings.Join(missing, ", "), advice))
+	}
+	if len(other) > 0 {
+		w.Warn(hint.Add("workers get other versions of R packages, because conda cannot install yours: "+strings.Join(other, ", "),
+			`to use the same version here, run renv::install("NAME@VERSION") and renv::snapshot() in R`))
+	}
+}
+
+// IsActivated reports whether R starts renv, which ignores the variables that name libraries.
+func (s *Source) IsActivated() bool { return s.project.Activated() }

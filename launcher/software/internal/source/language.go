@@ -1,0 +1,167 @@
+package source
+
+import (
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+)
+
+// An Invocation is a simple command that runs R or Julia, without wrappers such as srun.
+type Invocation struct {
+	Dir     string // the directory in which the command runs on this machine
+	Program string
+	Args    []string
+}
+
+// InvocationsOf returns the simple commands that run the interpreter of a language.
+func (o *Query) InvocationsOf(l language) (list []Invocation) {
+	for _, call := range o.Calls {
+		i := slices.IndexFunc(call.Words, l.HasProgram)
+		if i < 0 || !call.Starts(i) || call.Plain {
+			continue
+		}
+
+		dir := call.Dirs[0]
+		if !localfs.IsInside(o.Root, dir) { // workers do not get that directory
+			dir = o.Dir
+		}
+		list = append(list, Invocation{Dir: dir, Program: call.Words[i], Args: call.Words[i+1:]})
+	}
+	return list
+}
+
+// Code returns the text of a call's arguments, and of the files with the given extension that they name.
+func (o *Query) Code(call Invocation, extension string) string {
+	var text strings.Builder
+	for _, word := range call.Args {
+		text.WriteString(word + "\n")
+		if strings.EqualFold(filepath.Ext(word), extension) {
+			text.WriteString(o.ReadCode(localfs.Absolute(call.Dir, word)) + "\n")
+		}
+	}
+	return text.String()
+}
+
+// LookPath returns the path of a program on this machine, or "". The project's conda environment comes before
+// the PATH. If the program is in that environment, prefix is the environment's directory. The path is empty if
+// this process must not run the program.
+func (o *Query) LookPath(program string) (path, prefix string) {
+	path, prefix = o.locate(program)
+	if o.Tools.Project != nil && !o.Tools.Project.IsUsers(path) {
+		return "", prefix
+	}
+	return path, prefix
+}
+
+// locate implements [Query.LookPath] for a trusted project.
+func (o *Query) locate(program string) (path, prefix string) {
+	path, _ = exec.LookPath(filepath.Base(program)) // the path is empty if the program is missing
+	named := filepath.Base(program) != program && localfs.IsFile(localfs.Absolute(o.Dir, program))
+	if named {
+		path = localfs.Absolute(o.Dir, program)
+	}
+	s, ok := o.Project.(Installed)
+	if !ok || !o.HasCondaProject() {
+		return path, ""
+	}
+	in, err := s.Installed()
+	if err != nil || in == nil { // the project's own layer reports the error
+		return path, ""
+	}
+	for _, prefix := range in.Dirs {
+		if own := filepath.Join(prefix, "bin", filepath.Base(program)); localfs.IsFile(own) && (!named || own == path) {
+			return own, prefix
+		}
+	}
+	return path, ""
+}
+
+// This file decides whether a command needs packages. Only a command that is known to need none runs without
+// them; see [command.Calls.NeedPackages]. Evidence of a language only chooses among several sources.
+
+// A language is recognized by the names of its programs and scripts.
+type language struct {
+	programs, scripts *lazyregexp.Regexp
+}
+
+// The languages whose packages are supported.
+var (
+	Python = language{
+		programs: lazyregexp.New(`^((python|pypy|pip)[\d.]*|uvx?|poetry|pipenv|pdm|hatch|py\.?test|ipython|jupyter|papermill|torchrun|accelerate|ray|dask|snakemake|tox|nox)$`),
+		scripts:  lazyregexp.New(`\.py$`),
+	}
+	JavaScript = language{
+		programs: lazyregexp.New(`^(node|npm|npx|yarn|pnpm|tsx|ts-node|vitest|jest)$`),
+		scripts:  lazyregexp.New(`\.([mc]?js|ts)$`),
+	}
+	R = language{
+		programs: lazyregexp.New(`^(R|Rscript)$`),
+		scripts:  lazyregexp.New(`\.[Rr]$`),
+	}
+	Julia = language{
+		programs: lazyregexp.New(`^julia$`),
+		scripts:  lazyregexp.New(`\.jl$`),
+	}
+)
+
+// HasProgram reports whether a name or path is that of one of the language's programs.
+func (l language) HasProgram(program string) bool {
+	return l.programs.MatchString(strings.TrimSuffix(filepath.Base(program), ".exe"))
+}
+
+// HasWord reports whether a word names a program or script of the language.
+func (l language) HasWord(word string) bool { return l.HasProgram(word) || l.scripts.MatchString(word) }
+
+// IsUsedBy reports whether some call starts a program or script of the language.
+func (l language) IsUsedBy(calls command.Calls) bool {
+	return slices.ContainsFunc(StartedPrograms(calls), l.HasWord)
+}
+
+// StartedPrograms returns the words that may be programs or scripts which need packages.
+func StartedPrograms(calls command.Calls) (words []string) {
+	for _, call := range calls {
+		switch {
+		case call.Plain:
+		case call.Starts(1): // the options of a wrapper cannot be told from its program
+			words = append(words, call.Words...)
+		default:
+			words = append(words, call.Programs()...)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(words)))
+}
+
+// MayNeedInstallation reports whether the packages that a file of the project lists are installed even without
+// evidence of their use. If the command runs only on this machine and finds all its programs here, it runs as it
+// would without Zorilla.
+func (o *Query) MayNeedInstallation() bool {
+	if o.Choice != "" || !o.Calls.NeedPackages() {
+		return false
+	}
+
+	needy := slices.DeleteFunc(slices.Clone(o.Calls), func(call command.Call) bool { return call.Plain })
+	return o.HasOtherMachines() || slices.ContainsFunc(needy, func(call command.Call) bool { return o.IsMissing(call.Words[0]) })
+}
+
+// IsMissing reports whether this machine lacks a program, or the shell computes its name.
+func (o *Query) IsMissing(program string) bool {
+	isBuiltin := program == "source" || program == "." || program == "exec"
+	isName := !strings.Contains(program, "/") && !localfs.IsFile(localfs.Absolute(o.Dir, program))
+	return !isBuiltin && isName && (program == "" || o.ProgramPath(program) == "")
+}
+
+// WithDoubt adds a hint to an error about packages, if the command shows no sign of needing them.
+func (o *Query) WithDoubt(err error) error {
+	isUsed := func(l language) bool { return l.IsUsedBy(o.Calls) }
+	isEvident := slices.ContainsFunc([]language{Python, JavaScript, R, Julia}, isUsed) || slices.ContainsFunc(o.Calls.Programs(), command.IsEnvironmentTool)
+	if isEvident || o.Choice != "" || len(o.With) > 0 || !o.Calls.NeedPackages() {
+		return err
+	}
+	return hint.Errorf(err, "if the command needs none of these packages, add --packages none")
+}

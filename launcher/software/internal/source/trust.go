@@ -1,0 +1,212 @@
+package source
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
+)
+
+// This file limits what this process itself reads for an untrusted project; see [Options.Untrusted]. Package tool
+// confines all other programs.
+
+// TrustHint is the hint of the errors that an untrusted project causes.
+const TrustHint = "if you trust the project, add --build; to run it without its packages, add --packages none"
+
+// CheckBuild returns an error if the project is untrusted. The action is one that would run the project's own code.
+// That code would have the network, which its workers do not have.
+func (o *Query) CheckBuild(action string) error {
+	if !o.Untrusted.IsSet() {
+		return nil
+	}
+	return hint.Errorf(fmt.Errorf("%s would run code of the project on this machine", action), TrustHint)
+}
+
+// ReadText reads a file that is found by its name, such as a lock file. For an untrusted project, it refuses a link
+// that leads out of the project.
+func (o *Query) ReadText(path string) ([]byte, error) {
+	if err := o.CheckLink(path); err != nil {
+		return nil, err
+	}
+	return localfs.ReadText(path)
+}
+
+// ReadScript is like [Query.ReadText] for an optional small file. It returns "" if the file cannot be read.
+func (o *Query) ReadScript(path string) string {
+	if o.CheckLink(path) != nil {
+		return ""
+	}
+	return localfs.ReadScript(path)
+}
+
+// CheckLink returns an error if the project is untrusted, and path leads through a link to a file that it must not
+// get. The link may be outside the project, because a download may extend beyond the directory of the command.
+func (o *Query) CheckLink(path string) error {
+	if !o.Untrusted.IsSet() {
+		return nil
+	}
+	if _, err := os.Readlink(path); err == nil && !o.Untrusted.Allows(path) && !o.Untrusted.Leaves(path) {
+		return errLinkLeaves(path)
+	}
+	return o.Untrusted.CheckLink(path)
+}
+
+// CheckFile returns an error if the source is untrusted, and names a local file outside the project. The file may
+// be given as a URL. Any other URL is no error.
+func (p *Plan) CheckFile(path string) error {
+	path = pydist.PathOfURL(path)
+	isRemote := strings.Contains(path, "://") && !localfs.IsFile(path)
+	if !p.Untrusted || path == "" || isRemote || localfs.IsInside(project.Real(p.Scratch), project.Real(path)) {
+		return nil
+	}
+	return p.Query.Untrusted.Check(path)
+}
+
+// LocalFile returns a package file on this machine, with its size and hash.
+func (p *Plan) LocalFile(path string) (cache.File, error) {
+	if err := p.CheckFile(path); err != nil {
+		return cache.File{}, err
+	}
+	return cache.LocalFile(path)
+}
+
+// Getenv returns the value of a variable that one of the project's files names. An untrusted project gets only
+// the variables of --env.
+func (p *Plan) Getenv(name string) string {
+	value := p.Query.Getenv(name)
+	if value == "" || !p.Query.Untrusted.IsSet() || slices.Contains(p.Query.GrantedVariables, name) {
+		return value
+	}
+	if !slices.Contains(p.withheld, name) {
+		p.withheld = append(p.withheld, name)
+	}
+	return ""
+}
+
+// Explain returns the error of planning or executing with the source's label, and with the limits of an untrusted
+// project that may have caused it. If err is nil, it warns about the variables that the project did not get.
+func (p *Plan) Explain(err error) error {
+	text := "the project's package files do not get your variables in a sandbox: " + strings.Join(p.withheld, ", ")
+	advice := "if you trust the project with them, add --env " + strings.Join(p.withheld, " --env ")
+	_, toolFailed := errors.AsType[*tool.Error](err)
+
+	switch {
+	case err == nil:
+		if len(p.withheld) > 0 {
+			p.Warn(hint.Add(text, advice))
+		}
+		return nil
+	case errors.Is(err, tool.ErrNoSandbox):
+		return hint.Errorf(fmt.Errorf("%s: %w", p.From, tool.ErrNoSandbox), TrustHint)
+	case len(p.withheld) > 0:
+		return hint.Errorf(fmt.Errorf("%s: %s: %w", p.From, text, err), "%s", advice)
+	case toolFailed && p.Tools.Confines():
+		err = hint.Errorf(err, "the tool ran in a sandbox, without your logins and your files outside the project; "+TrustHint)
+	}
+	return fmt.Errorf("%s: %w", p.From, err)
+}
+
+// IsUsersEnvironment reports whether the user has chosen the environment in the directory prefix, by activating it
+// or by putting it on the PATH. For a trusted project, that holds for every environment.
+func (o *Query) IsUsersEnvironment(prefix string) bool {
+	return o.Tools.Project == nil || o.Tools.Project.IsUsers(filepath.Join(prefix, "bin", "python"))
+}
+
+// CheckEnvironment returns an error if an untrusted project has chosen an environment with a link that leads out of
+// the project. Hosts would get the link's target, and a sandbox on this machine would contain it. The links of a
+// virtual environment outside the project must stay inside that environment.
+func (o *Query) CheckEnvironment(dir string) error {
+	if dir == "" || o.IsUsersEnvironment(dir) || envdir.IsConda(dir) && !o.Untrusted.Contains(dir) && !o.Untrusted.Leaves(dir) {
+		return nil
+	}
+	return o.CheckLinks(dir)
+}
+
+// CheckLinks returns an error if a link at or below dir leads out of the project. It follows the links to other
+// directories of the project.
+func (o *Query) CheckLinks(dir string) error {
+	if !o.Untrusted.IsSet() || slices.Contains(o.checked, dir) {
+		return nil
+	}
+	top := o.Untrusted.Dir
+	queue := []string{filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))}
+	if o.CheckLink(dir) != nil {
+		return errLinkLeaves(dir)
+	}
+	if !o.Untrusted.Allows(top) || !localfs.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
+		top = queue[0]
+	}
+	root, err := os.OpenRoot(top)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	visit := func(file string, d fs.DirEntry, err error) error {
+		if err != nil || d.Type()&fs.ModeSymlink == 0 {
+			return err // a directory that cannot be listed may hide a link
+		}
+		info, err := root.Stat(localfs.SlashRel(top, file)) // unlike EvalSymlinks, this refuses a detour through /proc/self
+		target := project.Real(file)
+		switch {
+		case errors.Is(err, fs.ErrNotExist), err != nil && o.isBaseInterpreter(file):
+		case err != nil:
+			return errLinkLeaves(file)
+		case info.IsDir() && !slices.ContainsFunc(queue, func(dir string) bool { return localfs.IsInside(dir, target) && isRealDir(dir) }):
+			queue = append(queue, target)
+		}
+		return nil
+	}
+	for i := 0; i < len(queue); i++ {
+		if err := filepath.WalkDir(queue[i], visit); err != nil && localfs.IsDir(queue[i]) {
+			return err
+		}
+	}
+	o.checked = append(o.checked, dir)
+	return nil
+}
+
+func errLinkLeaves(link string) error {
+	return hint.Errorf(fmt.Errorf("%s is an absolute link or leads out of the project, so a sandbox does not get it", link), "remove the link; "+TrustHint)
+}
+
+// isRealDir reports whether path is a directory, and not a link to one.
+func isRealDir(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.IsDir()
+}
+
+// isBaseInterpreter reports whether a link in a virtual environment leads to a Python installation outside the
+// project, either directly or through another link in its own directory.
+func (o *Query) isBaseInterpreter(link string) bool {
+	target, _ := os.Readlink(link) // the target is empty if the link has been removed
+	isOutside := filepath.IsAbs(target) && filepath.Clean(target) == target && !localfs.IsInside("/proc", target) && !localfs.IsInside("/dev", target)
+	if filepath.Base(filepath.Dir(link)) != "bin" || !isOutside && filepath.Base(target) != target {
+		return false
+	}
+	program, err := filepath.EvalSymlinks(link)
+	if err != nil {
+		return false
+	}
+	library, _ := fs.Glob(os.DirFS(filepath.Join(program, "..", "..")), "lib*/py*/os.py") // the pattern is valid
+	return len(library) > 0 && !o.Untrusted.Contains(program) && strings.HasPrefix(filepath.Base(program), "py")
+}
+
+// ReadCode returns the text of a small file that the command or another file names. It returns "" if the file cannot
+// be read, or if an untrusted project must not get it.
+func (o *Query) ReadCode(path string) string {
+	if !o.Untrusted.Allows(path) {
+		return ""
+	}
+	return localfs.ReadScript(path)
+}
