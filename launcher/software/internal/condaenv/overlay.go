@@ -3,7 +3,6 @@ package condaenv
 import (
 	"bytes"
 	"encoding/csv"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -21,11 +20,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/patch"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
 // addPip adds the Python packages that pip installed into the environment, or into its virtual environment.
@@ -70,22 +68,6 @@ func (s *Source) addPip(w *conda.Preparer, changes []Change) ([]Change, error) {
 	return changes, s.o.python.Preparer(w).AddInstalled(s.prefix, func(info string) bool { return infos[info] }, conda.Prefix)
 }
 
-// applyChanges is the script that applies the changed files to the environment $1 on a host. It first removes
-// the old files, because they may be hard links into a cache. It then replaces the marker $2 with the prefix.
-const applyChanges = `set -e
-files=$PWD
-mkdir -p "$1"
-cd "$1"
-xargs -0 rm -f -- <"$files/changes.old"
-cp -RP "$files/changes/." .
-while IFS= read -r name; do
-	sed "s|$2|$1|g" "$name" >"$files/changes.new"
-	cat "$files/changes.new" >"$name"
-done <"$files/changes.marked"`
-
-// prefixMarker stands for the environment's directory in the text files that are sent.
-const prefixMarker = "/zorilla-conda-prefix"
-
 // variablesScript is the activation script that sets the configured variables on a host. Its name sorts before
 // the other scripts, which may use the variables.
 const variablesScript = ActivateDir + "/000-variables.sh"
@@ -97,13 +79,10 @@ const maxRewrittenFile = 256 << 20
 // An overlay collects the files that hosts write over the installed packages of an environment.
 type overlay struct {
 	*Source
-	w   *conda.Preparer
-	dir string // holds the files
+	w     *conda.Preparer
+	patch *patch.Patch
 
 	prefixInText *regexp.Regexp // matches the environment's directory, and captures the next character
-
-	old    []string // the files to remove first
-	marked []string // the files that contain prefixMarker
 
 	unfit   []string // the files that are left out because they do not work on the platform
 	private []string // the files that are left out because they may hold credentials
@@ -113,11 +92,9 @@ type overlay struct {
 // addChanges adds the files that were changed in the environment, and its configured variables. The hosts
 // install the packages in list.
 func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []Change) error {
-	v := &overlay{Source: s, w: w, dir: filepath.Join(w.Dir, "changes")}
+	v := &overlay{Source: s, w: w, patch: patch.New(w.Plan, "conda-changes")}
 	v.prefixInText = regexp.MustCompile(regexp.QuoteMeta(s.prefix) + `([^\w.-]|$)`)
-	if err := os.Mkdir(v.dir, 0o700); err != nil {
-		return err
-	}
+
 	for _, c := range changes {
 		sameVersion := func(p conda.Package) bool { return p.Name == c.Owner.Name && p.Version == c.Owner.Version }
 		switch {
@@ -126,7 +103,7 @@ func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []C
 		case path.Dir(c.Path) == VariablesDir: // addVariables sends the variables without the secrets
 		case c.Removed:
 			if slices.ContainsFunc(list, func(p conda.Package) bool { return p.Name == c.Owner.Name && p.SHA256 == c.Owner.SHA256 }) {
-				v.old = append(v.old, c.Path)
+				v.patch.Remove(c.Path)
 			}
 		case c.Owner != nil && !slices.ContainsFunc(list, sameVersion):
 			v.unfit = append(v.unfit, c.Path)
@@ -140,16 +117,10 @@ func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []C
 		return err
 	}
 	v.warn()
-	if len(v.old) == 0 {
-		return nil
+	if n := v.patch.Len(); n > 0 {
+		w.Report(fmt.Sprintf("including %d %s that changed after the installation", n, format.Plural(n, "file")))
 	}
-	w.Report(fmt.Sprintf("including %d %s that changed after the installation", len(v.old), format.Plural(len(v.old), "file")))
-	w.Add(v.dir, "changes")
-	w.AddSteps(install.Step{Argv: []string{"sh", "-c", applyChanges, "sh", conda.Prefix, prefixMarker}})
-	if err := w.Write("changes.old", []byte(strings.Join(v.old, "\x00"))); err != nil {
-		return err
-	}
-	return w.Write("changes.marked", []byte(strings.Join(append(v.marked, ""), "\n")))
+	return v.patch.Apply(conda.Prefix)
 }
 
 // add copies one file or symbolic link of the environment.
@@ -177,25 +148,28 @@ func (v *overlay) add(name string) error {
 		v.unfit = append(v.unfit, name)
 		return nil
 	case info.Size() > maxRewrittenFile:
-		return v.copy(name, info)
+		v.patch.Copy(name, file, info)
+		return nil
 	}
 	data, err := io.ReadAll(f)
 	if err != nil {
 		return err
 	}
-	if bytes.Contains(data, []byte{0}) {
-		if !bytes.Contains(data, []byte(v.prefix)) {
-			return v.copy(name, info)
-		}
+
+	switch isBinary := bytes.Contains(data, []byte{0}); {
+	case isBinary && !bytes.Contains(data, []byte(v.prefix)):
+		v.patch.Copy(name, file, info)
+	case isBinary:
 		if Relocate(data, v.prefix, name) {
 			v.outside = append(v.outside, name)
 		}
-		return v.write(name, data, info.Mode())
+		v.patch.Write(name, data, info.Mode())
+	case path.Base(path.Dir(name)) == "activate.d":
+		v.writeText(name, []byte(ExportLine.ReplaceAllStringFunc(string(data), v.filterExport)), info.Mode())
+	default:
+		v.writeText(name, data, info.Mode())
 	}
-	if path.Base(path.Dir(name)) == "activate.d" {
-		data = []byte(ExportLine.ReplaceAllStringFunc(string(data), v.filterExport))
-	}
-	return v.writeText(name, data, info.Mode())
+	return nil
 }
 
 var (
@@ -224,64 +198,27 @@ func (v *overlay) addLink(name string) error {
 		v.outside = append(v.outside, name)
 		return nil
 	}
-	if target, err = filepath.Rel(filepath.Dir(file), target); err != nil {
-		return err
-	}
-	link, err := v.create(name)
-	if err != nil {
-		return err
-	}
-	return os.Symlink(target, link)
-}
-
-// create records a file, creates its directory, and returns its path.
-func (v *overlay) create(name string) (string, error) {
-	v.old = append(v.old, name)
-	file := filepath.Join(v.dir, name)
-	return file, os.MkdirAll(filepath.Dir(file), 0o700)
-}
-
-// write adds a file with the given content.
-func (v *overlay) write(name string, data []byte, mode fs.FileMode) error {
-	file, err := v.create(name)
-	v.w.Later(source.Size{Bytes: int64(len(data))}, func() error { return os.WriteFile(file, data, mode.Perm()|0o600) })
-	return err
-}
-
-// copy adds a file of the environment as it is.
-func (v *overlay) copy(name string, info fs.FileInfo) error {
-	file, err := v.create(name)
-	v.w.Later(source.Size{Bytes: info.Size()}, func() error {
-		from, err := os.Open(filepath.Join(v.prefix, name))
-		if err != nil {
-			return err
-		}
-		defer from.Close()
-
-		to, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, info.Mode().Perm()|0o600)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(to, from)
-		return errors.Join(err, to.Close())
-	})
+	target, err = filepath.Rel(filepath.Dir(file), target)
+	v.patch.Symlink(name, target)
 	return err
 }
 
 // absoluteLine matches a line that is an absolute path.
 var absoluteLine = lazyregexp.New(`(?m)^/.*`)
 
-// writeText is like write, but hosts replace the environment's directory in the text with their own.
-func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) error {
-	marked := v.prefixInText.ReplaceAll(text, []byte(prefixMarker+"$1"))
-	if !bytes.Equal(marked, text) {
-		v.marked = append(v.marked, name)
-	}
-	isOutside := func(line string) bool { return !strings.HasPrefix(line, prefixMarker) }
+// writeText adds a text file. Hosts replace the environment's directory in it with their own.
+func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) {
+	marked := v.prefixInText.ReplaceAll(text, []byte(patch.PrefixMarker+"$1"))
+	isOutside := func(line string) bool { return !strings.HasPrefix(line, patch.PrefixMarker) }
 	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
 		v.outside = append(v.outside, name)
 	}
-	return v.write(name, marked, mode)
+
+	if bytes.Equal(marked, text) {
+		v.patch.Write(name, text, mode)
+	} else {
+		v.patch.WriteMarked(name, marked, mode)
+	}
 }
 
 // ExportLine matches a line of a shell script that assigns a variable, and captures the name and the value.
@@ -360,10 +297,10 @@ func (v *overlay) addVariables() error {
 			script = fmt.Appendf(script, "export %s\n", shellquote.Word(name+"="+variables[name]))
 		}
 	}
-	if script == nil {
-		return nil
+	if script != nil {
+		v.writeText(variablesScript, script, 0o600)
 	}
-	return v.writeText(variablesScript, script, 0o600)
+	return nil
 }
 
 // warn reports the files that hosts do not get as they are here.

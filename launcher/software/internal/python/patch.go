@@ -1,9 +1,6 @@
 package python
 
 import (
-	"cmp"
-	_ "embed"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -18,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/libraries"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/patch"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
 // A standIn is a published wheel that hosts install in place of the files of an installed package.
@@ -138,9 +135,6 @@ func tagsOf(wheel string) []string {
 	return slices.Sorted(strings.SplitSeq(strings.Join(parts[max(0, len(parts)-3):], "."), "."))
 }
 
-//go:embed patch.py
-var patchScript []byte
-
 // addPatch adds the changed files to the set, and the step that applies them to the environment prefix.
 // The wheels must be in the cache.
 func (s *wheelSet) addPatch(prefix string) error {
@@ -149,41 +143,33 @@ func (s *wheelSet) addPatch(prefix string) error {
 			return fmt.Errorf("compare %s with its wheel: %w", in.dist.Name, err)
 		}
 	}
-	if len(s.changed)+len(s.removed) == 0 {
-		return nil
-	}
-	removed, err := json.Marshal(append([]string{}, s.removed...))
-	if err != nil {
-		return err
-	}
-	if err := cmp.Or(s.writeChanged("changed.zip"), s.Write("removed.json", removed), s.Write("patch.py", patchScript)); err != nil {
-		return err
-	}
-	site := prefix + "/lib/python" + s.version + "/site-packages"
-	s.AddSteps(install.Step{Argv: []string{prefix + "/bin/python", "-I", "-S", "patch.py", site, "changed.zip", "removed.json"}})
-	return nil
-}
 
-// writeChanged adds a zip file with the changed files to the set.
-func (s *wheelSet) writeChanged(dst string) error {
-	f, err := os.Create(filepath.Join(s.Dir, dst))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	s.Add(f.Name(), dst)
-	archive := pydist.NewArchive(f)
-	for _, name := range slices.Sorted(maps.Keys(s.changed)) {
-		var edit func(string) string
-		if isPathFile(name) {
-			edit = func(text string) string { return pydist.Relocate(name, text, s.Query.Copied()) }
+	p := patch.New(s.Plan, "python-changes")
+	site := "lib/python" + s.version + "/site-packages"
+	for _, name := range slices.Concat(s.removed, slices.Sorted(maps.Keys(s.changed))) {
+		at := path.Join(site, name)
+		if module, ok := strings.CutSuffix(path.Base(at), ".py"); ok {
+			p.Remove(fmt.Sprintf("%s/__pycache__/%s.cpython-3%d.pyc", path.Dir(at), module, minorOf(s.version)))
 		}
-		if file := s.changed[name]; path.Dir(name) == sitePrefix+"bin" && !isBinary(file) {
-			edit = func(text string) string { return pydist.WithPythonOfPath(text, filepath.Dir(file)) }
+
+		file := s.changed[name]
+		if file == "" {
+			p.Remove(at)
+			continue
 		}
-		if err := archive.AddFile(name, s.changed[name], edit); err != nil {
+		info, err := os.Stat(file)
+		if err != nil {
 			return err
 		}
+
+		switch {
+		case isPathFile(name):
+			p.Write(at, []byte(pydist.Relocate(name, localfs.ReadScript(file), s.Query.Copied())), info.Mode())
+		case path.Dir(at) == "bin" && !isBinary(file) && info.Size() <= localfs.MaxScriptBytes:
+			p.Write(at, []byte(pydist.WithPythonOfPath(localfs.ReadScript(file), filepath.Dir(file))), info.Mode())
+		default:
+			p.Copy(at, file, info)
+		}
 	}
-	return cmp.Or(archive.Close(), f.Close())
+	return p.Apply(prefix)
 }
