@@ -82,6 +82,9 @@ func (s *packageSource) Identify(w io.Writer) error {
 	fmt.Fprintf(w, "%d python %s\n%d\n%s\n%+v %q\n", s.kind, s.version(), len(text), text, uv, s.selection())
 	fmt.Fprintln(w, s.inProject(), s.synced, UsesSystemPackages(s.env), s.envLinks(), s.systemVersions())
 	lists, local := s.references()
+	if own := s.ownPackage(); own != nil {
+		local = append(local, Reference{own.Directory.Path, true})
+	}
 	s.o.identifyReferences(w, lists, local)
 	env, err := s.openEnv()
 	if err != nil {
@@ -111,9 +114,6 @@ func (s *packageSource) references() (lists []string, local []Reference) {
 		lists = append(lists, s.path)
 	}
 	lists, local = s.o.withReferences(append(lists, s.o.uv.WithFiles...)...)
-	if own := s.ownPackage(); own != nil {
-		local = append(local, Reference{own.Directory.Path, true})
-	}
 	for _, requirement := range s.o.uv.With {
 		for _, r := range referencesIn("", requirement) {
 			local = append(local, Reference{Path: localfs.Absolute(s.o.Dir, r.Path)})
