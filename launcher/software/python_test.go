@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 )
@@ -174,4 +175,25 @@ func TestLibrariesOfExtensions(t *testing.T) {
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "far.abi3.so") || !strings.Contains(warnings[0], "libown.so") {
 		t.Errorf("got the warnings %q, want one about libown.so of far.abi3.so", warnings)
 	}
+}
+
+// A tool exports its own lock file. The index's files are used only if the lock file has their hashes.
+func TestExportedLock(t *testing.T) {
+	needUV(t)
+	served, host := startPrivateRegistry(t)
+	wheel, sum := writeWheel(t, served, "small", "a word")
+	writeFiles(t, served, map[string]string{"simple/small/index.html": `<a href="/` + wheel + "#sha256=" + sum + `">` + wheel + "</a>"})
+
+	bin, dir := t.TempDir(), t.TempDir()
+	export := "echo -i http://me:s3cret@" + host + `/simple; echo small==1.0; echo 'other==1 ; os_name == "none"'`
+	writeFiles(t, bin, map[string]string{"pipenv": "#!/bin/sh\n[ $1 = requirements ] || exit 1\n" + export})
+	t.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+
+	writeFiles(t, dir, map[string]string{"Pipfile": "", "Pipfile.lock": `{"hashes": ["sha256:` + sum + `"]}`})
+	layer := find(t, dir, "pipenv run small", nil)
+	checkOutput(t, layer, "a word")
+	sh(t, layer.query.Cache, "! grep -r s3cret .")
+
+	writeFiles(t, dir, map[string]string{"Pipfile.lock": `{"hashes": ["sha256:` + localfs.Sum(nil) + `"]}`})
+	checkPrepareError(t, find(t, dir, "pipenv run small", nil), LocalPlatform(), "small 1.0")
 }

@@ -127,11 +127,9 @@ func Stamp(path string) string {
 	return fmt.Sprintf("%d %d", info.Size(), info.ModTime().UnixNano())
 }
 
-// Expanded returns the text of a file with each ${NAME} replaced by the result of getenv. It returns
-// "" if the file cannot be read.
-func Expanded(file string, getenv func(string) string) string {
-	text, _ := ReadText(file)
-	return variable.ReplaceAllStringFunc(string(text), func(name string) string { return os.Expand(name, getenv) })
+// Expand returns text with each ${NAME} replaced by the result of getenv.
+func Expand(text string, getenv func(string) string) string {
+	return variable.ReplaceAllStringFunc(text, func(name string) string { return os.Expand(name, getenv) })
 }
 
 // Settings parses KEY = VALUE lines, as in the configuration files of npm and pip. Later files take
@@ -139,7 +137,7 @@ func Expanded(file string, getenv func(string) string) string {
 func Settings(getenv func(string) string, files ...string) map[string]string {
 	all := make(map[string]string)
 	for _, file := range files {
-		for _, m := range setting.FindAllStringSubmatch(Expanded(file, getenv), -1) {
+		for _, m := range setting.FindAllStringSubmatch(Expand(ReadScript(file), getenv), -1) {
 			all[m[1]] = strings.Trim(strings.Join(strings.Fields(m[2]), " "), `"'`)
 		}
 	}

@@ -1,8 +1,11 @@
 package python
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -11,9 +14,10 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 // An Export describes how Poetry or a similar tool prints its lock file as a list of requirements. Only the tool
@@ -21,9 +25,11 @@ import (
 type Export struct {
 	Program  string
 	Args     []string
+	Env      []string
 	Probe    []string // arguments that succeed if the installed program can export; nil if it always can
 	Packages []string // the packages that provide the program, if the installed one is missing or cannot export
 	Manifest string   // the path of the file from which the lock was made
+	InCopy   bool     // the export changes the project, so it must run in a copy of the manifest and the lock file
 	Own      string   // the name of the project's own package, if the tool would install it
 }
 
@@ -61,10 +67,16 @@ func supportedPython(preferred, versions string) string {
 
 // run returns the lines that the tool prints. In a sandbox uv always provides the tool, because the user's own
 // installation may be anywhere in the home directory.
-func (e *Export) run(w *Preparer) ([]string, error) {
+func (e *Export) run(w *Preparer, lock string) (_ []string, err error) {
 	dir := filepath.Dir(e.Manifest)
+	if e.InCopy {
+		if dir, err = w.copyFiles(e.Manifest, lock); err != nil {
+			return nil, err
+		}
+	}
+
 	c := tool.Command{Program: e.Program, Args: e.Probe, Dir: dir}
-	_, err := exec.LookPath(e.Program)
+	_, err = exec.LookPath(e.Program)
 	if err == nil && e.Probe != nil && !w.Tools.Confines() {
 		_, err = w.Tools.Run(w.Ctx, c)
 	}
@@ -78,6 +90,10 @@ func (e *Export) run(w *Preparer) ([]string, error) {
 		c = w.uv.command(dir, slices.Concat(args, []string{e.Program}, e.Args)...)
 		c.Reads = append(slices.Clip(c.Reads), e.Manifest)
 	}
+	c.Env = append(slices.Clip(c.Env), e.Env...)
+	if e.InCopy {
+		c.Writes = []string{dir}
+	}
 
 	w.Report("exporting the lock file with " + e.Program)
 	out, err := w.Tools.Run(w.Ctx, c)
@@ -85,25 +101,37 @@ func (e *Export) run(w *Preparer) ([]string, error) {
 		return nil, hint.Errorf(err, "run %s install, and then try again", e.Program)
 	}
 
-	// The user's settings may name a mirror of the default index.
-	return slices.DeleteFunc(strings.Split(string(out.Stdout), "\n"), defaultIndex.MatchString), nil
+	// Local packages are named by their URLs. The user's settings may name a mirror of the default index.
+	inURL := func(dir string) string { return (&url.URL{Path: filepath.ToSlash(project.Real(dir))}).EscapedPath() }
+	text := strings.ReplaceAll(string(out.Stdout), inURL(dir), inURL(filepath.Dir(e.Manifest)))
+	return slices.DeleteFunc(strings.Split(text, "\n"), defaultIndex.MatchString), nil
 }
 
-var (
-	defaultIndex = lazyregexp.New(`^(-i|--index-url|--extra-index-url)[ =]https://pypi\.org/simple/?\s*$`)
-	// hashedPin matches a requirement with its continuation lines, and captures its name.
-	hashedPin = lazyregexp.New(`(?m)^([\w.-]+)(?:.*\\\r?\n)*.*--hash=.*`)
-)
+// copyFiles copies files of the project to a new temporary directory, and returns that directory.
+func (w *Preparer) copyFiles(files ...string) (string, error) {
+	dir, err := os.MkdirTemp(w.Scratch, "project-")
+	if err != nil {
+		return "", err
+	}
+	for _, file := range files {
+		text, err := w.Query.ReadText(file)
+		if err := cmp.Or(err, os.WriteFile(filepath.Join(dir, filepath.Base(file)), text, 0o600)); err != nil {
+			return "", err
+		}
+	}
+	return dir, nil
+}
 
-// packages returns the locked packages for the platform and a Python version. The export has no URLs, so uv looks the
+var defaultIndex = lazyregexp.New(`^(-i|--index-url|--extra-index-url)[ =]https://pypi\.org/simple/?\s*$`)
+
+// packages returns the packages of the lock file lock for the platform and a Python version. The export has no URLs, so uv looks the
 // files up in their indexes. Files whose hashes are not in the lock are omitted.
-func (e *Export) packages(w *Preparer, version string) ([]LockedPackage, error) {
-	lines, err := e.run(w)
+func (e *Export) packages(w *Preparer, lock, version string) ([]LockedPackage, error) {
+	lines, err := e.run(w, lock)
 	if err != nil {
 		return nil, err
 	}
-	text := strings.Join(lines, "\n")
-	w.addLogins(text)
+	w.addLogins(localfs.Expand(strings.Join(lines, "\n"), w.Getenv))
 	file, err := w.tempList(lines)
 	if err != nil {
 		return nil, err
@@ -116,19 +144,19 @@ func (e *Export) packages(w *Preparer, version string) ([]LockedPackage, error) 
 		return nil, err
 	}
 
-	hashes := make(map[string]string)
-	for _, m := range hashedPin.FindAllStringSubmatch(text, -1) {
-		hashes[pydist.Normalize(m[1])] += m[0]
+	hashes, err := w.Query.ReadText(lock)
+	if err != nil {
+		return nil, err
+	}
+	isUnlocked := func(a cache.File) bool {
+		return !bytes.Contains(hashes, []byte("sha256:"+cmp.Or(a.Hashes["sha256"], "-")))
 	}
 	for i := range list {
 		p := &list[i]
-		if hashes[p.Name] == "" || p.isDirect() {
+		if p.isDirect() {
 			continue
 		}
 
-		isUnlocked := func(a cache.File) bool {
-			return !strings.Contains(hashes[p.Name], "sha256:"+cmp.Or(a.Hashes["sha256"], "-"))
-		}
 		p.Wheels = slices.DeleteFunc(p.Wheels, isUnlocked)
 		if p.Sdist != nil && isUnlocked(*p.Sdist) {
 			p.Sdist = nil

@@ -31,7 +31,7 @@ func (s *packageSource) lock(w *Preparer, version string) (wanted, all []LockedP
 	case standardLock:
 		data, err = s.o.ReadText(s.path)
 	case exported:
-		wanted, err = s.export.packages(w, version)
+		wanted, err = s.export.packages(w, s.path, version)
 		return wanted, nil, err
 	case scriptList:
 		w.Report("resolving versions")

@@ -46,14 +46,12 @@ func (w *Preparer) useRegistries(lists []string) {
 			Tool  struct{ UV struct{ Index []index } }
 		}
 		isTrusted := !w.Query.Untrusted.IsSet() || slices.Contains(userFiles, file)
-		getenv := os.Getenv
+		read, getenv := localfs.ReadText, os.Getenv
 		if !isTrusted {
-			getenv = w.Getenv
+			read, getenv = w.Query.ReadText, w.Getenv
 		}
-		if !isTrusted && w.Query.CheckLink(file) != nil {
-			continue
-		}
-		text := localfs.Expanded(file, getenv)
+		data, _ := read(file) // most of the files are optional
+		text := localfs.Expand(string(data), getenv)
 		texts = append(texts, text)
 		if toml.Unmarshal([]byte(text), &config) != nil {
 			continue

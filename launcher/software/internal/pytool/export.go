@@ -48,7 +48,7 @@ func exportPoetry(manifest []byte, args []string) *python.Export {
 	}
 
 	e := &python.Export{
-		Args:     append([]string{"export", "--no-interaction", "--with-credentials"}, flags...),
+		Args:     append([]string{"export", "--no-interaction", "--without-hashes", "--with-credentials"}, flags...),
 		Probe:    []string{"help", "export"},
 		Packages: []string{"poetry", "poetry-plugin-export"},
 	}
@@ -61,7 +61,12 @@ func exportPoetry(manifest []byte, args []string) *python.Export {
 // exportPDM returns the export of a pdm.lock for the arguments of "pdm install" or "pdm sync".
 func exportPDM(manifest []byte, args []string) *python.Export {
 	flags := selection(args, "-d --dev --prod --production --no-default", "-G --group --with --without")
-	e := &python.Export{Args: append([]string{"export", "--expandvars", "--no-extras"}, flags...), Packages: []string{"pdm"}}
+	e := &python.Export{
+		Args:     append([]string{"export", "--no-hashes", "--no-extras"}, flags...),
+		Env:      []string{"PDM_USE_VENV=false", "PDM_CHECK_UPDATE=false"},
+		Packages: []string{"pdm"},
+		InCopy:   true, // PDM records its choice of an interpreter in the project
+	}
 	if tableOf(manifest, "tool.pdm")["distribution"] != false && !slices.Contains(args, "--no-self") {
 		e.Own, _ = tableOf(manifest, "project")["name"].(string)
 	}
@@ -74,5 +79,5 @@ func exportPipenv(_ []byte, args []string) *python.Export {
 	if i := slices.Index(flags, "-d"); i >= 0 {
 		flags[i] = "--dev"
 	}
-	return &python.Export{Args: append([]string{"requirements", "--hash"}, flags...), Packages: []string{"pipenv"}}
+	return &python.Export{Args: append([]string{"requirements"}, flags...), Packages: []string{"pipenv"}}
 }
