@@ -219,8 +219,8 @@ func (s *packageSource) Plan(p *source.Plan) error {
 	if s.inProject() { // outside a project, uv warns about UV_NO_SYNC
 		w.Recipe.Env = append(w.Recipe.Env, "UV_NO_SYNC=1")
 	}
-	hasWheels := slices.ContainsFunc(w.Set.Files, func(f source.File) bool { return strings.HasPrefix(f.Dst, "wheels/") })
-	if (s.kind == scriptList || s.o.uv.Tool) && hasWheels { // uv creates a separate environment for scripts and tools
+
+	if s.kind == scriptList || s.o.uv.Tool { // uv creates a separate environment for scripts and tools
 		w.AddSteps(install.Step{Argv: []string{"sh", "-c", `mkdir -p wheels && cp -R wheels "$0"`, install.Tree}})
 		w.Recipe.Env = append(w.Recipe.Env, "UV_FIND_LINKS="+install.Tree+"/wheels", "UV_NO_INDEX=1", "UV_PYTHON="+venv+"/bin/python")
 	}
