@@ -72,6 +72,9 @@ const pure = `
 // program has mounted in its directory.
 const removers = "staging/disk backends/testbed/... backends/batch/batchtest"
 
+// projectReaders lists the packages that examine a project, which may be untrusted.
+const projectReaders = "launcher/software/... launcher/workload/..."
+
 // clocks lists the functions of package time that pure packages must not use.
 var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
 
@@ -233,6 +236,14 @@ func inspectFile(pkg, module string, f *ast.File, report func(string, ...any)) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && s.Sel.Name == "RemoveAll" {
 				report("%s calls RemoveAll, which empties what is mounted in a directory: use staging/disk", pkg)
+			}
+			return true
+		})
+	}
+	if matches(pkg, projectReaders) {
+		ast.Inspect(f, func(n ast.Node) bool {
+			if s, ok := n.(*ast.SelectorExpr); ok && fmt.Sprint(s.X) == "exec" && strings.HasPrefix(s.Sel.Name, "Command") {
+				report("%s starts a program itself: use launcher/tool, which confines it for an untrusted project", pkg)
 			}
 			return true
 		})
