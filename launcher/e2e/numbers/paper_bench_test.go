@@ -169,6 +169,11 @@ func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 	s, err := runner.Up(w.T.Context(), opts)
 	fatalIf(w.T, err)
 	w.T.Cleanup(func() { s.Down(true) })
+	defer func() {
+		if w.T.Failed() {
+			w.T.Logf("the sites: %+v", s.Info().Sites)
+		}
+	}()
 	e2e.Eventually(w.T, "all pilots are up", paperTimeout, func() bool {
 		info := s.Info()
 		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == record.SiteFailed }) {
