@@ -115,9 +115,6 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		result.err = errors.Join(result.err, err)
 	}
 	asker.Close()
-	for _, m := range result.Emptied {
-		provision.ForgetPackages(m.Site)
-	}
 	result.packages, err = cleanPackageCache(c.Bool("packages"))
 	result.err = errors.Join(result.err, err)
 	if c.Bool("json") {

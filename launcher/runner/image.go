@@ -73,7 +73,7 @@ func (j *jobRun) reportImage(layer *software.Layer, site string, report *invento
 // The site's hosts may have another platform.
 func mayFitAnyway(site *sites.Site, err error) bool {
 	_, mismatch := errors.AsType[*image.PlatformError](err)
-	return mismatch && provision.IsRemote(site) && provision.KnownPackages(site).Platform == ""
+	return mismatch && provision.IsRemote(site) && provision.KnownPlatform(site) == ""
 }
 
 // removeUnfinishedImage cleans this machine's cache, in case a local pilot was killed while it unpacked the job's

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -67,9 +66,9 @@ func (j *jobRun) preparePackages(ctx context.Context) error {
 				break // the site is unusable, so do not download its other layers
 			}
 		}
-		if failed != nil && ctx.Err() == nil && provision.KnownPackages(site).Platform != "" {
+		if failed != nil && ctx.Err() == nil && provision.KnownPlatform(site) != "" {
 			// Forget the platform, which may be out of date. No pilot would ever correct it, because none starts.
-			provision.NotePackages(site, "", nil, 0)
+			provision.NotePlatform(site, "")
 		}
 		usable = usable || failed == nil
 	}
@@ -121,24 +120,24 @@ func (j *jobRun) describePackages() string {
 	return strings.Join(phrases, "; ")
 }
 
-// packageSet returns the file set with the packages that a pilot or hub of a site requests. It
-// builds and offers the set on the first request.
-func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.PackagesWanted) (packageSet, error) {
+// packageSet returns the name of the file set with the packages that a pilot or hub of a site requests.
+// It builds and offers the set on the first request.
+func (j *jobRun) packageSet(ctx context.Context, site string, want *wire.PackagesWanted) (staging.Name, error) {
 	layer := j.job.Packages.UsedAt(site).Named(want.Layer)
 	if layer == nil {
-		return packageSet{}, errors.New("the job has no such packages for this site")
+		return staging.Name{}, errors.New("the job has no such packages for this site")
 	}
-	return j.packed.get(ctx, site, want, func() (packageSet, error) { return j.buildPackageSet(ctx, site, layer, want) })
+	return j.packed.get(ctx, site, want, func() (staging.Name, error) { return j.buildPackageSet(ctx, site, layer, want) })
 }
 
 // buildPackageSet prepares a layer for the host that a request describes, and offers the files to pilots.
-func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *software.Layer, want *wire.PackagesWanted) (packageSet, error) {
+func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *software.Layer, want *wire.PackagesWanted) (staging.Name, error) {
 	made, err := j.prepareLayer(ctx, layer, want.Platform, want.Lacks)
 	if err != nil {
-		return packageSet{}, err
+		return staging.Name{}, err
 	}
 	if made.Unfit != "" {
-		return packageSet{}, errors.New(made.Unfit)
+		return staging.Name{}, errors.New(made.Unfit)
 	}
 	if made.Note != "" && j.packed.emitted.First(made.Note) {
 		j.events.Emit(record.PackagesFound{From: layer.From, Site: site, Note: made.Note})
@@ -155,10 +154,10 @@ func (j *jobRun) buildPackageSet(ctx context.Context, site string, layer *softwa
 	set, err := staging.Build(ctx, inputs, staging.BuildOptions{Digests: j.digests(), Progress: step.Add})
 	step.End()
 	if err != nil {
-		return packageSet{}, err
+		return staging.Name{}, err
 	}
 	j.agent.Offer(j.jobID, set.Set)
-	return packageSet{set.Name(), slices.Collect(maps.Keys(layer.Describe(made).Files))}, nil
+	return set.Name(), nil
 }
 
 // waitEvery is the interval between "wait" replies to a pilot while its file set is built.
@@ -182,11 +181,11 @@ func (r *Runner) servePackages(ctx context.Context, st *transport.Stream, want *
 		if err != nil {
 			return staging.Name{}, cmp.Or(context.Cause(j.work), err)
 		}
-		j.managers.served(site, hub.Packages{Wanted: *want, Set: set.name})
+		j.managers.served(site, hub.Packages{Wanted: *want, Set: set})
 		if layer := j.job.Packages.UsedAt(site).Named(want.Layer); !layer.IsFallback() { // a fallback has its own note
-			j.installing(site, layer, set.files)
+			j.installing(site, layer)
 		}
-		return set.name, nil
+		return set, nil
 	})
 }
 

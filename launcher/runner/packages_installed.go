@@ -18,7 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 
@@ -57,12 +56,9 @@ type siteLists struct {
 	turn  sync.Mutex
 	lists []wire.Digest
 
-	waiting  sync.Once // reports that a pilot waits for another installation
-	emulated sync.Once // warns that a pilot emulates virtual machines
-
-	// The mutex of [layerLists] protects the following fields.
-	installing bool     // the start of the installation has been reported
-	files      []string // see [packageSet]
+	installing sync.Once // reports the start of the installation
+	waiting    sync.Once // reports that a pilot waits for another installation
+	emulated   sync.Once // warns that a pilot emulates virtual machines
 }
 
 // at returns the state of a layer, and its state at a site.
@@ -102,15 +98,9 @@ func (j *jobRun) reportInPlace() {
 }
 
 // installing reports, once for each site, that a pilot there has been offered the files of a layer.
-func (j *jobRun) installing(site string, layer *software.Layer, files []string) {
-	l, s := j.lists.at(layer, site)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s.files = files
-	if !s.installing {
-		s.installing = true
-		j.events.Emit(stepEvent(layer, site, "installing"))
-	}
+func (j *jobRun) installing(site string, layer *software.Layer) {
+	_, s := j.lists.at(layer, site)
+	s.installing.Do(func() { j.events.Emit(stepEvent(layer, site, "installing")) })
 }
 
 // serveInventory receives a pilot's report of a layer that it has installed.
@@ -128,7 +118,7 @@ func (r *Runner) serveInventory(ctx context.Context, st *transport.Stream, repor
 				r.log.Warn("cannot receive a list of packages", "peer", pilot.ID.Short(), "error", err)
 			}
 			if isNew {
-				j.noteInstalled(layer, pilot.Site, report)
+				j.notePlatform(pilot.Site, report.Platform)
 			}
 			accepted = err == nil
 		})
@@ -235,18 +225,10 @@ func (j *jobRun) recordList(layer *software.Layer, site string, report *inventor
 	}
 }
 
-// noteInstalled records a site's platform and the contents of its cache, for later plans and runs.
-func (j *jobRun) noteInstalled(layer *software.Layer, site string, report *inventory.Report) {
+// notePlatform records a site's platform for later plans and runs.
+func (j *jobRun) notePlatform(site, platform string) {
 	all := j.session.Sites() // includes the sites that were added after the job's start
-	i := slices.IndexFunc(all, func(s *sites.Site) bool { return s.Name == site })
-	if i < 0 {
-		return
+	if i := slices.IndexFunc(all, func(s *sites.Site) bool { return s.Name == site }); i >= 0 {
+		provision.NotePlatform(all[i], platform)
 	}
-	l, s := j.lists.at(layer, site)
-	l.mu.Lock()
-	cached := append(slices.Clip(s.files), install.NameOf(layer.Name, report.Platform))
-	l.mu.Unlock()
-	j.lists.mu.Lock() // the layers of a site share one file
-	defer j.lists.mu.Unlock()
-	provision.NotePackages(all[i], report.Platform, cached, report.CachedFor)
 }

@@ -10,10 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 
@@ -63,7 +62,7 @@ func planPackages(ctx context.Context, layers software.List, list []*sites.Site)
 	return plans, warnings
 }
 
-// planLayer describes a layer that a site installs, and how much of it the site has.
+// planLayer describes a layer that a site installs.
 func planLayer(layer *software.Layer, e software.Estimate, site *sites.Site, platform string) provision.PackagesPlan {
 	plan := provision.PackagesPlan{From: layer.From, Count: e.Count, Bytes: e.Bytes, Estimated: !e.Exact}
 	if layer.Image != "" {
@@ -75,22 +74,12 @@ func planLayer(layer *software.Layer, e software.Estimate, site *sites.Site, pla
 		return plan
 	}
 	if provision.IsRemote(site) {
-		known := provision.KnownPackages(site)
 		plan.Platform = software.DescribePlatform(platform)
-		plan.Assumed = known.Platform == ""
-		plan.Installed = known.Has(install.NameOf(layer.Name, platform))
-		plan.Send = e.Bytes
-		for name, size := range e.Files {
-			if known.Has(name) {
-				plan.Send -= size
-			}
-		}
+		plan.Assumed = provision.KnownPlatform(site) == ""
 	} else {
 		plan.Installed = layer.InstalledHere()
 	}
-	if plan.Installed {
-		plan.Send = 0
-	} else {
+	if !plan.Installed {
 		plan.Download = e.Download
 		plan.Unsized = e.Unsized
 	}

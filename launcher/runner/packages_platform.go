@@ -24,7 +24,7 @@ func platformOf(site *sites.Site) string {
 	if !provision.IsRemote(site) {
 		return software.LocalPlatform()
 	}
-	return cmp.Or(provision.KnownPackages(site).Platform, assumedPlatform)
+	return cmp.Or(provision.KnownPlatform(site), assumedPlatform)
 }
 
 // learnPlatforms asks a pilot of each site for its platform, if that is unknown and the site installs packages.
@@ -35,7 +35,7 @@ func (j *jobRun) learnPlatforms(ctx context.Context) {
 	var asking sync.WaitGroup
 	for _, site := range j.cfg.Sites {
 		installs := j.job.AllowsSite(site.Name) && len(j.job.Packages.UsedAt(site.Name).ToInstall()) > 0
-		if installs && provision.IsRemote(site) && provision.KnownPackages(site).Platform == "" {
+		if installs && provision.IsRemote(site) && provision.KnownPlatform(site) == "" {
 			asking.Go(func() { j.learnPlatform(ctx, site) })
 		}
 	}
@@ -56,6 +56,6 @@ func (j *jobRun) learnPlatform(ctx context.Context, site *sites.Site) {
 	}
 	platform, err := transport.Call[string](ctx, j.agent, pilot.ID, wire.StreamPlatform, new(struct{}))
 	if err == nil && software.DescribePlatform(*platform) != "" {
-		provision.NotePackages(site, *platform, nil, 0)
+		provision.NotePlatform(site, *platform)
 	}
 }

@@ -36,26 +36,20 @@ type siteLayer struct {
 	layer wire.Digest
 }
 
-// A packageSet is the file set that answers one [wire.PackagesWanted].
-type packageSet struct {
-	name  staging.Name
-	files []string // the keys of [packages.Estimate].Files
-}
-
 // A setBuild is the result of building one set.
 type setBuild struct {
 	mu    sync.Mutex // held while the set is built
-	set   packageSet
+	set   staging.Name
 	err   error
 	ended time.Time // zero until there is a result
 }
 
 // get returns the set that a node of a site requests. It calls build unless an earlier request has a result.
 // Only requests for the same set wait for each other.
-func (p *packageSets) get(ctx context.Context, site string, want *wire.PackagesWanted, build func() (packageSet, error)) (packageSet, error) {
+func (p *packageSets) get(ctx context.Context, site string, want *wire.PackagesWanted, build func() (staging.Name, error)) (staging.Name, error) {
 	b, err := p.buildFor(site, want)
 	if err != nil {
-		return packageSet{}, err
+		return staging.Name{}, err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

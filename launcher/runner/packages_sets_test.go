@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
-func emptySet() (packageSet, error) { return packageSet{}, nil }
+func emptySet() (staging.Name, error) { return staging.Name{}, nil }
 
 // A hostile site cannot make the launcher resolve and download without limit, or use up the limit of another site.
 func TestSiteSetsAreLimited(t *testing.T) {
@@ -39,11 +40,11 @@ func TestFailedSetIsRetriedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sets packageSets
 		want := new(wire.PackagesWanted)
-		fail := func() (packageSet, error) { return packageSet{}, io.EOF }
+		fail := func() (staging.Name, error) { return staging.Name{}, io.EOF }
 		cancelled, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, _ = sets.get(cancelled, "a", want, func() (packageSet, error) { return packageSet{}, cancelled.Err() })
-		for _, build := range []func() (packageSet, error){fail, emptySet} {
+		_, _ = sets.get(cancelled, "a", want, func() (staging.Name, error) { return staging.Name{}, cancelled.Err() })
+		for _, build := range []func() (staging.Name, error){fail, emptySet} {
 			if _, err := sets.get(t.Context(), "a", want, build); !errors.Is(err, io.EOF) {
 				t.Errorf("got %v, want the error of the first complete build", err)
 			}
@@ -58,7 +59,7 @@ func TestFailedSetIsRetriedLater(t *testing.T) {
 // A request does not wait for the build of another set. Otherwise this test would deadlock.
 func TestSetsAreBuiltIndependently(t *testing.T) {
 	var sets packageSets
-	_, err := sets.get(t.Context(), "a", &wire.PackagesWanted{Platform: "slow"}, func() (packageSet, error) {
+	_, err := sets.get(t.Context(), "a", &wire.PackagesWanted{Platform: "slow"}, func() (staging.Name, error) {
 		return sets.get(t.Context(), "b", &wire.PackagesWanted{Platform: "fast"}, emptySet)
 	})
 	if err != nil {

@@ -144,7 +144,7 @@ func (j *jobRun) packagesForHub(ctx context.Context, site string, q *hub.Query) 
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, hub.Packages{Wanted: want, Set: set.name})
+		list = append(list, hub.Packages{Wanted: want, Set: set})
 	}
 	return list, nil
 }

@@ -54,7 +54,6 @@ func (t *attempt) unpackImage(ctx context.Context, i *installation, wanted *wire
 		return err
 	}
 	i.places = append(i.places, place)
-	report.CachedFor = place.ExpiresIn()
 	img := &jobImage{kind: wanted.Image, dir: place.Tree()}
 	if img.kind == wire.ImageContainer {
 		var config image.Config

@@ -243,7 +243,6 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 				return nil, err
 			}
 			i.places = append(i.places, place)
-			report.CachedFor = place.ExpiresIn()
 			installed := layer{env: place.Env(), dir: place.Dir(), report: report, packages: place.Packages()}
 			for path, target := range place.Links() {
 				installed.links = append(installed.links, wire.Link{Path: path, Target: target})

@@ -165,14 +165,6 @@ func (p *Place) Links() map[string]string { return p.ready.Links }
 // Packages returns the list of the installed packages.
 func (p *Place) Packages() inventory.List { return p.ready.Packages }
 
-// ExpiresIn returns the time until the store stops using the installation, or 0 if it has no age limit.
-func (p *Place) ExpiresIn() time.Duration {
-	if p.store.MaxAge == 0 {
-		return 0
-	}
-	return max(0, p.store.MaxAge-time.Since(p.ready.Made))
-}
-
 // Close releases the lock. It removes the tree if the installation has not finished.
 func (p *Place) Close() (err error) {
 	if p.lock == nil {

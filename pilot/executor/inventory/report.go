@@ -27,8 +27,7 @@ type Report struct {
 	List     wire.Digest // see [List.Digest]
 	Count    int         // number of packages in the list
 
-	Took      time.Duration // duration of the download and installation; 0 if the host had the layer already
-	CachedFor time.Duration // how much longer later sessions can use the installation; 0 if they cannot or it never expires
+	Took time.Duration // duration of the download and installation; 0 if the host had the layer already
 
 	// Waiting means that the layer is not installed yet, because the pilot waits for another process that
 	// installs it. Such a report has no list.
@@ -40,7 +39,7 @@ type Report struct {
 
 // Validate checks a report that came from the network.
 func (r *Report) Validate() error {
-	if r.Platform != printable(r.Platform) || len(r.Emulated) > wire.MaxReason || r.Count < 0 || r.Took < 0 || r.CachedFor < 0 {
+	if r.Platform != printable(r.Platform) || len(r.Emulated) > wire.MaxReason || r.Count < 0 || r.Took < 0 {
 		return fmt.Errorf("%w: report of installed packages", wire.ErrInvalid)
 	}
 	return nil
