@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -83,7 +84,12 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 			return
 		}
 		s.env = login.Env
-		s.limits, _ = workerLimits(login.Limits) // a profile limits memory and processes to protect a login node
+		if inJob { // a cluster's profile restricts memory and processes to protect the login node
+			maps.DeleteFunc(login.Limits, func(resource int, l loginenv.Limit) bool {
+				return process.Limit{Resource: resource, Soft: l.Soft}.Restricts()
+			})
+		}
+		s.addLimits(login.Limits, "your profile")
 	}
 	if len(rec.Setup) == 0 {
 		go find() // finishes within seconds
@@ -98,24 +104,25 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	s.beforeSetup = s.env
 	s.fromSetup = slices.DeleteFunc(slices.Clone(setup.Env), func(kv string) bool { return slices.Contains(s.env, kv) })
 	s.env = setup.Env
-
-	limits, complete := workerLimits(setup.Limits)
-	s.limits = append(s.limits, limits...)
-	if !complete {
-		s.warnings = append(s.warnings, hint.Add("the site's setup cannot lower ulimit -v, -d or -u for workers",
-			"limit memory with --memory SIZE, or put ulimit in the command"))
-	}
+	s.addLimits(setup.Limits, "the site's setup")
 	return s, nil
 }
 
-// workerLimits returns those of a shell's limits that a worker can get, and reports whether that is all of them.
-func workerLimits(shell loginenv.Limits) (limits []process.Limit, complete bool) {
+// addLimits gives workers the limits of a shell, and warns if one is too low. Source names what has set them.
+func (s *Environment) addLimits(shell loginenv.Limits, source string) {
+	tooLow := false
 	for resource, l := range shell {
 		if limit := (process.Limit{Resource: resource, Soft: l.Soft}); limit.Allowed() {
-			limits = append(limits, limit)
+			s.limits = append(s.limits, limit)
+		} else {
+			tooLow = true
 		}
 	}
-	return limits, len(limits) == len(shell)
+
+	if tooLow {
+		s.warnings = append(s.warnings, hint.Add("workers do not get the ulimit -v, -d or -u of "+source+", because zorilla's own processes need more",
+			"move that ulimit into the command, or limit memory with --memory SIZE"))
+	}
 }
 
 // End cancels the search for the environment and waits for the user's shells, which may still be busy.

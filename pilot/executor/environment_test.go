@@ -3,10 +3,12 @@
 package executor
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -86,27 +88,48 @@ func TestProgramsMissing(t *testing.T) {
 
 // Workers get the limits of the login shell, and those of the setup lines on top.
 func TestWorkerLimits(t *testing.T) {
-	home := t.TempDir()
-	if err := os.WriteFile(filepath.Join(home, ".profile"), []byte("ulimit -Ss 4000; ulimit -Sn 300\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("HOME", home)
-	t.Setenv(terminalVariable, "")
-
-	s, err := FindEnvironment(t.Context(), &boot.Record{Setup: []string{"ulimit -n 200", "ulimit -Sv 500000"}}, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.End()
-	if len(s.warnings) != 1 {
-		t.Errorf("got the warnings %q, want one about the address space", s.warnings)
+	var own syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_AS, &own); err != nil || own.Cur != math.MaxUint64 {
+		t.Skip("the test needs an unlimited address space")
 	}
 
-	x := newExecutor(t, 1)
-	x.Environment = s
-	got, err := outputOf(t, x, wire.Program{Argv: []string{"sh", "-c", `[ $(ulimit -v) != 500000 ] && echo $(ulimit -s) $(ulimit -n)`}})
-	if want := "4000 200"; err != nil || got != want {
-		t.Errorf("the worker has the limits %q, %v; want %q", got, err, want)
+	const large = "900000000000" // kB; the race detector reserves many terabytes
+	for name, tt := range map[string]struct {
+		profile, setup string
+		inJob          bool
+		want           string // ulimit -v
+		warnings       int
+	}{
+		"profile":            {profile: "ulimit -Sv " + large, want: large},
+		"cluster's profile":  {profile: "ulimit -Sv " + large, inJob: true, want: "unlimited"},
+		"cluster's setup":    {setup: "ulimit -Sv " + large, inJob: true, want: large},
+		"too low in profile": {profile: "ulimit -Sv 500000", want: "unlimited", warnings: 1},
+		"too low in setup":   {setup: "ulimit -Sv 500000", want: "unlimited", warnings: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			home := t.TempDir()
+			if err := os.WriteFile(filepath.Join(home, ".profile"), []byte("ulimit -Ss 4000; ulimit -Sn 300\n"+tt.profile), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("HOME", home)
+			t.Setenv(terminalVariable, "")
+
+			s, err := FindEnvironment(t.Context(), &boot.Record{Setup: []string{"ulimit -n 200", tt.setup}}, tt.inJob)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.End()
+			if len(s.warnings) != tt.warnings {
+				t.Errorf("got the warnings %q, want %d", s.warnings, tt.warnings)
+			}
+
+			x := newExecutor(t, 1)
+			x.Environment = s
+			got, err := outputOf(t, x, wire.Program{Argv: []string{"sh", "-c", `echo $(ulimit -s) $(ulimit -n) $(ulimit -v)`}})
+			if want := "4000 200 " + tt.want; err != nil || got != want {
+				t.Errorf("the worker has the limits %q, %v; want %q", got, err, want)
+			}
+		})
 	}
 }
 

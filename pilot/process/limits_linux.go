@@ -51,15 +51,28 @@ func CheckAddressSpace() error {
 	return hint.Errorf(err, "raise the limit with ulimit -v")
 }
 
-// Allowed reports whether a worker can get the limit. Its guard and helper processes get the limit too, and the Go
-// runtime crashes without enough address space or threads. Those limits can therefore only be raised.
-func (l Limit) Allowed() bool {
+// Restricts reports whether the limit permits less memory or fewer processes than this process has.
+func (l Limit) Restricts() bool {
 	switch l.Resource {
 	case unix.RLIMIT_AS, unix.RLIMIT_DATA, unix.RLIMIT_NPROC:
 		var own unix.Rlimit
-		return unix.Getrlimit(l.Resource, &own) == nil && l.Soft >= own.Cur
+		return unix.Getrlimit(l.Resource, &own) != nil || l.Soft < own.Cur
 	}
-	return true
+	return false
+}
+
+// Allowed reports whether a worker can get the limit. Its guard and helper processes get the limit too, and the Go
+// runtime crashes without enough address space or threads.
+func (l Limit) Allowed() bool {
+	const spareThreads = 256
+
+	switch {
+	case !l.Restricts():
+		return true
+	case l.Resource == unix.RLIMIT_NPROC:
+		return l.Soft >= uint64(threads(os.Getuid())+spareThreads)
+	}
+	return l.Soft >= minAddressSpace
 }
 
 // set gives this process the limit, or the nearest one that its hard limit permits.

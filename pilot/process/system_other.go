@@ -39,5 +39,8 @@ func Family(pid int) []int { return []int{pid} }
 // Descendants returns nil on this system.
 func Descendants(int) []int { return nil }
 
+// Restricts reports false on this system.
+func (Limit) Restricts() bool { return false }
+
 // Allowed reports false, because workers get limits only on Linux.
 func (Limit) Allowed() bool { return false }
