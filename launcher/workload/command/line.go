@@ -209,11 +209,16 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 		return fmt.Errorf("the shell command has more than %d placeholders, or contains Unicode private-use characters", maxPlaceholders)
 	}
 	f, err := parse(c.shell, marked)
-	if err == nil {
-		marked, names = mergePathPlaceholders(f, marked, names)
-		f, err = parse(c.shell, marked)
-	}
 	if err != nil {
+		return err
+	}
+	if mark, ok := markInRange(f, marked); ok {
+		name := names[mark-firstMark]
+		return hint.Errorf(fmt.Errorf("the shell cannot expand a range that contains %s", name), "write the range with seq, as in $(seq 1 %s)", name)
+	}
+
+	marked, names = mergePathPlaceholders(f, marked, names)
+	if f, err = parse(c.shell, marked); err != nil {
 		return err
 	}
 	texts, _ := leaves(f)
@@ -253,6 +258,25 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 	}
 	c.Args = slices.Insert(c.Args, c.line+2, names...)
 	return nil
+}
+
+// rangePattern matches a range of bash, such as {1..9} or {1..9..2}, whose numbers may contain marks.
+var rangePattern = lazyregexp.New(`\{[\w\p{Co}+-]+(\.\.[\w\p{Co}+-]+){1,2}\}`)
+
+// markInRange returns the first mark in an unquoted range of the line f, whose text is marked.
+func markInRange(f *syntax.File, marked string) (mark rune, ok bool) {
+	texts, _ := leaves(f)
+	for _, l := range texts {
+		if l.quoting != plain {
+			continue
+		}
+		for _, r := range strings.Join(rangePattern.FindAllString(marked[l.from:l.to], -1), "") {
+			if isMark(r) {
+				return r, true
+			}
+		}
+	}
+	return 0, false
 }
 
 // prologue returns the shell code that moves the first n arguments into variables. It also checks that

@@ -67,6 +67,28 @@ func TestSeparate(t *testing.T) {
 	}
 }
 
+// Bash would leave a range with a variable as text, so a placeholder in a range is refused.
+func TestSeparateRange(t *testing.T) {
+	for line, refused := range map[string]bool{
+		`echo {1..{n}}`:         true,
+		`echo a{{}..9}.txt`:     true,
+		`echo {1..3}{0..9..{}}`: true,
+		`echo $(ls {1..{n}0})`:  true,
+		`echo {1..3}{n}`:        false,
+		`echo "{1..{n}}"`:       false,
+		`echo {a,../{n}}`:       false,
+		`echo $(seq 1 {n})`:     false,
+	} {
+		c, err := command.Read("", []string{line})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Separate(isPlaceholder, true); (err != nil) != refused {
+			t.Errorf("%s: got %v, want an error: %t", line, err, refused)
+		}
+	}
+}
+
 func isPlaceholder(name string) bool { return name == "" || name == "n" }
 
 // A task's command is displayed with its values substituted, although the shell reads them from variables.
