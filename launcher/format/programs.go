@@ -35,9 +35,20 @@ var (
 	notFound = lazyregexp.New(`command not found: (\S+)$|([^\s:]+): (?:command )?not found$|env: \W*?([\w.+-]+)\W*: No such file`)
 )
 
+// NotOnPath says that a host lacks a program. The user may never have typed bash, so it also says what needs that.
+func NotOnPath(program string) string {
+	if program == "bash" {
+		return "there is no bash on the PATH, and sh cannot run a command with bash syntax, such as source, [[ ]] or {1..3}"
+	}
+	return "there is no " + program + " on the PATH"
+}
+
 // WithHint returns the hint that suggests --with for a missing program. The name of the program may be empty, and
 // may come from a site.
 func WithHint(program string) string {
+	if program == "bash" {
+		return "write the command for sh, or install bash from a conda package: add --with bash"
+	}
 	if name := condaPackages[program]; name != "" {
 		return "to install it from a conda package, add --with " + name
 	}

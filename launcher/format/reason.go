@@ -30,7 +30,7 @@ func Reason(r wire.Reason) string {
 	case wire.ReasonSetupFailed:
 		return "setup: " + r.Detail
 	case wire.ReasonMissingProgram:
-		return hint.Add("there is no "+r.Name+" on the PATH"+optional(", but it is in the module ", r.Detail), WithHint(r.Name))
+		return hint.Add(NotOnPath(r.Name)+optional(", but it is in the module ", r.Detail), WithHint(r.Name))
 	case wire.ReasonMissingGPU:
 		return "the host has no GPU of model " + r.Name + optional(", only ", r.Detail)
 	case wire.ReasonNotAdmitted:

@@ -124,11 +124,14 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	l.program = &inBash
 
 	err := setCommand(ctx, l)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, exec.ErrNotFound) {
+	lacksBash := errors.Is(err, fs.ErrNotExist) || errors.Is(err, exec.ErrNotFound)
+	switch {
+	case lacksBash && given.Argv[0] == "bash":
+		return nil, unfit(missingProgram{err, "bash"})
+	case lacksBash:
 		l.program = given
 		return nil, setCommand(ctx, l)
-	}
-	if err == nil {
+	case err == nil:
 		// Below sshd, bash would read ~/.bashrc, which may put other programs before the job's packages.
 		l.spec.Argv = slices.Insert(l.spec.Argv, 1, "--norc")
 	}

@@ -2,7 +2,6 @@ package host
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -36,7 +35,7 @@ func Denied(site, host string, reason wire.Reason, exit int) error {
 	case reason.Code == wire.ReasonSetupFailed:
 		e.Hint = "fix the site's setup commands, or replace them with --set setup=COMMAND"
 	case reason.Code == wire.ReasonMissingProgram:
-		e.Err = fmt.Errorf("there is no %s on the PATH", reason.Name)
+		e.Err = errors.New(format.NotOnPath(reason.Name))
 		e.Hint = command.MissingProgramHint(reason.Name, reason.Detail, site)
 	case reason.Code == wire.ReasonMissingGPU:
 		e.Hint = "--gpus N accepts GPUs of any model, and --gpus 0 runs without a GPU"

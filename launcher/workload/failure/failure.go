@@ -58,7 +58,7 @@ func (e *Explainer) Explain(exit wire.Exit, output []byte) string {
 		return e.search(name, func() string { return explainLibrary(name, e.job.Root) })
 	}
 	if program := missingProgram(text, exit); program != "" {
-		return hint.Add("there is no "+format.Shortened(program, maxName)+" on the PATH", command.WithHint(program))
+		return hint.Add(format.NotOnPath(format.Shortened(program, maxName)), command.WithHint(program))
 	}
 	for _, c := range caches {
 		if c.failure.MatchString(text) {
