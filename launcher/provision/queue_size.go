@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -79,8 +78,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	}
 
 	if choosesCores || choosesCount && r.Pilots > 1 {
-		text := fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
-		r.Note = hint.Add(text, fmt.Sprintf("to change the request, add --set %[1]s.pilots=N, --set %[1]s.cores=N or --set %[1]s.walltime=DURATION", site.Name))
+		r.Note = fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
 	}
 }
 
