@@ -84,8 +84,8 @@ func (p *Pool) workerSpec(env []string) launcher.Spec {
 	spec.OnEnd = ""
 	// Files that the Python functions write are already sent back over the worker's connection. Without an
 	// output pattern they would be downloaded again when the worker ends, so set a pattern that matches
-	// only an empty file that each worker creates.
-	spec.Outputs = []string{modulesDir + "/started"}
+	// nothing.
+	spec.Outputs = []string{modulesDir + "/none"}
 	return spec
 }
 

@@ -48,8 +48,8 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		result.Missing = 1
 		return
 	}
-	if all {
-		found.Unmatched = nil // the next attempt may still write these files
+	if all || l.program.Channel {
+		found.Unmatched = nil // the next attempt may still write these files, or the channel has carried them
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(found.Unmatched, found.Environments)...)
 	result.Missing = uint32(min(found.Lost, math.MaxInt32))

@@ -353,8 +353,6 @@ def main():
     if sys.argv[1:] and sys.argv[1] != "python" + version and shutil.which(sys.argv[1]):
         os.execlp(sys.argv[1], sys.argv[1], "-B", sys.argv[0])
     root, channel = os.environ["ZORILLA_SCRATCH"], Channel()
-    os.makedirs(os.path.join(root, ".zorilla-pool"), exist_ok=True)
-    open(os.path.join(root, ".zorilla-pool", "started"), "w").close()  # the only output file of the job
     channel.send("hello", version, list(itertools.islice(python_files(root), MAX_FILES)))
     _, path, initializer, probe = pickle.loads(channel.receive())
     import _buffers  # imported late, because these modules need the pool's version of Python
