@@ -221,7 +221,12 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 				err = d.startPilots(ctx, h, d.pilotsPerHost())
 			}
 			if err != nil && ctx.Err() == nil {
-				d.status.warn(format.OneLine(err))
+				report := d.status.warn
+				if errors.Is(err, host.ErrSkipped) {
+					report = d.status.note
+				}
+				report(format.OneLine(err))
+
 				mu.Lock()
 				errs = append(errs, err)
 				mu.Unlock()

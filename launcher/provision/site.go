@@ -188,7 +188,10 @@ func (s *Site) run(ctx context.Context, detection error) {
 			s.err = err
 		}
 	})
-	if failed {
+	switch {
+	case failed && errors.Is(err, host.ErrSkipped):
+		s.status.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteSkipped, err.Error() })
+	case failed:
 		s.status.fail(err.Error())
 	}
 }

@@ -14,6 +14,7 @@ const (
 	SiteUp         SiteState = "up"         // the site is ready to run workers
 	SiteDetached   SiteState = "detached"   // the connection is lost, but work continues at the site
 	SiteStandby    SiteState = "standby"    // a cloud site has no instances at present
+	SiteSkipped    SiteState = "skipped"    // the site is not used, because it lacks a path of the command that another site has
 	SiteFailed     SiteState = "failed"     // the site cannot be used
 	SiteCleaning   SiteState = "cleaning"   // the launcher is removing what the run created
 	SiteClean      SiteState = "clean"      // everything was removed

@@ -280,6 +280,11 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 	}
 	var text string
 	switch d.State {
+	case record.SiteSkipped:
+		if p.o.Quiet {
+			return ""
+		}
+		fallthrough
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
 		reason := gat.TrimSite(d.Site, d.Error)
 		key := string(d.State) + reason

@@ -7,6 +7,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
@@ -27,6 +28,12 @@ func TestPathRestrictsHosts(t *testing.T) {
 	e2e.WantOK(t, r)
 	if text := e2e.SiteError(events, "here"); !strings.Contains(text, "/opt/genomes/hg") || !strings.Contains(text, "lab/has") {
 		t.Errorf("the local site reports %q, want the missing path and a host that has it", text)
+	}
+	for _, e := range events {
+		site, _ := e.Data.(record.SiteChanged)
+		if _, warned := e.Data.(record.Warned); warned || site.State == record.SiteFailed {
+			t.Errorf("got %+v, although the user need not act", e.Data)
+		}
 	}
 	net.NoLeftovers(t)
 }

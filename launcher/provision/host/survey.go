@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -26,6 +27,9 @@ const (
 // SurveyTimeout is how long a host that lacks one of the command's paths waits to learn whether another
 // host has it.
 const SurveyTimeout = 2 * time.Minute
+
+// ErrSkipped is the error for a host that a [Survey] excludes. Other hosts run the job, so the user need not act.
+var ErrSkipped = errors.New("the host lacks a path of the command")
 
 // A Survey finds the hosts that have the paths which a command names and this machine lacks.
 //
@@ -132,7 +136,7 @@ func (s *Survey) lacks(digits string) error {
 		if other.digits[more] == hasDirectory {
 			missing = path.Dir(missing)
 		}
-		return fmt.Errorf("the command uses %s, which this host does not have, so the run uses only hosts that have it, such as %s", missing, other.host)
+		return fmt.Errorf("%w: %s, which %s has", ErrSkipped, missing, other.host)
 	}
 	return nil
 }

@@ -53,7 +53,8 @@ func (c *cores) add(e record.Event) {
 			c.jobs[site] += seconds
 		}
 	case record.SiteChanged:
-		if d.State == record.SiteClean || d.State == record.SiteUnclean || d.State == record.SiteFailed {
+		switch d.State {
+		case record.SiteClean, record.SiteUnclean, record.SiteFailed, record.SiteSkipped:
 			c.ends[d.Site] = e.Time
 		}
 	case record.PilotChanged:

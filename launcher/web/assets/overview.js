@@ -94,6 +94,7 @@ const siteStates = {
   up: ["good"],
   detached: ["warn", "The connection is lost. To log in again, run zorilla attach."],
   standby: ["idle", "Instances are rented only while the other sites cannot keep up."],
+  skipped: ["idle"],
   failed: ["bad"],
   cleaning: ["busy", "Removing the run's files and processes."],
   clean: ["good"],
