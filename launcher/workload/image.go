@@ -47,7 +47,7 @@ func (r *resolver) imagePaths() *project.Image {
 	if !r.hasImage() {
 		return nil
 	}
-	paths := new(project.Image)
+	paths := &project.Image{Path: r.image.Path}
 	binds := r.spec.Binds
 	if r.script != nil {
 		paths.Script = r.command.Script

@@ -1,6 +1,7 @@
 package workload_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,6 +26,23 @@ func imageProject(t *testing.T) string {
 		imagetest.File("sim.py", "#!/opt/env/bin/python3\n"),
 		imagetest.File("app.jar", "PK\x03\x04"),
 	})
+}
+
+// A link in the directory of an image causes no warning.
+func TestImageDirectoryIsNotInspected(t *testing.T) {
+	dir := imageProject(t)
+	layout := filepath.Join(dir, "layout")
+	if err := errors.Join(os.Mkdir(layout, 0o700), os.Symlink("/usr", filepath.Join(layout, "link"))); err != nil {
+		t.Fatal(err)
+	}
+
+	job := resolve(t, workload.Spec{Dir: dir, Image: "./layout", Command: []string{"python3", "sim.py"}}, workload.Target{})
+	if err := job.Project.Scan(); err != nil {
+		t.Fatal(err)
+	}
+	if text, warns := job.Project.Omitted(); warns {
+		t.Errorf("got the warning %q", text)
+	}
 }
 
 func TestCommandInImage(t *testing.T) {

@@ -16,6 +16,8 @@ type Image struct {
 	Binds []string
 	// Script is the path of a job script, as typed. That file is sent from any directory.
 	Script string
+	// Path is the absolute path of the image, if it is a file or directory.
+	Path string
 }
 
 // maxLeftToImage limits the result of [Project.LeftToImage].

@@ -99,7 +99,8 @@ func (p *Project) findCompanions() {
 	p.companionFiles = make(map[string][]string)
 	var broken []string
 	for at, file := range p.perTask {
-		if p.shared[at] {
+		isImage := p.image.Path != "" && Real(file) == Real(p.image.Path) // no task gets it as a file
+		if p.shared[at] || isImage {
 			continue
 		}
 		copied, others := p.linksOutOf(file)
