@@ -36,7 +36,8 @@ func (r *resolver) addFallbacks() error {
 	if j.Project != nil {
 		query.Root = j.Project.Root
 	}
-	if j.Project != nil && r.target.Remote && r.spec.Batch == nil {
+	leavesMachine := j.Project != nil && r.target.Remote && r.spec.Batch == nil
+	if leavesMachine {
 		query.Executables = j.Project.Executables(j.localInputs())
 	}
 	if !r.spec.Build {
@@ -57,6 +58,9 @@ func (r *resolver) addFallbacks() error {
 	}
 	if len(fallbacks) > 0 {
 		j.Packages = slices.Concat(j.Packages, fallbacks)
+	}
+	if leavesMachine {
+		warnOfLibraries(j, r.calls, query.LibraryPath, query.Executables)
 	}
 	return nil
 }

@@ -22,6 +22,17 @@ type File struct {
 	Defines []string // the symbol versions that a library provides
 }
 
+// OpensLibraries reports whether the ELF file at path calls dlopen.
+func OpensLibraries(path string) bool {
+	e, err := elf.Open(path)
+	if err != nil {
+		return false
+	}
+	defer e.Close()
+	symbols, _ := e.ImportedSymbols() // a static program has none
+	return slices.ContainsFunc(symbols, func(s elf.ImportedSymbol) bool { return s.Name == "dlopen" })
+}
+
 // maxSegment limits the bytes that are read from the segments with the loader's path and with notes.
 const maxSegment = 4096
 
