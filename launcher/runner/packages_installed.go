@@ -141,7 +141,7 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 	defer s.turn.Unlock()
 	if report.Waiting {
 		s.waiting.Do(func() {
-			j.events.Emit(stepEvent(layer, site, "waiting for another run or pilot to install"))
+			j.events.Emit(record.Noted{Site: site, Text: "waiting for another run or pilot to install the " + layer.String()})
 		})
 		return false, nil
 	}

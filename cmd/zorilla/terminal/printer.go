@@ -245,7 +245,9 @@ func (p *Printer) line(e record.Event) string {
 			return text
 		}
 	case record.PackagesFound:
-		if !p.o.Quiet && p.packageLines.First(d.String()) { // the steps repeat for each platform
+		// The line about the finished installation replaces those about its start and its size.
+		isRoutine := d.Note == "" && (d.Step == "" || d.Site != "")
+		if !p.o.Quiet && (!isRoutine || p.o.Verbose) && p.packageLines.First(d.String()) { // the steps repeat for each platform
 			return d.String()
 		}
 	case record.Sandboxed:
