@@ -30,14 +30,13 @@ type Estimate struct {
 	Exact    bool     // the set is prepared; otherwise the sizes omit the tools that install the packages
 	Warnings []string // see [Set]
 	Digest   string   // see [Set]
-	Files    map[string]int64
 }
 
 // Plan estimates the set for a platform without downloading packages. It returns an error if some package is
 // not available for the platform.
 func (l *Layer) Plan(ctx context.Context, on string) (Estimate, error) {
 	if set := l.Ready(on); set != nil {
-		return l.Describe(set), nil
+		return l.describe(set), nil
 	}
 	host, err := platform.Parse(on)
 	if err != nil {
@@ -230,8 +229,8 @@ func prune(c *cache.Cache) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// Describe returns the exact [Estimate] for a prepared set of the layer.
-func (l *Layer) Describe(set *Set) Estimate {
+// describe returns the exact [Estimate] for a prepared set of the layer.
+func (l *Layer) describe(set *Set) Estimate {
 	e := Estimate{Size: source.Size{Bytes: set.Bytes}, Exact: true, Warnings: set.Warnings, Digest: set.Digest}
 	for _, f := range set.Files {
 		hasSuffix := func(suffix string) bool { return strings.HasSuffix(f.Dst, suffix) }
