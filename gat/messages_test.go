@@ -17,19 +17,19 @@ import (
 // foreignText lists the functions that may match the text of an error. That text comes from another
 // program or library, which offers no type or code for it.
 var foreignText = []string{
-	"backends/arc.create",                   // ARC has one status code for all rejected jobs
-	"backends/batch/sge.Dialect",            // the letters of Grid Engine's job states
-	"backends/ec2/sdk.classify",             // Amazon's client library
-	"backends/k8s.exitStatus",               // the reason codes of Kubernetes
-	"backends/k8s.podStatus",                // the reason codes of Kubernetes
-	"backends/k8s.podlessStatus",            // the events of Kubernetes
-	"backends/shell.fileError",              // SFTP servers and remote shells
-	"backends/ssh.checkCertificate",         // x/crypto/ssh
-	"backends/ssh.failure",                  // x/crypto/ssh
-	"backends/ssh.handshakeError",           // x/crypto/ssh
-	"backends/ssh.noAuthority",              // x/crypto/ssh
-	"cmd/zorilla/help.FlagMistake",          // the flag parser
-	"launcher/sites.tomlProblem",            // the TOML parser
+	"backends/arc.create",                          // ARC has one status code for all rejected jobs
+	"backends/batch/sge.Dialect",                   // the letters of Grid Engine's job states
+	"backends/ec2/sdk.classify",                    // Amazon's client library
+	"backends/k8s.exitStatus",                      // the reason codes of Kubernetes
+	"backends/k8s.podStatus",                       // the reason codes of Kubernetes
+	"backends/k8s.podlessStatus",                   // the events of Kubernetes
+	"backends/shell.fileError",                     // SFTP servers and remote shells
+	"backends/ssh.checkCertificate",                // x/crypto/ssh
+	"backends/ssh.failure",                         // x/crypto/ssh
+	"backends/ssh.handshakeError",                  // x/crypto/ssh
+	"backends/ssh.noAuthority",                     // x/crypto/ssh
+	"cmd/zorilla/help.FlagMistake",                 // the flag parser
+	"launcher/sites.tomlProblem",                   // the TOML parser
 	"launcher/software/internal/python.runCompile", // uv
 }
 

@@ -138,7 +138,6 @@ func (s Software) Add(path string) bool {
 	return len(s.Spec.System) > before
 }
 
-
 // realPath returns path without symbolic links, or path itself if it does not exist.
 func realPath(path string) string {
 	if real, err := filepath.EvalSymlinks(path); err == nil {

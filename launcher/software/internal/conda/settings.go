@@ -42,7 +42,6 @@ type login struct {
 
 var (
 	anyURL      = lazyregexp.New(`\bhttps?://[^\s"',\]}]+`)
-	tokenInURL  = lazyregexp.New(`(\bhttps?://[^\s"',]*?)/t/([\w*<>.~=%+-]+)`)
 	variable    = lazyregexp.New(`\$\{\w+\}|\$\w+`)
 	comment     = lazyregexp.New(`(?m)(^|[ \t])#.*`)
 	sslVerify   = lazyregexp.New(`(?m)^(?:ssl_verify|verify_ssl)\s*:[ \t]*["']?([^\n"'#]*)`)

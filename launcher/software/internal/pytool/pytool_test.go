@@ -8,15 +8,6 @@ import (
 	"testing"
 )
 
-func readFile(t *testing.T, name string) string {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join("testdata", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
-}
-
 func TestReadCall(t *testing.T) {
 	for line, want := range map[string]string{
 		"poetry run python -C x":             "run /p python -C x",
