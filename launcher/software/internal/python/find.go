@@ -278,21 +278,25 @@ func (o *Finder) warnAboutNamedEnvironments() {
 // Script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""
 // otherwise.
 func (o *Finder) Script() string {
-	words := o.Command
-	if o.uv.Is { // only a script that uv runs directly counts: "uv run python x.py" ignores the inline dependencies
-		words = []string{o.uv.Program}
+	scripts := []string{o.uv.Program} // only a script that uv runs directly counts: "uv run python x.py" ignores the list
+	if !o.uv.Is {
+		// The command has the workers' path, which differs for a script outside the project.
+		scripts = []string{firstScript(o.Command), firstScript(o.Calls[0].Words)}
 	}
-	for _, word := range words {
-		if !strings.HasSuffix(word, ".py") && !o.uv.Is {
-			continue
+
+	for _, script := range scripts {
+		file := localfs.Absolute(o.Dir, script)
+		if text, err := o.ReadText(file); err == nil && inlineMetadata(text) != "" {
+			return file
 		}
-		if !filepath.IsAbs(word) {
-			word = filepath.Join(o.Dir, word)
-		}
-		if text, err := o.ReadText(word); err == nil && inlineMetadata(text) != "" {
-			return word
-		}
-		break
+	}
+	return ""
+}
+
+// firstScript returns the first word that names a Python script, or "".
+func firstScript(words []string) string {
+	if i := slices.IndexFunc(words, func(word string) bool { return strings.HasSuffix(word, ".py") }); i >= 0 {
+		return words[i]
 	}
 	return ""
 }
