@@ -23,7 +23,9 @@ const apply = `set -e
 patch=$PWD/$1
 mkdir -p "$2"
 cd "$2"
-xargs -0 rm -f -- <"$patch.old"
+while IFS= read -r name; do
+	if [ -e "./$name" ] || [ -L "./$name" ]; then rm -f -- "$name"; fi
+done <"$patch.old"
 [ ! -d "$patch" ] || cp -RP "$patch/." .
 while IFS= read -r name; do
 	sed "s|$3|$2|g" "$name" >"$patch.new"
@@ -107,6 +109,6 @@ func (p *Patch) Apply(prefix string) error {
 
 	p.plan.AddSteps(install.Step{Argv: []string{"sh", "-c", apply, "sh", p.name, prefix, PrefixMarker}})
 	return errors.Join(
-		p.plan.Write(p.name+".old", []byte(strings.Join(p.old, "\x00"))),
+		p.plan.Write(p.name+".old", []byte(strings.Join(append(p.old, ""), "\n"))),
 		p.plan.Write(p.name+".marked", []byte(strings.Join(append(p.marked, ""), "\n"))))
 }
