@@ -106,15 +106,27 @@ func (t uvTool) forUser() *uvTool {
 	return &t
 }
 
+// buildTimeout is the timeout for uv, which may compile a large package.
+const buildTimeout = 12 * time.Hour
+
 // command returns the command that runs uv in dir. It omits the variables that name the active Python environment,
 // because uv would install into it.
 func (t *uvTool) command(dir string, args ...string) tool.Command {
-	c := tool.Command{Program: t.path, Args: args, Dir: dir, Env: t.env, Reads: t.reads}
+	c := tool.Command{Program: t.path, Args: args, Dir: dir, Env: t.env, Reads: t.reads, Timeout: buildTimeout}
 	c.Unset = strings.Fields("VIRTUAL_ENV CONDA_PREFIX UV_PROJECT_ENVIRONMENT UV_PYTHON UV_LOCKED UV_FROZEN UV_PROJECT UV_WORKING_DIR")
 	for _, file := range userSettings() {
 		if localfs.IsFile(file) {
 			c.Settings = map[string]string{".config/uv/uv.toml": file}
 		}
+	}
+
+	if t.tools.Confines() { // a script may need a Python that uv has installed in the home directory
+		home, _ := os.UserHomeDir()
+		data := cmp.Or(os.Getenv("XDG_DATA_HOME"), filepath.Join(home, ".local", "share"))
+		pythons := cmp.Or(os.Getenv("UV_PYTHON_INSTALL_DIR"), filepath.Join(data, "uv", "python"))
+		c.Reads = append(slices.Clip(c.Reads), pythons)
+		c.Env = append(slices.Clip(c.Env), "UV_PYTHON_INSTALL_DIR="+pythons)
+		c.Timeout = 0
 	}
 	return c
 }

@@ -187,8 +187,8 @@ func (o *Finder) merge(u *uvRun, next uvRun) error {
 		return hint.Errorf(err, oneProjectHint)
 	}
 
-	u.With = append(u.With, next.With...)
-	u.WithFiles = append(u.WithFiles, next.WithFiles...)
+	u.With = slices.Compact(append(u.With, next.With...))
+	u.WithFiles = slices.Compact(append(u.WithFiles, next.WithFiles...))
 	for _, flag := range next.Select {
 		if !slices.Contains(u.Select, flag) {
 			u.Select = append(u.Select, flag)
