@@ -43,7 +43,7 @@ func (p *Project) IsUsers(program string) bool {
 		program, _ = exec.LookPath(program) // a missing program is in no directory
 	}
 	dir := filepath.Dir(program)
-	if !filepath.IsAbs(dir) {
+	if !filepath.IsAbs(dir) || filepath.Clean(program) != program { // after a link, ".." may lead anywhere
 		return false
 	}
 
@@ -61,8 +61,8 @@ var ErrNoSandbox = errors.New("this machine has no sandbox for the tool, so the 
 // sandboxLevel returns the strongest sandbox of this machine, or "" if it has none.
 var sandboxLevel = sync.OnceValue(enter.ExpectedSandbox)
 
-// CanConfine reports whether this machine has a sandbox for the project's tools.
-func (p *Project) CanConfine() bool { return p.Self && sandboxLevel() != "" }
+// canConfine reports whether this machine has a sandbox for the project's tools.
+func (p *Project) canConfine() bool { return p.Self && sandboxLevel() != "" }
 
 // A sandbox confines one run of a tool.
 type sandbox struct {
@@ -76,7 +76,7 @@ type sandbox struct {
 // newSandbox prepares the sandbox for a command whose program is at path. The caller must remove it.
 func (r Runner) newSandbox(c Command, path string) (*sandbox, error) {
 	p := r.Project
-	if !p.CanConfine() {
+	if !p.canConfine() {
 		return nil, ErrNoSandbox
 	}
 	home, err := os.MkdirTemp(r.Scratch, "home-")
@@ -93,14 +93,9 @@ func (r Runner) newSandbox(c Command, path string) (*sandbox, error) {
 	s.spec = enter.Spec{Sandbox: sandboxLevel(), System: enter.SystemMounts(), Sockets: restrict.Sockets{Internet: true}}
 	s.exposeSoftware(p, path)
 
-	reads := append([]string{r.Scratch}, p.Granted...)
+	reads := slices.Concat([]string{r.Scratch}, p.Granted, c.Reads)
 	if !p.Shared {
 		reads = append(reads, p.Dir)
-	}
-	for _, file := range c.Reads {
-		if real := realPath(file); p.Shared && isBelow(real, p.Dir) && real == filepath.Join(realPath(filepath.Dir(file)), filepath.Base(file)) {
-			reads = append(reads, real)
-		}
 	}
 	s.mount(reads, true)
 	s.mount(append([]string{home, s.cache}, c.Writes...), false)

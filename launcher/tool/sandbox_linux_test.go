@@ -94,6 +94,14 @@ func TestWithoutSandbox(t *testing.T) {
 		t.Errorf("the query ran in %q (%v), want the root directory", got, err)
 	}
 
+	// As a text, this path is in the user's directory bin.
+	if err := cmp.Or(os.MkdirAll(filepath.Join(dir, "a", "b"), 0o700), os.Symlink("a/b", filepath.Join(dir, "link")), os.Symlink(".", filepath.Join(dir, "bin"))); err != nil {
+		t.Fatal(err)
+	}
+	if program := dir + "/link/../../bin/shell"; (&Project{Dir: home, Shared: true}).IsUsers(program) {
+		t.Errorf("%s counts as the user's program", program)
+	}
+
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	for _, program := range []string{"shell", filepath.Join(dir, "shell")} {
 		if _, err := r.Query(t.Context(), dir, program); err == nil {

@@ -46,7 +46,7 @@ type Command struct {
 
 	// The remaining fields matter only if the tool is confined.
 
-	Reads    []string          // files of the project that the tool needs, even if it cannot get the whole project
+	Reads    []string          // further files that it may read; the project must not have chosen them
 	Writes   []string          // directories that it may change; the caller must not write to them afterwards
 	Settings map[string]string // the user's configuration files, by their slash-separated path in the tool's home
 }

@@ -129,7 +129,7 @@ func (r *resolver) batchCalls() command.Calls {
 		return nil
 	}
 	c := command.Literal(r.job.Dir, []string{r.job.App, r.spec.Inputs[0].Src}, true)
-	c.MayRead = r.boundary.Allows
+	c.MayRead = r.boundary.MayRead
 	return c.Calls()
 }
 

@@ -69,7 +69,7 @@ func (r *resolver) readCommand() (err error) {
 		c.Args = slices.Concat(j.JVM, c.Args)
 		j.JVM = nil
 	}
-	c.MayRead = r.boundary.Allows
+	c.MayRead = r.boundary.MayRead
 	r.calls = c.CallsIn(r.startDir())
 	r.redirected = c.Redirected()
 	j.App, j.Args, j.Name = c.App, c.Args, name

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
 // If a job has a sandbox, its project is not trusted. The content of the project must then not make this process
@@ -41,8 +42,35 @@ func (r *resolver) findBoundary() {
 			r.boundary.Grant(j.Path(in.Src))
 		}
 	}
+	if spec.Batch == nil { // otherwise a program has written the command
+		r.nameTypedFiles()
+	}
 	r.boundary.Self = r.target.Self
 	j.Untrusted = true
+}
+
+// pathInLine matches a part of a word or shell command line that may be a path.
+var pathInLine = lazyregexp.New(`[^\s=;&|<>()'"]+`)
+
+// nameTypedFiles lets this process read the files of the user's command. A program of an environment stands for that
+// environment. The project may have supplied a link, so its target does not count.
+func (r *resolver) nameTypedFiles() {
+	words := r.spec.Command
+	for _, word := range slices.Concat(words, pathInLine.FindAllString(strings.Join(words, " "), -1)) {
+		file := r.job.Path(word)
+		if rest, ok := strings.CutPrefix(word, "~/"); ok {
+			home, _ := os.UserHomeDir() // without a home directory, the file does not exist
+			file = filepath.Join(home, rest)
+		}
+		if prefix := filepath.Join(file, "..", ".."); filepath.Base(filepath.Dir(file)) == "bin" && envdir.IsPrefix(envdir.Entries(prefix)) {
+			file = prefix
+		}
+
+		info, err := os.Lstat(file)
+		if err == nil && info.Mode()&os.ModeSymlink == 0 && !r.boundary.Leaves(file) {
+			r.boundary.Name(file)
+		}
+	}
 }
 
 // checkTypedLinks refuses the paths of the Spec that an untrusted project redirects with a link. Package project

@@ -236,7 +236,7 @@ func (a *analysis) scriptPath(call *Call, word string) string {
 	switch {
 	case path == "" || isActivation || isSystem(path) || isInstalled(path):
 		return ""
-	case call.Script != "" && (isAbsolute || a.mayRead != nil && !a.mayRead(path)):
+	case call.Script != "" && isAbsolute, a.mayRead != nil && !a.mayRead(path):
 		return ""
 	}
 	return path

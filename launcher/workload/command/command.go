@@ -41,7 +41,7 @@ type Command struct {
 	// Notes are warnings for the user about the ways in which the command is changed before it runs.
 	Notes []string
 
-	// MayRead reports whether [Command.Calls] may read a file that a script names. Nil allows every file.
+	// MayRead reports whether [Command.Calls] may read a file that a call names. Nil allows every file.
 	MayRead func(path string) bool
 
 	dir      string // base of relative paths; empty means the current directory

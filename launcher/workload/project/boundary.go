@@ -17,6 +17,7 @@ import (
 type Boundary struct {
 	Dir     string   // the project's directory, without symbolic links
 	Granted []string // files and directories outside Dir that the user has named, without symbolic links
+	Named   []string // see [Boundary.Name]
 	Self    bool     // see [tool.Project]
 }
 
@@ -51,6 +52,21 @@ func (b Boundary) Tools(variables []string) tool.Runner {
 
 // Grant lets the project name a file, or the files in a directory.
 func (b *Boundary) Grant(file string) { b.Granted = append(b.Granted, physical(file)) }
+
+// Name lets this process read a file or directory that the user has chosen, unless that holds many projects. Unlike
+// [Boundary.Grant], it gives nothing to the project's tools and workers.
+func (b *Boundary) Name(file string) {
+	file = physical(file)
+	if b.IsSet() && !isShared(file) {
+		b.Named = append(slices.Clip(b.Named), file)
+	}
+}
+
+// MayRead reports whether this process may open a file to examine the project. It does not matter whether a link, a
+// script or a search by name has led to the file.
+func (b Boundary) MayRead(file string) bool {
+	return b.Allows(file) || slices.ContainsFunc(b.Named, func(dir string) bool { return in(dir, physical(file)) })
+}
 
 // Contains reports whether a file is stored in the untrusted project. If the command runs in the home directory,
 // the result is false, because that directory holds the user's own software.

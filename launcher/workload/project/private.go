@@ -120,8 +120,7 @@ func IsResults(dir string) bool {
 	run, ours := strings.CutPrefix(name, "zorilla-")
 	ours = ours || filepath.Base(filepath.Dir(dir)) == RunsDir
 	if ours && wire.SessionID(run).Validate() == nil { // the run may still be in progress
-		rules, err := os.ReadFile(filepath.Join(dir, gitRules))
-		return err == nil && strings.TrimSpace(string(rules)) == "*" || exists(filepath.Join(dir, "report.json"))
+		return strings.TrimSpace(string(readIn(dir, gitRules))) == "*" || exists(filepath.Join(dir, "report.json"))
 	}
 	return exists(filepath.Join(dir, "report.json")) && exists(filepath.Join(dir, "receipt.json"))
 }

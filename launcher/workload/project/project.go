@@ -96,7 +96,6 @@ func New(o Options) (*Project, error) {
 	if o.Image != nil {
 		p.hasImage, p.image = true, *o.Image
 	}
-	p.untrusted = o.Untrusted
 	p.remote, p.written = o.Remote, o.Written
 	return p, nil
 }
@@ -116,7 +115,7 @@ func find(o Options) (*Project, error) {
 	o.Script = o.Script || o.Dir != "" // an explicitly named directory is always sent
 	p := newProject(workDir, start, o.Script)
 	p.ownDirs, p.command = o.Own, o.Command
-	p.noPackages = o.NoPackages
+	p.noPackages, p.untrusted = o.NoPackages, o.Untrusted
 	p.namedOnly = isShared(start)
 	if p.namedOnly {
 		return p, nil
@@ -131,7 +130,7 @@ func find(o Options) (*Project, error) {
 	}
 	enclosing := newProject(workDir, start, true)
 	enclosing.ownDirs, enclosing.command = o.Own, o.Command
-	enclosing.noPackages = o.NoPackages
+	enclosing.noPackages, enclosing.untrusted = o.NoPackages, o.Untrusted
 	enclosing.Root, enclosing.Dir = root, slashed(root, start)
 	if err := enclosing.scanOnce(); err != nil {
 		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.tally.amount)

@@ -34,12 +34,25 @@ var workspace = lazyregexp.New(`(?m)^\[tool\.uv\.workspace\]|"workspaces"\s*:`)
 func workspaceOf(project string) string {
 	if up := above(filepath.Dir(project), rootMarkers...); up != "" && !isShared(up) {
 		for _, name := range rootMarkers {
-			if text, _ := os.ReadFile(filepath.Join(up, name)); workspace.Match(text) {
+			if workspace.Match(readIn(up, name)) {
 				return up
 			}
 		}
 	}
 	return project
+}
+
+// readIn returns the content of the named file in dir. It returns nil if the file cannot be read, or is a link that
+// leads out of dir.
+func readIn(dir, name string) []byte {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil
+	}
+	defer root.Close()
+
+	data, _ := root.ReadFile(name)
+	return data
 }
 
 // above returns the nearest directory at or above dir that contains one of the named files, or "".

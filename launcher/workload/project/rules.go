@@ -32,6 +32,8 @@ type rules struct {
 	files []ruleFile         // the .zorillaignore files read so far
 	below string             // Root, relative to the base directory of the matchers
 	noGit bool               // only .zorillaignore files apply
+
+	untrusted Boundary
 }
 
 // A ruleFile is an ignore file that applies to the directory at.
@@ -40,14 +42,14 @@ type ruleFile struct{ path, at string }
 // rootRules reads the rules that apply in Root: the user's, the repository's, and those of the directories
 // from the top of the repository down to Root.
 func (p *Project) rootRules() *rules {
-	r := &rules{all: gitignore.New(""), own: gitignore.New(""), noGit: p.all}
+	r := &rules{all: gitignore.New(""), own: gitignore.New(""), noGit: p.all, untrusted: p.untrusted}
 	top := above(p.Root, ".git")
 	if top == "" || p.all {
 		r.read(p.Root, "")
 		return r
 	}
 	for _, file := range p.excludes(top) {
-		addRules(r.all, file, "")
+		r.add(r.all, file, "")
 	}
 	r.read(top, "")
 	for elem := range strings.SplitSeq(slashed(top, p.Root), "/") {
@@ -62,12 +64,12 @@ func (p *Project) rootRules() *rules {
 // restart returns the rules for a directory in which git's rules from above do not apply. At is
 // its path below Root. The caller still has to enter the directory.
 func (r *rules) restart(at string, excludes []string) *rules {
-	inner := &rules{all: gitignore.New(""), own: r.own, files: slices.Clip(r.files), below: r.below}
+	inner := &rules{all: gitignore.New(""), own: r.own, files: slices.Clip(r.files), below: r.below, untrusted: r.untrusted}
 	for _, file := range excludes {
-		addRules(inner.all, file, path.Join(r.below, at))
+		r.add(inner.all, file, path.Join(r.below, at))
 	}
 	for _, f := range r.files {
-		addRules(inner.all, f.path, f.at)
+		r.add(inner.all, f.path, f.at)
 	}
 	return inner
 }
@@ -77,21 +79,28 @@ func (r *rules) enter(dir, at string) { r.read(dir, path.Join(r.below, at)) }
 
 func (r *rules) read(dir, at string) {
 	if !r.noGit {
-		addRules(r.all, filepath.Join(dir, gitRules), at)
+		r.add(r.all, filepath.Join(dir, gitRules), at)
 	}
 	file := filepath.Join(dir, ownRules)
 	if exists(file) {
-		addRules(r.all, file, at)
-		addRules(r.own, file, at)
+		r.add(r.all, file, at)
+		r.add(r.own, file, at)
 		r.files = append(r.files, ruleFile{file, at})
 	}
 }
 
-func addRules(m *gitignore.Matcher, file, at string) { m.AddPatterns(readRules(file), at) }
+func (r *rules) add(m *gitignore.Matcher, file, at string) {
+	m.AddPatterns(r.untrusted.readRules(file), at)
+}
 
-// readRules returns the text of an ignore file, or nil if it cannot be read.
-func readRules(file string) []byte {
-	info, err := os.Stat(file)
+// readRules returns the text of an ignore file, or nil if it cannot be read. Git's files may be outside the
+// boundary, but no link may lead there.
+func (b Boundary) readRules(file string) []byte {
+	stat := os.Stat
+	if !b.Allows(file) {
+		stat = os.Lstat
+	}
+	info, err := stat(file)
 	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
@@ -129,7 +138,7 @@ func (p *Project) isUnversioned(dir, at string, r *rules) bool {
 // excludes returns a repository's ignore files other than .gitignore, lowest precedence first.
 func (p *Project) excludes(top string) []string {
 	files := []string{p.userExcludes(top)}
-	if own := filepath.Join(gitDir(top), "info", "exclude"); !p.untrusted.Leaves(own) {
+	if own := filepath.Join(p.untrusted.gitDir(top), "info", "exclude"); !p.untrusted.Leaves(own) {
 		files = append(files, own)
 	}
 	return files
@@ -142,17 +151,17 @@ func (p *Project) userExcludes(dir string) string {
 	if user == "" {
 		user = filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(home(), ".config")), "git", "ignore")
 	}
-	return relativeTo(dir, user)
+	return Real(relativeTo(dir, user))
 }
 
 // gitDir returns the directory with the settings of a work tree. In a submodule or a linked work
 // tree, .git is a file that names it.
-func gitDir(top string) string {
+func (b Boundary) gitDir(top string) string {
 	dir := filepath.Join(top, ".git")
-	if to, ok := strings.CutPrefix(string(readRules(dir)), "gitdir:"); ok {
+	if to, ok := strings.CutPrefix(string(b.readRules(dir)), "gitdir:"); ok {
 		dir = relativeTo(top, strings.TrimSpace(to))
 	}
-	return relativeTo(dir, strings.TrimSpace(string(readRules(filepath.Join(dir, "commondir")))))
+	return relativeTo(dir, strings.TrimSpace(string(b.readRules(filepath.Join(dir, "commondir")))))
 }
 
 func relativeTo(dir, file string) string {
@@ -175,9 +184,6 @@ func (p *Project) forceTracked(dir, at string) {
 		user := p.userExcludes(dir)
 		args = append([]string{"-C", dir, "-c", "core.excludesFile=" + user}, args...)
 		tools.Project.Granted = append(slices.Clip(tools.Project.Granted), user)
-		if !tools.Project.CanConfine() { // the settings in [Project.git] still prevent it from running programs
-			tools = tools.ForUser()
-		}
 	}
 
 	list := p.git(tools, dir, args...)
@@ -214,8 +220,8 @@ func (p *Project) git(tools tool.Runner, dir string, args ...string) string {
 
 // reincluded returns the paths that the .zorillaignore file in dir re-includes with "!" and without
 // wildcards. They are sent even if git ignores their parent directory.
-func reincluded(dir, at string) []string {
-	data := readRules(filepath.Join(dir, ownRules))
+func (p *Project) reincluded(dir, at string) []string {
+	data := p.untrusted.readRules(filepath.Join(dir, ownRules))
 	var list []string
 	for line := range strings.Lines(string(data)) {
 		name, ok := strings.CutPrefix(strings.TrimSpace(line), "!")

@@ -113,7 +113,7 @@ func (p *Project) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) er
 		r.enter(dir, at)
 	}
 	if has(list, ownRules) {
-		for _, name := range reincluded(dir, at) {
+		for _, name := range p.reincluded(dir, at) {
 			p.force(name)
 		}
 	}

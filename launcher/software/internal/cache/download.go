@@ -26,6 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 )
 
 // Limits on downloads.
@@ -154,10 +155,7 @@ func newDownloader(access *Access) *downloader {
 
 // open opens a file at the path or URL that the lock file gives.
 func (d *downloader) open(ctx context.Context, a File) (io.ReadCloser, error) {
-	if a.Path != "" {
-		return os.Open(a.Path)
-	}
-	if path, ok := strings.CutPrefix(a.URL, "file://"); ok {
+	if path := a.LocalPath(); path != "" {
 		return os.Open(path)
 	}
 	if err := d.Forbidden.Check("it"); err != nil {
@@ -337,6 +335,14 @@ type File struct {
 
 	// AllowWeak permits a file that has only an MD5 hash, or no hash. Conda's lock files often have no other.
 	AllowWeak bool `toml:"-"`
+}
+
+// LocalPath returns the path from which the file is read, or "" if it must be downloaded.
+func (a File) LocalPath() string {
+	if path := pydist.PathOfURL(a.URL); a.Path == "" && path != a.URL {
+		return path
+	}
+	return a.Path
 }
 
 // FileName returns the file's original file name.

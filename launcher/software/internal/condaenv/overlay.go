@@ -227,6 +227,10 @@ var ExportLine = lazyregexp.New(`(?m)^[ \t]*(?:export[ \t]+|declare[ \t]+-x[ \t]
 // allVariables yields the names and values of the variables that are configured for the environment, or that its
 // activation scripts assign. It ignores unreadable files, which prepare reports.
 func (s *Source) allVariables(yield func(name, value string) bool) {
+	if s.checkTrust() != nil {
+		return
+	}
+
 	configured, _ := Variables(s.prefix)
 	for name, value := range configured {
 		if !yield(name, value) {

@@ -61,7 +61,7 @@ func (s *Source) Installed() (*source.Installation, error) {
 	if s.venv != "" {
 		in.Dirs = nil // hosts get one merged environment, so their lists would differ from the two lists here
 	}
-	if err := cmp.Or(s.o.CheckEnvironment(s.prefix), s.o.CheckEnvironment(s.venv)); err != nil {
+	if err := s.checkTrust(); err != nil {
 		return nil, err
 	}
 	in.Untrusted = !s.o.IsUsersEnvironment(s.prefix) && (s.o.Untrusted.Contains(s.prefix) || !s.inactive)
@@ -266,10 +266,24 @@ func useCachedArchives(w *conda.Preparer, env *Env, list []conda.Package) {
 	}
 }
 
-// IsUsers implements [source.UserChosen]. A name refers to one of the user's environments, unless the command also
-// names the installation.
+// IsUsers implements [source.UserChosen].
 func (s *Source) IsUsers() bool {
-	hasPath := func(c command.Conda) bool { return c.Prefix+c.Root != "" }
-	isNamed := len(s.calls) > 0 && !slices.ContainsFunc(s.calls, hasPath) && !s.o.Untrusted.Contains(s.prefix)
-	return (isNamed || s.o.IsUsersEnvironment(s.prefix)) && (s.venv == "" || s.o.IsUsersEnvironment(s.venv))
+	return (s.isNamed() || s.o.IsUsersEnvironment(s.prefix)) && (s.venv == "" || s.o.IsUsersEnvironment(s.venv))
+}
+
+// isNamed reports whether the command selects one of the user's environments by its name. A path may lead to a part of
+// the download that is outside the project's directory.
+func (s *Source) isNamed() bool {
+	hasPath := func(c command.Conda) bool {
+		return c.Prefix != "" || c.Root != "" && !slices.Contains(s.o.candidates(c), s.prefix)
+	}
+	return len(s.calls) > 0 && !slices.ContainsFunc(s.calls, hasPath) && !s.o.Untrusted.Contains(s.prefix)
+}
+
+// checkTrust calls [source.Query.CheckEnvironment] for the environments that an untrusted project may have supplied.
+func (s *Source) checkTrust() error {
+	if s.isNamed() {
+		return s.o.CheckEnvironment(s.venv)
+	}
+	return cmp.Or(s.o.CheckEnvironment(s.prefix), s.o.CheckEnvironment(s.venv))
 }

@@ -28,7 +28,7 @@ type Source struct {
 
 // Find returns the fallback for a command that runs Java, and nil for any other command.
 func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
-	app := o.Calls[0].File(o.Calls[0].Words[0])
+	app := o.File(o.Calls[0], o.Calls[0].Words[0])
 	if o.Runtime == "jvm" || (o.Runtime == "" || o.Runtime == "auto") && IsJar(app) {
 		return userJava(), &wire.Needs{Java: 1} // the job's program has the release that the jar needs
 	}
@@ -42,7 +42,8 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 		if s == nil {
 			s = userJava()
 		}
-		needs.Java = max(needs.Java, uint32(NeededRelease(call.Words[i+1:], call.File, s.Java)))
+		file := func(word string) string { return o.File(call, word) }
+		needs.Java = max(needs.Java, uint32(NeededRelease(call.Words[i+1:], file, s.Java)))
 		needs.Lenient = needs.Lenient && call.Conditional
 	}
 	if s == nil {

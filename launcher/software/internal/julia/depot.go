@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -159,7 +160,7 @@ func (s *Source) size() (size source.Size, _ error) {
 				continue
 			}
 			dirs = append(dirs, dir)
-			for _, m := range treeHash.FindAllStringSubmatch(artifactsOf(dir), -1) {
+			for _, m := range treeHash.FindAllStringSubmatch(s.artifactsOf(dir), -1) {
 				dirs = append(dirs, s.julia.InDepot("artifacts/"+m[1]))
 			}
 		}
@@ -186,12 +187,17 @@ func triplet(p platform.Platform) string {
 // with code. The environments in the user's own depots are trusted.
 func (s *Source) checkTrust() error {
 	for _, e := range s.environments {
-		isUsers := slices.ContainsFunc(s.julia.Depots, func(depot string) bool { return localfs.IsInside(depot, e.Dir()) }) && !s.o.Untrusted.Contains(e.Dir())
-		if !isUsers && len(e.Deps())+len(s.copied(e)) > 0 {
+		if !s.isUsers(e) && len(e.Deps())+len(s.copied(e)) > 0 {
 			return s.o.CheckBuild("instantiating " + filepath.Base(e.Project))
 		}
 	}
 	return nil
+}
+
+// isUsers reports whether an environment is in one of the user's own depots.
+func (s *Source) isUsers(e *Environment) bool {
+	contains := func(depot string) bool { return localfs.IsInside(project.Real(depot), project.Real(e.Project)) }
+	return slices.ContainsFunc(s.julia.Depots, contains) && !s.o.Untrusted.Contains(e.Dir())
 }
 
 // addDepot instantiates the environments, and adds their packages and artifacts to the set.

@@ -49,19 +49,22 @@ type Package struct {
 	deps []string // names of the dependencies
 }
 
+// A reader returns the content of a file, or an error if the file must not be read.
+type reader = func(path string) ([]byte, error)
+
 // Open reads the environment with the given project file, as a Julia of the given version would.
-func Open(project, version string) (*Environment, error) {
+func Open(project, version string, read reader) (*Environment, error) {
 	e := &Environment{Project: project}
 	var err error
-	if e.project, err = readTable(project); err != nil {
+	if e.project, err = readTable(project, read); err != nil {
 		return nil, err
 	}
 	if path := firstFile(e.Dir(), "JuliaLocalPreferences.toml", PreferencesName); path != "" {
-		if e.preferences, err = os.ReadFile(path); err != nil {
+		if e.preferences, err = read(path); err != nil {
 			return nil, err
 		}
 	}
-	dir := workspaceRoot(e.Dir())
+	dir := workspaceRoot(e.Dir(), read)
 	names := []string{"JuliaManifest.toml", ManifestName}
 	if name := text(e.project, "manifest"); name != "" {
 		names = slices.Insert(names, 0, name)
@@ -72,12 +75,12 @@ func Open(project, version string) (*Environment, error) {
 	if e.Manifest == "" {
 		return e, nil
 	}
-	return e, e.readManifest(e.Manifest)
+	return e, e.readManifest(e.Manifest, read)
 }
 
-func (e *Environment) readManifest(path string) (err error) {
+func (e *Environment) readManifest(path string, read reader) (err error) {
 	e.manifestDir = filepath.Dir(path)
-	if e.manifest, err = readTable(path); err != nil {
+	if e.manifest, err = readTable(path, read); err != nil {
 		return err
 	}
 	if e.manifest["manifest_format"] == nil { // before Julia 1.7, the entries were at the top level
@@ -88,10 +91,10 @@ func (e *Environment) readManifest(path string) (err error) {
 
 // workspaceRoot returns the directory of the outermost workspace that the project in dir belongs to, or dir.
 // The projects of a workspace share one manifest.
-func workspaceRoot(dir string) string {
+func workspaceRoot(dir string, read reader) string {
 	for parent := dir; parent != filepath.Dir(parent); {
 		parent = filepath.Dir(parent)
-		project, _ := readTable(firstFile(parent, ProjectNames...)) // most directories have no project
+		project, _ := readTable(firstFile(parent, ProjectNames...), read) // most directories have no project
 		members, _ := subtable(project, "workspace")["projects"].([]any)
 		if slices.ContainsFunc(members, func(member any) bool { return localfs.Absolute(parent, fmt.Sprint(member)) == dir }) {
 			dir = parent
@@ -295,8 +298,8 @@ func (e *Environment) Without(omit func(Package) bool) *Environment {
 	return &c
 }
 
-func readTable(path string) (table, error) {
-	data, err := os.ReadFile(path)
+func readTable(path string, read reader) (table, error) {
+	data, err := read(path)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
@@ -19,6 +20,8 @@ type Installation struct {
 
 	home string
 }
+
+var versionLine = lazyregexp.New(`^\s*julia version (\d[\w.+-]*)`)
 
 // Inspect describes the Julia that command starts in dir. The command is nil if this machine has no Julia.
 // The argument depotPath is the value of JULIA_DEPOT_PATH, and home is the user's home directory.
@@ -33,8 +36,8 @@ func Inspect(tools tool.Runner, command []string, dir, depotPath, home string) *
 		tools = tools.ForUser()
 	}
 	out, _ := tools.Run(context.Background(), tool.Command{Program: command[0], Args: append(command[1:], "--version"), Dir: dir, Timeout: time.Minute})
-	if version, ok := strings.CutPrefix(strings.TrimSpace(string(out.Stdout)), "julia version "); ok {
-		in.Version = version
+	if m := versionLine.FindSubmatch(out.Stdout); m != nil {
+		in.Version = string(m[1])
 	}
 	return in
 }

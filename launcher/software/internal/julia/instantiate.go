@@ -84,7 +84,7 @@ func (in *Installation) Instantiate(ctx context.Context, r Request) (*Result, er
 		if e.Manifest != "" || resolved == "" {
 			continue
 		}
-		if err := e.readManifest(resolved); err != nil {
+		if err := e.readManifest(resolved, os.ReadFile); err != nil {
 			return nil, err
 		}
 	}

@@ -94,7 +94,7 @@ func openWorkspaceMember(t *testing.T) (e *Environment, dir string) {
 			t.Fatal(err)
 		}
 	}
-	e, err := Open(filepath.Join(dir, "top", "member", "Project.toml"), "1.12.5")
+	e, err := Open(filepath.Join(dir, "top", "member", "Project.toml"), "1.12.5", os.ReadFile)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,6 +52,8 @@ func Find(o *source.Query) (source.Interpreter, error) {
 	if implied && in.Command == nil {
 		return nil, nil // the command cannot run Julia on this machine either
 	}
+	nameUsersFiles(o, in)
+
 	s := &Source{o: o, julia: in, names: make(map[*Environment]string)}
 	if chosen != "" {
 		if _, err := s.add(in.Resolve(filepath.Dir(chosen), o.Dir, ""), ""); err != nil {
@@ -70,6 +72,19 @@ func Find(o *source.Query) (source.Interpreter, error) {
 	return s, nil
 }
 
+// nameUsersFiles lets an untrusted project use the user's environments and packages. A depot also holds logins.
+func nameUsersFiles(o *source.Query, in *Installation) {
+	for _, depot := range in.Depots {
+		o.Untrusted.Name(filepath.Join(depot, "environments"))
+		o.Untrusted.Name(filepath.Join(depot, "packages"))
+	}
+	for _, entry := range append(in.LoadPath(o.Getenv("JULIA_LOAD_PATH")), o.Getenv("JULIA_PROJECT")) {
+		if filepath.IsAbs(entry) {
+			o.Untrusted.Name(entry)
+		}
+	}
+}
+
 // localJulia describes the Julia that the calls would start on this machine. If that Julia is part of the
 // project's conda environment, prefix is the environment's directory.
 func localJulia(o *source.Query, calls []source.Invocation) (_ *Installation, prefix string) {
@@ -80,7 +95,7 @@ func localJulia(o *source.Query, calls []source.Invocation) (_ *Installation, pr
 	path, prefix := o.LookPath(first.Program)
 	var command []string
 	if path != "" {
-		command = append([]string{path}, strings.Fields(ParseCall(first.Args).Channel)...)
+		command = slices.DeleteFunc([]string{path, ParseCall(first.Args).Channel}, func(word string) bool { return word == "" })
 	}
 	depots := o.Getenv("JULIA_DEPOT_PATH")
 	if own := filepath.Join(prefix, "share", "julia"); prefix != "" && !strings.HasPrefix(depots, own) {
@@ -106,7 +121,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 				continue
 			}
 			included[file] = true
-			data := o.ReadCode(file) // the program may generate the file
+			data := o.ReadScript(file) // the program may generate the file
 			code += data + "\n"
 			if len(Activations(data)) > 0 {
 				dirs = append(dirs, filepath.Dir(file))
@@ -181,7 +196,7 @@ func (s *Source) addLoadPath(needed func(*Environment) bool) error {
 	for _, entry := range s.julia.LoadPath(s.o.Getenv("JULIA_LOAD_PATH")) {
 		file := s.julia.Resolve(entry, s.o.Dir, "")
 		if file != "" {
-			e, err := Open(file, s.julia.Version)
+			e, err := Open(file, s.julia.Version, s.o.ReadText)
 			if err == nil && needed(e) {
 				_, err = s.add(file, entry)
 			}
@@ -211,13 +226,16 @@ func (s *Source) add(file, name string) (*Environment, error) {
 	if e := s.environment(file); e != nil || file == "" {
 		return e, nil
 	}
-	if err := s.checkLinks(filepath.Dir(file)); err != nil {
-		return nil, err
-	}
-	e, err := Open(file, s.julia.Version)
+	e, err := Open(file, s.julia.Version, s.o.ReadText)
 	if err != nil {
 		return nil, err
 	}
+	for _, p := range e.Packages() {
+		if err := s.o.CheckRead(p.Path); err != nil && !s.isUsers(e) {
+			return nil, err
+		}
+	}
+
 	if shared, ok := strings.CutPrefix(name, "@"); ok && shared == filepath.Base(e.Dir()) {
 		s.names[e] = shared
 	} else if _, inside := s.o.InProject(file); !inside {
@@ -225,18 +243,6 @@ func (s *Source) add(file, name string) (*Environment, error) {
 	}
 	s.environments = append(s.environments, e)
 	return e, nil
-}
-
-// checkLinks returns an error if the directory of an environment has a TOML file that is a link out of an
-// untrusted project.
-func (s *Source) checkLinks(dir string) error {
-	names, _ := fs.Glob(os.DirFS(dir), "*.toml") // the pattern is valid
-	for _, name := range names {
-		if err := s.o.CheckLink(filepath.Join(dir, name)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // environment returns the source's environment with the given project file, or nil.
@@ -463,10 +469,10 @@ func (s *Source) Identify(w io.Writer) error {
 				dirs = append(dirs, dir)
 			}
 			if p.Path != "" {
-				fmt.Fprintf(w, "%q\n", artifactsOf(p.Path))
+				fmt.Fprintf(w, "%q\n", s.artifactsOf(p.Path))
 			}
 		}
-		fmt.Fprintf(w, "%q\n", artifactsOf(e.Dir()))
+		fmt.Fprintf(w, "%q\n", s.artifactsOf(e.Dir()))
 		for _, dir := range dirs {
 			err := walkPackage(dir, func(path, _ string, info fs.FileInfo) {
 				fmt.Fprintln(w, path, info.Size(), info.ModTime().UnixNano())
@@ -480,9 +486,8 @@ func (s *Source) Identify(w io.Writer) error {
 }
 
 // artifactsOf returns the text of the Artifacts.toml of the package in dir, or "" if it has none.
-func artifactsOf(dir string) string {
-	data, _ := os.ReadFile(filepath.Join(dir, "Artifacts.toml"))
-	return string(data)
+func (s *Source) artifactsOf(dir string) string {
+	return s.o.ReadScript(filepath.Join(dir, "Artifacts.toml"))
 }
 
 // walkPackage calls visit for each file of the package in dir, with its path and its slash-separated name in

@@ -58,8 +58,12 @@ func Warning(o *source.Query, name string, extensions []*native.File, dir string
 	searchesNearby := slices.ContainsFunc(extensions, func(f *native.File) bool {
 		return strings.Contains(strings.Join(slices.Concat(f.RPath, f.RunPath), ":"), "ORIGIN")
 	})
+	libraryPath := o.Getenv("LD_LIBRARY_PATH")
+	loader := native.NewLoader(o.Dir, libraryPath)
+	limit(loader, o.Untrusted, append(filepath.SplitList(libraryPath), dir), func(string) {})
+
 	var unsent []string
-	for _, f := range native.NewLoader(o.Dir, o.Getenv("LD_LIBRARY_PATH")).Resolve(extensions).Libraries {
+	for _, f := range loader.Resolve(extensions).Libraries {
 		switch {
 		case searchesNearby && native.Contains(dir, f.Path):
 		case o.HasCondaProject() && localfs.IsDir(filepath.Join(f.Path, "..", "..", "conda-meta")):

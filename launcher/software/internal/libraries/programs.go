@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
@@ -45,6 +46,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	programs, assigned := compiledPrograms(o)
 	libraryPath := strings.ReplaceAll(cmp.Or(assigned, command.InheritedPath), command.InheritedPath, o.LibraryPath)
 	loader := native.NewLoader(o.Dir, libraryPath)
+	limit(loader, o.Untrusted, filepath.SplitList(o.LibraryPath), o.Warn)
 	named := len(programs)
 	programs = addUnnamedPrograms(o, loader, programs)
 	if len(programs) == 0 || o.Local && !slices.ContainsFunc(programs, func(p *native.File) bool { return dependsOnItsPlace(o, p) }) {
@@ -63,10 +65,6 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	for _, f := range found.Libraries {
 		if builds && native.Contains(o.Root, f.Path) {
 			continue // a copy from this machine would hide the library that the worker builds
-		}
-		if err := checkLibrary(o, f); err != nil {
-			o.Warn(err.Error())
-			continue
 		}
 		needs.Libraries = append(needs.Libraries, f.Binary)
 		s.Libraries = append(s.Libraries, Library{Name: f.Name, Path: f.Path, Own: f.Own, Stamp: localfs.Stamp(f.Path)})
@@ -130,14 +128,23 @@ func addUnnamedPrograms(o *source.FallbackOptions, loader *native.Loader, progra
 	return programs
 }
 
-// checkLibrary returns an error if a program of an untrusted project has chosen a library of the user. The system's
-// libraries and those in the user's LD_LIBRARY_PATH are allowed.
-func checkLibrary(o *source.FallbackOptions, f *native.File) error {
-	isOnPath := func(dir string) bool { return filepath.IsAbs(dir) && native.Contains(dir, f.Path) }
-	if !f.Own || slices.ContainsFunc(filepath.SplitList(o.LibraryPath), isOnPath) {
-		return nil
+// limit hides the user's libraries from the loader of an untrusted project, except those in the directories allowed.
+// It warns once about each library that the loader would have found.
+func limit(loader *native.Loader, b project.Boundary, allowed []string, warn func(string)) {
+	allowed = slices.Concat(loader.SystemDirs, allowed)
+	warned := make(map[string]bool)
+
+	loader.Visible = func(path string) bool {
+		err := b.Check(path)
+		if err == nil || slices.ContainsFunc(allowed, func(dir string) bool { return filepath.IsAbs(dir) && native.Contains(dir, path) }) {
+			return true
+		}
+		if !warned[path] && localfs.IsFile(path) {
+			warned[path] = true
+			warn(err.Error())
+		}
+		return false
 	}
-	return o.Untrusted.Check(f.Path)
 }
 
 // compiledPrograms returns the ELF programs that the command names and that are sent to the workers. It
@@ -148,7 +155,7 @@ func compiledPrograms(o *source.FallbackOptions) (programs []*native.File, libra
 			if n == 0 && i == 0 && o.Runtime == "command" {
 				continue // the word names a program of the hosts
 			}
-			f := compiledProgram(o, call.File(word))
+			f := compiledProgram(o, o.File(call, word))
 			if f == nil {
 				continue
 			}

@@ -104,10 +104,11 @@ func Sum(data []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Absolute returns path resolved relative to dir.
+// Absolute returns path resolved relative to dir. The result is clean, so it names the same file as a prefix of
+// [filepath.Join] does, even if a link precedes "..".
 func Absolute(dir, path string) string {
 	if filepath.IsAbs(path) {
-		return path
+		return filepath.Clean(path)
 	}
 	return filepath.Join(dir, path)
 }

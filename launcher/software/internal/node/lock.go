@@ -25,7 +25,7 @@ import (
 // readLogins adds the logins in the user's .npmrc and in the .npmrc in dir.
 func readLogins(w *source.Plan, l *cache.Logins, dir string) error {
 	file := filepath.Join(dir, ".npmrc")
-	if err := w.Query.CheckLink(file); err != nil {
+	if err := w.Query.CheckRead(file); err != nil {
 		return err
 	}
 

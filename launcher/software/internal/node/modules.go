@@ -143,7 +143,7 @@ func (s *modulesSource) Installed() (*source.Installation, error) {
 // checkLinks returns an error if the project is untrusted, and its node_modules have a link that leads out of it.
 func (s *modulesSource) checkLinks() error {
 	for _, dir := range s.dirs {
-		if err := s.o.CheckLinks(s.local(dir)); err != nil {
+		if err := s.o.CheckEnvironment(s.local(dir)); err != nil {
 			return err
 		}
 	}

@@ -89,7 +89,7 @@ func (s *Environment) Installed() (*source.Installation, error) {
 func (s *Environment) Variables() []string {
 	names, scripts := s.ws.Activation(s.environment)
 	for _, script := range scripts {
-		for _, m := range condaenv.ExportLine.FindAllStringSubmatch(s.ws.o.ReadCode(s.ws.path(script)), -1) {
+		for _, m := range condaenv.ExportLine.FindAllStringSubmatch(s.ws.o.ReadScript(s.ws.path(script)), -1) {
 			names = append(names, m[1])
 		}
 	}

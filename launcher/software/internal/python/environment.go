@@ -44,6 +44,8 @@ func (o *Finder) modulesInCopy(d *pydist.Dist) (modules []string, ok bool, err e
 	if modules, err = d.Modules(); err != nil {
 		return nil, false, err
 	}
+	modules = slices.DeleteFunc(modules, func(file string) bool { return !o.Untrusted.MayRead(file) })
+
 	isBesideSource := func(file string) bool {
 		return pydist.IsCompiled(file) && slices.ContainsFunc(modules, func(other string) bool {
 			return !pydist.IsCompiled(other) && filepath.Dir(other) == filepath.Dir(file)

@@ -182,7 +182,7 @@ func (o *Finder) identifyTree(w io.Writer, files []string) {
 			continue
 		}
 		isCode := isCompilerInput(file) || slices.Contains([]string{".py", ".toml", ".cfg", ".whl"}, filepath.Ext(file))
-		if isCode && info.Size() <= localfs.MaxScriptBytes && o.Untrusted.Allows(file) {
+		if isCode && info.Size() <= localfs.MaxScriptBytes && o.Untrusted.MayRead(file) {
 			data, _ := localfs.ReadBytes(file) // the build reports the error
 			fmt.Fprintf(w, "%q %s\n", file, localfs.Sum(data))
 		} else {

@@ -58,8 +58,9 @@ func (w *Preparer) useRegistries(lists []string) {
 		}
 		for _, x := range slices.Concat(config.Index, config.Tool.UV.Index) {
 			// A project can give its own URL to the name of the user's index.
-			password := indexVariable(x.Name) + "_PASSWORD"
-			if isTrusted || w.Getenv(password) != "" || os.Getenv(password) == "" {
+			name := indexVariable(x.Name)
+			isWithheld := func(name string) bool { return getenv(name) != os.Getenv(name) }
+			if !isWithheld(name+"_PASSWORD") && !isWithheld(name+"_USERNAME") {
 				indexes = append(indexes, x)
 			}
 		}

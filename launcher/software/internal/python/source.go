@@ -73,6 +73,11 @@ func (s *packageSource) Identify(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	env, err := s.openEnv()
+	if err != nil {
+		return err
+	}
+
 	if s.export != nil {
 		fmt.Fprintf(w, "%q\n", []any{s.export.Args, s.export.Own, s.o.ReadScript(s.export.Manifest)})
 	}
@@ -86,10 +91,6 @@ func (s *packageSource) Identify(w io.Writer) error {
 		local = append(local, Reference{own.Directory.Path, true})
 	}
 	s.o.identifyReferences(w, lists, local)
-	env, err := s.openEnv()
-	if err != nil {
-		return err
-	}
 	return s.o.identifyEnv(w, env)
 }
 
@@ -176,7 +177,7 @@ func (o *Finder) pythonVersion() string {
 
 // environmentVersion returns the Python version of the virtual environment in dir, or "" if there is none.
 func (o *Finder) environmentVersion(dir string) string {
-	for line := range strings.Lines(o.ReadScript(filepath.Join(dir, "pyvenv.cfg"))) {
+	for line := range strings.Lines(o.settingsOf(dir)) {
 		if name, value, ok := strings.Cut(line, "="); ok && strings.HasPrefix(strings.TrimSpace(name), "version") {
 			return pydist.MinorVersion(value)
 		}
@@ -191,7 +192,9 @@ func (s *packageSource) Plan(p *source.Plan) error {
 	if err := w.useUV(append(lists, s.path)); err != nil {
 		return err
 	}
-	w.uv.reads = []string{s.path, filepath.Join(filepath.Dir(s.path), "pyproject.toml")}
+	w.uv.reads = slices.DeleteFunc([]string{s.path, filepath.Join(filepath.Dir(s.path), "pyproject.toml")}, func(file string) bool {
+		return !localfs.IsFile(file) || !s.o.Untrusted.MayRead(file)
+	})
 
 	version := s.version()
 	set := w.newWheelSet(version)

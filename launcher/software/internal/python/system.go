@@ -94,7 +94,7 @@ func (o *Finder) importedModules() (modules, compiled []string) {
 		for _, file := range files {
 			if !seen[file] {
 				seen[file] = true
-				queue = append(queue, code{o.ReadCode(file), dir})
+				queue = append(queue, code{o.ReadScript(file), dir})
 			}
 		}
 	}
@@ -128,6 +128,7 @@ func (o *Finder) importedModules() (modules, compiled []string) {
 			read(files, queue[i].dir)
 		}
 	}
+	compiled = slices.DeleteFunc(compiled, func(file string) bool { return !o.Untrusted.MayRead(file) })
 	return slices.Sorted(maps.Keys(outside)), slices.Compact(slices.Sorted(slices.Values(compiled)))
 }
 
@@ -168,9 +169,17 @@ var (
 	pythonHome       = lazyregexp.New(`(?m)^home *= *(.*?)\r?$`)
 )
 
+// settingsOf returns the text of the pyvenv.cfg in dir, or "" if that is not a virtual environment that may be read.
+func (o *Finder) settingsOf(dir string) string {
+	if !isVirtualEnvironment(dir) || o.CheckEnvironment(dir) != nil {
+		return ""
+	}
+	return localfs.ReadScript(filepath.Join(dir, "pyvenv.cfg"))
+}
+
 // SharedBase returns the directory of the base Python whose packages a virtual environment also has, or "".
 func (o *Finder) SharedBase(dir string) string {
-	cfg := o.ReadScript(filepath.Join(dir, "pyvenv.cfg"))
+	cfg := o.settingsOf(dir)
 	if home := pythonHome.FindStringSubmatch(cfg); home != nil && seesBasePackages.MatchString(cfg) {
 		return filepath.Dir(home[1])
 	}

@@ -171,7 +171,7 @@ func (o *Finder) environmentOf(run *toolRun) (string, error) {
 	}
 	for _, dir := range candidates {
 		if dir != "" && envdir.IsPrefix(envdir.Entries(dir)) {
-			return dir, nil
+			return dir, o.CheckEnvironment(dir)
 		}
 	}
 	return "", nil

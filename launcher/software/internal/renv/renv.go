@@ -37,7 +37,12 @@ type Project struct {
 	// Packages lists the locked and the installed packages, sorted by name. An installed package takes
 	// precedence over its entry in the lock file, because R loads the installed one.
 	Packages []Package
+
+	read reader
 }
+
+// A reader returns the content of a file, or an error if the file must not be read.
+type reader = func(path string) ([]byte, error)
 
 // A Package is an R package of a [Project].
 type Package struct {
@@ -54,12 +59,12 @@ type Package struct {
 
 // Open reads the project in dir. The argument r is the version of R on this machine. If r is empty, the
 // project's library is ignored.
-func Open(dir, r string, getenv func(string) string) (*Project, error) {
-	getenv = withRenviron(dir, getenv)
+func Open(dir, r string, getenv func(string) string, read reader) (*Project, error) {
+	getenv = withRenviron(dir, getenv, read)
 	state := filepath.Join(dir, "renv")
 	lock := filepath.Join(dir, LockName)
-	root := libraryRoot(dir, getenv)
-	active, _ := os.ReadFile(filepath.Join(state, "profile")) // most projects have no profiles
+	root := libraryRoot(dir, getenv, read)
+	active, _ := read(filepath.Join(state, "profile")) // most projects have no profiles
 	if profile := cmp.Or(getenv("RENV_PROFILE"), strings.TrimSpace(string(active)), "default"); profile != "default" {
 		lock = filepath.Join(state, "profiles", profile, LockName)
 		root = filepath.Join(state, "profiles", profile, "renv", "library")
@@ -69,7 +74,7 @@ func Open(dir, r string, getenv func(string) string) (*Project, error) {
 	} else if path != "" {
 		lock = absolute(dir, path, getenv)
 	}
-	data, err := os.ReadFile(lock)
+	data, err := read(lock)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +82,9 @@ func Open(dir, r string, getenv func(string) string) (*Project, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", lock, err)
 	}
-	p := &Project{Dir: dir, R: version, LibraryRoot: root}
+	p := &Project{Dir: dir, R: version, LibraryRoot: root, read: read}
 	if library := libraryIn(root, r); library != "" {
-		for _, installed := range readLibrary(library) {
+		for _, installed := range readLibrary(library, read) {
 			installed.Locked = packages[installed.Name].Locked
 			packages[installed.Name] = installed
 			p.Library = library
@@ -100,7 +105,7 @@ var (
 
 // withRenviron returns a function like getenv for the variables that renv sees in the project in dir. The
 // project's .Renviron takes precedence over the user's, and both take precedence over getenv.
-func withRenviron(dir string, getenv func(string) string) func(string) string {
+func withRenviron(dir string, getenv func(string) string, read reader) func(string) string {
 	variables := make(map[string]string)
 	lookup := func(name string) string {
 		if value, ok := variables[name]; ok {
@@ -113,7 +118,7 @@ func withRenviron(dir string, getenv func(string) string) func(string) string {
 		return cmp.Or(lookup(m[1]), m[2])
 	}
 	for _, file := range []string{cmp.Or(getenv("R_ENVIRON_USER"), "~/.Renviron"), ".Renviron"} {
-		data, _ := os.ReadFile(absolute(dir, file, getenv)) // both files are optional
+		data, _ := read(absolute(dir, file, getenv)) // both files are optional
 		for _, m := range assignment.FindAllStringSubmatch(string(data), -1) {
 			variables[m[1]] = reference.ReplaceAllStringFunc(m[2], expand)
 		}
@@ -165,12 +170,12 @@ func parseLock(data []byte) (r string, packages map[string]Package, err error) {
 }
 
 // libraryRoot returns [Project.LibraryRoot] for the default profile of the project in dir.
-func libraryRoot(dir string, getenv func(string) string) string {
+func libraryRoot(dir string, getenv func(string) string, read reader) string {
 	if root := getenv("RENV_PATHS_LIBRARY"); root != "" {
 		return absolute(dir, root, getenv)
 	}
 	shared := getenv("RENV_PATHS_LIBRARY_ROOT")
-	description := readDescription(dir)
+	description := readDescription(dir, read)
 	if shared == "" && description["Package"] != "" && strings.EqualFold(cmp.Or(description["Type"], "package"), "package") {
 		shared = filepath.Join(userCache(getenv), "R", "renv", "library")
 	}
@@ -191,6 +196,21 @@ func userCache(getenv func(string) string) string {
 		dir = filepath.Join(getenv("LOCALAPPDATA"), "R", "cache")
 	}
 	return cmp.Or(getenv("R_USER_CACHE_DIR"), getenv("XDG_CACHE_HOME"), dir)
+}
+
+// usersFiles returns the user's .Renviron, and the directories in which renv stores packages for all projects.
+func usersFiles(getenv func(string) string) []string {
+	home := cmp.Or(getenv("HOME"), "/")
+	paths := []string{cmp.Or(getenv("R_ENVIRON_USER"), "~/.Renviron"), filepath.Join(userCache(getenv), "R", "renv")}
+
+	getenv = withRenviron(home, getenv, os.ReadFile)
+	for _, name := range []string{"ROOT", "CACHE", "LIBRARY", "LIBRARY_ROOT"} {
+		paths = append(paths, filepath.SplitList(getenv("RENV_PATHS_"+name))...)
+	}
+	for i, path := range paths {
+		paths[i] = absolute(home, path, getenv)
+	}
+	return paths
 }
 
 // libraryIn returns the library below root for version r of R, or "". Its path is [SYSTEM/]R-X.Y/PLATFORM.
@@ -222,9 +242,9 @@ func subdirectories(dir string) (paths []string) {
 }
 
 // readLibrary returns the packages that are installed in a library.
-func readLibrary(library string) (packages []Package) {
+func readLibrary(library string, read reader) (packages []Package) {
 	for _, dir := range subdirectories(library) {
-		d := readDescription(dir)
+		d := readDescription(dir, read)
 		if d["Package"] == "" {
 			continue
 		}
@@ -244,8 +264,8 @@ func readLibrary(library string) (packages []Package) {
 }
 
 // readDescription returns the fields of the file DESCRIPTION in dir. It returns none if the file is missing.
-func readDescription(dir string) map[string]string {
-	data, _ := os.ReadFile(filepath.Join(dir, "DESCRIPTION"))
+func readDescription(dir string, read reader) map[string]string {
+	data, _ := read(filepath.Join(dir, "DESCRIPTION"))
 	fields := make(map[string]string)
 	name := ""
 	for line := range strings.Lines(string(data)) {
@@ -259,7 +279,7 @@ func readDescription(dir string) map[string]string {
 
 // Activated reports whether R activates renv when it starts in the project's directory.
 func (p *Project) Activated() bool {
-	profile, _ := os.ReadFile(filepath.Join(p.Dir, ".Rprofile")) // a missing profile activates nothing
+	profile, _ := p.read(filepath.Join(p.Dir, ".Rprofile")) // a missing profile activates nothing
 	for line := range strings.Lines(string(profile)) {
 		code, _, _ := strings.Cut(line, "#")
 		if strings.Contains(code, "activate.R") {

@@ -42,7 +42,7 @@ func TestOpen(t *testing.T) {
 		library + "fork/DESCRIPTION":                   "Package: fork\nVersion: 2\nRepository: CRAN\nRemoteType: github\n",
 		"renv/library/R-4.3/x86_64-pc/old/DESCRIPTION": "Package: old\nVersion: 1\n",
 	})
-	p, err := Open(dir, "4.4.3", noVariables)
+	p, err := Open(dir, "4.4.3", noVariables, os.ReadFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestOpenProfile(t *testing.T) {
 		"renv/profile":                "old\n",
 		"renv/profiles/old/renv.lock": `{"R": {"Version": "4.1.0"}}`,
 	})
-	p, err := Open(dir, "", noVariables)
+	p, err := Open(dir, "", noVariables, os.ReadFile)
 	if err != nil || p.R != "4.1.0" {
 		t.Errorf("got %+v, %v; want R 4.1.0", p, err)
 	}
@@ -85,7 +85,7 @@ func TestOpenRenviron(t *testing.T) {
 			"p/renv/profiles/old/renv.lock": `{"R": {"Version": "4.1.0"}}`,
 			"locks/renv.lock":               `{"R": {"Version": "4.2.0"}}`,
 		})
-		p, err := Open(filepath.Join(home, "p"), "", func(name string) string { return map[string]string{"HOME": home}[name] })
+		p, err := Open(filepath.Join(home, "p"), "", func(name string) string { return map[string]string{"HOME": home}[name] }, os.ReadFile)
 		if err != nil || p.R != c.r || p.LibraryRoot != filepath.Join(home, c.root) {
 			t.Errorf("got %+v, %v; want %+v", p, err, c)
 		}

@@ -55,15 +55,13 @@ func Find(o *source.Query) (source.Interpreter, error) {
 	if path == "" && chosen == "" && len(calls) == 0 {
 		return nil, nil // the command cannot run R on this machine either
 	}
-	for _, name := range []string{LockName, ".Rprofile", ".Renviron"} {
-		if err := o.CheckLink(filepath.Join(filepath.Dir(lock), name)); err != nil {
-			return nil, err
-		}
+	for _, path := range usersFiles(o.Getenv) {
+		o.Untrusted.Name(path)
 	}
 
 	s := &Source{o: o, r: versionOfR(o, path)}
 	var err error
-	if s.project, err = Open(filepath.Dir(lock), s.r, o.Getenv); err != nil {
+	if s.project, err = Open(filepath.Dir(lock), s.r, o.Getenv, o.ReadText); err != nil {
 		return nil, err
 	}
 	if prefix != "" && chosen == "" && !s.project.Activated() {
@@ -130,7 +128,11 @@ func (s *Source) Installed() (*source.Installation, error) {
 		}
 		return &source.Installation{}, nil // R uses the user's own library
 	}
-	in := &source.Installation{Dirs: []string{p.Library}, Untrusted: s.o.Untrusted.IsSet()} // the library has links to renv's cache
+	if s.o.Untrusted.IsSet() { // the library has links, which may lead anywhere
+		return &source.Installation{Untrusted: true}, nil
+	}
+
+	in := &source.Installation{Dirs: []string{p.Library}}
 	if rel, ok := s.o.InProject(p.LibraryRoot); ok {
 		in.Links = []wire.Link{{Path: rel, Target: p.LibraryRoot}}
 	} else {
@@ -147,6 +149,9 @@ func (s *Source) Identify(w io.Writer) error {
 		fmt.Fprintln(w, p)
 		if p.Dir == "" {
 			continue
+		}
+		if err := s.o.CheckEnvironment(p.Dir); err != nil {
+			return err
 		}
 		info, err := os.Stat(filepath.Join(p.Dir, "DESCRIPTION")) // each installation writes this file
 		if err != nil {

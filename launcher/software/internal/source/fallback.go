@@ -17,7 +17,7 @@ type FallbackOptions struct {
 	LibraryPath string         // the value of LD_LIBRARY_PATH
 	Executables []string       // local paths of executable files that are sent; a script may start any of them
 	Cache       string         // cache directory; empty means the user's default
-	// Untrusted limits the shared libraries that the project's programs can choose; see [Options.Untrusted].
+	// Untrusted limits the programs and shared libraries that the project can choose; see [Options.Untrusted].
 	Untrusted project.Boundary
 	// Local is set if all workers run on this machine, with the environment of this process.
 	Local bool
@@ -25,6 +25,14 @@ type FallbackOptions struct {
 	// WorkerPath returns the path of a local file in a worker's directory, and reports whether the file is sent.
 	WorkerPath func(file string) (string, bool)
 	Warn       func(string) // receives warnings for the user
+}
+
+// File is like [command.Call.File], but returns "" for a file that an untrusted project must not get.
+func (o *FallbackOptions) File(call command.Call, word string) string {
+	if file := call.File(word); file != "" && o.Untrusted.MayRead(file) {
+		return file
+	}
+	return ""
 }
 
 // EnvironmentChanger matches the commands that may change PATH or LD_LIBRARY_PATH.

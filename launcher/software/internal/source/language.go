@@ -42,7 +42,7 @@ func (o *Query) Code(call Invocation, extension string) string {
 	for _, word := range call.Args {
 		text.WriteString(word + "\n")
 		if strings.EqualFold(filepath.Ext(word), extension) {
-			text.WriteString(o.ReadCode(localfs.Absolute(call.Dir, word)) + "\n")
+			text.WriteString(o.ReadScript(localfs.Absolute(call.Dir, word)) + "\n")
 		}
 	}
 	return text.String()

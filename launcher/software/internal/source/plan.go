@@ -103,7 +103,7 @@ func (p *Plan) Write(dst string, data []byte) error {
 
 // Download adds a package file to the set as dst. The file is downloaded before any later work starts.
 func (p *Plan) Download(access *cache.Access, f cache.File, dst string) error {
-	if err := cmp.Or(p.CheckFile(f.Path), p.CheckFile(f.URL)); err != nil || p.Has(dst) {
+	if err := p.checkFile(f); err != nil || p.Has(dst) {
 		return err
 	}
 	p.downloads = append(p.downloads, download{f, access})
@@ -113,7 +113,7 @@ func (p *Plan) Download(access *cache.Access, f cache.File, dst string) error {
 
 // Fetch downloads a file at once, and returns its path in the cache. Only the work of [Plan.Later] may call it.
 func (p *Plan) Fetch(access *cache.Access, f cache.File) (string, error) {
-	if err := cmp.Or(p.CheckFile(f.Path), p.CheckFile(f.URL)); err != nil {
+	if err := p.checkFile(f); err != nil {
 		return "", err
 	}
 	return p.Cache.PathOf(f), p.Cache.Fetch(p.Ctx, access, []cache.File{f})

@@ -79,7 +79,7 @@ type Query struct {
 	// ignores them. Sources append to it.
 	Required []string
 
-	checked []string // the directories that have passed [Query.CheckLinks]
+	checked []string // the directories that have passed [Query.CheckEnvironment]
 }
 
 // A Site describes a site of the job.

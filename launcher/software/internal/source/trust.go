@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
@@ -33,10 +32,22 @@ func (o *Query) CheckBuild(action string) error {
 	return hint.Errorf(fmt.Errorf("%s would run code of the project on this machine", action), TrustHint)
 }
 
-// ReadText reads a file that is found by its name, such as a lock file. For an untrusted project, it refuses a link
-// that leads out of the project.
+// CheckRead returns an error if path exists, and an untrusted project must not make this process read it; see
+// [project.Boundary.MayRead].
+func (o *Query) CheckRead(path string) error {
+	if _, err := os.Stat(path); err != nil || o.Untrusted.MayRead(path) {
+		return nil
+	}
+	if o.Untrusted.Leaves(path) {
+		return errLinkLeaves(path)
+	}
+	err := fmt.Errorf("%s is outside the project, so a sandbox does not get it", project.Real(path))
+	return hint.Errorf(err, "start in the project's own directory; "+TrustHint)
+}
+
+// ReadText reads a text file that passes [Query.CheckRead].
 func (o *Query) ReadText(path string) ([]byte, error) {
-	if err := o.CheckLink(path); err != nil {
+	if err := o.CheckRead(path); err != nil {
 		return nil, err
 	}
 	return localfs.ReadText(path)
@@ -44,38 +55,23 @@ func (o *Query) ReadText(path string) ([]byte, error) {
 
 // ReadScript is like [Query.ReadText] for an optional small file. It returns "" if the file cannot be read.
 func (o *Query) ReadScript(path string) string {
-	if o.CheckLink(path) != nil {
+	if !o.Untrusted.MayRead(path) {
 		return ""
 	}
 	return localfs.ReadScript(path)
 }
 
-// CheckLink returns an error if the project is untrusted, and path leads through a link to a file that it must not
-// get. The link may be outside the project, because a download may extend beyond the directory of the command.
-func (o *Query) CheckLink(path string) error {
-	if !o.Untrusted.IsSet() {
+// checkFile returns an error if the source is untrusted, and a package is a local file outside the project.
+func (p *Plan) checkFile(f cache.File) error {
+	if !p.Untrusted || f.LocalPath() == "" {
 		return nil
 	}
-	if _, err := os.Readlink(path); err == nil && !o.Untrusted.Allows(path) && !o.Untrusted.Leaves(path) {
-		return errLinkLeaves(path)
-	}
-	return o.Untrusted.CheckLink(path)
-}
-
-// CheckFile returns an error if the source is untrusted, and names a local file outside the project. The file may
-// be given as a URL. Any other URL is no error.
-func (p *Plan) CheckFile(path string) error {
-	path = pydist.PathOfURL(path)
-	isRemote := strings.Contains(path, "://") && !localfs.IsFile(path)
-	if !p.Untrusted || path == "" || isRemote || localfs.IsInside(project.Real(p.Scratch), project.Real(path)) {
-		return nil
-	}
-	return p.Query.Untrusted.Check(path)
+	return p.Query.Untrusted.Check(f.LocalPath())
 }
 
 // LocalFile returns a package file on this machine, with its size and hash.
 func (p *Plan) LocalFile(path string) (cache.File, error) {
-	if err := p.CheckFile(path); err != nil {
+	if err := p.checkFile(cache.File{Path: path}); err != nil {
 		return cache.File{}, err
 	}
 	return cache.LocalFile(path)
@@ -123,29 +119,31 @@ func (o *Query) IsUsersEnvironment(prefix string) bool {
 	return o.Tools.Project == nil || o.Tools.Project.IsUsers(filepath.Join(prefix, "bin", "python"))
 }
 
-// CheckEnvironment returns an error if an untrusted project has chosen an environment with a link that leads out of
-// the project. Hosts would get the link's target, and a sandbox on this machine would contain it. The links of a
-// virtual environment outside the project must stay inside that environment.
+// CheckEnvironment returns an error if an untrusted project has chosen an environment that it must not get. After
+// that check, all files below dir may be read.
+//
+// The environment must pass [Query.CheckRead], unless it is a conda environment or [Options.Prefix]. Its links must
+// stay in the project, or else in the environment. Hosts would get their targets, and a sandbox on this machine would
+// contain them.
 func (o *Query) CheckEnvironment(dir string) error {
-	if dir == "" || o.IsUsersEnvironment(dir) || envdir.IsConda(dir) && !o.Untrusted.Contains(dir) && !o.Untrusted.Leaves(dir) {
+	if dir == "" || o.IsUsersEnvironment(dir) || !localfs.IsDir(dir) || slices.Contains(o.checked, dir) {
 		return nil
 	}
-	return o.CheckLinks(dir)
+	mayBeOutside := (envdir.IsConda(dir) || dir == o.Prefix) && !o.Untrusted.Leaves(dir)
+	if err := o.CheckRead(dir); err != nil && !mayBeOutside {
+		return err
+	}
+	return o.checkLinks(dir)
 }
 
-// CheckLinks returns an error if a link at or below dir leads out of the project. It follows the links to other
+// checkLinks returns an error if a link at or below dir leads out of the project. It follows the links to other
 // directories of the project.
-func (o *Query) CheckLinks(dir string) error {
-	if !o.Untrusted.IsSet() || slices.Contains(o.checked, dir) {
-		return nil
-	}
+func (o *Query) checkLinks(dir string) error {
 	top := o.Untrusted.Dir
 	queue := []string{filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))}
-	if o.CheckLink(dir) != nil {
-		return errLinkLeaves(dir)
-	}
 	if !o.Untrusted.Allows(top) || !localfs.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
-		top = queue[0]
+		top = project.Real(dir)
+		queue[0] = top
 	}
 	root, err := os.OpenRoot(top)
 	if err != nil {
@@ -200,13 +198,4 @@ func (o *Query) isBaseInterpreter(link string) bool {
 	}
 	library, _ := fs.Glob(os.DirFS(filepath.Join(program, "..", "..")), "lib*/py*/os.py") // the pattern is valid
 	return len(library) > 0 && !o.Untrusted.Contains(program) && strings.HasPrefix(filepath.Base(program), "py")
-}
-
-// ReadCode returns the text of a small file that the command or another file names. It returns "" if the file cannot
-// be read, or if an untrusted project must not get it.
-func (o *Query) ReadCode(path string) string {
-	if !o.Untrusted.Allows(path) {
-		return ""
-	}
-	return localfs.ReadScript(path)
 }
