@@ -179,9 +179,16 @@ func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == record.SiteFailed }) {
 			w.T.Fatalf("a site has failed: %+v", info.Sites)
 		}
-		return len(info.Pilots) == nodes
+		// A session without jobs does not replace a pilot that has failed to connect. The job will do that.
+		missing := 0
+		for _, site := range info.Sites {
+			if site.Reason != "" && site.Queued == 0 && site.Up == site.Wanted-1 {
+				missing++
+			}
+		}
+		return len(info.Pilots)+missing >= nodes
 	})
-	fmt.Printf("%d pilots are up after %.0f s\n", nodes, time.Since(began).Seconds())
+	fmt.Printf("%d of %d pilots are up after %.0f s\n", len(s.Info().Pilots), nodes, time.Since(began).Seconds())
 	return s
 }
 
