@@ -120,7 +120,7 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 	case !isExplicit && (len(sent) > 0 || isRewritten || f.inSession):
 		j.SearchPaths = append(j.SearchPaths, entries...)
 	}
-	if len(sent) > 0 && j.Project != nil && f.mayUse(language) {
+	if len(sent) > 0 && j.Project != nil { // any program may start the interpreter
 		j.Project.Require(sent)
 	}
 	if len(unsent) > 0 && f.reports && f.mayUse(language) {
@@ -132,6 +132,11 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		advice := fmt.Sprintf("to send one, add --input %s; if the program does not need them, run unset %s", shellquote.Readable(unsent[0]), name)
 		j.Warnings = append(j.Warnings, hint.Add(text, advice))
 		j.Uncompared = true
+	}
+	if len(unsent) > 0 && f.reports && name == searchpath.LibraryPath && len(j.Packages.ToInstall()) > 0 {
+		// Most programs load nothing from these directories, so this is not a warning.
+		text := fmt.Sprintf("packages on this machine may load libraries from %s, which is in %s and is not sent", project.Shown(f.dir, unsent[0]), name)
+		j.Remarks = append(j.Remarks, hint.Add(text, "if the program needs them, add --input "+shellquote.Readable(unsent[0])))
 	}
 }
 

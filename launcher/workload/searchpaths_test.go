@@ -55,6 +55,8 @@ func TestSearchPaths(t *testing.T) {
 		"input":               {terminal: "PYTHONPATH=~/shared", input: "../shared", want: "@/shared"},
 		"flag":                {flag: "PYTHONPATH=/site:~/project/src", want: "/site @/src"},
 		"pattern":             {terminal: "CLASSPATH=~/project/src/*", want: "@/src/*"},
+		"own libraries":       {terminal: "LD_LIBRARY_PATH=~/project/src", want: "@/src"},
+		"other libraries":     {terminal: conda + "PYTHONNOUSERSITE=1 LD_LIBRARY_PATH=~/shared", remarked: "shared"},
 		"other language":      {terminal: "PERL5LIB=~/shared"},
 		"Perl":                {terminal: "PERL5LIB=~/shared", command: "perl a.pl", warned: "PERL5LIB"},
 		"per-user packages":   {terminal: conda, warned: ".local", remarked: ".Rprofile"},

@@ -37,6 +37,7 @@ func (t *attempt) installFallback(ctx context.Context, i *installation, wanted *
 	if err != nil {
 		return layer{}, err
 	}
+	login = withoutShadowingLibraries(t.x.Environment, login, t.workDir.Path(), earlier)
 	f := &fallback{attempt: t, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, t.start.Program.Env)}
 	for _, l := range earlier {
 		f.env = install.Environ(f.env, l.env)

@@ -28,6 +28,11 @@ func TestJavaFallback(t *testing.T) {
 	p := newPackagesTest(t)
 	p.x.Environment.env = []string{"PATH=/none"}
 	p.x.finder = &runtimes.Finder{Getenv: func(string) string { return home }, Dirs: []string{}}
+	work, err := p.x.supervisor.NewWorkDir(0, "worker")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer work.Remove()
 	for i, c := range []struct {
 		release uint32
 		asked   string // all requests so far
@@ -35,6 +40,7 @@ func TestJavaFallback(t *testing.T) {
 		program := &wire.Program{Packages: []wire.Layer{{Name: wire.Digest{9}, Except: true, Needs: &wire.Needs{Java: c.release}}}}
 		job := wire.JobID{7}
 		a, ctx := newAttempt(t.Context(), p.x, core.Start{Key: wire.Key{Job: job, Attempt: uint32(i)}, Slots: []int{0}, Program: program, Primary: wire.NodeID{1}})
+		a.workDir = work
 		layers, err := a.packages(ctx)
 		if err != nil {
 			t.Fatal(err)

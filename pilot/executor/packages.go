@@ -64,8 +64,9 @@ type layer struct {
 	links []wire.Link
 	dir   string // the directory with the installed files; empty for a layer that is used in place
 
-	report   inventory.Report // zero for a layer that is used in place
-	packages inventory.List
+	report    inventory.Report // zero for a layer that is used in place
+	packages  inventory.List
+	libraries []string // see [install.Place.Libraries]
 
 	fallback bool  // the layer supplies something that the host lacks; see [wire.Needs]
 	problem  error // why a fallback could not be installed, if the job runs without it
@@ -171,8 +172,7 @@ func activatePackages(_ context.Context, l *launch) (func(), error) {
 		l.exposeSoftware([]string{"VIRTUAL_ENV=" + s.Environment, "PATH=" + s.Environment + "/bin"})
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
-	setSearchPaths(l)
-	return nil, nil
+	return nil, setSearchPaths(l)
 }
 
 // packages returns the layers that the attempt's job uses on this host. The job's first worker installs
@@ -243,7 +243,7 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 				return nil, err
 			}
 			i.places = append(i.places, place)
-			installed := layer{env: place.Env(), dir: place.Dir(), report: report, packages: place.Packages()}
+			installed := layer{env: place.Env(), dir: place.Dir(), report: report, packages: place.Packages(), libraries: place.Libraries()}
 			for path, target := range place.Links() {
 				installed.links = append(installed.links, wire.Link{Path: path, Target: target})
 			}

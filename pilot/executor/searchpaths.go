@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,13 +10,15 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
 )
 
 // A sentLanguage is a language whose interpreter or packages were installed for the job.
 type sentLanguage struct {
 	searchpath.Language
-	layer *layer // the last layer that has the language
+	layer *layer // the last layer that has the language; empty if only the job's files have it
 }
 
 // sentLanguages returns the languages for which the site's search paths must not be used. It returns none if the
@@ -25,14 +28,39 @@ func sentLanguages(l *launch) (list []sentLanguage) {
 		return nil
 	}
 	for _, language := range searchpath.Languages() {
-		for i := range slices.Backward(l.layers) {
+		var last *layer
+		for i := range l.layers {
 			if language.IsIn(l.layers[i].packages) {
-				list = append(list, sentLanguage{language, &l.layers[i]})
-				break
+				last = &l.layers[i]
 			}
+		}
+		if last == nil && language.Ecosystem == inventory.Java && hasOwnClasses(l) {
+			last = new(layer)
+		}
+		if last != nil {
+			list = append(list, sentLanguage{language, last})
 		}
 	}
 	return list
+}
+
+// hasOwnClasses reports whether the site has a class path, and the job brings its own code for Java. That code needs
+// no layer, and any program may start it.
+func hasOwnClasses(l *launch) (found bool) {
+	const name = "CLASSPATH"
+	if valueOf(l.x.Environment.env, name) == "" {
+		return false
+	}
+	runsJava := slices.ContainsFunc(l.program.Packages, func(p wire.Layer) bool { return p.Needs != nil && p.Needs.Java > 0 })
+	if runsJava || len(userDirs(l, name)) > 0 {
+		return true
+	}
+
+	fs.WalkDir(l.dir.Root().FS(), ".", func(path string, _ fs.DirEntry, _ error) error { //nolint:errcheck // the function returns no error
+		found = found || strings.HasSuffix(path, ".class")
+		return nil
+	})
+	return found
 }
 
 // withoutSitePaths returns the login environment without the settings by which the site could shadow the job's
@@ -56,12 +84,38 @@ func withoutSitePaths(l *launch, login []string) []string {
 		}
 		login = install.Environ(login, changes)
 	}
-	return login
+	return withoutShadowingLibraries(l.x.Environment, login, l.dir.Path(), l.layers)
+}
+
+// withoutShadowingLibraries returns the login environment without those directories of the profile's LD_LIBRARY_PATH
+// that have a library of the same name as the worker's directory or the layers. The loader would prefer it to the
+// one that a RUNPATH selects. The other directories remain, because the site's own programs need them.
+func withoutShadowingLibraries(host *Environment, login []string, workDir string, layers []layer) []string {
+	const name = searchpath.LibraryPath
+	dirs := searchPathOf(login, name)
+	if len(dirs) == 0 || host.fromTerminal {
+		return login
+	}
+
+	sent := native.LibraryNames(workDir, "")
+	for _, l := range layers {
+		sent = append(sent, l.libraries...)
+	}
+	ofProfile := searchPathOf(host.env, name)
+	ofSetup := addedDirs(searchPathOf(host.beforeSetup, name), searchPathOf(host.fromSetup, name))
+
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool {
+		if !filepath.IsAbs(dir) || !slices.Contains(ofProfile, dir) || slices.Contains(ofSetup, dir) {
+			return false
+		}
+		return slices.ContainsFunc(sent, func(library string) bool { return exists(filepath.Join(dir, library)) })
+	})
+	return install.Environ(login, []string{name + "=" + joinDistinct(dirs)})
 }
 
 // setSearchPaths puts the user's directories at the start of each search path, and those of the setup lines at the
 // end. It must be called after the packages are activated.
-func setSearchPaths(l *launch) {
+func setSearchPaths(l *launch) error {
 	host := l.x.Environment
 	extend := func(name string, first, last []string) {
 		if len(first)+len(last) > 0 {
@@ -77,6 +131,9 @@ func setSearchPaths(l *launch) {
 		for _, name := range language.Paths {
 			ours := searchPathOf(l.spec.Env, name)
 			if added := addedDirs(searchPathOf(host.beforeSetup, name), searchPathOf(host.fromSetup, name)); len(added) > 0 {
+				if len(ours) == 0 {
+					added = slices.Concat(language.Default, added)
+				}
 				extend(name, nil, append(language.libraries(), added...))
 			}
 			if language.Last != "" {
@@ -85,7 +142,35 @@ func setSearchPaths(l *launch) {
 				extend(language.Last, nil, ofSite)
 			}
 		}
+		if language.Ecosystem == inventory.NPM {
+			if err := hideNodeUserDirs(l, language.UserDirs); err != nil {
+				return err
+			}
+		}
 	}
+	return nil
+}
+
+// hideNodeUserDirs makes Node.js ignore its per-user package directories, if the host has one.
+func hideNodeUserDirs(l *launch, dirs []searchpath.UserFile) error {
+	home := valueOf(l.spec.Env, "HOME")
+	isPresent := func(d searchpath.UserFile) bool { return exists(filepath.Join(home, d.Base)) }
+	if l.isolated() || !slices.ContainsFunc(dirs, isPresent) { // an isolated worker has a new home directory
+		return nil
+	}
+
+	hook := filepath.Join(l.x.Dir.Path, fmt.Sprintf("node-hook-%d.cjs", l.spec.Slot))
+	if err := os.WriteFile(hook, []byte(searchpath.NodeHook), 0o600); err != nil {
+		return fmt.Errorf("hide the host's packages for Node.js: %w", err)
+	}
+	options := fmt.Sprintf("--require %q %s", hook, valueOf(l.spec.Env, "NODE_OPTIONS"))
+	l.spec.Env = mergeEnv(l.spec.Env, []string{"NODE_OPTIONS=" + options})
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 // userDirs returns the directories that the user has in the named search path, as the worker sees them.

@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +29,9 @@ func searchEnv(t *testing.T, host *Environment, dir string, list inventory.List,
 
 	l := &launch{x: x, dir: work, program: &wire.Program{SearchPaths: own}, layers: []layer{{dir: dir, packages: list}}}
 	l.spec.Env = withoutSitePaths(l, slices.Clone(host.env))
-	setSearchPaths(l)
+	if err := setSearchPaths(l); err != nil {
+		t.Fatal(err)
+	}
 	return strings.Fields(strings.ReplaceAll(strings.Join(l.spec.Env, " "), work.Path(), "WORKER"))
 }
 
@@ -42,6 +45,9 @@ func TestSiteCannotShadow(t *testing.T) {
 		}
 	}
 	for _, sent := range searchpath.Languages() {
+		if sent.Conda == "" {
+			continue // the loader
+		}
 		env := searchEnv(t, &Environment{env: login}, "", inventory.List{{Ecosystem: inventory.Conda, Name: sent.Conda, Version: "1.0"}})
 		for _, language := range searchpath.Languages() {
 			for _, name := range variablesOf(language) {
@@ -66,6 +72,7 @@ func TestOrderOfSearchPaths(t *testing.T) {
 	}
 	venv := inventory.List{{Ecosystem: inventory.Python, Name: "python", Version: "3.12.1"}}
 	r := inventory.List{{Ecosystem: inventory.Conda, Name: "r-base", Version: "4.4.1"}}
+	java := inventory.List{{Ecosystem: inventory.Java, Name: "java", Version: "17"}}
 	own := []wire.SearchDir{{Variable: "PYTHONPATH", Dir: "/mine", Local: true}, {Variable: "PYTHONPATH", Dir: wire.DirMark + "/src"}}
 	for name, c := range map[string]struct {
 		profile, setup string
@@ -79,6 +86,8 @@ func TestOrderOfSearchPaths(t *testing.T) {
 		"setup": {profile: "PYTHONPATH=/old", setup: "PYTHONPATH=/module:/old", list: venv,
 			want: "PYTHONPATH=WORKER/src:/module ZORILLA_SITE_PYTHONPATH=/module:/old"},
 		"setup repeats a directory": {profile: "PYTHONPATH=/old", setup: "PYTHONPATH=/old:/old", list: venv, want: "PYTHONPATH=WORKER/src:/old"},
+		"class path of the site":    {profile: "CLASSPATH=/old", want: "CLASSPATH=/old"},
+		"class path of setup":       {profile: "CLASSPATH=/old", setup: "CLASSPATH=/module:/old", list: java, want: "CLASSPATH=.:/module"},
 		"setup for R": {profile: "R_LIBS=/old", setup: "R_LIBS=/module:/old R_PROFILE_USER=/chosen", list: r,
 			want: "R_LIBS=" + library + ":/module R_PROFILE_USER=/chosen R_ENVIRON_USER=.Renviron"},
 	} {
@@ -90,5 +99,29 @@ func TestOrderOfSearchPaths(t *testing.T) {
 				t.Errorf("%s: got %s=%s, want %s", name, variable, valueOf(env, variable), want)
 			}
 		}
+	}
+}
+
+// A directory of the profile's LD_LIBRARY_PATH is removed only if it could replace a library that was sent.
+func TestShadowingLibraries(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name := range strings.FieldsSeq(`work/build/libmine.so work/libmpi.so.40 work/libgomp.so.1 mine/libmine.so setup/libmine.so
+		wheel/libwheel.so.1 other/libwheel.so.2 other/libmpi.so.40 other/libgomp.so.1`) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	variable := func(names ...string) []string {
+		for i, name := range names {
+			names[i], _ = filepath.Abs(name)
+		}
+		return []string{searchpath.LibraryPath + "=" + strings.Join(names, ":")}
+	}
+
+	host := &Environment{beforeSetup: variable("mine", "wheel", "other"), fromSetup: variable("setup", "mine", "wheel", "other")}
+	host.env = host.fromSetup
+	got := withoutShadowingLibraries(host, host.env, "work", []layer{{libraries: []string{"libwheel.so.1"}}})
+	if want := variable("setup", "other"); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

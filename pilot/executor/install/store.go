@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -55,7 +56,8 @@ type ready struct {
 	Bytes int64             `json:"bytes"`
 	Made  time.Time         `json:"made"`
 
-	Packages inventory.List `json:"packages,omitempty"`
+	Packages  inventory.List `json:"packages,omitempty"`
+	Libraries []string       `json:"libraries,omitempty"`
 }
 
 // A Place is the locked directory of one set of packages, which may not be installed yet. No other process
@@ -165,6 +167,10 @@ func (p *Place) Links() map[string]string { return p.ready.Links }
 // Packages returns the list of the installed packages.
 func (p *Place) Packages() inventory.List { return p.ready.Packages }
 
+// Libraries returns the names of the shared libraries in packages of Python and Node.js. It omits those of conda,
+// which programs find by an RPATH, and thus before the directories of LD_LIBRARY_PATH.
+func (p *Place) Libraries() []string { return p.ready.Libraries }
+
 // Close releases the lock. It removes the tree if the installation has not finished.
 func (p *Place) Close() (err error) {
 	if p.lock == nil {
@@ -203,6 +209,7 @@ func (p *Place) finish(r *Recipe, files string, more []string) error {
 	forbidden := fs.FileMode(0)
 	if !r.Image {
 		now.Packages = p.listPackages()
+		now.Libraries = native.LibraryNames(p.Tree(), "/site-packages/", "/node_modules/")
 		forbidden = 0o222
 	}
 	for from, to := range r.Links {

@@ -39,6 +39,9 @@ type Language struct {
 	Startup []UserFile
 	// NoUserFiles lists the variables, as K=V, with which conda's interpreter ignores UserDirs and Startup.
 	NoUserFiles []string
+	// Default lists the directories that the interpreter searches only while Paths are empty. The site's directories
+	// must not take their place.
+	Default []string
 
 	// An interpreter searches Paths before its environment. One of the next two fields reverses that order for
 	// the directories of the site.
@@ -63,6 +66,17 @@ const pythonLast = "ZORILLA_SITE_PYTHONPATH"
 // PythonHook is the content of a .pth file that moves the site's directories to the end of sys.path. Putting
 // site-packages into PYTHONPATH instead would hide the standard library, and would affect every other Python.
 const PythonHook = `import os, sys; sys.path.sort(key=[os.path.abspath(p) for p in os.environ.get("` + pythonLast + `", "").split(":") if p].__contains__)`
+
+// NodeHook is a module that removes the per-user directories from the search path of Node.js. The option
+// --no-global-search-paths would also turn off NODE_PATH.
+const NodeHook = `const home = process.env.HOME;
+delete process.env.HOME;
+require("module")._initPaths();
+if (home !== undefined) process.env.HOME = home;
+`
+
+// LibraryPath is the variable with the search path for shared libraries.
+const LibraryPath = "LD_LIBRARY_PATH"
 
 // Languages returns the table of languages.
 func Languages() []Language {
@@ -125,6 +139,11 @@ func Languages() []Language {
 		Conda:     "openjdk",
 		Paths:     []string{"CLASSPATH"},
 		Options:   []string{"JDK_JAVA_OPTIONS"},
+		Default:   []string{"."},
+	}, {
+		// The loader is never sent, because the site's own programs need their libraries.
+		Name:  "the dynamic loader",
+		Paths: []string{LibraryPath},
 	}}
 }
 

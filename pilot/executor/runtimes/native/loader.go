@@ -3,6 +3,7 @@ package native
 import (
 	"bytes"
 	"encoding/binary"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -191,6 +192,29 @@ var CommonLibraries = []string{"libgcc_s.so.1", "libstdc++.so.6", "libz.so.1"}
 // belongsToHost reports whether a library must never be sent to a host.
 func belongsToHost(name string) bool {
 	return glibcLibrary.MatchString(name) || driverLibrary.MatchString(name) || clusterLibrary.MatchString(name)
+}
+
+// compilerLibrary matches the runtime libraries of GCC. Their symbols have versions, so the loader rejects a copy that
+// is too old.
+var compilerLibrary = lazyregexp.New(`^lib(gcc_s|stdc\+\+|gomp|gfortran|quadmath|atomic)\.so`)
+
+// LibraryNames returns the sorted names of the shared libraries below dir whose paths contain one of the given parts.
+// It omits the libraries of which a host's own copy may be used.
+func LibraryNames(dir string, parts ...string) (names []string) {
+	filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error { //nolint:errcheck // the function returns no error
+		if err != nil || d.IsDir() {
+			return nil // no program can load a library from an unreadable directory
+		}
+		name := d.Name()
+		isLibrary := strings.HasPrefix(name, "lib") && strings.Contains(name+".", ".so.")
+		isWanted := isLibrary && slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(path, part) })
+		if isWanted && !belongsToHost(name) && !compilerLibrary.MatchString(name) {
+			names = append(names, name)
+		}
+		return nil
+	})
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // A Resolution lists the shared libraries of some programs.
