@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -35,6 +36,9 @@ type packageLists struct {
 // layerLists holds the lists of one layer.
 type layerLists struct {
 	here func() inventory.List // reads the list of this machine, once
+
+	asked    sync.Once
+	complete bool // see [layerLists.isComplete]
 
 	mu        sync.Mutex
 	reference *reference                     // nil until the first list is recorded
@@ -59,6 +63,7 @@ type siteLists struct {
 	installing sync.Once // reports the start of the installation
 	waiting    sync.Once // reports that a pilot waits for another installation
 	emulated   sync.Once // warns that a pilot emulates virtual machines
+	same       sync.Once // reports that workers load the same versions as this machine
 }
 
 // at returns the state of a layer, and its state at a site.
@@ -149,6 +154,14 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 		s.emulated.Do(func() { j.events.Emit(record.Warned{Site: site, Code: record.WarnEmulated, Text: report.Emulated}) })
 		return false, nil
 	}
+	if report.Complete {
+		if report.List == l.here().Digest() && l.isComplete(ctx, j.job.Interpreters) {
+			s.same.Do(func() {
+				j.events.Emit(record.Noted{Site: site, Text: layer.String() + ": same versions as this machine"})
+			})
+		}
+		return false, nil
+	}
 	if slices.Contains(s.lists, report.List) || len(s.lists) == maxSiteLists {
 		return false, nil
 	}
@@ -171,6 +184,12 @@ func (j *jobRun) receiveList(ctx context.Context, stream io.ReadWriteCloser, lay
 		j.recordList(layer, site, report, list)
 	}
 	return true, nil
+}
+
+// isComplete reports whether the interpreters of this machine load no packages besides the job's. It asks them once.
+func (l *layerLists) isComplete(ctx context.Context, interpreters *workload.Interpreters) bool {
+	l.asked.Do(func() { l.complete = len(l.here()) > 0 && interpreters.LoadOnlySentFiles(ctx, l.here()) })
+	return l.complete
 }
 
 // find returns the list with the given digest, if this machine has it.
@@ -210,9 +229,6 @@ func (j *jobRun) recordList(layer *software.Layer, site string, report *inventor
 			OtherPlatform: !software.SameSystem(l.reference.platform, report.Platform),
 			Extended:      layer.Extended && len(here) > 0,
 		})
-	}
-	if j.job.Uncompared && len(e.Differences) == 0 {
-		e.ComparedWith = "" // the workers may still load other versions
 	}
 	j.events.Emit(e)
 	if unexpected := format.UnexpectedDifferences(e.Differences); unexpected != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
@@ -22,6 +23,7 @@ type listsTest struct {
 	j        *jobRun
 	layer    *software.Layer
 	warnings []record.Warned
+	notes    []record.Noted
 }
 
 func newListsTest(t *testing.T, dirs ...string) *listsTest {
@@ -32,6 +34,9 @@ func newListsTest(t *testing.T, dirs ...string) *listsTest {
 	rec, err := createRecord(&cfg, record.Header{Run: "abcdefgh"}, nil, func(e record.Event) {
 		if w, ok := e.Data.(record.Warned); ok {
 			x.warnings = append(x.warnings, w)
+		}
+		if n, ok := e.Data.(record.Noted); ok {
+			x.notes = append(x.notes, n)
 		}
 	})
 	if err != nil {
@@ -105,19 +110,35 @@ func TestListsAreComparedWithThisMachine(t *testing.T) {
 	golden.Check(t, "", filepath.ToSlash(x.warnings[0].Text))
 }
 
-// Equal lists are not reported as compared if an interpreter also loads other packages.
-func TestListsAreNotAllThatIsLoaded(t *testing.T) {
+// A site gets one note if its complete list is this machine's, and the interpreters may be asked here.
+func TestListsAreComplete(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "six-1.15.dist-info"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, "conda-meta", "tree-2.0-0.json"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	x := newListsTest(t, dir)
-	x.j.job.Uncompared = true
-	x.send("lab", "1.15")
-	x.send("das", "1.17")
-	if got := x.report(); len(got) != 2 || got[0].ComparedWith != "" || got[1].ComparedWith == "" {
-		t.Errorf("the report has %+v, want a reference only for the list that differs", got)
+	here := inventory.Read(dir).Digest()
+
+	for name, c := range map[string]struct {
+		list         wire.Digest
+		interpreters *workload.Interpreters
+		notes        int
+	}{
+		"equal":     {here, new(workload.Interpreters), 1},
+		"different": {wire.Digest{1}, new(workload.Interpreters), 0},
+		"untrusted": {here, nil, 0},
+	} {
+		x := newListsTest(t, dir)
+		x.j.job.Interpreters = c.interpreters
+		for range 2 {
+			if _, err := x.j.receiveList(t.Context(), nil, x.layer, "lab", &inventory.Report{List: c.list, Complete: true}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		x.report()
+		if len(x.notes) != c.notes {
+			t.Errorf("%s: got the notes %+v, want %d", name, x.notes, c.notes)
+		}
 	}
 }
 

@@ -98,9 +98,8 @@ type Job struct {
 	PackagesFrom software.Options
 	// SearchPaths lists the directories that workers get in the search paths of their interpreters.
 	SearchPaths []wire.SearchDir
-	// Uncompared is set if an interpreter, here or at a site, also loads packages from a directory that is not
-	// sent. Equal lists of packages then do not show that workers load the same versions.
-	Uncompared bool
+	// Interpreters is nil if the job's interpreters must not run on this machine.
+	Interpreters *Interpreters
 	// Locale is [wire.Program.Locale].
 	Locale string
 	// Unsent lists the user's environment variables, as K=V, that are not sent to the workers. The user is

@@ -43,7 +43,7 @@ func (r *resolver) findSearchPaths() error {
 		return lists
 	})
 
-	j.Uncompared = r.hasImage() || j.Packages.UsesSystemPackages()
+	j.Interpreters = interpretersOf(j, f.dir, f.userEnv)
 	for _, language := range searchpath.Languages() {
 		if f.reports {
 			f.reportStartup(&language)
@@ -106,9 +106,8 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		case isInstalled:
 		case isSent:
 			sent = append(sent, dir)
-		case isExplicit:
-			j.Uncompared = true // the directory is the site's
-		case entry != "" && hasContent(dir):
+		case isExplicit: // the directory is the site's
+		case entry != "" && searchpath.HasContent(dir):
 			unsent = append(unsent, dir)
 		}
 	}
@@ -131,7 +130,6 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		text := fmt.Sprintf("workers at other sites do not get these directories of %s: %s", name, strings.Join(shown, ", "))
 		advice := fmt.Sprintf("to send one, add --input %s; if the program does not need them, run unset %s", shellquote.Readable(unsent[0]), name)
 		j.Warnings = append(j.Warnings, hint.Add(text, advice))
-		j.Uncompared = true
 	}
 	if len(unsent) > 0 && f.reports && name == searchpath.LibraryPath && len(j.Packages.ToInstall()) > 0 {
 		// Most programs load nothing from these directories, so this is not a warning.
@@ -236,7 +234,6 @@ func (f *pathFinder) reportUserDirs(language *searchpath.Language) {
 		for _, dir := range matchUserFile(d, strings.ReplaceAll(d.Path, placeholder, version)) {
 			text := fmt.Sprintf("%s on this machine also loads packages from %s, which workers at other sites do not get", language.Name, project.Shown(f.dir, dir))
 			f.job.Warnings = append(f.job.Warnings, hint.Add(text, advice))
-			f.job.Uncompared = true
 		}
 	}
 }
@@ -276,7 +273,7 @@ func matchUserFile(file searchpath.UserFile, pattern string) (found []string) {
 		names, _ = fs.Glob(os.DirFS(base), pattern) // the pattern is valid
 	}
 	for _, name := range names {
-		if match := filepath.Join(base, filepath.FromSlash(name)); hasContent(match) {
+		if match := filepath.Join(base, filepath.FromSlash(name)); searchpath.HasContent(match) {
 			found = append(found, match)
 		}
 	}
@@ -290,14 +287,4 @@ func inHome(name string) string {
 		return ""
 	}
 	return filepath.Join(home, filepath.FromSlash(name))
-}
-
-// hasContent reports whether a path names a file or a directory that is not empty.
-func hasContent(file string) bool {
-	info, err := os.Stat(file)
-	if err != nil || !info.IsDir() {
-		return err == nil && info.Size() > 0
-	}
-	entries, _ := os.ReadDir(file) // no interpreter loads code from a directory that it cannot read
-	return len(entries) > 0
 }

@@ -95,9 +95,18 @@ func TestSearchPaths(t *testing.T) {
 			if text := strings.Join(job.Remarks, "\n"); !strings.Contains(text, c.remarked) {
 				t.Errorf("got the remarks %q, want one that names %q", text, c.remarked)
 			}
-			if want := c.warned != "" || c.flag != ""; job.Uncompared != want {
-				t.Errorf("Uncompared = %v, want %v", job.Uncompared, want)
-			}
 		})
+	}
+}
+
+// The launcher has no way to start the interpreters of an untrusted project.
+func TestUntrustedInterpreters(t *testing.T) {
+	home := newHome(t)
+	for _, sandbox := range []bool{false, true} {
+		spec := workload.Spec{Dir: filepath.Join(home, "project"), Command: []string{"python3", "a.py"}}
+		spec.Sandbox = sandbox
+		if job := resolve(t, spec, workload.Target{Remote: true}); (job.Interpreters == nil) != sandbox {
+			t.Errorf("with sandbox %v, the job has the interpreters %+v", sandbox, job.Interpreters)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
 )
 
 // inventoryTimeout limits the time for sending the lists of a job's packages. It thereby limits how long an
@@ -26,6 +27,42 @@ func (t *attempt) reportLayers(i *installation) {
 		})
 	}
 	t.reported = i.reported
+}
+
+// reportComplete asks the interpreters of new installations what they would load, and reports the layers whose lists
+// are complete. Only one worker of a job does that. An isolated worker does not, because the launcher cannot ask the
+// interpreters of an untrusted project, and does not have those of an image.
+func reportComplete(ctx context.Context, l *launch) (func(), error) {
+	t := l.attempt
+	if t.reported == nil || l.isolated() || t.x.installs.of(t.start.Key.Job).asked.Swap(true) {
+		return nil, nil
+	}
+
+	files := searchpath.Files{Project: l.dir.Path()}
+	for _, layer := range l.layers {
+		files.Installed = append(files.Installed, layer.dir)
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchpath.QueryTimeout)
+	defer cancel()
+	run := func(argv []string) (string, error) { return l.runHook(ctx, argv, l.spec.Env) }
+
+	var complete []layer
+	for _, layer := range l.layers {
+		isNew := layer.report.Took > 0 && len(layer.packages) > 0
+		if isNew && files.AreAllThatIsLoaded(layer.packages, run) {
+			layer.report.Complete = true
+			complete = append(complete, layer)
+		}
+	}
+
+	lists, done := t.reported, make(chan struct{})
+	t.reported = done
+	t.x.running.Go(func() {
+		defer close(done)
+		<-lists
+		t.sendLayers(complete)
+	})
+	return nil, nil
 }
 
 func (t *attempt) sendLayers(layers []layer) {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
@@ -56,6 +57,7 @@ type installation struct {
 	qemu        string           // path of the QEMU that the launcher has sent; empty until it is installed
 
 	reported <-chan struct{} // closed when the launcher has the lists of the layers; nil until they are being sent
+	asked    atomic.Bool     // a worker has begun [reportComplete]
 }
 
 // A layer is a [wire.Layer] that is ready for use on this host.

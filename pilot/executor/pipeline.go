@@ -56,6 +56,7 @@ func newPipeline() pipeline {
 		{worker | sweep, runPackageHooks},
 		{worker | sweep, fitToShare},
 		{worker | sweep, buildCommand},
+		{worker | sweep, reportComplete},
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},
 

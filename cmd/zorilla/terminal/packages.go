@@ -20,8 +20,6 @@ func installedLine(d record.PackagesInstalled) string {
 		return fmt.Sprintf("%s; expected differences from %s: %s", text, d.ComparedWith, expected)
 	case d.Took == 0:
 		return ""
-	case d.ComparedWith != "" && len(d.Differences) == 0:
-		return fmt.Sprintf("%s; same versions as %s", text, d.ComparedWith)
 	}
 	return text
 }

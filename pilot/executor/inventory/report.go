@@ -35,6 +35,9 @@ type Report struct {
 	// Emulated is a warning for the user if the layer is a virtual machine that runs without KVM. Such a report has
 	// no list.
 	Emulated string
+	// Complete means that a worker's interpreters load no packages besides the job's. Such a report follows the one
+	// for a new installation.
+	Complete bool
 }
 
 // Validate checks a report that came from the network.

@@ -25,6 +25,10 @@ type Language struct {
 	Ecosystem inventory.Ecosystem // the ecosystem of its packages; empty if an inventory does not list them
 	Conda     string              // the conda package of the interpreter
 
+	// Query is a command that prints the interpreter's search path as one absolute path on each line, without the
+	// standard library. It is nil if the search path depends on the arguments of the job's command.
+	Query []string
+
 	// Paths lists the variables that hold a search path.
 	Paths []string
 	// Options lists the variables with options for the interpreter, which can load code.
@@ -67,6 +71,12 @@ const pythonLast = "ZORILLA_SITE_PYTHONPATH"
 // site-packages into PYTHONPATH instead would hide the standard library, and would affect every other Python.
 const PythonHook = `import os, sys; sys.path.sort(key=[os.path.abspath(p) for p in os.environ.get("` + pythonLast + `", "").split(":") if p].__contains__)`
 
+// pythonQuery is the program of [Language.Query] for Python.
+const pythonQuery = `import os, sys
+for p in sys.path:
+    if p != os.path.dirname(os.__file__) and os.path.basename(p) != "lib-dynload":
+        print(os.path.abspath(p))`
+
 // NodeHook is a module that removes the per-user directories from the search path of Node.js. The option
 // --no-global-search-paths would also turn off NODE_PATH.
 const NodeHook = `const home = process.env.HOME;
@@ -85,6 +95,7 @@ func Languages() []Language {
 		Programs:  []string{"python", "pypy", "uv"},
 		Ecosystem: inventory.Python,
 		Conda:     "python",
+		Query:     []string{"python", "-c", pythonQuery},
 		Paths:     []string{"PYTHONPATH"},
 		Overrides: []string{"PYTHONHOME", "PYTHONPLATLIBDIR", "EBPYTHONPREFIXES"}, // the last is EasyBuild's PYTHONPATH
 		UserDirs: []UserFile{
@@ -97,6 +108,7 @@ func Languages() []Language {
 		Programs:  []string{"R", "Rscript"},
 		Ecosystem: inventory.R,
 		Conda:     "r-base",
+		Query:     []string{"Rscript", "-e", "writeLines(.libPaths())"},
 		Paths:     []string{"R_LIBS", "R_LIBS_USER", "R_LIBS_SITE"},
 		Options:   []string{"R_DEFAULT_PACKAGES"},
 		Overrides: []string{"R_HOME", "R_ENVIRON", "R_PROFILE"},
@@ -121,6 +133,7 @@ func Languages() []Language {
 		Programs:  []string{"node", "npm", "npx", "yarn", "pnpm"},
 		Ecosystem: inventory.NPM,
 		Conda:     "nodejs",
+		Query:     []string{"node", "-p", `require.resolve.paths("any").map(p => path.resolve(p)).join("\n")`},
 		Paths:     []string{"NODE_PATH"},
 		Options:   []string{"NODE_OPTIONS"},
 		UserDirs:  []UserFile{{Base: ".node_modules"}, {Base: ".node_libraries"}},
@@ -128,6 +141,7 @@ func Languages() []Language {
 		Name:      "Perl",
 		Programs:  []string{"perl"},
 		Conda:     "perl",
+		Query:     []string{"perl", "-MFile::Spec", "-le", "print File::Spec->rel2abs($_) for @INC"},
 		Paths:     []string{"PERL5LIB", "PERLLIB"},
 		Options:   []string{"PERL5OPT"},
 		Libraries: []string{"lib/perl5/*/site_perl", "lib/perl5/site_perl", "lib/perl5/*/vendor_perl", "lib/perl5/vendor_perl", "lib/perl5/*/core_perl", "lib/perl5/core_perl"},
@@ -153,6 +167,19 @@ func Variables() (names []string) {
 		names = append(names, l.Paths...)
 	}
 	return names
+}
+
+// Settings returns the names of the variables that change where any language searches. It omits [Language.Options],
+// which may hold tokens.
+func Settings() (names []string) {
+	for _, l := range Languages() {
+		names = slices.Concat(names, l.Paths, l.Overrides)
+		for _, file := range slices.Concat(l.UserDirs, l.Startup) {
+			off, _, _ := strings.Cut(file.Off, "=")
+			names = append(names, file.Variable, off)
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 // IsIn reports whether a list has the interpreter or a package of the language.
