@@ -65,17 +65,29 @@ type bareHostKey struct{}
 func startBareHost(e *testscript.Env) error {
 	t := e.T().(testing.TB)
 	net := testbed.BareHosts(t, "bare")
-	host := net.Host("bare")
-	e.Values[bareHostKey{}] = host
+	e.Values[bareHostKey{}] = net.Host("bare")
 	e.Defer(func() { net.NoLeftovers(t) })
+	return addSites(e, net.Net, "bare")
+}
+
+// addSites writes a script's SSH configuration, and a sites file with the named hosts.
+func addSites(e *testscript.Env, net *testbed.Net, names ...string) error {
+	t := e.T().(testing.TB)
 	e.Defer(func() { killLeftovers(e.WorkDir) })
 	net.InstallKeys(t, e.WorkDir)
-	config := fmt.Sprintf("Host bare\nHostName 127.0.0.1\nPort %d\nHostKeyAlias bare\nUser %s\n", net.ForwardSSH(t, host), host.User)
-	sites := filepath.Join(e.Getenv("XDG_CONFIG_HOME"), "zorilla", "sites.toml")
+
+	var config, sites []byte
+	for _, name := range names {
+		host := net.Host(name)
+		config = fmt.Appendf(config, "Host %s\nHostName 127.0.0.1\nPort %d\nHostKeyAlias %[1]s\nUser %[3]s\n", name, net.ForwardSSH(t, host), host.User)
+		sites = fmt.Appendf(sites, "[site.%s]\nurl = 'ssh://%[1]s'\nuse = 'all'\n", name)
+	}
+
+	path := filepath.Join(e.Getenv("XDG_CONFIG_HOME"), "zorilla", "sites.toml")
 	return errors.Join(
-		os.WriteFile(filepath.Join(e.WorkDir, ".ssh", "config"), []byte(config), 0o600),
-		os.MkdirAll(filepath.Dir(sites), 0o700),
-		os.WriteFile(sites, []byte("[site.bare]\nurl = 'ssh://bare'\nuse = 'all'\n"), 0o600),
+		os.WriteFile(filepath.Join(e.WorkDir, ".ssh", "config"), config, 0o600),
+		os.MkdirAll(filepath.Dir(path), 0o700),
+		os.WriteFile(path, sites, 0o600),
 	)
 }
 
