@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/images"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/renv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -234,11 +233,6 @@ func (list List) SetsSearchPath(e inventory.Ecosystem) bool {
 		return ok && s.IsActivated()
 	}
 	return e == inventory.Julia || e == inventory.R && slices.ContainsFunc(list, usesRenv)
-}
-
-// UsesSystemPackages reports whether a layer is a virtual environment that also has the packages of its base Python.
-func (list List) UsesSystemPackages() bool {
-	return slices.ContainsFunc(list, func(l *Layer) bool { return slices.ContainsFunc(l.Dirs, python.UsesSystemPackages) })
 }
 
 // Image returns the layer in which the workers run, or nil if the job has no image.

@@ -39,6 +39,7 @@ type Command struct {
 	Dir     string        // the working directory; empty means the root directory
 	Env     []string      // variables to set, as NAME=VALUE
 	Unset   []string      // the names of the user's variables that the tool does not get
+	OnlyEnv bool          // the tool gets none of the user's variables
 	Stdin   string        // the tool's standard input
 	Timeout time.Duration // 0 means 30 minutes
 	// KillGroup makes a cancellation also kill the tool's children. The tool then cannot ask for a password.
@@ -106,7 +107,7 @@ func (r Runner) Run(ctx context.Context, c Command) (Output, error) {
 	argv := append([]string{path}, c.Args...)
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
-		return slices.Contains(c.Unset, name)
+		return c.OnlyEnv || slices.Contains(c.Unset, name)
 	})
 	dir := cmp.Or(c.Dir, string(filepath.Separator))
 
@@ -126,7 +127,8 @@ func (r Runner) Run(ctx context.Context, c Command) (Output, error) {
 
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir, cmd.Env = dir, env
+	cmd.Dir = dir
+	cmd.Env = append([]string{}, env...) // nil would mean the variables of this process
 	cmd.Stdin = strings.NewReader(c.Stdin)
 	cmd.Stdout, cmd.Stderr = &limitedWriter{&stdout}, &limitedWriter{&stderr}
 	cmd.WaitDelay = time.Second // for children that still hold the output open

@@ -3,10 +3,9 @@ package workload
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
@@ -54,11 +53,8 @@ func (in *Interpreters) LoadOnlySentFiles(ctx context.Context, list inventory.Li
 	defer cancel()
 
 	return in != nil && in.Files.AreAllThatIsLoaded(list, func(argv []string) (string, error) {
-		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-		cmd.Dir = in.Dir
-		cmd.Env = install.Environ(os.Environ(), in.Env)
-		cmd.WaitDelay = time.Second
-		output, err := cmd.Output()
-		return string(output), err
+		env := install.Environ(os.Environ(), in.Env)
+		out, err := tool.Runner{}.Run(ctx, tool.Command{Program: argv[0], Args: argv[1:], Dir: in.Dir, Env: env, OnlyEnv: true})
+		return string(out.Stdout), err
 	})
 }

@@ -39,11 +39,7 @@ func Activate(prefix string, base map[string]string) (map[string]string, error) 
 		return set, nil
 	}
 
-	c := tool.Command{Program: "bash", Args: []string{"--norc", "-c", activateScript, "bash", dir}, Timeout: time.Minute}
-	for _, kv := range os.Environ() {
-		name, _, _ := strings.Cut(kv, "=")
-		c.Unset = append(c.Unset, name)
-	}
+	c := tool.Command{Program: "bash", Args: []string{"--norc", "-c", activateScript, "bash", dir}, OnlyEnv: true, Timeout: time.Minute}
 	for _, variables := range []map[string]string{base, set} {
 		for name, value := range variables {
 			c.Env = append(c.Env, name+"="+value)

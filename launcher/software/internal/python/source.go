@@ -85,7 +85,7 @@ func (s *packageSource) Identify(w io.Writer) error {
 	uv.Program = "" // leave the script's name out of the digest: all scripts of a project have the same packages
 	uv.Dir = ""     // it only determines which lock file is used
 	fmt.Fprintf(w, "%d python %s\n%d\n%s\n%+v %q\n", s.kind, s.version(), len(text), text, uv, s.selection())
-	fmt.Fprintln(w, s.inProject(), s.synced, UsesSystemPackages(s.env), s.envLinks(), s.systemVersions())
+	fmt.Fprintln(w, s.inProject(), s.synced, usesSystemPackages(s.env), s.envLinks(), s.systemVersions())
 	lists, local := s.references()
 	if own := s.ownPackage(); own != nil {
 		local = append(local, Reference{own.Directory.Path, true})
@@ -210,7 +210,7 @@ func (s *packageSource) Plan(p *source.Plan) error {
 
 	const venv = install.Tree + "/venv"
 	var flags []string
-	if UsesSystemPackages(s.env) {
+	if usesSystemPackages(s.env) {
 		flags = append(flags, "--system-site-packages")
 	}
 	w.installSteps(venv, version, flags...)
@@ -271,7 +271,7 @@ func (s *packageSource) collect(set *wheelSet) error {
 		text := fmt.Sprintf("the virtual environment %s uses %s, but other machines get the standard Python %s", filepath.Base(env.Prefix), variant, set.version)
 		set.Warn(hint.Add(text, "create a conda environment with that Python, and activate it"))
 	}
-	if UsesSystemPackages(env.Prefix) {
+	if usesSystemPackages(env.Prefix) {
 		set.warnAboutBasePackages(env)
 	}
 	return errors.Join(set.addEnvironment(env, wanted, all, s.synced), set.addStrays(env))

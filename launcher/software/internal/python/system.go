@@ -147,8 +147,8 @@ func (w *Preparer) warnAboutOtherVersions(list []LockedPackage, installed map[st
 	}
 }
 
-// UsesSystemPackages reports whether a virtual environment also has the packages of its base Python.
-func UsesSystemPackages(dir string) bool {
+// usesSystemPackages reports whether a virtual environment also has the packages of its base Python.
+func usesSystemPackages(dir string) bool {
 	return dir != "" && seesBasePackages.MatchString(localfs.ReadScript(filepath.Join(dir, "pyvenv.cfg")))
 }
 
