@@ -109,8 +109,8 @@ func TestHostsWithoutAPathAreLeftOut(t *testing.T) {
 		must(t, w.p.Add(late))
 		pass(time.Second)
 		w.want("with", record.SiteUp, 1)
-		w.wantFailed("without")
-		w.wantFailed("late")
+		w.want("without", record.SiteSkipped, 0)
+		w.want("late", record.SiteSkipped, 0)
 		w.endClean()
 	})
 }
