@@ -14,9 +14,8 @@ const (
 	MaxInstalled = install.MaxCacheBytes // installed packages
 )
 
-// In the functions below, dir is the cache's directory. Empty means zorilla/packages in the user's cache directory.
-
 // InstallDir returns the directory in which the packages of jobs on this machine are installed. It creates the cache.
+// The cache is in dir. Empty means zorilla/packages in the user's cache directory.
 func InstallDir(dir string) (string, error) {
 	c, err := cache.Open(dir)
 	if err != nil {
@@ -25,7 +24,7 @@ func InstallDir(dir string) (string, error) {
 	return c.Installed(), nil
 }
 
-// CacheSize returns the path of a cache and its size in bytes.
+// CacheSize returns the path of a cache and its size in bytes. See [InstallDir] for dir.
 func CacheSize(dir string) (path string, size int64) {
 	path, err := cache.Path(dir)
 	if err != nil {
@@ -35,11 +34,11 @@ func CacheSize(dir string) (path string, size int64) {
 	return path, size
 }
 
-// Sweep removes the unfinished files that killed processes have left in a cache.
+// Sweep removes the unfinished files that killed processes have left in a cache. See [InstallDir] for dir.
 func Sweep(dir string) { cache.Sweep(dir) }
 
 // Clear empties a cache, except for the installed packages that a run is using. It fails if another run is
-// downloading packages.
+// downloading packages. See [InstallDir] for dir.
 func Clear(dir string) error { return cache.Clear(dir) }
 
 // ErrUnreachable reports that a server could not be reached or denied access. The download may succeed
@@ -51,6 +50,7 @@ type Dial = cache.Dial
 
 // Download returns the path of the cached file with the given SHA-256. If the file is not in the cache, Download calls
 // begin and then downloads it from url. The dial function connects to servers; nil means the default way.
+// See [InstallDir] for dir.
 func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin func()) (path string, err error) {
 	return cache.Download(ctx, dir, url, sha256, dial, begin)
 }

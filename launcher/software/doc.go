@@ -40,5 +40,5 @@
 //	libraries  the shared libraries of compiled programs
 //	images     the image of --image, Apptainer and QEMU; imageref and registry find images
 //
-// They share the packages cache, platform and localfs.
+// They share the packages cache, patch, platform and localfs.
 package software

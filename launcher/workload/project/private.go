@@ -90,7 +90,7 @@ func isKey(dir, name string) bool {
 }
 
 // isEnvironment reports whether the directory at, with the given entries, holds installed packages. Workers
-// get those from package packages instead. The environments that still work as a copy are sent if
+// get those from package software instead. The environments that still work as a copy are sent if
 // workers install no packages, and for a job of sbatch, which may run any program.
 func (p *Project) isEnvironment(at string, list []fs.DirEntry) bool {
 	contains := func(name string) bool { return has(list, name) }

@@ -163,11 +163,11 @@ func (c *Cache) touch(path string) {
 }
 
 // lastUse returns when a file was fetched or last used.
-func (c *Cache) lastUse(artefact fs.FileInfo) time.Time {
-	if mark, err := os.Stat(c.Join(usedName, artefact.Name())); err == nil && mark.ModTime().After(artefact.ModTime()) {
+func (c *Cache) lastUse(file fs.FileInfo) time.Time {
+	if mark, err := os.Stat(c.Join(usedName, file.Name())); err == nil && mark.ModTime().After(file.ModTime()) {
 		return mark.ModTime()
 	}
-	return artefact.ModTime()
+	return file.ModTime()
 }
 
 // Prune removes the least recently used files until the rest total at most limit bytes.

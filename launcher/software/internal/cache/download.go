@@ -250,7 +250,7 @@ func mayNeedLogin(res *http.Response) bool {
 	return res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden || res.StatusCode == http.StatusNotFound
 }
 
-// A body is an HTTP response body whose request is canceled if no data arrives for stallTimeout.
+// A body is an HTTP response body whose request is canceled if no data arrives for [StallTimeout].
 type body struct {
 	io.ReadCloser
 	length int64 // -1 if unknown

@@ -1,7 +1,8 @@
 // Package conda resolves conda packages with the user's own micromamba, mamba, conda or pixi.
 //
 // A [Resolver] runs that tool for the platform of a site, and caches the solutions. [Settings] are the parts
-// of the user's configuration that a download needs. This package downloads and installs no packages itself.
+// of the user's configuration that a download needs. A [Preparer] adds the packages to a plan, for any source that
+// needs them. [List] is the source for --with.
 //
 // The URL of a private channel may contain a password or a token. Only [Settings] hold these credentials.
 // They are removed from every package, error and cached solution.

@@ -146,7 +146,7 @@ func (w *Preparer) Target() (Target, error) {
 	return target, nil
 }
 
-// Solve resolves a request for the platform with the user's conda tool; see [conda.Resolver.Resolve]. It
+// Solve resolves a request for the platform with the user's conda tool; see [Resolver.Resolve]. It
 // downloads no packages.
 func (w *Preparer) Solve(r Request) ([]Package, error) {
 	target, err := w.Target()
@@ -165,7 +165,7 @@ func (w *Preparer) SolveTool(r Request) ([]Package, error) {
 	return w.resolver(w.Tools.ForUser()).Resolve(w.Ctx, r, target)
 }
 
-// Search returns all builds of the named packages for the platform; see [conda.Resolver.Search].
+// Search returns all builds of the named packages for the platform; see [Resolver.Search].
 func (w *Preparer) Search(names, channels []string) ([]Package, error) {
 	target, err := w.Target()
 	if err != nil {

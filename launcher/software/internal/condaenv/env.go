@@ -1,13 +1,12 @@
-// Package condaenv reads the conda environments that are installed on this machine. They may have been
-// created by conda, mamba, micromamba or pixi, which all describe an environment in its conda-meta directory.
+// Package condaenv implements the sources for conda environments: installed ones, environment.yml and lock files.
 //
-//	ParseCall    recognizes the commands that select an environment, such as "conda run"
-//	command.Conda.Locate  finds the directory of the environment that such a command selects
+// An installed environment may have been created by conda, mamba, micromamba or pixi, which all describe it in its
+// conda-meta directory. This package never changes one.
+//
+//	Finder       finds the environments that a command would use
 //	Read         lists the packages of an environment
 //	Env.Changes  lists the files that differ from those packages
 //	Env.Port     chooses the same versions for another platform
-//
-// The package never changes an environment, and downloads nothing.
 package condaenv
 
 import (

@@ -23,7 +23,7 @@ func isYAML(name string) bool {
 	return strings.HasSuffix(name, ".yml") || strings.HasSuffix(name, ".yaml")
 }
 
-// An fileSource is an environment.yml. It is resolved for the platform of each site.
+// A fileSource is an environment.yml. It is resolved for the platform of each site.
 type fileSource struct {
 	o     *Finder
 	path  string

@@ -269,7 +269,7 @@ func (s *Source) overriddenVariables() (names []string) {
 	return names
 }
 
-// filterExport returns a line that exportLine matches, or a command without effect if the variable is not sent.
+// filterExport returns a line that [ExportLine] matches, or a command without effect if the variable is not sent.
 func (v *overlay) filterExport(line string) string {
 	m := ExportLine.FindStringSubmatch(line)
 	if v.sends(m[1], m[2]) {

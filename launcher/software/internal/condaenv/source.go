@@ -204,7 +204,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 	}
 	switch onlyGlibc := env.Fits(target.Subdir, math.MaxInt); {
 	case onlyGlibc && len(added) == 0 && (err != nil || len(missing) > 0):
-		return installedBuilds(w, env), nil // addConda reports that the host's glibc is too old
+		return installedBuilds(w, env), nil // Install reports that the host's glibc is too old
 	case err != nil:
 		return nil, err
 	case onlyGlibc && len(missing) > 0:
@@ -220,7 +220,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 	return list, nil
 }
 
-// portConda resolves the packages of an environment for the platform; see [condaenv.Env.Port].
+// portConda resolves the packages of an environment for the platform; see [Env.Port].
 func portConda(w *conda.Preparer, env *Env, channels, added []string, sameBuilds bool) (list []conda.Package, _ []Difference, _ error) {
 	report := w.Report
 	defer func() { w.Report = report }()

@@ -1,5 +1,5 @@
-// Package java makes a Java runtime for other machines from a JDK on this one, and determines which Java
-// release a command needs.
+// Package java implements the fallback for hosts without Java. It makes a runtime for them from a JDK on this
+// machine, and determines which Java release a command needs.
 //
 // The runtime must behave as the JDK does here. It therefore has all modules, because reflection and service
 // loaders hide which ones a program uses. It also has the JDK's current configuration and certificates, and

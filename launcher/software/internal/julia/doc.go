@@ -1,4 +1,4 @@
-// Package julia reads Julia's environments, and lets the user's Julia instantiate them for another platform.
+// Package julia implements the source for Julia's environments. The user's Julia instantiates them for each platform.
 //
 // An [Environment] is a Project.toml with its manifest. A depot is a directory that holds packages, their
 // binary artifacts and their compiled code. [ParseCall] reads a command line, [Installation.Resolve] finds

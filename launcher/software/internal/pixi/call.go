@@ -1,4 +1,4 @@
-// Package pixi reads pixi's command lines and manifests, and runs the pixi program on this machine.
+// Package pixi implements the sources for pixi workspaces, and for pixi itself.
 //
 // It determines which environments of a workspace a command needs. It does not run tasks or activate
 // environments: workers use the real pixi for that.

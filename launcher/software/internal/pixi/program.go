@@ -52,7 +52,7 @@ func (s program) Hook() []string {
 }
 
 // activation returns the variables and links for the real pixi at the path program, and for the files of
-// pixiHome in the directory home.
+// homeFiles in the directory home.
 func (s program) activation(program, home string) (env []string, links []wire.Link) {
 	env = []string{
 		"PATH=" + home + "/bin:{PATH}", "ZORILLA_PIXI=" + program, "PIXI_HOME=" + home,

@@ -208,7 +208,7 @@ func (o *Finder) LockFile(file string) (source.Source, error) {
 	return o.exported(run, file), nil
 }
 
-// A standInSource adds the script of [pytool.Tool.StandIn] to the packages of another source.
+// A standInSource adds the script of [Tool.StandIn] to the packages of another source.
 type standInSource struct {
 	source.Source
 	o      *Finder

@@ -1,4 +1,4 @@
-// Package renv reads the R packages of a project that uses renv, and maps them to conda packages.
+// Package renv implements the source for a project that uses renv. It maps the R packages to conda packages.
 //
 // [Open] reads the lock file and the project's library. [Project.Select] chooses the conda packages to
 // request. [Project.Compare] takes the solver's result, and lists the installed packages to copy and the
