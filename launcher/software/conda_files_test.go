@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 )
 
 // Small files for projects. The locks have the package "tool".
@@ -169,4 +170,22 @@ func TestEnvironmentFileWithGit(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "--build") || !strings.Contains(err.Error(), "own.git") || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("got %v, want an error with the repository and --build, and without the password", err)
 	}
+}
+
+// An archive from conda-pack is unpacked and activated, on hosts of this machine's platform only.
+func TestCondaPack(t *testing.T) {
+	t.Parallel()
+	if !platform.Local().IsLinux() {
+		t.Skip("needs Linux")
+	}
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]string{
+		"env/bin/conda-unpack": "#!/bin/sh\necho unpacked >\"${0%/*}/../state\"",
+		"env/bin/show":         "#!/bin/sh\necho $(cat $CONDA_PREFIX/state) $CONDA_PREFIX",
+	})
+	sh(t, dir, "tar -C env -czf env.tar.gz bin; rm -r env")
+
+	layer := find(t, dir, "show", func(o *Options) { o.Choice = "env.tar.gz" })
+	checkOutput(t, layer, "unpacked TREE")
+	checkPrepareError(t, layer, "manylinux_2_28_ppc64", "ppc64")
 }

@@ -228,5 +228,5 @@ func (o *finder) named(path string) (source.Source, error) {
 		return s, nil // R and Julia are found later
 	}
 	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
-		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, pixi.toml, environment.yml, conda-lock.yml, renv.lock or Project.toml (see zorilla help packages)")
+		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, pixi.toml, environment.yml, conda-lock.yml, renv.lock, Project.toml or a .tar.gz from conda-pack (see zorilla help packages)")
 }

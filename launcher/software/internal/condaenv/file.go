@@ -170,9 +170,11 @@ func pythonPackagesIn(list []conda.Package) map[string]string {
 // Variables implements [source.Setter].
 func (s *fileSource) Variables() []string { return slices.Collect(maps.Keys(s.all.Variables)) }
 
-// File is the rule for a lock file or an environment.yml that the user chose.
+// File is the rule for an archive, a lock file or an environment.yml that the user chose.
 func (o *Finder) File(path string) (source.Source, error) {
 	switch {
+	case strings.HasSuffix(path, ".tar.gz") || strings.HasSuffix(path, ".tgz"):
+		return archive(path), nil
 	case o.isLock(path):
 		return o.readLock(path)
 	case isYAML(path):
