@@ -259,7 +259,7 @@ func TestWANSimultaneousOpen(t *testing.T) {
 				}
 				crossed = w.net.Traffic(east, west).Bytes - before
 				for _, p := range m.ep.Peers() {
-					if p.Site == west.Name {
+					if p.Site == west.Name && p.Role == wire.RolePilot { // the hub is outside the NAT
 						how, _ := m.ep.Path(p.ID)
 						path = how.String()
 					}
