@@ -148,7 +148,7 @@ func cmdCross(ts *testscript.TestScript, neg bool, args []string) {
 			case err != nil && w.opaque && hasNewHint(stderr, messages.String()):
 				ts.Logf("cell %s: failed with a hint", cell)
 			default:
-				failures = append(failures, fmt.Errorf("cell %s: got %q and the error %v, want %q", cell, got, err, want))
+				failures = append(failures, errors.Join(fmt.Errorf("cell %s: got %q, want %q", cell, got, want), err))
 			}
 		}
 	}
