@@ -122,7 +122,7 @@ func readSamples(t *testing.T, file string) (samples []hostileSample) {
 	return samples
 }
 
-// A victim is a user who has downloaded a sample.
+// A victim holds the home directory and the environment of a test user who runs a hostile sample project.
 type victim struct {
 	home    string
 	env     []string

@@ -51,7 +51,8 @@ func (s Spec) Hides(path string) bool {
 type Software struct {
 	Spec *Spec
 	Home string // the user's home directory, without symbolic links
-	// IsUntrusted reports whether a path is among the files whose links must not decide what the sandbox contains.
+	// IsUntrusted reports whether a job or an untrusted project controls a path. Such a path is never added, and its
+	// symbolic links are not followed.
 	IsUntrusted func(path string) bool
 }
 

@@ -108,7 +108,8 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	return s, nil
 }
 
-// addLimits gives workers the limits of a shell, and warns if one is too low. Source names what has set them.
+// addLimits applies a shell's resource limits (ulimit) to workers, and warns about a limit that is too low to apply.
+// The argument source names the origin of the limits in that warning.
 func (s *Environment) addLimits(shell loginenv.Limits, source string) {
 	tooLow := false
 	for resource, l := range shell {
@@ -164,8 +165,8 @@ func (s *Environment) getenv(name string) string {
 	return valueOf(s.env, name)
 }
 
-// localeFor returns the value of LANG for the workers of a user who has the given UTF-8 locale, or "" if it should not
-// change. The environment must be ready.
+// localeFor returns the value of LANG for workers, or "" to keep the host's value. The argument user is the UTF-8
+// locale on the user's machine. The login environment must have been loaded.
 func (s *Environment) localeFor(ctx context.Context, user string, inImage bool) string {
 	host := valueOf(s.env, "LANG")
 	switch {

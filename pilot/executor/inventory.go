@@ -29,9 +29,10 @@ func (t *attempt) reportLayers(i *installation) {
 	t.reported = i.reported
 }
 
-// reportComplete asks the interpreters of new installations what they would load, and reports the layers whose lists
-// are complete. Only one worker of a job does that. An isolated worker does not, because the launcher cannot ask the
-// interpreters of an untrusted project, and does not have those of an image.
+// reportComplete queries the search path of each interpreter in a newly installed layer. It reports the layer to the
+// launcher if the interpreters load packages only from the files that were sent. Only one worker of a job does that.
+// An isolated worker does not, because the launcher must not run the interpreters of an untrusted project, and does
+// not have those of an image.
 func reportComplete(ctx context.Context, l *launch) (func(), error) {
 	t := l.attempt
 	if t.reported == nil || l.isolated() || t.x.installs.of(t.start.Key.Job).asked.Swap(true) {
