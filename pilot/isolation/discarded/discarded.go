@@ -1,0 +1,90 @@
+// Package discarded lists the files that a program has written to a place that is about to be removed: the writable
+// layer of its image, or its temporary home directory. The user gets a warning that names them.
+//
+// A layer is often visible only to the process that supervises the program. That process calls [Find] when the
+// program has exited, and passes the names to the pilot in a report file, with [Write] and [Take].
+package discarded
+
+import (
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// MaxFiles limits the length of a list.
+	MaxFiles = 8
+	// maxEntries limits the entries that Find examines in one tree.
+	maxEntries = 500_000
+	// maxReport limits the size of a report file, in bytes.
+	maxReport = MaxFiles * 4096
+)
+
+// systemDirs hold temporary files and the state of the system, which nobody expects to keep.
+var systemDirs = strings.Fields("/dev /proc /run /sys /tmp /var/cache /var/lib /var/lock /var/log /var/run /var/spool /var/tmp")
+
+// isCache reports whether a file or directory only serves the program that wrote it. That applies to hidden files, such
+// as ~/.cache and ~/.config, and to compiled Python modules.
+func isCache(file string) bool {
+	name := path.Base(file)
+	return strings.HasPrefix(name, ".") || name == "__pycache__" || strings.HasSuffix(name, ".pyc") || slices.Contains(systemDirs, file)
+}
+
+// Find returns the regular files in tree that have content, are not caches, and were modified at or after since.
+// Each name begins with prefix, which is the tree's path as the user knows it. Find does not enter the directories
+// for which skip, if not nil, returns true. It follows no symbolic link, and returns at most [MaxFiles] names.
+//
+// The tree is untrusted, so it should come from [os.Root.FS].
+func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) (files []string) {
+	entries := 0
+	visit := func(name string, e fs.DirEntry, err error) error {
+		if entries++; entries > maxEntries || len(files) == MaxFiles {
+			return fs.SkipAll
+		}
+		if err != nil || name == "." {
+			return nil // an unreadable directory counts as empty
+		}
+
+		file := path.Join(prefix, name)
+		ignored := isCache(file) || skip != nil && skip(file)
+		if ignored && e.IsDir() {
+			return fs.SkipDir
+		}
+		if ignored || !e.Type().IsRegular() {
+			return nil
+		}
+
+		if info, err := e.Info(); err == nil && info.Size() > 0 && !info.ModTime().Before(since) {
+			files = append(files, file)
+		}
+		return nil
+	}
+
+	_ = fs.WalkDir(tree, ".", visit) // visit returns no error
+	return files
+}
+
+// Write adds names to a report file. It writes nothing for an empty list.
+func Write(report io.Writer, files []string) error {
+	if len(files) == 0 {
+		return nil
+	}
+	_, err := io.WriteString(report, strings.Join(files, "\x00")+"\x00")
+	return err
+}
+
+// Take returns the names in a report file, and empties the file. The names are untrusted text.
+func Take(report *os.File) []string {
+	if info, err := report.Stat(); err != nil || info.Size() == 0 {
+		return nil
+	}
+	data, _ := io.ReadAll(io.NewSectionReader(report, 0, maxReport)) // a partial list is good enough
+	_ = report.Truncate(0)                                           // after a failure, the names are reported again
+
+	files := strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 })
+	return files[:min(len(files), MaxFiles)]
+}
