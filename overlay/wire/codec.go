@@ -77,7 +77,7 @@ const maxListItems = 512 << 10
 
 var (
 	messages = newCodec(16<<10, true)
-	lists    = newCodec(maxListItems, false) // for manifests and modification times
+	lists    = newCodec(maxListItems, false) // for manifests, modification times and [EncodeLocal]
 )
 
 // Encode returns the message's kind byte and body, without the length field. It panics if the message
@@ -141,6 +141,12 @@ func ReadValue(r io.Reader, limit int, v any) error {
 	}
 	return nil
 }
+
+// EncodeLocal encodes a struct for another process of the same binary. Its strings may hold any bytes, as file names do.
+func EncodeLocal(v any) ([]byte, error) { return lists.enc.Marshal(v) }
+
+// DecodeLocal is the inverse of [EncodeLocal].
+func DecodeLocal(b []byte, v any) error { return lists.dec.Unmarshal(b, v) }
 
 func writeFrame(w io.Writer, b []byte) error {
 	frame := make([]byte, 4, 4+len(b))

@@ -67,6 +67,11 @@ type Spec struct {
 
 	// The following fields apply only to an image or a sandbox.
 
+	// Dir is the directory of the new root in which the program starts. Empty means the path of the working directory.
+	Dir string
+	// Discarded is the path of an existing report file, or empty. With Overlay, the files that the program has left in
+	// the writable layer are appended to it after the program has exited; see package discarded.
+	Discarded string
 	// System and Mounts list the host's files that the program can use, besides Binds: the host's software,
 	// and the files of the job. No Real may lead through a symbolic link. A sandbox without namespaces cannot
 	// move files, so it ignores each Path.
@@ -90,9 +95,6 @@ type Limits struct {
 	Idle    bool  // the program gets the processor and the disk only when other programs do not need them
 }
 
-// limitsFormat is the format of [Limits] on the helper's command line.
-const limitsFormat = "%d,%d,%t"
-
 // Isolated reports whether the program sees only the host's files that s lists.
 func (s Spec) Isolated() bool { return s.Image != "" || s.Sandbox != "" }
 
@@ -100,6 +102,15 @@ func (s Spec) Isolated() bool { return s.Image != "" || s.Sandbox != "" }
 func (s Spec) HasRoot() bool { return s.Image != "" || s.Sandbox.HasNamespaces() }
 
 func (s Spec) needsUserNamespace() bool { return s.HasRoot() || len(s.Binds) > 0 }
+
+func (s Spec) needsHelper() bool {
+	return s.Isolated() || len(s.Binds) > 0 || s.NetworkFilter != "" || s.LowPriority
+}
+
+func (s Spec) hasLimits() bool { return s.Sandbox != "" && s.Limits != Limits{} }
+
+// allMounts returns the host's files that an isolated program can use.
+func (s Spec) allMounts() []mountns.Bind { return slices.Concat(s.System, s.Mounts, s.Binds) }
 
 // Namespaces names the user, network and UTS namespaces of a running process.
 type Namespaces struct {
@@ -111,9 +122,7 @@ type Namespaces struct {
 const Subcommand = "enter"
 
 // Empty reports whether s changes nothing, so that a program can start without the helper process.
-func (s Spec) Empty() bool {
-	return s.Namespaces == nil && !s.Isolated() && len(s.Binds) == 0 && s.NetworkFilter == "" && !s.LowPriority
-}
+func (s Spec) Empty() bool { return s.Namespaces == nil && !s.needsHelper() }
 
 // Apply changes the description of a process, so that its program starts inside s. It does not modify the
 // description's slices.
@@ -132,7 +141,7 @@ func (s Spec) Apply(p *process.Spec) {
 	}
 	// Let the guard create the namespaces, which saves one start of this binary. The helper is then in another
 	// user namespace than this process, and cannot follow its link in /proc.
-	p.Argv = s.command(p.Argv, optionCloned)
+	p.Argv = request{Spec: s, Cloned: true, argv: p.Argv}.command()
 	p.Program = "/proc/self/exe"
 	p.UserNamespace = true
 }
@@ -140,11 +149,13 @@ func (s Spec) Apply(p *process.Spec) {
 // Command returns a command line that applies s and then runs argv. It returns argv itself if s is empty.
 // The command must be started by this process, or by a descendant to which no Spec has been applied. Its
 // environment must come from [Spec.Environ].
-func (s Spec) Command(argv []string) []string { return s.command(argv) }
+func (s Spec) Command(argv []string) []string { return request{Spec: s, argv: argv}.command() }
 
-func (s Spec) command(argv []string, more ...string) []string {
-	if options := append(s.options(), more...); len(options) > 0 {
-		argv = slices.Concat([]string{s.Program(), Subcommand}, options, []string{"--"}, argv)
+// command returns the command line that carries out r.
+func (r request) command() []string {
+	s, argv := r.Spec, r.argv
+	if s.needsHelper() || r.Locate {
+		argv = append([]string{s.Program(), Subcommand}, r.args()...)
 	}
 	if n := s.Namespaces; n != nil {
 		dir := n.Proc + "/ns/"
@@ -212,7 +223,7 @@ func (s Spec) output(ctx context.Context, dir string, env, argv []string) ([]byt
 // Locate applies s, and returns the path of the program that would run in a directory and an environment. The error
 // is [exec.ErrNotFound] if there is no such program. Any other error means that s cannot be applied.
 func (s Spec) Locate(ctx context.Context, dir string, env []string, name string) (string, error) {
-	path, err := s.output(ctx, dir, env, s.command([]string{name}, optionLocate))
+	path, err := s.output(ctx, dir, env, request{Spec: s, Locate: true, argv: []string{name}}.command())
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNotFound {
 		return "", exec.ErrNotFound
 	}

@@ -27,23 +27,28 @@ func run(args []string) (status int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	s := r.spec
+	s := r.Spec
 	runtime.LockOSThread() // namespaces, capabilities, filters and the parent death signal belong to a thread
-	if s.needsUserNamespace() && !r.cloned {
-		return runInNewNamespaces(args)
+	if s.needsUserNamespace() && !r.Cloned {
+		return runInNewNamespaces(r)
 	}
 	if s.Sandbox != "" { // the guard passes on a lock file, to which the program could write
 		process.CloseOnExec()
 	}
-	if s.Limits != (Limits{}) {
+	if s.hasLimits() {
 		if err := preferForOOMKiller(); err != nil {
 			return 0, err
 		}
 	}
+	report, err := s.openReport()
+	if err != nil {
+		return 0, err
+	}
 	var pid1 *initProcess
+	var layer *os.Root
 	switch {
 	case s.HasRoot():
-		pid1, err = s.enterRoot()
+		pid1, layer, err = s.enterRoot()
 	case len(s.Binds) > 0:
 		err = mountns.Mount(s.Binds)
 	}
@@ -56,22 +61,35 @@ func run(args []string) (status int, err error) {
 	env := r.environ()
 	path, err := lookPath(r.argv[0], env)
 	switch {
-	case r.locate && err != nil:
+	case r.Locate && err != nil:
 		return exitNotFound, nil
-	case r.locate:
+	case r.Locate:
 		_, err = fmt.Print(path)
 		return 0, err
 	case err != nil:
 		return 0, err
-	case pid1 == nil:
+	case pid1 == nil && report == nil:
 		return 0, execute(path, r.argv, env)
 	}
-	// The program gets no parent death signal, because process 1 ends the namespace when this process dies.
-	exit, err := supervise(path, r.argv, env, &syscall.SysProcAttr{})
+	// The program runs as the same user. It must not reach this process's memory or descriptors.
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		return 0, fmt.Errorf("protect the helper: %w", err)
+	}
+	// In a PID namespace the program needs no parent death signal, because process 1 ends the namespace.
+	attr := &syscall.SysProcAttr{}
+	if pid1 == nil {
+		attr.Pdeathsig = unix.SIGKILL
+	}
+	exit, err := supervise(path, r.argv, env, attr)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", r.argv[0], err)
 	}
-	pid1.stop()
+	if pid1 != nil {
+		pid1.stop()
+	}
+	if report != nil {
+		reportDiscarded(report, layer)
+	}
 	return exitLike(exit), nil
 }
 
@@ -123,10 +141,11 @@ func execute(path string, argv, env []string) error {
 
 // runInNewNamespaces runs the helper again, as a child in a new user and mount namespace, and ends as the child
 // does.
-func runInNewNamespaces(args []string) (status int, err error) {
+func runInNewNamespaces(r request) (status int, err error) {
+	r.Cloned = true
 	attr := &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	mountns.Unshare(attr)
-	exit, err := supervise("/proc/self/exe", append([]string{os.Args[0], Subcommand, optionCloned}, args...), os.Environ(), attr)
+	exit, err := supervise("/proc/self/exe", append([]string{os.Args[0], Subcommand}, r.args()...), os.Environ(), attr)
 	if err != nil {
 		return 0, fmt.Errorf("this host does not allow user namespaces: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -44,10 +45,14 @@ func TestCommand(t *testing.T) {
 		{enter.Spec{}, "app"},
 		{enter.Spec{Shielded: true}, "app"},
 		{enter.Spec{Namespaces: namespaces, Shielded: true}, nsenter + "app"},
-		{enter.Spec{Binds: binds, NetworkFilter: "@s", Shielded: true}, self + " enter --bind /a /b --network-filter @s --shielded -- app"},
-		{enter.Spec{Namespaces: namespaces, Binds: binds}, nsenter + "/proc/7/exe enter --bind /a /b -- app"},
+		{enter.Spec{Binds: binds, NetworkFilter: "@s", Shielded: true}, self + " enter REQUEST -- app"},
+		{enter.Spec{Namespaces: namespaces, Binds: binds}, nsenter + "/proc/7/exe enter REQUEST -- app"},
 	} {
-		if got := strings.Join(test.spec.Command([]string{"app"}), " "); got != test.want {
+		argv := test.spec.Command([]string{"app"})
+		if i := slices.Index(argv, enter.Subcommand); i >= 0 {
+			argv[i+1] = "REQUEST"
+		}
+		if got := strings.Join(argv, " "); got != test.want {
 			t.Errorf("%+v:\n got %s\nwant %s", test.spec, got, test.want)
 		}
 		if got, want := test.spec.Empty(), test.want == "app"; got != want {

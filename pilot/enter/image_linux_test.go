@@ -4,10 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -50,6 +52,59 @@ func TestImageIsNotModified(t *testing.T) {
 	for range 2 {
 		wantOutput(t, spec, script, "old\nnew\ntemporary\n")
 	}
+}
+
+// need skips the test if this host cannot apply s.
+func need(t *testing.T, s enter.Spec) {
+	t.Helper()
+	needNamespaces(t)
+	basic := enter.Spec{Image: s.Image, Overlay: s.Overlay, Sandbox: s.Sandbox, System: enter.SystemMounts()}
+	if _, err := basic.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
+		t.Skip(err)
+	}
+}
+
+// forEachLayer runs a test for a container and for sandboxes, each with a writable layer and a report file.
+func forEachLayer(t *testing.T, image string, test func(*testing.T, enter.Spec, *os.File)) {
+	for _, level := range []wire.SandboxLevel{"", wire.SandboxNamespaces, wire.SandboxFull} {
+		t.Run("sandbox="+string(level), func(t *testing.T) {
+			report, err := os.Create(filepath.Join(t.TempDir(), "report"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer report.Close()
+
+			spec := enter.Spec{Image: image, Overlay: true, Sandbox: level, System: enter.SystemMounts(), Discarded: report.Name()}
+			need(t, spec)
+			test(t, spec, report)
+		})
+	}
+}
+
+func TestDiscardedFilesAreReported(t *testing.T) {
+	image := directoryFrom(t, "mkdir app; echo old >app/old")
+	forEachLayer(t, image, func(t *testing.T, spec enter.Spec, report *os.File) {
+		spec.Dir = "/app"
+		spec.Mounts = []mountns.Bind{{Path: "/work", Real: directoryFrom(t, ":")}}
+		wantOutput(t, spec, "cat old; for f in new .cache /tmp/file /work/result; do echo text >$f; done", "old\n")
+		if got, want := discarded.Take(report), []string{"/app/new"}; !slices.Equal(got, want) {
+			t.Errorf("the report has %q, want %q", got, want)
+		}
+
+		if spec.Sandbox == "" && os.Getuid() == 0 {
+			return // root has all capabilities in a container
+		}
+		wantOutput(t, spec, "for f in /proc/self/fd/* /proc/$PPID/fd/* /proc/$PPID/task/*/fd/*; do readlink $f; done | grep /report", "")
+	})
+}
+
+func TestImageKeepsItsTemporaryFiles(t *testing.T) {
+	image := directoryFrom(t, "mkdir tmp; echo old >tmp/old")
+	forEachLayer(t, image, func(t *testing.T, spec enter.Spec, _ *os.File) {
+		for range 2 {
+			wantOutput(t, spec, "echo new >>/tmp/new; cat /tmp/old /tmp/new; stat -c %a /tmp", "old\nnew\n1777\n")
+		}
+	})
 }
 
 // The links of this image make /data/host lead to /mnt before the bind mount, and to the root directory afterwards.

@@ -18,43 +18,44 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
-// enterRoot gives this process the root directory of s, and keeps its working directory. For a sandbox it first
-// creates the other namespaces. It drops the calling thread's capabilities. The result is nil unless there is a new
-// PID namespace.
-func (s Spec) enterRoot() (*initProcess, error) {
-	dir, err := unix.Getwd()
-	if err != nil {
-		return nil, fmt.Errorf("find the working directory: %w", err)
+// enterRoot gives this process the root and the working directory of s. For a sandbox it first creates the other
+// namespaces. It drops the calling thread's capabilities. Pid1 is nil unless there is a new PID namespace, and layer
+// is nil unless the root has a writable layer.
+func (s Spec) enterRoot() (pid1 *initProcess, layer *os.Root, err error) {
+	dir := s.Dir
+	if dir == "" {
+		if dir, err = unix.Getwd(); err != nil {
+			return nil, nil, fmt.Errorf("find the working directory: %w", err)
+		}
 	}
-	root := mountns.Root{Image: s.Image, Overlay: s.Overlay, Binds: slices.Concat(s.Mounts, s.Binds), Hidden: s.Hidden}
-	root.MaxBytes = s.Limits.Memory
-	var pid1 *initProcess
+	root := mountns.Root{Image: s.Image, Overlay: s.Overlay, Binds: s.allMounts(), Hidden: s.Hidden}
 	if s.Sandbox != "" {
 		if err := s.unshare(); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		pid1 = new(initProcess)
+		root.MaxBytes = s.Limits.Memory
 		root.MountProc = pid1.start
 		root.HiddenProc = s.hiddenProc()
 	}
-	if err := root.Enter(); err != nil {
-		return nil, err
+	if layer, err = root.Enter(); err != nil {
+		return nil, nil, err
 	}
 	// The job's links decide where dir leads. With capabilities they could lead through /proc/1 to the old root.
 	if err := dropCapabilities(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := unix.Chdir(dir); err != nil {
-		return nil, fmt.Errorf("change to the directory %s: %w", dir, err)
+		return nil, nil, fmt.Errorf("change to the directory %s: %w", dir, err)
 	}
-	return pid1, nil
+	return pid1, layer, nil
 }
 
 // hiddenProc returns the paths in /proc that belong to no namespace, and that the sandbox must hide. The names of the
 // user's keys are always hidden. A guest also hides its owner's disks, network shares and peripherals.
 func (s Spec) hiddenProc() []string {
 	paths := []string{"/proc/keys"}
-	if s.Limits != (Limits{}) {
+	if s.hasLimits() {
 		paths = append(paths, "/proc/cmdline", "/proc/fs", "/proc/scsi", "/proc/interrupts", "/proc/bus/input", "/proc/asound")
 	}
 	return paths
@@ -100,7 +101,7 @@ func (s Spec) restrict() error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("set no_new_privs: %w", err)
 	}
-	if s.Limits != (Limits{}) {
+	if s.hasLimits() {
 		if err := s.applyLimits(); err != nil {
 			return err
 		}
@@ -131,7 +132,7 @@ func (s Spec) landlockFiles() restrict.Files {
 			Hidden:   s.Hidden,
 		}
 	}
-	for _, b := range slices.Concat(s.Mounts, s.Binds) {
+	for _, b := range s.allMounts() {
 		switch {
 		case !s.Sandbox.HasNamespaces() && b.ReadOnly:
 			files.Read = append(files.Read, b.Real)

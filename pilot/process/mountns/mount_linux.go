@@ -19,7 +19,9 @@ import (
 func Mount(binds []Bind) error {
 	// Open all source directories first, because one bind mount may hide the source of the next.
 	held := slices.Clone(binds)
+	named := slices.Concat(os.Args, os.Environ())
 	for i, b := range binds {
+		named = append(named, b.Path, b.Real)
 		path, err := openPath(b.Real)
 		if err != nil {
 			return err
@@ -27,7 +29,7 @@ func Mount(binds []Bind) error {
 		held[i].Real = path
 	}
 	for _, b := range held {
-		if err := b.mount(); err != nil {
+		if err := b.mount(named); err != nil {
 			return fmt.Errorf("mount %s: %w", b.Path, err)
 		}
 	}
@@ -46,8 +48,8 @@ func openPath(dir string) (string, error) {
 func bind(from, to string) error { return unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, "") }
 
 // mount performs the bind mount. If b.Path does not exist, its deepest existing ancestor is covered with a
-// tmpfs that has the same entries, and b.Path is created there.
-func (b Bind) mount() error {
+// tmpfs that has the same entries, and b.Path is created there. For named, see [entriesOf].
+func (b Bind) mount(named []string) error {
 	dir := existing(b.Path)
 	if dir == b.Path {
 		return bind(b.Real, b.Path)
@@ -60,7 +62,7 @@ func (b Bind) mount() error {
 	if err != nil {
 		return err
 	}
-	entries := entriesOf(dir)
+	entries := entriesOf(dir, named)
 	// The tmpfs is unbindable at first, so that no recursive bind copies it into itself.
 	if err := cmp.Or(unix.Mount("none", at, "tmpfs", 0, "mode=755"), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
 		return err
@@ -96,8 +98,8 @@ const maxEntries = 256
 
 // entriesOf returns the entries of dir that should remain visible after dir is covered. The directory is
 // often a cluster's /home, which may have thousands of entries, be unreadable, or automount each entry on
-// access. In those cases only the entries named in the command line or the environment are returned.
-func entriesOf(dir string) []fs.DirEntry {
+// access. In those cases only the home directory and the entries whose paths occur in texts are returned.
+func entriesOf(dir string, texts []string) []fs.DirEntry {
 	var system unix.Statfs_t
 	if unix.Statfs(dir, &system) == nil && system.Type != unix.AUTOFS_SUPER_MAGIC {
 		if all, err := os.ReadDir(dir); err == nil && len(all) <= maxEntries || dir == "/" {
@@ -106,7 +108,7 @@ func entriesOf(dir string) []fs.DirEntry {
 	}
 	home, _ := filepath.EvalSymlinks(os.Getenv("HOME"))
 	named := make(map[string]fs.DirEntry)
-	for _, rest := range strings.Split(strings.Join(slices.Concat(os.Args, os.Environ(), []string{home}), ":"), dir+"/")[1:] {
+	for _, rest := range strings.Split(strings.Join(texts, ":")+":"+home, dir+"/")[1:] {
 		name := rest[:strings.IndexAny(rest+":", "/:")]
 		if info, err := os.Lstat(dir + "/" + name); err == nil && strings.Trim(name, ".") != "" {
 			named[name] = fs.FileInfoToDirEntry(info)

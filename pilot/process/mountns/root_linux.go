@@ -28,7 +28,8 @@ func Unshare(attr *syscall.SysProcAttr) {
 	}
 }
 
-// A Root describes a new root directory. It always has its own /tmp, in memory.
+// A Root describes a new root directory. It always has its own /tmp, in memory. With Overlay, that
+// directory starts with the files that the image has there.
 type Root struct {
 	// Image is the directory whose contents the root has. Empty means that the root has only the Binds.
 	Image string
@@ -58,32 +59,40 @@ const staging = "/tmp"
 //
 // The image and the files in writable binds are untrusted. Therefore all mount points are resolved inside the new
 // root, and a bind is refused if its source has been replaced by a symbolic link.
-func (r *Root) Enter() error {
+//
+// With Overlay, layer is the directory that holds the changes to the image. Otherwise it is nil.
+func (r *Root) Enter() (layer *os.Root, err error) {
 	b, err := r.newBuilder()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer b.close()
+
 	dir, err := b.mountBase(r)
-	if err != nil {
-		return err
+	if err == nil && r.Overlay {
+		layer, err = os.OpenRoot(staging + "/upper")
 	}
+	if err != nil {
+		return nil, err
+	}
+
 	// The working directory stays outside the new root, so that the sources can be named by their descriptors.
 	if err := cmp.Or(unix.Chdir("/proc/self/fd"), unix.Chroot(dir)); err != nil {
-		return fmt.Errorf("enter the new root: %w", err)
+		return nil, fmt.Errorf("enter the new root: %w", err)
 	}
 	if err := b.mountAll(r); err != nil {
-		return err
+		return nil, err
 	}
+
 	// After pivot_root(".", "."), the old root is mounted on top of the new one; see pivot_root(2).
 	err = cmp.Or(unix.Fchdir(b.oldRoot), unix.Chroot("."), unix.Chdir(dir), unix.PivotRoot(".", "."))
 	if err == nil {
 		err = cmp.Or(unix.Unmount(".", unix.MNT_DETACH), unix.Chdir("/"))
 	}
 	if err != nil {
-		return fmt.Errorf("replace the root directory: %w", err)
+		return nil, fmt.Errorf("replace the root directory: %w", err)
 	}
-	return nil
+	return layer, nil
 }
 
 // An entry is one step of building a root.
@@ -334,6 +343,9 @@ func (b *builder) mount(e entry) error {
 	case path == "/":
 		return errors.New("the path is a link to the root directory")
 	case e.source == 0 && e.path == "/tmp":
+		if files, _ := os.ReadDir(path); len(files) > 0 { // only an overlay has the image's files here
+			return unix.Chmod(path, 0o1777)
+		}
 		return b.tmpfs(path, "1777")
 	case e.source == 0:
 		if e.readOnly {

@@ -1,0 +1,82 @@
+package enter
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A request tells the helper what to do. It is serialised as a whole, so the helper gets every field of the [Spec].
+type request struct {
+	Spec   Spec
+	Cloned bool // the helper has been started in the new namespaces
+	Locate bool // print the program's path instead of running it
+
+	argv []string // follows the serialised fields on the command line
+}
+
+// maxWord is the size of the pieces of a serialised request, in bytes. Linux limits each argument to 128 KiB.
+const maxWord = 64 << 10
+
+// args returns the helper's arguments after [Subcommand].
+func (r request) args() []string {
+	data, err := wire.EncodeLocal(r)
+	if err != nil {
+		panic(err) // unreachable: a test encodes every field
+	}
+
+	var args []string
+	for word := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, data), maxWord) {
+		args = append(args, string(word))
+	}
+	return slices.Concat(args, []string{"--"}, r.argv)
+}
+
+// parse is the inverse of [request.args].
+func parse(args []string) (r request, err error) {
+	end := slices.Index(args, "--")
+	if end < 0 || end == len(args)-1 {
+		return r, errors.New("no program given")
+	}
+
+	data, err := base64.StdEncoding.DecodeString(strings.Join(args[:end], ""))
+	if err == nil {
+		err = wire.DecodeLocal(data, &r)
+	}
+	if err != nil {
+		return r, fmt.Errorf("decode the helper's arguments: %w", err)
+	}
+
+	r.argv = args[end+1:]
+	return r, nil
+}
+
+// escape precedes the name of each variable of an isolated program, until that program starts. The helper and
+// nsenter(1) run outside the sandbox and the image, so variables such as LD_PRELOAD must not affect them.
+const escape = "ZORILLA_ESCAPED_"
+
+// environ returns the environment of the program.
+func (r request) environ() []string {
+	env := os.Environ()
+	if r.Spec.Isolated() {
+		for i := range env {
+			env[i] = strings.TrimPrefix(env[i], escape)
+		}
+	}
+	return env
+}
+
+// valueOf returns the last value of the variable name in env.
+func valueOf(env []string, name string) (value string) {
+	for _, kv := range env {
+		if v, ok := strings.CutPrefix(kv, name+"="); ok {
+			value = v
+		}
+	}
+	return value
+}
