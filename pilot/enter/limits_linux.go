@@ -30,7 +30,8 @@ func (s Spec) applyLimits() error {
 		unix.RLIMIT_RTPRIO: 0,
 		unix.RLIMIT_CORE:   1, // unlike 0, this also stops dumps to a program, which stores them outside the sandbox
 	}
-	if s.Sandbox.HasNamespaces() && countsThreadsPerNamespace() {
+	// Before Linux 5.14, RLIMIT_NPROC counts all threads of the user, not only those in a user namespace.
+	if s.Sandbox.HasNamespaces() && restrict.KernelIsAtLeast(5, 14) {
 		limits[unix.RLIMIT_NPROC] = uint64(s.Limits.Threads)
 	}
 	for resource, limit := range limits {
@@ -64,16 +65,4 @@ func (l Limits) lowerPriority() error {
 		return errno
 	}
 	return unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE, Nice: lowestPriority}, 0)
-}
-
-// countsThreadsPerNamespace reports whether RLIMIT_NPROC counts only the threads in a user namespace. Before Linux
-// 5.14 it counts all threads of the user.
-func countsThreadsPerNamespace() bool {
-	var name unix.Utsname
-	var major, minor int
-	if unix.Uname(&name) != nil {
-		return false
-	}
-	_, err := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
-	return err == nil && (major > 5 || major == 5 && minor >= 14)
 }

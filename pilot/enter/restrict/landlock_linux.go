@@ -21,6 +21,17 @@ func ABI() int {
 	return int(version)
 }
 
+// KernelIsAtLeast reports whether the host runs the given version of Linux or a later one.
+func KernelIsAtLeast(major, minor int) bool {
+	var name unix.Utsname
+	if unix.Uname(&name) != nil {
+		return false
+	}
+	version := make([]int, 2)
+	_, err := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &version[0], &version[1])
+	return err == nil && slices.Compare(version, []int{major, minor}) >= 0
+}
+
 // Sets of Landlock's access rights.
 const (
 	firstRights = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1 // all rights of ABI 1

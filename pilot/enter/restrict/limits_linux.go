@@ -2,7 +2,11 @@
 
 package restrict
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
+)
 
 // The requests of ioctl(2) that allocate disk space as fallocate(2) does; see linux/falloc.h and xfs_fs.h.
 const (
@@ -14,14 +18,15 @@ const (
 )
 
 // KeepLimits installs a filter on the calling thread that denies the system calls with which a program could evade
-// a guest's limits. The caller must be locked to its thread, and must have set no_new_privs.
+// a guest's limits. The caller must be locked to its thread, and must have set no_new_privs. It must also call
+// [Seccomp], which denies the calls of other ABIs.
 func KeepLimits() error {
-	rules := []rule{
+	rules := []filter.Rule{
 		// OpenMP and MPI programs pin their threads, and some exit if that fails.
 		ignore(unix.SYS_SCHED_SETAFFINITY),
 		ignore(unix.SYS_IOPRIO_SET),
 		// The pilot cannot list the open files of a process that is not dumpable.
-		ignore(unix.SYS_PRCTL, is(0, unix.PR_SET_DUMPABLE)),
+		ignore(unix.SYS_PRCTL, filter.Is(0, unix.PR_SET_DUMPABLE)),
 		// The memory of these objects belongs to no process or mount. Libraries fall back to /dev/shm.
 		absent(unix.SYS_MEMFD_CREATE),
 		absent(unix.SYS_MEMFD_SECRET),
@@ -29,10 +34,12 @@ func KeepLimits() error {
 		absent(unix.SYS_MSGGET),
 		absent(unix.SYS_SEMGET),
 		// One call could fill the disk between two polls. The C library falls back to writing.
-		{call: unix.SYS_FALLOCATE, errno: unix.EOPNOTSUPP},
+		fail(unix.SYS_FALLOCATE, unix.EOPNOTSUPP),
 	}
 	for _, request := range []uint32{reserveSpace, reserveSpace64, zeroRange, allocateSpace, allocateSpace64} {
-		rules = append(rules, deny(unix.SYS_IOCTL, is(1, request)))
+		rules = append(rules, deny(unix.SYS_IOCTL, filter.Is(1, request)))
 	}
-	return install(rules)
+
+	_, err := filter.Filter{Rules: rules, Default: filter.Allow}.Install(0)
+	return err
 }
