@@ -27,7 +27,9 @@ func poolCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:   "__pool",
 		Hidden: true,
-		Flags:  flags.definitions(&cli.StringFlag{Name: "python", Usage: "the `PROGRAM` that the pool runs in"}),
+		Flags: flags.definitions(
+			&cli.StringFlag{Name: "python", Usage: "the `PROGRAM` that the pool runs in"},
+			&cli.BoolFlag{Name: "trust-workers", Usage: "load results from sandboxed workers"}),
 		Action: func(c *cli.Context) error {
 			r.Spec.Command = c.Args().Slice()
 			sizes := machineFlags(&r).only("workers", "cores", "gpus", "memory", "disk", "walltime")
@@ -61,10 +63,11 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 		r.Spec.Packages = software.None
 	}
 	pool := &python.Pool{
-		Session: session,
-		Spec:    r.Spec,
-		Python:  c.String("python"),
-		Events:  poolPrinter(c, stderr, info.Name == info.Run),
+		Session:      session,
+		Spec:         r.Spec,
+		Python:       c.String("python"),
+		TrustWorkers: c.Bool("trust-workers"),
+		Events:       poolPrinter(c, stderr, info.Name == info.Run),
 	}
 	return pool.Serve(ctx, os.Stdin, stdout)
 }

@@ -30,6 +30,9 @@ type Pool struct {
 	Spec launcher.Spec
 	// Python is the path of the interpreter in which the Executor runs.
 	Python string
+	// TrustWorkers is [workload.Pool.TrustWorkers].
+	TrustWorkers bool
+
 	Events func(record.Event) // receives all jobs' events except output and worker changes; called concurrently
 
 	dir string // temporary directory for sockets and output
@@ -77,7 +80,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 // workerSpec returns the Spec of workers. Env lists the variables that the Python program has set, as K=V.
 func (p *Pool) workerSpec(env []string) launcher.Spec {
 	spec := p.Spec
-	spec.Pool = &workload.Pool{Python: p.Python, Env: env}
+	spec.Pool = &workload.Pool{Python: p.Python, Env: env, TrustWorkers: p.TrustWorkers}
 	spec.Unlisted = true
 	spec.CommandLine = command()
 	spec.Stdin = ""

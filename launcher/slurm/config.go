@@ -44,7 +44,7 @@ type Config struct {
 func (cfg *Config) Complete() (err error) {
 	sample := cfg.Spec
 	sample.Batch = new(workload.Batch)
-	if err := sample.CheckGuestTrust(true); err != nil {
+	if _, err := sample.CheckTrust(sample.Sandbox, true); err != nil {
 		return err
 	}
 	if strings.Contains(cfg.Spec.Packages, ".") { // the value names a file

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -122,6 +123,11 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	}
 	root := q.Root
 	t.untrusted = q.Spec.Sandbox || q.session.RequiresSandbox()
+	sample := q.Spec
+	sample.Batch = new(workload.Batch)
+	if remark, _ := sample.CheckTrust(t.untrusted, true); remark != "" { // Config.Complete has reported the error
+		q.warn("", remark)
+	}
 	if _, ok := below(root, t.dir); !ok && t.untrusted { // a directive may have chosen the directory
 		return nil, hint.Errorf(fmt.Errorf("a job with a sandbox cannot start in %s, which is outside the project", t.dir),
 			"if you trust the job with that directory, run zorilla slurm --dir %s", shellquote.Readable(t.dir))

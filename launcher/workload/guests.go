@@ -14,36 +14,53 @@ import (
 // WantsGuests reports whether the user lets the job run at guests.
 func (s *Spec) WantsGuests() bool { return s.Guests || s.TrustGuests }
 
-// A TrustError reports a job that would give guests control of this machine, without [Spec.TrustGuests].
+// A TrustError reports a job that would give confined workers control of this machine, without the user's consent.
 type TrustError struct {
-	danger string
+	danger   string
+	attacker string
 }
 
 func (e *TrustError) Error() string {
-	return e.danger + ", so any guest could run code on this machine"
+	return e.danger + ", so " + e.attacker + " could run code on this machine"
 }
 
-// CheckGuestTrust returns an error that wraps a [*TrustError] if the job needs Spec.TrustGuests. The argument
-// inPlace means that the results go into the job's directory.
-func (s *Spec) CheckGuestTrust(inPlace bool) error {
-	fix := "if you trust all guests with your account, add --trust-guests; otherwise remove --guests"
+// CheckTrust examines the features that trust their workers, for a job that is confined by a sandbox or that may run
+// at guests. InPlace means that the results go into the job's directory.
+//
+// If the job lacks the user's consent, CheckTrust returns an error that wraps a [*TrustError]. In a sandbox, the flag
+// of a feature is itself the consent, unless Zorilla would run the workers' code. The user must then be shown remark.
+func (s *Spec) CheckTrust(sandboxed, inPlace bool) (remark string, err error) {
 	var danger string
 	switch {
-	case !s.Guests || s.TrustGuests:
-		return nil
+	case s.TrustGuests:
+		return "", nil
 	case s.Pool != nil:
 		danger = "a Python pool loads pickles from its workers"
-		fix = "if you trust all guests with your account, add trust_guests=True; otherwise remove guests=True"
 	case s.Batch != nil:
 		danger = "zorilla slurm puts scripts and programs from its jobs into your project"
 	case inPlace:
 		danger = "--out . puts files from the workers into your project, where your programs may load them"
 	case len(s.ReversePorts) > 0:
 		danger = fmt.Sprintf("--share lets the workers send anything to the server at port %d, which may accept commands", s.ReversePorts[0])
-	default:
-		return nil
 	}
-	return hint.Errorf(&TrustError{danger}, "%s", fix)
+
+	const trustGuests = "if you trust all guests with your account, add %s; otherwise remove %s"
+	switch {
+	case danger == "":
+		return "", nil
+	case s.Guests && s.Pool != nil:
+		return "", hint.Errorf(&TrustError{danger, "any guest"}, trustGuests, "trust_guests=True", "guests=True")
+	case s.Guests:
+		return "", hint.Errorf(&TrustError{danger, "any guest"}, trustGuests, "--trust-guests", "--guests")
+	case !sandboxed:
+		return "", nil
+	case s.Pool == nil:
+		return danger + "; the sandbox does not protect you from that", nil
+	case !s.Pool.TrustWorkers:
+		return "", hint.Errorf(&TrustError{danger, "a sandboxed call"},
+			"if you trust the calls with your account, add trust_workers=True; otherwise use zorilla run --sandbox, which returns only files")
+	}
+	return "", nil
 }
 
 // refusedByGuests returns the name of a feature of the job that no guest provides, or "".

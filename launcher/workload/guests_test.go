@@ -82,3 +82,36 @@ func TestPoolWithholdsSecretsFromGuests(t *testing.T) {
 		}
 	}
 }
+
+// A pool loads its workers' pickles, so it needs consent for any sandbox that the user has asked for. The flags of the
+// other features are their own consent.
+func TestTrustingSandboxedWorkers(t *testing.T) {
+	dir := newProject(t)
+	for _, bySite := range []bool{false, true} {
+		target := localTarget()
+		target.Sandbox = bySite
+		base := workload.Spec{Dir: dir, Command: []string{"true"}, Packages: software.None}
+		base.Sandbox = !bySite
+
+		pool := base
+		pool.Pool = &workload.Pool{Python: "python3"}
+		_, err := workload.Resolve(pool, target)
+		if _, ok := errors.AsType[*workload.TrustError](err); !ok {
+			t.Errorf("sandbox of a site: %v: got error %v, want a TrustError", bySite, err)
+		}
+		golden.Check(t, "pool", err)
+
+		pool.Pool.TrustWorkers = true
+		resolve(t, pool, target)
+		pool.Guests = true
+		if _, err := workload.Resolve(pool, target); err == nil {
+			t.Error("the consent for a sandbox also applies to guests")
+		}
+
+		inPlace, share := base, base
+		inPlace.Out = "."
+		share.ReversePorts = []uint16{8786}
+		golden.Check(t, "in place", strings.Join(resolve(t, inPlace, target).Remarks, "\n"))
+		golden.Check(t, "share", strings.Join(resolve(t, share, target).Remarks, "\n"))
+	}
+}

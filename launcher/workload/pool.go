@@ -16,6 +16,9 @@ type Pool struct {
 	Env []string `json:"env,omitempty"`
 	// Channel is the path of the Unix socket to which each worker's standard input is connected.
 	Channel string `json:"channel,omitempty"`
+	// TrustWorkers is required if the workers have a sandbox, because their results can run code in the Python
+	// program. Spec.TrustGuests implies it.
+	TrustWorkers bool `json:"trust_workers,omitempty"`
 }
 
 // resolvePool chooses the interpreter and the environment of a pool's workers.

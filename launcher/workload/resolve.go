@@ -82,8 +82,12 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 	if err := r.begin(); err != nil {
 		return nil, err
 	}
-	if err := spec.CheckGuestTrust(r.job.InPlace); err != nil {
+	remark, err := spec.CheckTrust(r.job.Untrusted, r.job.InPlace)
+	if err != nil {
 		return nil, err
+	}
+	if remark != "" {
+		r.job.Remarks = append(r.job.Remarks, remark)
 	}
 	if spec.Batch != nil {
 		err := r.resolveBatch()

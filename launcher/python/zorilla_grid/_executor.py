@@ -18,7 +18,8 @@ from ._scheduler import FIRST_WORKERS, Scheduler
 # Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
 OPTIONS = frozenset(
     "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit listen lease pilot "
-    "dir input env packages with with_ build image sandbox allow_network bind guests trust_guests quiet verbose".split()
+    "dir input env packages with with_ build image sandbox allow_network bind guests trust_guests "
+    "trust_workers quiet verbose".split()
 )
 
 _schedulers = weakref.WeakSet()
@@ -101,6 +102,7 @@ class Executor(concurrent.futures.Executor):
     env=["TOKEN"] or max_cost=5. session="NAME" stands for --in NAME, and with_=["r-base"] for --with r-base.
     set={"queue": "long"} or set=["das.cores=16"] overrides keys of the sites file.
     trust_guests=True also runs calls at the session's guests, each of which can then run code on this machine.
+    A sandbox requires trust_workers=True, because the result of a call can run code in this program.
 
     If a host dies, its calls run again. A call that exits its process raises WorkerDied. After a module of the
     project is edited, the next call runs in new processes with the new files.

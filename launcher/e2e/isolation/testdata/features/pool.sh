@@ -10,8 +10,13 @@ def can_list_keys():
         return bool(os.listdir("/home/alice/.ssh"))
     except OSError:
         return False
-flags = {"sandbox": bool(os.environ["LEVEL"]), "image": os.environ["IMAGE"] or None}
+flags = {"sandbox": bool(os.environ["LEVEL"]), "trust_workers": True, "image": os.environ["IMAGE"] or None}
 with Executor(**flags) as pool:
     assert pool.submit(call, bytes(2_000_000)).result() == (2_000_001, False)
 END
 /usr/bin/python3 calls.py
+
+# A result could run code in the main program, so a sandbox needs consent.
+[ -n "$LEVEL" ] || exit 0
+sed -i 's/"trust_workers": True, //' calls.py
+/usr/bin/python3 calls.py 2>&1 | grep 'add trust_workers=True'
