@@ -19,12 +19,14 @@ import (
 // moveImageToPilots excludes the sites whose pilots are containers from the job's image layer, and returns the
 // reference of the image in which those pilots must then run. A restricted container cannot start another one.
 //
-// It changes nothing and returns "" unless the image is in a registry and the job has its own session. The same
-// holds if the job needs the entry point or --bind, which only work in an image that the pilot has unpacked.
+// The image of a pilot runs unconfined and can read the pilot's token. Only the user's own --image is therefore
+// moved, and only for a trusted project. The image must be in a registry, and the job must have its own session. It
+// must not need the image's default command or --bind, which only work in an image that the pilot has unpacked.
 func (j *jobRun) moveImageToPilots() string {
 	job := &j.job
 	reference, inRegistry := strings.CutPrefix(job.Request.Spec.Image, "docker://")
-	if !inRegistry || job.Packages.Image() == nil || !j.sharesRecord() || job.App == wire.EntryPoint || len(job.Binds) > 0 {
+	needsUnpacking := job.App == wire.EntryPoint || len(job.Binds) > 0 || job.Script != nil && len(job.Script.Binds) > 0
+	if !inRegistry || job.Untrusted || needsUnpacking || job.Packages.Image() == nil || !j.sharesRecord() {
 		return ""
 	}
 	layer := *job.Packages.Image()

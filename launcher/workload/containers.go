@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -19,11 +20,12 @@ import (
 // the script that have no effect: all of them without an image, as in Slurm, and those that --bind overrides.
 func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 	spec := &r.spec
-	if spec.Image == "" && s.Image != "" {
-		if err := r.checkScriptImage(s.Image); err != nil {
+	if image := cmp.Or(spec.ScriptImage, s.Image); spec.Image == "" && image != "" {
+		if err := r.checkScriptImage(image); err != nil {
 			return err
 		}
-		spec.Image = s.Image
+		spec.Image = image
+		r.imageOfScript = true
 	}
 	s.Binds = slices.DeleteFunc(slices.Clone(s.Binds), func(mount string) bool {
 		return spec.Image == "" || slices.ContainsFunc(spec.Binds, func(bind string) bool { return bindTarget(bind) == bindTarget(mount) })

@@ -86,7 +86,11 @@ func (r *resolver) useImage(query *software.Options) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.image.Reference != "" {
+	switch {
+	case r.image.Reference == "":
+	case r.imageOfScript:
+		j.Request.Spec.ScriptImage = query.Image.String()
+	default:
 		j.Request.Spec.Image = query.Image.String()
 	}
 	if r.image.Site != "" {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -112,5 +113,28 @@ func TestRerunWithChangedImage(t *testing.T) {
 	saved.Spec.Earlier.Same = true
 	if _, err := workload.Resolve(saved.Spec, workload.Target{}); err == nil {
 		t.Error("--same accepts a changed image")
+	}
+}
+
+// The image of a request can become the image of pilots, so a script's image must not get there, even in a rerun.
+func TestScriptImageIsNotTheUsers(t *testing.T) {
+	dir := imageProject(t)
+	image := "docker://example.org/tools@sha256:" + strings.Repeat("0", 64)
+	script := "#!/bin/sh\n#SBATCH --container-image=" + image + " --partition=long --account=other\n"
+	if err := os.WriteFile(filepath.Join(dir, "job.sh"), []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	spec := workload.Spec{Dir: dir, Command: []string{"./job.sh"}}
+	for range 2 {
+		job := resolve(t, spec, workload.Target{})
+		spec = job.Request.Spec
+		if job.Packages.Image() == nil || spec.Image != "" || spec.ScriptImage != image || len(job.Script.Names) != 2 {
+			t.Fatalf("got the layers %v, the images %q and %q, and the names %v", job.Packages.Wire(), spec.Image, spec.ScriptImage, job.Script.Names)
+		}
+	}
+
+	if names := resolve(t, spec, workload.Target{Sandbox: true}).Script.Names; len(names) > 0 {
+		t.Errorf("a sandboxed script chooses the settings %v of pilots", names)
 	}
 }

@@ -151,6 +151,8 @@ type resolver struct {
 	command *command.Command
 	calls   command.Calls // the commands that the job may run, with the paths of this machine
 
+	imageOfScript bool // a job script has chosen the image, and not the user
+
 	redirected []string // the result of [command.Command.Redirected]
 }
 

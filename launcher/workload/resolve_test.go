@@ -107,6 +107,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 		switch field.Name {
 		case "View": // View is only saved, and does not affect the job
 			continue
+		case "ScriptImage": // see TestScriptImageIsNotTheUsers
+			continue
 		case "Array", "Each", "Grid":
 			base.Workers = 0
 		case "Verify":

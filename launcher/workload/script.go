@@ -137,7 +137,7 @@ func (r *resolver) applyScript() (err error) {
 		j.Remarks = append(j.Remarks, hint.Add(s.file+" requests mail, but zorilla sends none", "add --on-end COMMAND to run a local command when the run ends"))
 	}
 	if j.Untrusted {
-		s.dropUnknownOptions()
+		s.dropNames()
 	}
 	if j.InPlace {
 		s.UseDefaultOutput()

@@ -88,6 +88,9 @@ type Spec struct {
 	// Image is the container image or virtual machine in which the workers run: a reference to a registry, a
 	// local file, or SITE:/PATH. Empty means the system of each host.
 	Image string `json:"image,omitempty"`
+	// ScriptImage replaces the image that the job script names. [Resolve] sets it in the saved request, so that a
+	// rerun uses the same digest.
+	ScriptImage string `json:"script_image,omitempty"`
 
 	// Guests lets the job also run at the guests of its session. A guest can read the job's files, arguments
 	// and variables, and can fake its results.

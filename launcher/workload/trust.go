@@ -155,15 +155,24 @@ func (r *resolver) allowedStdin(name string) (string, error) {
 	return file, nil
 }
 
-// dropUnknownOptions removes the options that a site's submit command would get unchanged. Such an option may run a
-// program outside the sandbox.
-func (s *scriptFile) dropUnknownOptions() {
+// dropNames removes the script's queue, account and other options, which would become settings of the pilots. They could
+// charge any of the user's accounts, or run a program outside the sandbox. A GPU model only describes the worker.
+func (s *scriptFile) dropNames() {
+	keys := map[gat.NameKind]string{gat.QueueName: "queue", gat.AccountName: "account", gat.ProjectName: "account", gat.ConstraintName: "constraint"}
 	s.Names = slices.DeleteFunc(s.Names, func(n gat.Name) bool {
-		if n.Kind == gat.OptionName {
-			s.warn(hint.Add("the option %s is left out, because it would act outside the sandbox", "if you trust it, add --set %s"),
-				n.Value, shellquote.Readable("SITE.native="+n.Value))
+		setting := "SITE.native=OPTION"
+		switch {
+		case n.Kind == gat.GPUName:
+			return false
+		case n.Kind == gat.OptionName:
+			setting = "SITE.native=" + n.Value
+		case keys[n.Kind] != "":
+			setting = "SITE." + keys[n.Kind] + "=" + n.Value
 		}
-		return n.Kind == gat.OptionName
+
+		s.warn(hint.Add("the %s %s is left out, because it would act outside the sandbox", "if you trust it, add --set %s"),
+			n.Kind, n.Value, shellquote.Readable(setting))
+		return true
 	})
 }
 
