@@ -39,9 +39,8 @@ type Card struct {
 // being valid for any other message.
 const cardDomain = "zorilla card 1\x00"
 
-// AppendSigned appends the signed bytes of a node's self-description: every field except the signature and
-// Offer.Busy. Variable-length fields have a length prefix, so the encoding is unambiguous. The description
-// must be valid.
+// AppendSigned appends the signed bytes of a node's self-description: every field except the signature.
+// Variable-length fields have a length prefix, so the encoding is unambiguous. The description must be valid.
 func (c *Card) AppendSigned(b []byte) []byte {
 	b = append(b, cardDomain...)
 	b = append(b, c.ID[:]...)
@@ -51,10 +50,7 @@ func (c *Card) AppendSigned(b []byte) []byte {
 	for i := range c.Hubs {
 		b = append(b, c.Hubs[i][:]...)
 	}
-	for _, v := range [...]uint64{uint64(c.Offer.Slots), uint64(c.Offer.Cores), uint64(c.Offer.Memory), uint64(c.Offer.Disk),
-		uint64(c.Offer.GPUs), uint64(c.Free), c.Seq} {
-		b = binary.BigEndian.AppendUint64(b, v)
-	}
+	b = signed(b).offer(&c.Offer).number(uint64(c.Free), c.Seq)
 	b = append(b, byte(len(c.Coordinate)))
 	b = append(b, c.Coordinate...)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(c.Proof)))

@@ -89,6 +89,7 @@ func TestCardSigned(t *testing.T) {
 		"Memory":                       func(c *wire.Card) { c.Offer.Memory++ },
 		"Disk":                         func(c *wire.Card) { c.Offer.Disk++ },
 		"GPUs":                         func(c *wire.Card) { c.Offer.GPUs++ },
+		"Busy":                         func(c *wire.Card) { c.Offer.Busy++ },
 		"Free":                         func(c *wire.Card) { c.Free++ },
 		"Seq":                          func(c *wire.Card) { c.Seq++ },
 		"Coordinate":                   func(c *wire.Card) { c.Coordinate = []byte{1, 2} },

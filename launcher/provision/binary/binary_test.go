@@ -327,32 +327,3 @@ func TestLocal(t *testing.T) {
 		t.Errorf("Local returned %q in place of a missing --pilot", path)
 	}
 }
-
-// Source code in the working directory is not built if other users can change it.
-func TestSourceHere(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the mode of a file does not say who may write it")
-	}
-	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "cmd", "zorilla-pilot"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	mod := filepath.Join(dir, "go.mod")
-	if err := os.WriteFile(mod, []byte("module github.com/zorilla-grid/zorilla\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Chdir(filepath.Join(dir, "cmd"))
-	gocmd, err := exec.LookPath("go")
-	if err != nil {
-		t.Skip("needs the go command")
-	}
-	if got, err := binary.SourceHere(t.Context(), gocmd); err != nil || got != dir {
-		t.Errorf("private go.mod: got %q, %v; want %q", got, err, dir)
-	}
-	if err := os.Chmod(mod, 0o666); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := binary.SourceHere(t.Context(), gocmd); err == nil || !strings.Contains(err.Error(), mod) {
-		t.Errorf("world-writable go.mod: got %q, %v; want an error that names it", got, err)
-	}
-}

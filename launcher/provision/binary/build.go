@@ -263,7 +263,8 @@ func (f *Finder) goCommand() (string, error) {
 	return "", errors.New("the go command is not installed")
 }
 
-// source returns the directory of this program's module.
+// source returns the directory of this program's module. It never searches the current directory, which may be an
+// untrusted project.
 func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	if f.opts.Dir != "" {
 		if !isModule(f.opts.Dir) {
@@ -276,16 +277,13 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	if _, file, _, ok := runtime.Caller(0); ok && filepath.IsAbs(file) {
 		if dir := filepath.Join(filepath.Dir(file), "..", "..", ".."); isModule(dir) {
 			if err := sites.CheckOwnership(file); err != nil {
-				return "", notTrusted(err)
+				return "", fmt.Errorf("the source code is not trusted, because other users can change it: %w", err)
 			}
 			return dir, nil
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if dir, err := sourceHere(ctx, gocmd); dir != "" || err != nil {
-		return dir, err
-	}
 	// The version that this program was built with is usually in the module cache.
 	info, _ := debug.ReadBuildInfo()
 	version := moduleVersion(info)
@@ -301,48 +299,6 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 		return "", fmt.Errorf("go mod download did not provide the source code of %s %s", modulePath, version)
 	}
 	return m.Dir, nil
-}
-
-// sourceHere returns the directory of Zorilla's module, if the working directory's module is that module
-// or depends on it. Otherwise it returns "".
-func sourceHere(ctx context.Context, gocmd string) (string, error) {
-	mod := moduleHere()
-	if mod == "" {
-		return "", nil
-	}
-	if err := sites.CheckOwnership(mod); err != nil {
-		return "", notTrusted(err)
-	}
-	out, err := run(ctx, "", []string{"GOWORK=off"}, gocmd, "list", "-m", "-f", "{{.Dir}}", modulePath)
-	dir := strings.TrimSpace(string(out))
-	if err != nil || !isModule(dir) {
-		return "", nil
-	}
-	if err := sites.CheckOwnership(filepath.Join(dir, "go.mod")); err != nil {
-		return "", notTrusted(err)
-	}
-	return dir, nil
-}
-
-func notTrusted(err error) error {
-	return fmt.Errorf("the source code is not trusted, because other users can change it: %w", err)
-}
-
-// moduleHere returns the path of the go.mod that applies to the working directory, or "" if there is none.
-func moduleHere() string {
-	dir, err := os.Getwd()
-	for err == nil {
-		path := filepath.Join(dir, "go.mod")
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			return path
-		}
-		up := filepath.Dir(dir)
-		if up == dir {
-			break
-		}
-		dir = up
-	}
-	return ""
 }
 
 // isModule reports whether dir contains Zorilla's Go module, including the pilot's main package.

@@ -5,12 +5,8 @@ import (
 	"io"
 )
 
-// These are exported for the tests. A test binary always finds its source code by its compile-time path,
-// so Find never reaches sourceHere.
-var (
-	SourceHere   = sourceHere
-	ErrNotStatic = errNotStatic
-)
+// ErrNotStatic is exported for the tests.
+var ErrNotStatic = errNotStatic
 
 // CompileLog returns the writer that receives the standard error of a build.
 func CompileLog(sizes map[string]int64, started func(int64)) interface {

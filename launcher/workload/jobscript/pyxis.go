@@ -41,25 +41,33 @@ func pyxisImage(value string) (string, bool) {
 	return "docker://" + name, name != "" && !onlyRegistry && placeholderWarning(name) == ""
 }
 
+// obeyedMountOptions lists the options of a mount that Zorilla applies, or that describe all its mounts.
+var obeyedMountOptions = []string{"", "ro", "rw", "bind", "rbind", "private", "rprivate", "x-create=auto", "x-create=dir", "x-create=file"}
+
 // containerMounts handles --container-mounts, whose value is a list of SOURCE[:TARGET[:FLAG+FLAG...]].
 func containerMounts(r *reader, list string) {
 	r.each("--container-mounts=", strings.Split(list, ","), func(_, _, mount string) {
 		fields := strings.SplitN(mount, ":", 3)
-		// The third field lists mount options. Zorilla applies "ro" (read-only) and ignores the others.
+		var dropped []string
 		if len(fields) == 3 {
-			readOnly := slices.Contains(strings.Split(fields[2], "+"), "ro")
 			mount = fields[0] + ":" + fields[1]
-			if readOnly {
+			options := strings.Split(fields[2], "+")
+			if slices.Contains(options, "ro") {
 				mount += ":ro"
 			}
+			dropped = slices.DeleteFunc(options, func(option string) bool { return slices.Contains(obeyedMountOptions, option) })
 		}
+
 		if _, err := wire.ParseBind(mount); err != nil || placeholderWarning(mount) != "" {
 			r.refuse("%s", cmp.Or(placeholderWarning(mount), hint.Add("expected absolute paths on the workers' hosts, as in /data:/mnt:ro",
 				"remove a mount of your project, because the script starts in its copy of the project")))
 			return
 		}
 		r.Binds = append(r.Binds, mount)
-		r.record(Obeyed, "same as --bind "+mount+", if the job has an image and no sandbox")
+		directive := r.record(Obeyed, "same as --bind "+mount+", if the job has an image and no sandbox")
+		if len(dropped) > 0 {
+			directive.Warning = "--container-mounts: " + mount + " is mounted without " + strings.Join(dropped, "+") + ", because only ro and rw are supported"
+		}
 	})
 }
 

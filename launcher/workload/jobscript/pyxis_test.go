@@ -40,6 +40,9 @@ func TestContainerOptions(t *testing.T) {
 	if got := s.Warnings("job"); len(got) != 1 || !strings.Contains(got[0], "--container-workdir") {
 		t.Errorf("warnings %q, want one about --container-workdir", got)
 	}
+	if got := read(t, "#SBATCH --container-mounts=/a:/b:ro+noexec", jobscript.Flags{}).Warnings("job"); len(got) != 1 || !strings.Contains(got[0], "noexec") {
+		t.Errorf("warnings %q, want one about noexec", got)
+	}
 	for _, mount := range []string{"$PWD:/work", "./data:/data", "/data/$USER"} {
 		if read(t, "#SBATCH --container-mounts="+mount, jobscript.Flags{}).Err("job") == nil {
 			t.Errorf("the mount %s is accepted", mount)
