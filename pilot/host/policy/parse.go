@@ -1,81 +1,81 @@
 package policy
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pelletier/go-toml/v2"
+	"github.com/pelletier/go-toml/v2/unstable"
 )
 
 // keys lists the valid keys, for error messages.
 const keys = "deny, message, sandbox, max_cpu, max_bandwidth, max_pilots, max_lifetime"
 
-// Parse parses a policy, which consists of KEY = VALUE lines and comments. An error is a single line with
-// the line number and the problem.
+// Parse parses a policy in TOML. An error is a single line with the line number and the problem.
 func Parse(data []byte) (Policy, error) {
-	var p Policy
-	switch {
-	case len(data) > maxSize:
-		return p, fmt.Errorf("the file is larger than %d KiB", maxSize>>10)
-	case !utf8.Valid(data):
-		return p, fmt.Errorf("the file is not UTF-8 text")
+	if len(data) > maxSize {
+		return Policy{}, fmt.Errorf("the file is larger than %d KiB", maxSize>>10)
 	}
-	seen := make(map[string]bool)
-	number := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\uFEFF")) {
-		number++
-		line = strings.TrimSuffix(strings.TrimSuffix(line, "\r\n"), "\n")
-		key, value, ok, err := split(line)
-		switch {
-		case err != nil:
-		case !ok:
-			continue
-		case seen[key]:
-			err = fmt.Errorf("duplicate key %s", key)
-		default:
-			seen[key] = true
-			err = p.set(key, value)
-		}
-		if err != nil {
-			return Policy{}, fmt.Errorf("line %d: %w", number, err)
+	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
+
+	var values map[string]any
+	if err := toml.Unmarshal(data, &values); err != nil {
+		return Policy{}, syntaxError(data, err)
+	}
+
+	// Only the parser knows the line of a key.
+	var p Policy
+	var parser unstable.Parser
+	for parser.Reset(data); parser.NextExpression(); {
+		names := parser.Expression().Key()
+		names.Next()
+		key := names.Node()
+		if err := p.set(string(key.Data), values[string(key.Data)]); err != nil {
+			return Policy{}, fmt.Errorf("line %d: %w", parser.Shape(key.Raw).Start.Line, err)
 		}
 	}
 	return p, nil
 }
 
-// set parses the value of one key and stores it in p.
-func (p *Policy) set(key, value string) (err error) {
+// syntaxError describes an error of the TOML library, and quotes its line of data.
+func syntaxError(data []byte, err error) error {
+	problem := fmt.Sprintf("%.150s", oneLine(strings.TrimPrefix(err.Error(), "toml: ")))
+	decodeErr, ok := errors.AsType[*toml.DecodeError](err)
+	if !ok {
+		return errors.New(problem)
+	}
+	lines := strings.Split(string(data), "\n")
+	number, _ := decodeErr.Position()
+	return fmt.Errorf("line %d: %q is not valid TOML: %s", number, shorten(oneLine(lines[number-1])), problem)
+}
+
+// set checks the value of one key and stores it in p.
+func (p *Policy) set(key string, value any) (err error) {
 	switch key {
 	case "deny":
-		p.Deny, err = parseBool(key, value)
-		return err
+		p.Deny, err = asBool(value)
 	case "sandbox":
-		p.Sandbox, err = parseBool(key, value)
-		return err
+		p.Sandbox, err = asBool(value)
 	case "max_pilots":
-		n, err := strconv.ParseUint(value, 10, 32)
-		if err != nil || n > maxPilots || len(value) > 1 && value[0] == '0' {
-			return fmt.Errorf("max_pilots must be an integer from 0 to %[2]d, not %[1]s", shorten(value), maxPilots)
+		n, ok := value.(int64)
+		if !ok || n < 0 || n > maxPilots {
+			err = fmt.Errorf("the value %s must be an integer from 0 to %d", describe(value), maxPilots)
 		}
 		p.Pilots, p.NoPilots = int(n), n == 0
-		return nil
-	case "message", "max_cpu", "max_bandwidth", "max_lifetime":
+	case "message":
+		p.Message, err = parseString(value, func(s string) (string, error) { return oneLine(s), nil })
+	case "max_cpu":
+		p.CPU, err = parseString(value, ParseCPU)
+	case "max_bandwidth":
+		p.Bandwidth, err = parseString(value, ParseRate)
+	case "max_lifetime":
+		p.Lifetime, err = parseString(value, parseTime)
 	default:
 		return fmt.Errorf("unknown key %q (valid keys: %s)", shorten(key), keys)
-	}
-	text, err := unquote(value)
-	if err != nil {
-		return fmt.Errorf("%s: %w", key, err)
-	}
-	switch key {
-	case "message":
-		p.Message = oneLine(text)
-	case "max_cpu":
-		p.CPU, err = ParseCPU(text)
-	case "max_bandwidth":
-		p.Bandwidth, err = ParseRate(text)
-	case "max_lifetime":
-		p.Lifetime, err = parseTime(text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", key, err)
@@ -83,90 +83,28 @@ func (p *Policy) set(key, value string) (err error) {
 	return nil
 }
 
-func parseBool(key, value string) (bool, error) {
-	if value != "true" && value != "false" {
-		return false, fmt.Errorf("%s must be true or false, not %s", key, shorten(value))
+func asBool(value any) (bool, error) {
+	b, ok := value.(bool)
+	if !ok {
+		return false, fmt.Errorf("the value %s must be true or false", describe(value))
 	}
-	return value == "true", nil
+	return b, nil
 }
 
-// split splits a line into its key and its still quoted value. ok is false for a blank line or a comment.
-func split(line string) (key, value string, ok bool, err error) {
-	if strings.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
-		return "", "", false, fmt.Errorf("the line contains control characters")
+func parseString[T any](value any, parse func(string) (T, error)) (result T, err error) {
+	s, ok := value.(string)
+	if !ok {
+		return result, fmt.Errorf("the value %s must be in quotes", describe(value))
 	}
-	line = strings.Trim(line, " \t")
-	if line == "" || line[0] == '#' {
-		return "", "", false, nil
-	}
-	if line[0] == '[' {
-		return "", "", false, fmt.Errorf("a policy file cannot contain tables (valid keys: %s)", keys)
-	}
-	key, value, found := strings.Cut(line, "=")
-	key, value = strings.TrimRight(key, " \t"), strings.TrimLeft(value, " \t")
-	if !found || key == "" || strings.Trim(key, "abcdefghijklmnopqrstuvwxyz_") != "" {
-		return "", "", false, fmt.Errorf("%q does not have the form KEY = VALUE (valid keys: %s)", shorten(line), keys)
-	}
-	end := len(value)
-	if value != "" && (value[0] == '"' || value[0] == '\'') {
-		end = stringEnd(value)
-		if end == 0 {
-			return "", "", false, fmt.Errorf("%s: the string has no closing quote on the same line", key)
-		}
-	} else if i := strings.IndexByte(value, '#'); i >= 0 {
-		end = i
-	}
-	rest := strings.TrimLeft(value[end:], " \t")
-	if rest != "" && rest[0] != '#' {
-		return "", "", false, fmt.Errorf("%s: unexpected %q after the value", key, shorten(rest))
-	}
-	value = strings.TrimRight(value[:end], " \t")
-	if value == "" {
-		return "", "", false, fmt.Errorf("%s has no value", key)
-	}
-	return key, value, true, nil
+	return parse(s)
 }
 
-// stringEnd returns the index after the closing quote of the string at the start of s, or 0 if the string is
-// unterminated.
-func stringEnd(s string) int {
-	for i := 1; i < len(s); i++ {
-		switch {
-		case s[i] == s[0]:
-			return i + 1
-		case s[i] == '\\' && s[0] == '"':
-			i++
-		}
+// describe formats a value for an error message.
+func describe(value any) string {
+	if s, ok := value.(string); ok {
+		return strconv.Quote(shorten(s))
 	}
-	return 0
-}
-
-// unquote returns the content of a quoted string. Single quotes are literal. Within double quotes, a
-// backslash escapes a double quote or a backslash.
-func unquote(s string) (string, error) {
-	if s[0] == '\'' {
-		return s[1 : len(s)-1], nil
-	}
-	if s[0] != '"' {
-		return "", fmt.Errorf("the value %s must be in quotes", shorten(s))
-	}
-	var b strings.Builder
-	s = s[1 : len(s)-1]
-	for s != "" {
-		i := strings.IndexByte(s, '\\')
-		if i < 0 {
-			b.WriteString(s)
-			break
-		}
-		b.WriteString(s[:i])
-		s = s[i+1:] // never empty, because stringEnd does not accept an escaped quote as the end of the string
-		if s[0] != '"' && s[0] != '\\' {
-			return "", fmt.Errorf(`invalid escape sequence: only \" and \\ are supported`)
-		}
-		b.WriteByte(s[0])
-		s = s[1:]
-	}
-	return b.String(), nil
+	return shorten(oneLine(fmt.Sprint(value)))
 }
 
 // oneLine makes s safe for a terminal or a log line. It replaces unprintable characters, collapses white

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	toml "github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
@@ -29,6 +28,8 @@ func TestParse(t *testing.T) {
 		`message = 'C:\no "escapes"'`:                       {Message: `C:\no "escapes"`},
 		`message = "say \"hi\"\\ rémy"`:                     {Message: `say "hi"\ rémy`},
 		"message = \"\x1b\"":                                {Deny: false, Message: "-"}, // "-" means that an error is expected
+		"'message' = '''two\nlines'''":                      {Message: "two lines"},
+		`message = "\u001b[m"`:                              {Message: "[m"},
 		`message = ""`:                                      {},
 		`message = "` + strings.Repeat("é", 300) + `"`:      {Message: strings.Repeat("é", 200)},
 		`max_cpu = "10%"`:                                   {CPU: 100},
@@ -107,11 +108,8 @@ func TestParseErrors(t *testing.T) {
 		`message = "no end`,
 		`message = 'no end`,
 		`message = "no end\"`,
-		`message = """three"""`,
 		`message = "a" "b"`,
 		`message = "\x"`,
-		`message = "\u0041"`,
-		`message = "\n"`,
 		"message = nothing",
 		"message = \"a\x00b\"",
 		"message = \"a\rb\"",
@@ -119,6 +117,7 @@ func TestParseErrors(t *testing.T) {
 		strings.Repeat("#\n", 10_000),
 		"deny = true\n" + "\x01",
 		"deny.all = true",
+		"sandbox = true\n[deny]",
 		strings.Repeat("x", 100) + " = 1",
 	} {
 		if p, err := policy.Parse([]byte(text)); err == nil {
@@ -191,21 +190,6 @@ func FuzzParse(f *testing.F) {
 		}
 		if len(p.Message) > policy.MaxMessage || strings.ContainsAny(p.Message+p.Bounds(), "\n\r\x1b\x00") || p.CPU < 0 || p.Bandwidth < 0 || p.Pilots < 0 || p.Lifetime < 0 {
 			t.Errorf("%q: %+v", data, p)
-		}
-		var same struct {
-			Deny      bool   `toml:"deny"`
-			Message   string `toml:"message"`
-			CPU       string `toml:"max_cpu"`
-			Bandwidth string `toml:"max_bandwidth"`
-			Pilots    *int   `toml:"max_pilots"`
-			Lifetime  string `toml:"max_lifetime"`
-		}
-		if err := toml.Unmarshal([]byte(strings.TrimPrefix(string(data), "\ufeff")), &same); err != nil {
-			t.Fatalf("Parse(%q) = %+v, but the TOML library fails: %v", data, p, err)
-		}
-		if same.Deny != p.Deny || (same.CPU != "") != (p.CPU > 0) || (same.Bandwidth != "") != (p.Bandwidth > 0) || (same.Lifetime != "") != (p.Lifetime > 0) ||
-			(same.Pilots != nil) != (p.Pilots > 0 || p.NoPilots) || same.Pilots != nil && *same.Pilots != p.Pilots {
-			t.Errorf("Parse(%q) = %+v, but the TOML library reads %+v", data, p, same)
 		}
 	})
 }
