@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"io"
 	"net"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,14 +38,14 @@ func (w *Worker) serve(c net.Conn) {
 		return
 	}
 	if subtle.ConstantTimeCompare([]byte(r.token), []byte(w.token)) != 1 {
-		refusal(statusUnauthorized, `missing or wrong token: send "Authorization: Bearer TOKEN" with the token from the file $ZORILLA_POOL_TOKEN_FILE`).write(c)
+		refusal(http.StatusUnauthorized, `missing or wrong token: send "Authorization: Bearer TOKEN" with the token from the file $ZORILLA_POOL_TOKEN_FILE`).write(c)
 		return
 	}
 	select {
 	case w.requests <- struct{}{}:
 		defer func() { <-w.requests }()
 	default:
-		refusal(statusTooMany, "this worker already has the maximum of %d open requests", maxRequests).write(c)
+		refusal(http.StatusTooManyRequests, "this worker already has the maximum of %d open requests", maxRequests).write(c)
 		return
 	}
 	w.removeIdle(c)
@@ -58,7 +59,7 @@ func (w *Worker) serve(c net.Conn) {
 // route handles a request and returns its response. It returns nil if it has already written an event
 // stream to c.
 func (w *Worker) route(c net.Conn, r *request) *response {
-	switch r.method + " " + strings.Trim(r.url.Path, "/") {
+	switch r.Method + " " + strings.Trim(r.URL.Path, "/") {
 	case "POST join":
 		return w.ask(wire.MemberJoined, r.body)
 	case "POST leave":
@@ -72,9 +73,9 @@ func (w *Worker) route(c net.Conn, r *request) *response {
 	case "POST terminate":
 		return w.ask(wire.MembershipTerminated, r.body)
 	case "GET events":
-		after, err := strconv.Atoi(cmp.Or(r.url.Query().Get("after"), "0"))
+		after, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("after"), "0"))
 		if err != nil || after < 0 {
-			return refusal(statusBad, `the parameter "after" must be an event number`)
+			return refusal(http.StatusBadRequest, `the parameter "after" must be an event number`)
 		}
 		if !w.joined.Load() {
 			return refused(wire.RefusedNotJoined)
@@ -82,7 +83,7 @@ func (w *Worker) route(c net.Conn, r *request) *response {
 		w.stream(c, after)
 		return nil
 	}
-	return refusal(statusNotFound, "unknown endpoint: use GET /events, or POST /join, /leave, /elect, /signal, /maybe-dead or /terminate")
+	return refusal(http.StatusNotFound, "unknown endpoint: use GET /events, or POST /join, /leave, /elect, /signal, /maybe-dead or /terminate")
 }
 
 func (w *Worker) member() wire.Attempt { return wire.Attempt{Rank: w.key.Rank, Attempt: w.key.Attempt} }
@@ -90,7 +91,7 @@ func (w *Worker) member() wire.Attempt { return wire.Attempt{Rank: w.key.Rank, A
 func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	e, err := parseRequest(kind, body)
 	if err != nil {
-		return refusal(statusBad, "%v", err)
+		return refusal(http.StatusBadRequest, "%v", err)
 	}
 	e.Member = w.member()
 	if kind == wire.MemberJoined {
@@ -109,7 +110,7 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	if a.Event > uint64(len(entries)) {
 		return refused(wire.RefusedEnded)
 	}
-	return &response{statusOK, entries[a.Event-1].line}
+	return &response{http.StatusOK, entries[a.Event-1].line}
 }
 
 // stream writes the events whose numbers are greater than after, until the member ends, the pool
@@ -121,7 +122,8 @@ func (w *Worker) stream(c net.Conn, after int) {
 		io.CopyN(io.Discard, c, maxHead) //nolint:errcheck // any end will do
 	})
 	out := bufio.NewWriter(c)
-	writeHead(out, statusOK, "Content-Type: application/jsonl")
+	head := newResponse(http.StatusOK, "application/jsonl")
+	head.Write(out) //nolint:errcheck // Flush returns it
 	me := w.member()
 	// Scan from the first event, because the event that ends the stream may have a number below the
 	// parameter after.
@@ -163,9 +165,9 @@ var refusalTexts = map[wire.MembershipRefusal]string{
 
 // refused returns the HTTP response to a membership request that was refused for the given reason.
 func refused(why wire.MembershipRefusal) *response {
-	status := statusConflict
+	status := http.StatusConflict
 	if why == wire.RefusedTerminated {
-		status = statusGone
+		status = http.StatusGone
 	}
 	return refusal(status, "%s", refusalTexts[why])
 }

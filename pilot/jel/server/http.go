@@ -2,10 +2,10 @@ package server
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
-	"net/url"
-	"strconv"
+	"net/http"
 	"strings"
 )
 
@@ -15,91 +15,61 @@ const (
 	maxBody = 16 << 10
 )
 
-// The HTTP statuses that the server returns.
-const (
-	statusOK           = "200 OK"
-	statusBad          = "400 Bad Request"
-	statusUnauthorized = "401 Unauthorized"
-	statusNotFound     = "404 Not Found"
-	statusConflict     = "409 Conflict"
-	statusGone         = "410 Gone"
-	statusNoLength     = "411 Length Required"
-	statusTooLarge     = "413 Content Too Large"
-	statusTooMany      = "429 Too Many Requests"
-)
-
+// A request is an HTTP request whose body has been read.
 type request struct {
-	method string
-	url    *url.URL
-	token  string
-	body   []byte
+	*http.Request
+	token string
+	body  []byte
 }
 
 type response struct {
-	status string
+	status int
 	body   []byte
 }
 
-func refusal(status, format string, args ...any) *response {
+func refusal(status int, format string, args ...any) *response {
 	return &response{status, jsonLine(map[string]string{"error": fmt.Sprintf(format, args...)})}
 }
 
-func writeHead(w io.Writer, status, fields string) {
-	fmt.Fprintf(w, "HTTP/1.1 %s\r\n%s\r\nConnection: close\r\n\r\n", status, fields)
+// newResponse returns an HTTP response whose body ends with the connection.
+func newResponse(status int, contentType string) http.Response {
+	header := http.Header{"Content-Type": {contentType}}
+	if status == http.StatusUnauthorized {
+		header.Set("WWW-Authenticate", "Bearer")
+	}
+	return http.Response{StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Header: header, ContentLength: -1, Close: true}
 }
 
 func (r *response) write(w io.Writer) error {
+	full := newResponse(r.status, "application/json")
+	full.Body, full.ContentLength = io.NopCloser(bytes.NewReader(r.body)), int64(len(r.body))
 	out := bufio.NewWriter(w)
-	fields := "Content-Type: application/json\r\nContent-Length: " + strconv.Itoa(len(r.body))
-	if r.status == statusUnauthorized {
-		fields += "\r\nWWW-Authenticate: Bearer"
-	}
-	writeHead(out, r.status, fields)
-	out.Write(r.body) //nolint:errcheck // Flush returns it
+	full.Write(out) //nolint:errcheck // Flush returns it
 	return out.Flush()
 }
 
 // readRequest reads a request, or returns the response that refuses it.
 func readRequest(c io.ReadWriter) (*request, *response) {
 	limited := &io.LimitedReader{R: c, N: maxHead}
-	in := bufio.NewReader(limited)
-	line, _ := in.ReadString('\n') // a read error is reported below
-	parts := strings.Fields(line)
-	if len(parts) != 3 || !strings.HasPrefix(parts[2], "HTTP/1.") {
-		return nil, refusal(statusBad, "invalid request line: the pool requires HTTP/1.1")
-	}
-	target, err := url.ParseRequestURI(parts[1])
+	head, err := http.ReadRequest(bufio.NewReader(limited))
 	if err != nil {
-		return nil, refusal(statusBad, "invalid request path")
+		return nil, refusal(http.StatusBadRequest, "the header is not valid HTTP/1.1, or longer than %d bytes: %.100s", maxHead, err)
 	}
-	fields := map[string]string{"content-length": "0"}
-	for {
-		line, err := in.ReadString('\n')
-		if err != nil {
-			return nil, refusal(statusBad, "the header is incomplete, or longer than %d bytes", maxHead)
-		}
-		if strings.TrimSpace(line) == "" {
-			break
-		}
-		name, value, _ := strings.Cut(line, ":")
-		fields[strings.ToLower(name)] = strings.TrimSpace(value)
-	}
-	length, err := strconv.ParseUint(fields["content-length"], 10, 64)
-	switch {
-	case err != nil || fields["transfer-encoding"] != "":
-		return nil, refusal(statusNoLength, "the request needs a valid Content-Length and no Transfer-Encoding")
-	case length > maxBody:
-		return nil, refusal(statusTooLarge, "the body has %d bytes; the limit is %d", length, maxBody)
-	case fields["expect"] != "":
-		fmt.Fprint(c, "HTTP/1.1 100 Continue\r\n\r\n")
-	}
-	r := &request{method: parts[0], url: target, body: make([]byte, length)}
-	if scheme, token, _ := strings.Cut(fields["authorization"], " "); strings.EqualFold(scheme, "Bearer") {
+	r := &request{Request: head}
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
 		r.token = token
 	}
-	limited.N = maxBody
-	if _, err := io.ReadFull(in, r.body); err != nil {
-		return nil, refusal(statusBad, "the body is incomplete")
+
+	if r.Header.Get("Expect") != "" {
+		fmt.Fprint(c, "HTTP/1.1 100 Continue\r\n\r\n")
+	}
+	limited.N = 2 * maxBody // leaves room for the sizes of chunks
+	r.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody+1))
+	switch {
+	case len(r.body) > maxBody:
+		return nil, refusal(http.StatusRequestEntityTooLarge, "the body is longer than %d bytes", maxBody)
+	case err != nil:
+		return nil, refusal(http.StatusBadRequest, "the body is incomplete")
 	}
 	return r, nil
 }

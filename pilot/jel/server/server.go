@@ -6,8 +6,8 @@
 // The server stores each event once, for all workers of the job. A worker that does not read its events
 // uses no extra memory and does not delay other workers.
 //
-// The server implements only the part of HTTP that it needs, with one request per connection, because
-// net/http would make the pilot too large.
+// A connection carries one request. The package manages connections itself, because it must limit those that have
+// not authenticated; net/http parses and formats the messages.
 package server
 
 import (

@@ -136,8 +136,9 @@ func TestGarbage(t *testing.T) {
 		{"400", "GET /events?after=-1 HTTP/1.1\r\nTOKEN\r\n"},
 		{"401", "GET /events HTTP/1.1\r\n\r\n"},
 		{"404", "GET /leave HTTP/1.1\r\nTOKEN\r\n"},
-		{"411", "POST /join HTTP/1.1\r\nTOKENContent-Length: -1\r\n\r\n"},
-		{"411", "POST /join HTTP/1.1\r\nTOKENTransfer-Encoding: chunked\r\n\r\n"},
+		{"400", "POST /join HTTP/1.1\r\nTOKENContent-Length: -1\r\n\r\n"},
+		{"413", "POST /join HTTP/1.1\r\nTOKENTransfer-Encoding: chunked\r\n\r\nfffff\r\n" + strings.Repeat(" ", 1<<20)},
+		{"200", "POST /elect HTTP/1.1\r\nTOKENTransfer-Encoding: chunked\r\n\r\nc\r\n{\"name\":\"a\"}\r\n0\r\n\r\n"},
 		{"400", post("elect", `{"name":`)},
 		{"400", post("elect", strings.Repeat("[", 16000))},
 		{"400", post("elect", `{"name":"`+strings.Repeat("\xff", 100)+`"}`)}, // each byte decodes to a replacement character of three bytes
