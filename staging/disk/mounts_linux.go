@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -147,33 +148,11 @@ func isInMountinfo(dir, fd int, name string) (bool, error) {
 	if path != filepath.Join(parent, name) {
 		return false, fmt.Errorf("cannot check for a mount point: the path resolves to %s", path)
 	}
-	list, err := os.ReadFile("/proc/self/mountinfo")
+	mounts, err := mountinfo.GetMounts(mountinfo.SingleEntryFilter(path))
 	if err != nil {
 		return false, fmt.Errorf("cannot check for a mount point: %w", err)
 	}
-	for line := range bytes.Lines(list) {
-		if f := bytes.Fields(line); len(f) > 4 && unescape(f[4]) == path {
-			return true, nil
-		}
-	}
-	return false, nil
-}
-
-// unescape decodes a path from the list of mounts. The kernel writes spaces, tabs, newlines and
-// backslashes there as a backslash and three octal digits.
-func unescape(b []byte) string {
-	var out []byte
-	for i := 0; i < len(b); i++ {
-		if b[i] == '\\' && i+3 < len(b) {
-			if n, err := strconv.ParseUint(string(b[i+1:i+4]), 8, 8); err == nil {
-				out = append(out, byte(n))
-				i += 3
-				continue
-			}
-		}
-		out = append(out, b[i])
-	}
-	return string(out)
+	return len(mounts) > 0, nil
 }
 
 // unmount detaches a mount and all mounts below it. Files that are open there remain usable, and the

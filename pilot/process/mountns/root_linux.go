@@ -1,7 +1,6 @@
 package mountns
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -405,17 +405,20 @@ func makeTreeReadOnly(path string) error {
 		return nil
 	}
 	// Before Linux 5.12, each mount must be changed by itself.
-	table, err := os.ReadFile("../mountinfo")
+	table, err := os.Open("../mountinfo")
+	if err != nil {
+		return err
+	}
+	defer table.Close()
+	mounts, err := mountinfo.GetMountsFromReader(table, nil)
 	if err != nil {
 		return err
 	}
 	if err := remountReadOnly(path); err != nil {
 		return err
 	}
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range bytes.Lines(table) {
-		const mountPointField = 4
-		point := unescape.Replace(strings.Split(string(line), " ")[mountPointField])
+	for _, m := range mounts {
+		point := m.Mountpoint
 		if !strings.HasPrefix(point, path+"/") {
 			continue
 		}
