@@ -65,7 +65,7 @@ const anywhere = "gat/backoff gat/bytesize gat/filelock gat/hint gat/lazyregexp 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `
 	overlay/wire overlay/gossip overlay/vivaldi overlay/routing overlay/liveness overlay/flood overlay/member
-	overlay/sim overlay/sim/vivaldisim staging/swarm/picker pilot/core/... pilot/hub/grow pilot/compat/getopt
+	overlay/sim overlay/sim/vivaldisim staging/swarm/picker pilot/core/... pilot/isolation pilot/hub/grow pilot/compat/getopt
 	launcher/provision/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/tasks`
 
 // removers lists the packages that may call RemoveAll. It would also empty a file system that a

@@ -13,7 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
+	"github.com/zorilla-grid/zorilla/pilot/host/quota"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
@@ -58,8 +60,14 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		RequireSandbox: n.boot.Sandbox || n.permit.Sandbox,
-		Guest:          n.boot.Guest,
+		Sandbox: n.boot.Sandbox,
+	}
+	if g := n.boot.Guest; g != nil {
+		limits := quota.LimitsOf(offer)
+		cfg.Policy = isolation.GuestPolicy(g.Trust, isolation.Limits{Memory: limits[quota.Memory], Threads: limits[quota.Threads], Idle: g.WhenIdle})
+	}
+	if n.permit.Sandbox {
+		cfg.Policy = cfg.Policy.With(isolation.AdministratorPolicy())
 	}
 	if n.owner != nil {
 		cfg.Observer = n.owner

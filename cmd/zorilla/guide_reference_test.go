@@ -32,6 +32,7 @@ func TestGuideReference(t *testing.T) {
 	for path, generated := range map[string]string{
 		"docs/commands.md":   commandReference("zorilla", newApp(os.Stdout, os.Stderr).Commands),
 		"docs/sites-file.md": keyReference(),
+		"docs/isolation.md":  isolationReference(),
 		"docs/events.md":     eventReference(t),
 	} {
 		page, err := os.ReadFile(path)

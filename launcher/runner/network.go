@@ -31,7 +31,7 @@ func network(job *workload.Job, list []*sites.Site) wire.Network {
 	switch {
 	case job.Sweep != nil || job.Workers < 2 || job.Channel != "":
 		return ""
-	case maySandbox(job, list) && !job.AllowNetwork, isMachine(job):
+	case refusalAtSites(job, list, wire.NetworkHost) != nil:
 		return wire.NetworkJob
 	case len(list) == 1 && !job.Guests:
 		return cmp.Or(job.Network, wire.NetworkHost)

@@ -12,18 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 )
 
 // maySandbox reports whether some worker of the job runs in a sandbox, as far as the launcher knows. A host's policy
 // may require one too.
 func maySandbox(job *workload.Job, list []*sites.Site) bool {
 	return job.Sandbox || slices.ContainsFunc(list, func(s *sites.Site) bool { return s.Sandbox && job.AllowsSite(s.Name) })
-}
-
-// isMachine reports whether the job's workers run in virtual machines.
-func isMachine(job *workload.Job) bool {
-	image := job.Packages.Image()
-	return image != nil && image.Image == wire.ImageMachine
 }
 
 // checkIsolation refuses settings of a sandbox or an image that are invalid or contradict each other.
@@ -36,23 +31,40 @@ func checkIsolation(job *workload.Job, list []*sites.Site) error {
 			return hint.Errorf(fmt.Errorf("--bind %s: %w", text, err), "to send a file from this machine, use --input")
 		}
 	}
+	if err := refusalAtSites(job, list, job.Network); err != nil {
+		return err
+	}
+
 	sandboxed := maySandbox(job, list)
-	hasImage := len(job.Packages) > 0 && job.Packages[0].Image != ""
+	hasImage := job.Packages.Image() != nil
 	switch {
-	case isMachine(job) && job.Network == wire.NetworkHost:
-		return hint.Errorf(errors.New("virtual machines cannot use --network host"), "remove it; the workers reach each other as worker-0, worker-1 and so on")
-	case isMachine(job) && job.GPUs > 0:
-		return hint.Errorf(errors.New("a virtual machine cannot use the host's GPUs"), "remove --gpus, or use a container image")
-	case isMachine(job) && len(job.Binds) > 0:
-		return hint.Errorf(errors.New("a virtual machine cannot mount the host's files with --bind"), "copy them into the guest with --input SITE:/PATH")
-	case isMachine(job) && job.Script != nil && len(job.Script.Binds) > 0:
-		return hint.Errorf(errors.New("a virtual machine cannot mount the host's files with --container-mounts"), "remove that directive, and add --input SITE:/PATH")
-	case sandboxed && job.Network == wire.NetworkHost && !job.AllowNetwork:
-		return hint.Errorf(errors.New("sandboxed workers cannot use --network host"), "remove it, or add --allow-network")
+	case !sandboxed && job.AllowShell:
+		return hint.Errorf(errors.New("--allow-shell applies only to a sandbox"), "remove it, or add --sandbox")
 	case !sandboxed && job.AllowNetwork:
 		return hint.Errorf(errors.New("--allow-network applies only to a sandbox"), "add --sandbox")
 	case !sandboxed && !hasImage && len(job.Binds) > 0:
 		return hint.Errorf(errors.New("--bind applies only to a sandbox or an image"), "add --sandbox or --image")
+	}
+	return nil
+}
+
+// isolationAt returns the job as a pilot of a site sees it, if its workers use the network n.
+func isolationAt(job *workload.Job, site *sites.Site, n wire.Network) isolation.Job {
+	at := job.Isolation(site.Name)
+	at.Sandbox = at.Sandbox || site.Sandbox
+	at.Network = n
+	return at
+}
+
+// refusalAtSites returns an error if, with the network n, one of the job's sites would refuse it even on the best host.
+func refusalAtSites(job *workload.Job, list []*sites.Site, n wire.Network) error {
+	for _, site := range list {
+		if !job.AllowsSite(site.Name) {
+			continue
+		}
+		if _, err := isolation.Decide(isolationAt(job, site, n), isolation.HostWith(wire.SandboxFull), isolation.Policy{}); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -65,11 +77,19 @@ func (j *jobRun) reportSandbox(e core.PilotSandboxed) {
 	j.events.Emit(record.Sandboxed{Site: e.Peer.Site, Host: e.Peer.Name, Level: e.Sandbox.Level, Gaps: e.Sandbox.Gaps})
 }
 
-// planSandboxes returns a note for each site at which the job's workers run in a sandbox.
+// planSandboxes returns notes for each site at which the job's workers run in a sandbox, or are expected to be refused.
 func planSandboxes(job *workload.Job, list []*sites.Site) (notes []string) {
 	for _, site := range list {
-		if job.AllowsSite(site.Name) && (job.Sandbox || site.Sandbox) {
-			notes = append(notes, fmt.Sprintf("sandbox at %s: %s", site.Name, provision.DescribeSandbox(site)))
+		at := isolationAt(job, site, network(job, list))
+		policy := provision.KnownPolicy(site)
+		if !job.AllowsSite(site.Name) || !at.Sandbox && policy.Sandbox == isolation.SandboxOptional {
+			continue
+		}
+
+		level, text := provision.ExpectedSandbox(site)
+		notes = append(notes, fmt.Sprintf("sandbox at %s: %s", site.Name, text))
+		if _, err := isolation.Decide(at, isolation.HostWith(level), policy); err != nil {
+			notes = append(notes, fmt.Sprintf("warning: site %s is expected to refuse the job: %v", site.Name, err))
 		}
 	}
 	return notes

@@ -112,6 +112,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Java:          uint32(j.app.Java),
 		Packages:      want.Packages.Wire(),
 		SearchPaths:   want.SearchPaths,
+		Software:      want.Software,
 		Root:          set.Root(),
 		Times:         set.Name().Times,
 		Size:          set.Size(),

@@ -99,8 +99,9 @@ func (o *finder) layersOf(sources ...source.Source) (list List, err error) {
 				return nil, err
 			}
 		}
+		mayUse := here != nil && mayUseInPlace(o.Query, s, here)
 		inPlace := func(site Site) bool {
-			return site.Local && here != nil && !here.Untrusted && len(o.addedTo(s, site)) == 0
+			return site.Local && mayUse && len(o.addedTo(s, site)) == 0
 		}
 		key := func(site Site) string { return fmt.Sprintf("%v %q", inPlace(site), o.addedTo(s, site)) }
 		layers, err := o.layersBySite(key, func(site Site) (*Layer, error) {
@@ -120,6 +121,14 @@ func (o *finder) layersOf(sources ...source.Source) (list List, err error) {
 		list = append(list, layers...)
 	}
 	return list, nil
+}
+
+// mayUseInPlace reports whether workers on this machine may use an installation. A sandbox would have to contain its
+// paths, so it gets a copy of any installation that the project has chosen.
+func mayUseInPlace(q *source.Query, s source.Source, in *source.Installation) bool {
+	chosen, ok := s.(source.UserChosen)
+	hasPaths := len(in.Env)+len(in.Links) > 0
+	return !in.Untrusted && (!q.Untrusted.IsSet() || !hasPaths || ok && chosen.IsUsers())
 }
 
 // sentLayer returns the layer that hosts install for a source and the conda packages that are added to it. The

@@ -99,6 +99,7 @@ func (r Runner) newSandbox(c Command, path string) (*sandbox, error) {
 	}
 	s.mount(reads, true)
 	s.mount(append([]string{home, s.cache}, c.Writes...), false)
+	s.spec.HideSockets()
 
 	// A directory that the tool cannot see must not be replaced by another one, because paths are relative to it.
 	if c.Dir != "" {
@@ -116,7 +117,9 @@ func (s *sandbox) exposeSoftware(p *Project, path string) {
 
 	software := enter.Software{Spec: &s.spec, Home: home, IsUntrusted: p.contains}
 	software.AddProgram(path)
-	software.AddPath(os.Getenv("PATH"))
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		software.AddPathEntry(dir)
+	}
 	for _, name := range pathVariables {
 		for _, entry := range filepath.SplitList(os.Getenv(name)) {
 			software.Add(entry)

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -95,8 +96,10 @@ func (r *resolver) resolveBatch() (err error) {
 	usesTool := slices.ContainsFunc(query.Calls, software.CallsProjectTool)
 
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
-	// project, which the worker's copy of the project hides. Packages of --with would also hide it.
-	if !r.target.Remote && !usesTool && !isBelow(submitted.Root, submitted.Environment) && query.Choice == "" && len(query.With) == 0 {
+	// project, which the worker's copy of the project hides. Packages of --with would also hide it. A sandbox
+	// gets a copy of an environment that only the script names.
+	isVisible := !isBelow(submitted.Root, submitted.Environment) && (submitted.Environment == "" || isUsersEnvironment(r, submitted.Environment))
+	if !r.target.Remote && !usesTool && isVisible && query.Choice == "" && len(query.With) == 0 {
 		query.Choice = software.None
 	}
 	for i := range query.Sites {
@@ -120,7 +123,7 @@ func (r *resolver) resolveBatch() (err error) {
 	if err := r.findSearchPaths(); err != nil {
 		return err
 	}
-	return r.checkContainerCalls()
+	return cmp.Or(r.checkContainerCalls(), findSoftware(r))
 }
 
 // batchCalls returns the calls of a job from Zorilla's sbatch. Its script is the first input.

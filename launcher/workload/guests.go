@@ -63,26 +63,6 @@ func (s *Spec) CheckTrust(sandboxed, inPlace bool) (remark string, err error) {
 	return "", nil
 }
 
-// refusedByGuests returns the name of a feature of the job that no guest provides, or "".
-func (j *Job) refusedByGuests() string {
-	image := j.Packages.Image()
-	switch {
-	case len(j.Binds) > 0:
-		return "--bind"
-	case j.Script != nil && len(j.Script.Binds) > 0:
-		return "--container-mounts"
-	case j.AllowNetwork:
-		return "--allow-network"
-	case j.Network == wire.NetworkHost:
-		return "--network host"
-	case j.Once != nil:
-		return "MPI, --once, or job scripts for several hosts"
-	case image != nil && image.Image == wire.ImageMachine:
-		return "virtual machines"
-	}
-	return ""
-}
-
 // decideGuests keeps a job away from guests if they would all refuse it. Otherwise it tells the user about
 // the risks of running the job at guests.
 func (r *resolver) decideGuests() {
@@ -90,9 +70,9 @@ func (r *resolver) decideGuests() {
 	if !j.Guests {
 		return
 	}
-	if feature := j.refusedByGuests(); feature != "" {
+	if refusal := j.refusalOfGuests(); refusal != nil {
 		j.Guests = false
-		j.Warnings = append(j.Warnings, "the job runs only at your own sites, because guests do not allow "+feature)
+		j.Warnings = append(j.Warnings, "the job runs only at your own sites, because guests do not allow "+refusal.Feature.String())
 		return
 	}
 	j.Remarks = append(j.Remarks, "guests can read the job's files, arguments, variables and standard input, and can fake its results")

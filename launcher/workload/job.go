@@ -98,6 +98,8 @@ type Job struct {
 	PackagesFrom software.Options
 	// SearchPaths lists the directories that workers get in the search paths of their interpreters.
 	SearchPaths []wire.SearchDir
+	// Software is [wire.Program.Software].
+	Software []wire.SearchDir
 	// Interpreters is nil if the job's interpreters must not run on this machine.
 	Interpreters *Interpreters
 	// Locale is [wire.Program.Locale].

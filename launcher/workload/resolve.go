@@ -125,9 +125,9 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 	r.decideGuests()
 	if spec.Pool != nil {
 		r.resolvePool()
-		return r.job, nil
+		return r.job, findSoftware(r)
 	}
-	if err := r.checkProgram(); err != nil {
+	if err := cmp.Or(r.checkProgram(), findSoftware(r)); err != nil {
 		return nil, err
 	}
 	r.job.Unsent = unsentVariables(r.job, os.Environ())
@@ -243,7 +243,7 @@ func (j *Job) Restore(spec Spec, target Target) error {
 	r := &resolver{spec: spec, target: target, job: j}
 	r.adoptSessionSize()
 	err := j.adopt(spec, target.Machines)
-	j.Guests = j.Guests && j.refusedByGuests() == ""
+	j.Guests = j.Guests && j.refusalOfGuests() == nil
 	return err
 }
 

@@ -34,6 +34,9 @@ type Program struct {
 	Packages []Layer `cbor:"90,keyasint,omitempty"`
 	// SearchPaths lists the user's own directories in the search paths of interpreters, in their order.
 	SearchPaths []SearchDir `cbor:"91,keyasint,omitempty"`
+	// Software lists the directories that a sandbox shows besides the host's own software. They come from the user's
+	// command line and terminal, and never from the job's files.
+	Software []SearchDir `cbor:"92,keyasint,omitempty"`
 
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
@@ -106,7 +109,7 @@ func (p *Program) Validate() error {
 	if len(p.Argv) == 0 || p.Argv[0] == "" {
 		return invalidf("program has no name")
 	}
-	if total := textSize(p.Argv) + p.textSize() + layersSize(p.Packages) + searchPathsSize(p.SearchPaths); total > MaxProgram {
+	if total := textSize(p.Argv) + p.textSize() + layersSize(p.Packages) + searchPathsSize(p.SearchPaths) + searchPathsSize(p.Software); total > MaxProgram {
 		return invalidf("arguments and options of the program are too large: %d bytes", total)
 	}
 	if p.ArgumentsFile != "" && (!fs.ValidPath(p.ArgumentsFile) || len(p.ArgumentsFile) > MaxPath) {
@@ -149,6 +152,7 @@ func (p *Program) Validate() error {
 		checkSiteInputs(p.SiteInputs),
 		checkLayers(p.Packages),
 		checkSearchPaths(p.SearchPaths),
+		checkSearchPaths(p.Software),
 		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
 		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),

@@ -33,6 +33,8 @@ type WorkerOptions struct {
 	Sandbox bool `cbor:"100,keyasint,omitempty" json:"sandbox,omitempty"`
 	// AllowNetwork lets a sandboxed worker reach all hosts that its own host can reach.
 	AllowNetwork bool `cbor:"101,keyasint,omitempty" json:"allow_network,omitempty"`
+	// AllowShell lets "zorilla shell" run commands in the sandbox of a worker.
+	AllowShell bool `cbor:"104,keyasint,omitempty" json:"allow_shell,omitempty"`
 	// Binds lists paths of the worker's host that are visible in a sandbox or an image, in the form that
 	// [ParseBind] accepts.
 	Binds []string `cbor:"102,keyasint,omitempty" json:"binds,omitempty"`

@@ -46,6 +46,15 @@ func (s Spec) Hides(path string) bool {
 	return slices.ContainsFunc(s.Hidden, func(hidden string) bool { return isBelow(path, hidden) })
 }
 
+// Contains reports whether one of the mounts shows a file of the host. The path must have no symbolic links.
+func (s Spec) Contains(path string) bool {
+	shows := func(b mountns.Bind) bool {
+		masks := func(hidden string) bool { return isBelow(path, hidden) && strings.HasPrefix(hidden, b.Real+"/") }
+		return isBelow(path, b.Real) && !slices.ContainsFunc(s.Hidden, masks)
+	}
+	return slices.ContainsFunc(s.System, shows) || slices.ContainsFunc(s.Mounts, shows)
+}
+
 // Software adds the user's installed software to the System mounts of a sandbox. Without that, a program would
 // silently get another program or library of the same name. The paths must come from the user.
 type Software struct {
@@ -56,12 +65,10 @@ type Software struct {
 	IsUntrusted func(path string) bool
 }
 
-// AddPath adds the installations in a value of the variable PATH.
-func (s Software) AddPath(list string) {
-	for _, dir := range filepath.SplitList(list) {
-		s.addInstallation(dir)
-		s.AddProgram(filepath.Join(dir, "python3")) // in a virtual environment, it is a link to another installation
-	}
+// AddPathEntry adds the installation of one directory of the variable PATH.
+func (s Software) AddPathEntry(dir string) {
+	s.addInstallation(dir)
+	s.AddProgram(filepath.Join(dir, "python3")) // in a virtual environment, it is a link to another installation
 }
 
 // maxLinks limits the symbolic links in the resolution of one path, as in Linux.

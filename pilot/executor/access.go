@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -113,23 +112,17 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 // dial connects to a port of the running worker.
 func (t *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
 	l, rank := t.gate.launch, t.start.Key.Rank
-	if l.machine != nil {
-		return l.machine.Dial(ctx, port)
-	}
-	if t.x.Guest != nil && l.network == nil {
-		return nil, fmt.Errorf("worker %d runs at a guest, and has no network that can be reached", rank)
-	}
-	if l.hasEmptyNetwork() {
-		return nil, hint.Errorf(fmt.Errorf("the sandbox of worker %d has no network that can be reached", rank), "run the job with --allow-network")
-	}
-	conn, err := l.network.Dial(ctx, port)
-	if err != nil && l.network == nil && l.peers != nil {
-		// The worker may listen only on the address that the other workers use.
+	conn, err := l.driver.dial(ctx, &l.enclosure, port)
+	switch {
+	case err == nil:
+		return conn, nil
+	case !errors.Is(err, errNotListening):
+		return nil, fmt.Errorf("cannot reach worker %d: %w", rank, err)
+	case l.network == nil && l.peers != nil: // the worker may listen only on the address that the other workers use
 		address := net.JoinHostPort(l.peers.table.Address(int(rank)), strconv.Itoa(int(port)))
-		conn, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+		if conn, err := new(net.Dialer).DialContext(ctx, "tcp", address); err == nil {
+			return conn, nil
+		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("worker %d does not listen on port %d", rank, port)
-	}
-	return conn, nil
+	return nil, fmt.Errorf("worker %d does not listen on port %d", rank, port)
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -24,7 +23,6 @@ type attempt struct {
 	log        *slog.Logger
 	tasks      *tasks // the job's queue of tasks; nil unless the job is a sweep
 	siteInputs []*siteInput
-	installer  *launch // the launch whose sandbox or container also confines the installation of packages; may be nil
 
 	ctx    context.Context // ends when the attempt is discarded
 	cancel context.CancelFunc
@@ -63,15 +61,12 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 func (t *attempt) newLaunch() *launch {
 	key := t.start.Key
 	l := &launch{
-		kind:    kindWorker,
-		x:       t.x,
-		attempt: t,
-		program: t.start.Program,
+		enclosure: enclosure{x: t.x, attempt: t, kind: kindWorker}, // has no driver until planIsolation has run
+		program:   t.start.Program,
 		spec: process.Spec{
 			Slot: t.start.Slots[0],
 			ID:   fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt),
 		},
-		entry: enter.Spec{Shielded: t.x.Shielded},
 	}
 	if t.tasks != nil {
 		l.kind = kindSweep
@@ -132,7 +127,7 @@ func (t *attempt) startFailure(err error) wire.Result {
 // core.
 func (t *attempt) started(l *launch, pid int) {
 	t.gate.open(l)
-	sandbox := l.sandbox
+	sandbox := l.plan.Sandbox
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid, sandbox) })
 }
 

@@ -54,13 +54,11 @@ func (l *launch) openChannel(ctx context.Context) (*os.File, error) {
 	return theirs, nil
 }
 
-// channelPair returns the two ends of a channel on this host. A guest creates them in the worker's own network.
+// channelPair returns the two ends of a channel on this host. It creates them in the worker's network namespace, if
+// the worker has one.
 func (l *launch) channelPair() (access.ChannelConn, *os.File, error) {
-	if l.x.Guest == nil || !l.entry.HasRoot() {
-		return access.ChannelPair()
+	if l.network != nil && l.plan.Network.Namespaces {
+		return l.network.SocketPair()
 	}
-	if l.network == nil {
-		return nil, nil, unfit(refusedHostNetwork)
-	}
-	return l.network.SocketPair()
+	return access.ChannelPair()
 }

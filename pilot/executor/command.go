@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -29,7 +30,7 @@ func checkRuntime(_ context.Context, l *launch) (func(), error) {
 }
 
 // buildEnvironment composes the worker's environment. Later sources override earlier ones:
-// defaults, the user's login environment, the job's variables, and zorilla's own.
+// defaults, the user's login environment, the image's variables, the job's variables, and zorilla's own.
 func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	p, host := l.program, l.x.Environment
 	login, err := l.baseEnvironment(ctx)
@@ -40,14 +41,12 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	if p.Script != nil {
 		login = batchjob.Base(login, p.Script, host.fromTerminal)
 	}
-	if p.Script == nil { // the directives of a script can set variables too
-		l.exposeSoftware(p.Env)
-	}
 	env := mergeEnv(
 		l.torchVariables(slices.Concat(login, p.Env)),
 		login,
-		tempVariables(l.tempDir, host.desktop && !l.isolated()),
-		l.homeVariable(l.tempDir),
+		tempVariables(l.tempDir, host.desktop && !l.plan.Root.IsIsolated()),
+		l.system.env,
+		l.home.variables(),
 		p.Env,
 		l.workerVariables(),
 		l.peers.variables(),
@@ -57,32 +56,25 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-// baseEnvironment returns the login environment of the user, reduced and extended for a sandbox or an image.
-func (l *launch) baseEnvironment(ctx context.Context) ([]string, error) {
-	env, err := l.x.Environment.get(ctx)
+// baseEnvironment returns the user's login environment, as far as the processes may have it. In an image they get the
+// image's variables instead.
+func (e *enclosure) baseEnvironment(ctx context.Context) ([]string, error) {
+	env, err := e.x.Environment.get(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	if locale := l.x.Environment.localeFor(ctx, l.program.Locale, l.imageKind() != ""); locale != "" {
+	switch {
+	case e.plan.Root.IsImage(): // a scheduler may have withheld the host's GPUs
+		env = slices.DeleteFunc(env, func(kv string) bool { return !selectsGPUs(kv) })
+	case e.plan.Sandbox.Level != "":
+		env = e.forSandbox(env)
+	}
+
+	if locale := e.x.Environment.localeFor(ctx, e.attempt.start.Program.Locale, e.plan.Root.IsImage()); locale != "" {
 		env = mergeEnv(env, []string{"LANG=" + locale})
 	}
-	if l.entry.Sandbox != "" {
-		env = l.forSandbox(env)
-	}
-	if l.imageKind() != "" {
-		env = slices.Concat(forImage(env), l.imageEnv)
-	}
-	return env, nil
-}
-
-// homeVariable returns the variable that makes dir the home directory, if the worker cannot use the user's. A virtual
-// machine has its own.
-func (l *launch) homeVariable(dir string) []string {
-	if !l.isolated() || l.imageKind() == wire.ImageMachine {
-		return nil
-	}
-	return []string{"HOME=" + dir}
+	return append(env, e.system.env...), nil
 }
 
 // mergeEnv concatenates environments. If a variable occurs twice, only its last value remains.
@@ -145,15 +137,15 @@ func setCommand(ctx context.Context, l *launch) error {
 	if err != nil {
 		return err
 	}
-	if kind == runtimes.Command && l.image == nil {
+	if kind == runtimes.Command && !l.plan.Root.IsImage() {
 		name := command.Argv[0]
-		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.mayInspect)
+		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.canRun)
 		if err != nil {
 			return unfit(missingProgram{err, name})
 		}
 	}
-	if l.isOnHostPath(command.Argv[0]) || kind != runtimes.Command {
-		l.exposeProgram(command.Argv[0])
+	if kind == runtimes.JVM { // the pilot has found this Java among the host's installations
+		l.software().AddProgram(command.Argv[0])
 	}
 	l.spec.Argv = command.Argv
 	l.spec.Env = append(l.spec.Env, command.Env...)
@@ -163,32 +155,26 @@ func setCommand(ctx context.Context, l *launch) error {
 	l.spec.Memory = p.Memory
 	l.spec.LowPriority = l.attempt.start.LowPriority
 	l.entry.LowPriority = l.attempt.start.LowPriority
-	return l.checkEntry(ctx)
+	return findProgram(ctx, l)
 }
 
-// checkEntry enters a sandbox or container once, and looks for the program there. A mount that fails or a missing
+// findProgram enters the worker's enclosure once, and looks for the program there. A mount that fails or a missing
 // program would otherwise look like a failure of each task.
-func (l *launch) checkEntry(ctx context.Context) error {
-	if l.machine != nil {
-		return l.machine.findProgram(ctx, l)
-	}
-	if l.engine != nil {
-		return l.engine.findProgram(ctx, l)
-	}
-	if !l.entry.Isolated() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
+func findProgram(ctx context.Context, l *launch) error {
 	name := l.spec.Argv[0]
-	_, err := l.entry.Locate(ctx, l.startDir(), l.spec.Env, name)
+	found, err := l.driver.lookPath(ctx, &l.enclosure, l.spec, l.startDir())
+
 	switch {
-	case err == nil || ctx.Err() != nil:
-		return err
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err == nil:
+		l.spec.Argv[0] = found
+		return nil
 	case !errors.Is(err, exec.ErrNotFound):
-		return unfit(fmt.Errorf("cannot isolate the worker: %w", err))
-	case l.image != nil:
-		return notInImage(name, err)
+		return unfit(err)
+	case l.plan.Root.IsImage():
+		err = fmt.Errorf("the image has no program %s: %w", name, err)
+		return unfit(hint.Errorf(err, "give the program's path in the image, or add it with --with PACKAGE"))
 	}
 	return nil // the start reports a file that is not executable
 }
@@ -215,14 +201,14 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	if err != nil {
 		return kind, runtimes.Launch{}, err
 	}
-	if argv, err = l.image.withEntryPoint(argv); err != nil {
+	if argv, err = l.system.image.withEntryPoint(argv); err != nil {
 		return kind, runtimes.Launch{}, err
 	}
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {
 		return kind, runtimes.Launch{Argv: argv}, nil
 	}
 	app := runtimes.App{Kind: kind, Path: argv[0], Java: int(p.Java)}
-	command, err := l.attempt.runtimeFinder().Prepare(ctx, app, runtimes.Options{
+	command, err := l.runtimeFinder().Prepare(ctx, app, runtimes.Options{
 		Dir:     l.dir.Path(),
 		Temp:    l.tempDir,
 		App:     argv[0],
@@ -232,8 +218,8 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 		Env:     slices.Concat(l.spec.Common, l.spec.Env),
 		JVMOpts: p.JVM,
 
-		JavaPath: l.attempt.trustedJavaPath(packagesVariable(l.layers, "PATH")),
-		InImage:  l.image != nil,
+		JavaPath: l.trustedJavaPath(packagesVariable(l.layers, "PATH")),
+		InImage:  l.plan.Root.IsImage(),
 	})
 	return kind, command, err
 }

@@ -7,6 +7,10 @@
 //
 // Workers, the tasks of a sweep and the command servers behind "zorilla shell" all start through
 // one pipeline, which pipeline.go lists. Each stage prepares one aspect of a launch and returns a
-// function that undoes it. To add a feature to workers, add a stage. Whatever a process has to
-// apply to itself, such as a namespace or a filter, goes into the launch's [enter.Spec].
+// function that undoes it. To add a feature to workers, add a stage.
+//
+// An early stage gets the worker's [isolation.Plan], and creates the enclosure in which all its
+// processes start. A driver starts them on the host, in a container engine or in a virtual machine.
+// The other stages do not know which driver that is. They ask the plan what the worker's root
+// directory can do, and pass the paths that the worker needs to the enclosure.
 package executor

@@ -11,36 +11,28 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/engine"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// A hostEngine runs a worker's processes with the host's container engine.
-type hostEngine struct {
-	*engine.Engine
+// An engineDriver starts each process in a new container of the host's container engine.
+type engineDriver struct {
+	hostPorts
+	engine    *engine.Engine
 	resources engine.Resources
-	inside    enter.Spec // applied in the container
 }
 
-// command returns the command line of the process on the host that represents argv; see [engine.Engine.Command].
-func (e *hostEngine) command(argv []string, mounts []mountns.Bind) []string {
-	if !e.inside.Empty() {
-		argv = e.inside.Command(argv)
-		argv[0] = e.Program // a container cannot follow the pilot's link in /proc
-	}
-	return e.Command(argv, mounts, e.resources)
-}
-
-// useHostEngine runs the image with a container engine of the host. The error noNamespaces is the reason why this
-// pilot cannot do that itself.
-func useHostEngine(ctx context.Context, l *launch, noNamespaces error) error {
-	e, err := l.x.engines.get(ctx, l.image.dir, func() (*engine.Engine, error) { return l.openEngine(ctx) })
+// openEngine runs the worker's image with a container engine of the host.
+func openEngine(ctx context.Context, l *launch) error {
+	e, err := l.x.engines.get(ctx, l.system.image.dir, func() (*engine.Engine, error) { return findEngine(ctx, &l.enclosure) })
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil:
-		return unfit(fmt.Errorf("cannot run the image with user namespaces (%w), or with a container engine: %w", noNamespaces, err))
+		return unfit(fmt.Errorf("cannot run the image with user namespaces (%w), or with a container engine: %w", l.x.namespaces(), err))
 	}
-	l.engine = &hostEngine{Engine: e, resources: engine.Resources{Memory: l.program.Memory, GPUs: len(l.gpus) > 0}}
+	l.driver = engineDriver{engine: e, resources: engine.Resources{Memory: l.program.Memory, GPUs: len(l.gpus) > 0}}
+	l.system.writable = e.Layer != engine.LayerNone
+
 	text := fmt.Sprintf("this host forbids containers in user namespaces, so the image runs with its %s, which starts each task more slowly", e.Name)
 	switch e.Layer {
 	case engine.LayerMemory:
@@ -49,61 +41,77 @@ func useHostEngine(ctx context.Context, l *launch, noNamespaces error) error {
 		text = hint.Add(text+" and has no writable layer", "write only to the working directory and to /tmp")
 	}
 	l.warn(text)
-	return nil
+	return prepareContainer(ctx, l)
 }
 
-// openEngine returns the first container engine of the host that can run the job's image.
-func (l *launch) openEngine(ctx context.Context) (*engine.Engine, error) {
-	login, err := l.x.Environment.get(ctx)
+// findEngine returns the first container engine of the host that can run the job's image.
+func findEngine(ctx context.Context, e *enclosure) (*engine.Engine, error) {
+	login, err := e.x.Environment.get(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if !engine.Installed(login) {
-		return nil, hint.Errorf(engine.ErrNotInstalled, "%s", l.x.apptainerHint(ctx, login, "ask its administrator to allow user namespaces"))
+		return nil, hint.Errorf(engine.ErrNotInstalled, "%s", e.x.apptainerHint(ctx, login, "ask its administrator to allow user namespaces"))
 	}
-	program, err := l.staticPilot()
+	program, err := e.staticPilot()
 	if err != nil {
 		return nil, err
 	}
-	e, err := engine.Open(ctx, engine.Config{
-		Root:     realPath(l.image.dir),
-		Dir:      l.x.Dir.Own("engine-" + rand.Text()[:8]),
+	found, err := engine.Open(ctx, engine.Config{
+		Root:     realPath(e.system.image.dir),
+		Dir:      e.x.Dir.Own("engine-" + rand.Text()[:8]),
 		Program:  realPath(program),
-		Shielded: l.x.Shielded,
+		Shielded: e.x.Shielded,
 	}, login)
 	if err != nil {
-		return nil, hint.Errorf(err, "to put another engine on the PATH, add --set '%s.setup=module load NAME'", l.x.Site)
+		return nil, hint.Errorf(err, "to put another engine on the PATH, add --set '%s.setup=module load NAME'", e.x.Site)
 	}
-	return e, nil
+	return found, nil
 }
 
-// filterInsideEngine moves the filter of the job's network into the container of the host's engine. A process with
-// that filter cannot use setuid programs, which Apptainer and Podman may need.
-func filterInsideEngine(_ context.Context, l *launch) (func(), error) {
-	if l.engine != nil {
-		l.engine.inside = enter.Spec{NetworkFilter: l.entry.NetworkFilter, Shielded: l.entry.Shielded}
-		l.entry.NetworkFilter = ""
+func (d engineDriver) start(ctx context.Context, e *enclosure, spec process.Spec) (*process.Process, error) {
+	// The filter of the job's network is installed in the container. A process with that filter cannot use setuid
+	// programs, which Apptainer and Podman may need.
+	outside := e.entry
+	outside.NetworkFilter = ""
+	if inside := (enter.Spec{NetworkFilter: e.entry.NetworkFilter, Shielded: e.entry.Shielded}); !inside.Empty() {
+		spec.Argv = inside.Command(spec.Argv)
+		spec.Argv[0] = d.engine.Program // a container cannot follow the pilot's link in /proc
 	}
-	return nil, nil
+
+	spec.Argv = d.engine.Command(spec.Argv, e.entry.Mounts, d.resources)
+	spec.Program = ""
+	outside.Apply(&spec)
+	return e.x.supervisor.Start(ctx, spec)
 }
 
-// findProgram starts a container with the mounts and the network of l, and looks for the program there.
-func (e *hostEngine) findProgram(ctx context.Context, l *launch) error {
-	name := l.spec.Argv[0]
-	path, err := l.runHook(ctx, e.FindCommand(name), l.spec.Env)
+func (d engineDriver) wait(_ *enclosure, p *process.Process) process.Exit {
+	exit := p.Exit()
+	if d.engine.HasDaemon() { // the figures are those of the engine's client
+		exit.CPU, exit.Memory = 0, 0
+	}
+	return exit
+}
+
+// lookPath starts a container with the mounts and the network of e, and looks for the program there.
+func (d engineDriver) lookPath(ctx context.Context, e *enclosure, spec process.Spec, _ string) (string, error) {
+	name := spec.Argv[0]
+	spec.Argv = d.engine.FindCommand(name)
+	path, err := e.output(ctx, spec)
+
 	switch {
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case err != nil && l.network != nil:
-		err = fmt.Errorf("cannot start a container of %s in the job's network: %w", e.Name, err)
-		return unfit(hint.Errorf(err, "if the hosts can reach each other, add --network host"))
+	case err != nil && e.network != nil:
+		err = fmt.Errorf("cannot start a container of %s in the job's network: %w", d.engine.Name, err)
+		return "", hint.Errorf(err, "if the hosts can reach each other, add --network host")
 	case err != nil:
-		return unfit(fmt.Errorf("cannot start a container of %s: %w", e.Name, err))
+		return "", fmt.Errorf("cannot start a container of %s: %w", d.engine.Name, err)
 	case path == "":
-		return notInImage(name, exec.ErrNotFound)
+		return "", exec.ErrNotFound
 	}
-	return nil
+	return name, nil
 }
+
+func (engineDriver) failure() error { return nil }
 
 // An engineCache holds the host's container engine for each image until the executor closes, because Docker must
 // import an image first. The zero value is an empty cache.

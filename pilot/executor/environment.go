@@ -170,10 +170,10 @@ func (s *Environment) getenv(name string) string {
 func (s *Environment) localeFor(ctx context.Context, user string, inImage bool) string {
 	host := valueOf(s.env, "LANG")
 	switch {
+	case user != "" && inImage: // few images have another locale
+		return loginenv.PlainUTF8
 	case user == "" || valueOf(s.fromSetup, "LANG") != "":
 		return ""
-	case inImage: // few images have another locale
-		return loginenv.PlainUTF8
 	case s.desktop && (host == user || runtime.GOOS == "windows"):
 		return ""
 	}
@@ -201,4 +201,16 @@ func environ() []string {
 			return strings.HasPrefix(kv, own)
 		})
 	})
+}
+
+// guestEnvironment returns the base environment of a guest's workers. It has none of the owner's variables, except
+// those that [Executor.secrets] needs. A sandboxed worker does not get them.
+func guestEnvironment() []string {
+	env := []string{defaultPath, "LANG=C.UTF-8", "USER=guest", "LOGNAME=guest", "SHELL=/bin/sh"}
+	for _, name := range []string{"HOME", "XDG_STATE_HOME"} {
+		if value := os.Getenv(name); value != "" {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -50,10 +50,11 @@ type Config struct {
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
 	Log         *slog.Logger
 
-	// RequireSandbox confines the workers of all jobs, as the site's key or the host's policy requires.
-	RequireSandbox bool
-	// Guest is set if the host is a guest, whose owner does not trust the launcher.
-	Guest *boot.Guest
+	// Sandbox confines the workers of all jobs, as the site's key in the sites file asks.
+	Sandbox bool
+	// Policy holds the rules of the host's owner. If it has limits, the executor also enforces those of Offer; see
+	// [Executor.EnforceLimits].
+	Policy isolation.Policy
 	// Observer, if not nil, is told which programs start.
 	Observer Observer
 
@@ -90,9 +91,10 @@ type Executor struct {
 	shellSlots    chan int                     // the numbers of the free slots for "zorilla shell" sessions
 	programFile   func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
 	sandbox       func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
-	privateFiles  func() []string              // returns the files that a guest hides; calls findPrivateFiles once
+	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
+	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
 	parked        *sessiondir.Results
-	watchdog      *watchdog // nil unless the host is a guest
+	watchdog      *watchdog // nil unless the policy has limits
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
 	// pilot supplied Apptainer.
@@ -126,7 +128,8 @@ func New(cfg Config) (*Executor, error) {
 		return nil, fmt.Errorf("prepare the directory for workers: %w", err)
 	}
 	maxFiles := max(cfg.Offer.Disk, store.DefaultBytes)
-	if cfg.Guest != nil {
+	watchdog := newWatchdog(&cfg)
+	if watchdog != nil {
 		maxFiles = cfg.Offer.Disk
 	}
 	files, err := staging.OpenStore(cfg.Dir.Own("files"), maxFiles)
@@ -155,7 +158,7 @@ func New(cfg Config) (*Executor, error) {
 		features: native.Features,
 		finder:   &runtimes.Finder{Getenv: cfg.Environment.getenv},
 
-		sandboxFinder: &runtimes.Finder{Getenv: cfg.Environment.getenv, NoRun: cfg.Guest != nil, NoRunPreferred: true},
+		sandboxFinder: &runtimes.Finder{Getenv: cfg.Environment.getenv, NoRun: cfg.Policy.Denied&isolation.HostSoftware != 0, NoRunPreferred: true},
 
 		installs: installs{
 			store:   &cfg.Packages,
@@ -172,7 +175,7 @@ func New(cfg Config) (*Executor, error) {
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),
 		siteInputs:   make(map[wire.JobID][]*siteInput),
-		watchdog:     newWatchdog(&cfg),
+		watchdog:     watchdog,
 		diskFree:     disk.Free,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
@@ -182,11 +185,12 @@ func New(cfg Config) (*Executor, error) {
 		x.diskFree = x.watchdog.diskFree
 	}
 	x.sandbox = sync.OnceValues(x.probeSandbox)
+	x.namespaces = sync.OnceValue(x.probeNamespaces)
 	x.programFile = sync.OnceValues(x.copyProgram)
 	x.privateFiles = sync.OnceValue(findPrivateFiles)
-	if cfg.Guest != nil {
+	if cfg.Policy.Denied&isolation.HostDetails != 0 {
 		x.installs.store.Untrusted = true
-		go x.privateFiles() // runs while the guest joins, and only reads
+		go x.privateFiles() // runs while the pilot joins, and only reads
 	}
 	return x, nil
 }

@@ -23,7 +23,8 @@ import (
 
 // A fallback is the state of checking the needs of one layer on this host; see [wire.Needs].
 type fallback struct {
-	*attempt
+	installer
+	view      *enclosure // the files that the worker will see
 	installed *installation
 	wanted    *wire.Layer
 	earlier   []layer  // the layers that are activated before this one
@@ -32,18 +33,18 @@ type fallback struct {
 
 // installFallback installs the items of a fallback layer that this host lacks. If the host lacks nothing, it
 // makes no request. An error excludes the pilot from the job.
-func (t *attempt) installFallback(ctx context.Context, i *installation, wanted *wire.Layer, earlier []layer) (layer, error) {
+func (t installer) installFallback(ctx context.Context, i *installation, wanted *wire.Layer, earlier []layer) (layer, error) {
 	login, err := t.x.Environment.get(ctx)
 	if err != nil {
 		return layer{}, err
 	}
 	login = withoutShadowingLibraries(t.x.Environment, login, t.workDir.Path(), earlier)
-	f := &fallback{attempt: t, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, t.start.Program.Env)}
+	view := *t.in // the installers must not get the mounts that are added for the checks
+	f := &fallback{installer: t, view: &view, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, t.start.Program.Env)}
+	view.expose(t.workDir.Path(), readOnly)
 	for _, l := range earlier {
 		f.env = install.Environ(f.env, l.env)
-		if t.installer != nil { // the pilot inspects only the files that the worker can see
-			t.installer.exposeLayer(l)
-		}
+		view.expose(l.dir, readOnly) // the pilot inspects only the files that the worker can see
 	}
 	supply := f.supplyLibraries
 	switch {
@@ -90,7 +91,7 @@ func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
 	if isJar {
 		preferred = packagesVariable(f.earlier, "PATH")
 	}
-	java, err := f.runtimeFinder().Java(ctx, release, f.trustedJavaPath(preferred))
+	java, err := f.view.runtimeFinder().Java(ctx, release, f.view.trustedJavaPath(preferred))
 	if errors.Is(err, runtimes.ErrNoJava) {
 		return f.requestJava(ctx, release, err)
 	}
@@ -142,9 +143,7 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	}
 	libraryPath := valueOf(f.env, "LD_LIBRARY_PATH")
 	host := native.ThisHost(native.NewLoader(filepath.Join(root, filepath.FromSlash(p.Dir)), libraryPath))
-	if f.installer != nil {
-		host.Visible = f.installer.mayInspect
-	}
+	host.Visible = f.view.mayInspect
 	host.WorkDir = root
 	host.Features = f.x.features
 	if prefix := packagesVariable(f.earlier, "CONDA_PREFIX"); prefix != "" {

@@ -41,7 +41,7 @@ func TestJavaFallback(t *testing.T) {
 		job := wire.JobID{7}
 		a, ctx := newAttempt(t.Context(), p.x, core.Start{Key: wire.Key{Job: job, Attempt: uint32(i)}, Slots: []int{0}, Program: program, Primary: wire.NodeID{1}})
 		a.workDir = work
-		layers, err := a.packages(ctx)
+		layers, err := plainInstaller(t, a).packages(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,8 +66,8 @@ func TestIllegalInstruction(t *testing.T) {
 		"another signal":    {wire.Exit{Signal: 11}, []string{"avx2"}, false},
 	} {
 		l := &launch{
-			x:       &Executor{features: func() []string { return c.has }},
-			program: &wire.Program{Packages: []wire.Layer{{Needs: &wire.Needs{Features: []string{"avx2", "avx512f"}}}}},
+			enclosure: enclosure{x: &Executor{features: func() []string { return c.has }}},
+			program:   &wire.Program{Packages: []wire.Layer{{Needs: &wire.Needs{Features: []string{"avx2", "avx512f"}}}}},
 		}
 		if _, err := explainFailure(t.Context(), l); err != nil {
 			t.Fatal(err)

@@ -29,7 +29,7 @@ func reserveGPUs(_ context.Context, l *launch) (func(), error) {
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
 func exposeGPUs(_ context.Context, l *launch) (func(), error) {
 	l.spec.Env = l.x.gpus.environ(l.spec.Env, l.gpus)
-	if l.x.Guest != nil && l.entry.Sandbox != "" && len(l.gpus) > 0 { // CUDA numbers only the devices that it can open
+	if l.plan.Mounts.Anonymous && len(l.gpus) > 0 { // CUDA numbers only the devices that it can open
 		numbers := make([]string, len(l.gpus))
 		for i := range numbers {
 			numbers[i] = strconv.Itoa(i)
@@ -115,14 +115,7 @@ func (p *gpuAllocator) environ(env []string, devices []int) []string {
 	if len(p.all) == 0 {
 		return env
 	}
-	env = slices.DeleteFunc(env, func(kv string) bool {
-		name, _, _ := strings.Cut(kv, "=")
-		switch name {
-		case "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL":
-			return true
-		}
-		return false
-	})
+	env = slices.DeleteFunc(env, selectsGPUs)
 	var cuda, rocr []string
 	for _, i := range devices {
 		cuda, rocr = append(cuda, p.all[i].CUDA), append(rocr, p.all[i].ROCR)
@@ -131,4 +124,10 @@ func (p *gpuAllocator) environ(env []string, devices []int) []string {
 		return strings.Join(slices.DeleteFunc(ids, func(id string) bool { return id == "" }), ",")
 	}
 	return append(env, "CUDA_VISIBLE_DEVICES="+join(cuda), "ROCR_VISIBLE_DEVICES="+join(rocr))
+}
+
+// selectsGPUs reports whether a variable, given as K=V, restricts a program to some of the host's GPUs.
+func selectsGPUs(kv string) bool {
+	name, _, _ := strings.Cut(kv, "=")
+	return slices.Contains([]string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL"}, name)
 }

@@ -31,7 +31,7 @@ type hostPaths struct {
 
 // expandArgs replaces the placeholders for paths in the arguments of l's process.
 func expandArgs(l *launch, argv []string) []string {
-	l.hostPaths = hostPaths{workDir: l.dir.Path(), isolated: l.isolated()}
+	l.hostPaths = hostPaths{workDir: l.dir.Path(), isolated: l.plan.Root.IsIsolated()}
 	base := func(p wire.HostPath) string {
 		l.hostPaths.home = cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME"))
 		return l.hostPaths.base(p)

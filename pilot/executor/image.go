@@ -2,6 +2,10 @@ package executor
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -12,50 +16,52 @@ import (
 
 // A jobImage is the image of a job, installed on this host.
 type jobImage struct {
-	kind wire.ImageKind
-	dir  string // the root file system of a container, or the directory with the files of a virtual machine
+	dir string // the root file system of a container, or the directory with the files of a virtual machine
 
 	// The settings of a container, as in the OCI image specification.
 	env        []string
 	entrypoint []string
 	cmd        []string
+	user       string
 	// envScripts are the paths in the container of shell scripts that set further variables, in their order.
 	envScripts []string
 }
 
-// installImage sets l.image if the job has an image. The job's first worker installs the image, while the others
+// installImage adds the job's image, if it has one, to the worker's enclosure. The job's first worker installs the image, while the others
 // wait. The image remains until the job is dropped.
 func installImage(ctx context.Context, l *launch) (func(), error) {
-	t, layers := l.attempt, l.program.Packages
-	if l.imageKind() == "" {
+	if !l.plan.Root.IsImage() {
 		return nil, nil
 	}
+	host, err := l.forHostPrograms(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	t, layers := newInstaller(host), l.program.Packages
 	i := t.x.installs.of(t.start.Key.Job)
 	unlock, err := i.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	if l.x.Guest != nil {
-		t.installer = l.newUnpacker()
-	}
 	if i.image == nil {
 		err = t.installOnce(ctx, i, "install the image", func() error { return t.unpackImage(ctx, i, &layers[0]) })
 	}
-	l.image = i.image
+	l.system.image = i.image
 	return nil, err
 }
 
 // unpackImage installs the layer that holds the job's image, and records it in i.
-func (t *attempt) unpackImage(ctx context.Context, i *installation, wanted *wire.Layer) error {
+func (t installer) unpackImage(ctx context.Context, i *installation, wanted *wire.Layer) error {
 	report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
 	place, err := t.install(ctx, &report, nil)
 	if err != nil {
 		return err
 	}
 	i.places = append(i.places, place)
-	img := &jobImage{kind: wanted.Image, dir: place.Tree()}
-	if img.kind == wire.ImageContainer {
+	img := &jobImage{dir: place.Tree()}
+	if wanted.Image == wire.ImageContainer {
 		var config image.Config
 		if img.dir, config, err = image.Installed(place.Tree()); err != nil {
 			return err
@@ -63,6 +69,7 @@ func (t *attempt) unpackImage(ctx context.Context, i *installation, wanted *wire
 		img.env = config.Env
 		img.entrypoint = config.Entrypoint
 		img.cmd = config.Cmd
+		img.user = config.User
 		img.envScripts = config.EnvScripts
 	}
 	i.image = img
@@ -78,4 +85,19 @@ func (t *attempt) imageInput(layer wire.Digest) *siteInput {
 		return nil
 	}
 	return t.siteInputs[i]
+}
+
+// lacks reports whether a container image has no file at an absolute path. It returns false for a nil image.
+func (i *jobImage) lacks(path string) bool {
+	if i == nil {
+		return false
+	}
+	root, err := os.OpenRoot(i.dir)
+	if err != nil {
+		return false
+	}
+	defer root.Close()
+
+	_, err = root.Lstat(filepath.Join(".", path))
+	return errors.Is(err, fs.ErrNotExist)
 }

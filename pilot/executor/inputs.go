@@ -115,7 +115,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 				return fmt.Errorf("open a channel to the launcher: %w", err)
 			}
 			dir := l.x.channelDir()
-			if l.isolated() { // the workers of all jobs share the usual directory
+			if l.plan.Root.IsIsolated() { // the workers of all jobs share the usual directory
 				dir = filepath.Join(l.tempDir, filepath.Base(dir))
 			}
 			spec.Env = append(slices.Clip(spec.Env), access.ChannelDirVariable+"="+dir)

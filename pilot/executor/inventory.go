@@ -35,7 +35,7 @@ func (t *attempt) reportLayers(i *installation) {
 // not have those of an image.
 func reportComplete(ctx context.Context, l *launch) (func(), error) {
 	t := l.attempt
-	if t.reported == nil || l.isolated() || t.x.installs.of(t.start.Key.Job).asked.Swap(true) {
+	if t.reported == nil || l.plan.Root.IsIsolated() || t.x.installs.of(t.start.Key.Job).asked.Swap(true) {
 		return nil, nil
 	}
 

@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
-	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -70,7 +69,7 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 		Account:   x.Account,
 		Root:      root,
 		SubmitDir: l.startDir(),
-		Temp:      l.tempDir,
+		Temp:      l.temp,
 		Memory:    p.Memory,
 		GPUs:      len(l.gpus),
 		Walltime:  max(0, p.Walltime-start.From.Used),
@@ -91,7 +90,7 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
 func (l *launch) pilotProgram() (string, error) {
 	switch {
-	case l.program.Once != nil || l.submitted() != nil || l.isolated():
+	case l.program.Once != nil || l.submitted() != nil || l.plan.Root.IsIsolated():
 		return l.pilotFile() // the worker may get a mount namespace
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil
@@ -100,24 +99,24 @@ func (l *launch) pilotProgram() (string, error) {
 }
 
 // pilotFile returns the path of a copy of the pilot's binary, and exposes that file to the worker.
-func (l *launch) pilotFile() (string, error) {
-	if l.machine != nil {
-		return vm.Program, nil
+func (e *enclosure) pilotFile() (string, error) {
+	if e.system.pilot != "" {
+		return e.system.pilot, nil
 	}
-	program, err := l.staticPilot()
+	program, err := e.staticPilot()
 	if err == nil {
-		l.expose(program, readOnly)
+		e.expose(program, readOnly)
 	}
 	return program, err
 }
 
 // staticPilot returns the path of a copy of the pilot's binary. It is an error if the job's image cannot run it.
-func (l *launch) staticPilot() (string, error) {
-	program, err := l.x.programFile()
+func (e *enclosure) staticPilot() (string, error) {
+	program, err := e.x.programFile()
 	if err != nil {
 		return "", err
 	}
-	if file, err := native.Read(program); l.imageKind() != "" && err == nil && file.Loader != "" {
+	if file, err := native.Read(program); e.plan.Root.IsImage() && err == nil && file.Loader != "" {
 		return "", unfit(hint.Errorf(errors.New("the pilot is linked dynamically, so it cannot run inside the image"),
 			"build zorilla with CGO_ENABLED=0, or name a static pilot with --pilot"))
 	}

@@ -2,15 +2,16 @@ package executor
 
 import (
 	"context"
+	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
@@ -18,36 +19,31 @@ import (
 // A launch describes a process that is about to start. The stages of the pipeline fill it in.
 // It holds only what one stage passes to another; all other state stays inside its stage.
 type launch struct {
-	kind    launchKind
-	x       *Executor
-	attempt *attempt
+	enclosure
+
 	program *wire.Program // shared with other workers, so a stage may replace the pointer but must not modify the Program
 	task    task          // the sweep task to run; set only for kindTask
 
 	// The following fields describe the process to start.
 	spec      process.Spec
-	entry     enter.Spec
-	engine    *hostEngine                                // runs the program with the host's container engine; may be nil
-	machine   *machine                                   // runs the program in a virtual machine; may be nil
 	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
 	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
+	reviews   []func(wire.Exit) []string                 // functions that return warnings when the worker or one of its tasks has exited
 
 	// The following fields are the results of pipeline stages. Each is zero if the job does not use the
 	// feature.
 	gpus     []int // indexes into Config.GPUs
 	dir      *process.WorkDir
-	root     string // path of the job's directory as the worker's commands see it
-	sandbox  wire.Sandbox
-	image    *jobImage
-	imageEnv []string // the variables that the container image sets
+	root     string         // path of the job's directory as the worker's commands see it
+	binds    []mountns.Bind // the mounts of --bind
+	home     *home
 	warnings []string // added to the result of the worker, or of each task
 	layers   []layer  // the packages, in the order of activation
 	baseline *staging.Baseline
 	follower *replica.Follower
 	peers    *peers
-	network  *network.Worker
 	began    time.Time
-	tempDir  string
+	tempDir  string // path of the directory for temporary files as the worker's commands see it
 	script   *batchjob.Allocation
 	once     *once
 	slot     *taskSlot
@@ -83,10 +79,10 @@ func (l *launch) runExitHooks(o *outcome) {
 // It may be called again when the process has exited.
 func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	spec := l.spec
-	if !l.entry.Empty() && l.image == nil {
+	if !l.entry.Empty() && !l.plan.Root.IsImage() {
 		// If the helper of package enter failed to start the program, that would look like a failure of
 		// the program itself.
-		if err := l.checkStartable(spec.Argv[0], slices.Concat(spec.Common, spec.Env)); err != nil {
+		if err := checkStartable(l, spec.Argv[0], slices.Concat(spec.Common, spec.Env)); err != nil {
 			return nil, err
 		}
 	}
@@ -98,42 +94,34 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 		defer opened.Stdin.Close()
 		spec = opened
 	}
-	return l.startInside(ctx, spec)
+	return l.startProcess(ctx, spec)
 }
 
-// startInside starts a process inside the launch's namespaces, mounts, filters and image. Every process that runs
-// code of the job or of its packages must start this way, and its exit must be awaited with [launch.wait].
-func (l *launch) startInside(ctx context.Context, spec process.Spec) (*process.Process, error) {
-	l.observeStart(spec.Argv)
-	if l.machine != nil {
-		return l.machine.start(ctx, l, spec)
+// checkStartable is [process.Startable] for a launch. A program outside the sandbox does not exist.
+func checkStartable(l *launch, name string, env []string) error {
+	dir := l.startDir()
+	program, err := process.Find(name, dir, env)
+	if !filepath.IsAbs(program) {
+		program = filepath.Join(dir, program)
 	}
-	if l.engine != nil {
-		spec.Argv = l.engine.command(spec.Argv, l.entry.Mounts)
-		spec.Program = ""
+	if l.plan.Sandbox.Level != "" && (err != nil || !l.canRun(program)) {
+		return fmt.Errorf("start %s: %w", name, fs.ErrNotExist)
 	}
-	l.entry.Apply(&spec)
-	spec.LowPriority = spec.LowPriority || l.entry.Limits.Idle
-	p, err := l.x.supervisor.Start(ctx, spec)
-	if err == nil {
-		l.x.watchdog.track(spec.Slot, p)
-	}
-	return p, err
+	return process.Startable(name, dir, env)
 }
 
-// wait waits until a process of [launch.startInside] has exited, and its files are on this host.
-func (l *launch) wait(p *process.Process) process.Exit {
-	if l.machine != nil {
-		return l.machine.wait(l, p)
+// review returns the warnings about a process of the job's program that has exited.
+func (l *launch) review(exit wire.Exit) (warnings []string) {
+	for _, review := range l.reviews {
+		for _, text := range review(exit) {
+			warnings = append(warnings, wire.Text(text))
+		}
 	}
-	return p.Exit()
+	return warnings
 }
 
 // addUsage adds the CPU time and memory of an exited process to those of the launch.
 func (l *launch) addUsage(e process.Exit) {
-	if l.engine != nil && l.engine.HasDaemon() {
-		return // the figures are those of the engine's client
-	}
 	l.cpu += e.CPU
 	l.peakMemory = max(l.peakMemory, e.Memory)
 }

@@ -7,11 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -145,8 +144,8 @@ func TestShellsAndTasksInheritMounts(t *testing.T) {
 	var taskLaunch launch
 	taskLaunch.initTask(worker, task{})
 	for name, l := range map[string]*launch{"shell": shell, "task": &taskLaunch} {
-		if diff := cmp.Diff(worker.entry, l.entry); diff != "" {
-			t.Errorf("%s (-worker +got):\n%s", name, diff)
+		if l.kind = worker.kind; !reflect.DeepEqual(worker.enclosure, l.enclosure) {
+			t.Errorf("the %s has the enclosure %+v, want %+v", name, l.enclosure, worker.enclosure)
 		}
 	}
 }

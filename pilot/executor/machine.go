@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -17,11 +15,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 )
 
@@ -37,38 +35,20 @@ const (
 	maxMemoryPerCore  = 2 << 30   // if neither the job nor the image specifies an amount
 )
 
-// bootMachine starts the worker's virtual machine, if the job's image is one. QEMU runs in the worker's sandbox and
-// network, and packages are installed in the guest. The worker therefore joins its network earlier than others do.
-func bootMachine(ctx context.Context, l *launch) (func(), error) {
-	if l.imageKind() != wire.ImageMachine {
-		return nil, nil
-	}
-	undo, err := pipeline{
-		{kindWorker, awaitRoster},
-		{kindWorker, joinNetwork},
-		{kindWorker | kindSweep, restrictNetwork},
-		{kindWorker | kindSweep, startQEMU},
-		{kindWorker | kindSweep, connectMachine},
-	}.prepare(ctx, l)
-	return undo.run, err
-}
-
-// unlessMachine returns a stage that is skipped if [bootMachine] has run it.
-func unlessMachine(prepare stageFunc) stageFunc {
-	return func(ctx context.Context, l *launch) (func(), error) {
-		if l.machine != nil {
-			return nil, nil
-		}
-		return prepare(ctx, l)
-	}
-}
-
-// startQEMU boots the guest, and sets l.machine.
-func startQEMU(ctx context.Context, l *launch) (_ func(), err error) {
-	c, err := l.describeMachine(ctx)
+// openMachine boots the worker's virtual machine. QEMU runs in the worker's sandbox and network.
+func openMachine(ctx context.Context, l *launch) (_ func(), err error) {
+	host, err := l.forHostPrograms(ctx)
 	if err != nil {
 		return nil, err
 	}
+	c, err := describeMachine(l)
+	if err != nil {
+		return nil, err
+	}
+	if c.QEMU, err = findQEMU(ctx, newInstaller(host)); err != nil {
+		return nil, err
+	}
+
 	// A worker's own slot of the supervisor runs the stubs of its commands.
 	place := process.Spec{Slot: int(l.x.Offer.Slots) + maxShells + l.spec.Slot, ID: "vm-" + l.spec.ID}
 	dir, err := l.x.supervisor.NewWorkDir(place.Slot, place.ID)
@@ -76,36 +56,35 @@ func startQEMU(ctx context.Context, l *launch) (_ func(), err error) {
 		return nil, err
 	}
 	remove := func() { _ = dir.Remove() } // the supervisor retries and reports the error
-	if err := l.confineQEMU(ctx, c, place, dir.Path()); err != nil {
+	if err := confineQEMU(ctx, host, c, place, dir.Path()); err != nil {
 		return remove, err
 	}
-	noKVM := l.x.kvm.try(ctx, c, l.entry.Sandbox)
+
+	noKVM := l.x.kvm.try(ctx, c, l.plan.Sandbox.Level)
 	c.KVM = noKVM == nil
 	timeout := max(l.program.Packages[0].BootTimeout, 0)
 	c.Timeout = cmp.Or(timeout, bootTimeout)
 	if !c.KVM {
 		c.Timeout = cmp.Or(timeout, emulatedBootTimeout)
-		l.reportEmulation(ctx, noKVM)
+		reportEmulation(ctx, l, noKVM)
 	}
+
 	m, err := vm.Boot(ctx, c)
 	if err != nil {
 		return remove, explainBoot(ctx, err)
 	}
-	l.machine = newMachine(l.attempt.ctx, m)
-	return func() {
+	stop := func() {
 		m.Close()
 		remove()
-	}, nil
+	}
+	return stop, connectMachine(ctx, l, m)
 }
 
-// describeMachine returns the programs, the hardware and the addresses of the worker's virtual machine.
-func (l *launch) describeMachine(ctx context.Context) (_ *vm.Config, err error) {
+// describeMachine returns the pilot, the hardware and the addresses of the worker's virtual machine.
+func describeMachine(l *launch) (_ *vm.Config, err error) {
 	start := l.attempt.start
-	c := &vm.Config{ImageDir: l.image.dir, Cores: len(start.Slots), Rank: int(start.Key.Rank), Shielded: l.x.Shielded}
-	if l.peers != nil {
-		if l.network == nil {
-			return nil, errors.New("virtual machines can reach each other only in the job's private network")
-		}
+	c := &vm.Config{ImageDir: l.system.image.dir, Cores: len(start.Slots), Rank: int(start.Key.Rank), Shielded: l.x.Shielded}
+	if l.network != nil {
 		c.Address = roster.Addr(c.Rank)
 		c.Hosts = l.network.Hosts(maxProxyNames)
 	}
@@ -126,12 +105,11 @@ func (l *launch) describeMachine(ctx context.Context) (_ *vm.Config, err error) 
 	default:
 		c.Memory = c.Hardware.Memory
 	}
-	c.QEMU, err = l.attempt.findQEMU(ctx)
-	return c, err
+	return c, nil
 }
 
 // findQEMU returns the path of the host's QEMU. If the host has none, it installs the job's fallback.
-func (t *attempt) findQEMU(ctx context.Context) (string, error) {
+func findQEMU(ctx context.Context, t installer) (string, error) {
 	login, err := t.x.Environment.get(ctx)
 	if err != nil {
 		return "", err
@@ -152,7 +130,7 @@ func (t *attempt) findQEMU(ctx context.Context) (string, error) {
 		return i.qemu, nil
 	}
 	err = t.installOnce(ctx, i, "install QEMU", func() error {
-		f := &fallback{attempt: t, installed: i, wanted: &layers[wanted]}
+		f := &fallback{installer: t, installed: i, wanted: &layers[wanted]}
 		place, err := f.request(ctx, []string{wire.LacksQEMU})
 		if err == nil {
 			i.qemu, err = vm.FindQEMU(install.Environ(nil, place.Env()))
@@ -169,37 +147,37 @@ func (t *attempt) findQEMU(ctx context.Context) (string, error) {
 
 func suppliesQEMU(l wire.Layer) bool { return l.Needs != nil && l.Needs.QEMU }
 
-// confineQEMU makes c start QEMU in the worker's network and sandbox, with the slot and the ID of place. In a
+// confineQEMU makes c start QEMU in the enclosure host, with the slot and the ID of place. In a
 // sandbox, QEMU sees the host's software, the image and a subdirectory of dir, but none of the worker's files.
-func (l *launch) confineQEMU(ctx context.Context, c *vm.Config, place process.Spec, dir string) error {
+func confineQEMU(ctx context.Context, host *enclosure, c *vm.Config, place process.Spec, dir string) error {
 	const subdirectory = "qemu"
 	c.Dir = filepath.Join(dir, subdirectory)
 	c.Socket = filepath.Join(dir, "stubs")
 	if err := os.Mkdir(c.Dir, 0o700); err != nil {
 		return err
 	}
-	host := &launch{x: l.x, program: new(wire.Program), entry: l.entry}
-	host.entry.Mounts = nil
-	host.entry.LowPriority = l.attempt.start.LowPriority
+	host.entry.LowPriority = host.attempt.start.LowPriority
 	env, err := host.baseEnvironment(ctx)
 	if err != nil {
 		return err
 	}
-	host.exposeSoftware(env)
-	host.exposeProgram(c.QEMU)
-	if host.isJobFile(c.QEMU) { // the conda package
+
+	host.software().AddProgram(c.QEMU)
+	if host.x.isJobFile(c.QEMU) { // the conda package
 		host.expose(filepath.Dir(filepath.Dir(c.QEMU)), readOnly)
 	}
 	host.expose(c.ImageDir, readOnly)
 	host.expose(c.Dir, readWrite)
 	host.expose(vm.KVMDevice, readWrite)
+	host.entry.HideSockets()
+
 	c.Start = func(ctx context.Context, spec process.Spec) (*process.Process, error) {
 		spec.Slot = place.Slot
 		spec.ID = place.ID
 		spec.Dir = subdirectory
 		spec.Env = mergeEnv(env, tempVariables(c.Dir, true))
 		spec.LowPriority = host.entry.LowPriority
-		return host.startInside(ctx, spec)
+		return host.startProcess(ctx, spec)
 	}
 	return nil
 }
@@ -235,7 +213,7 @@ func (k *kvmTrials) try(ctx context.Context, c *vm.Config, sandbox wire.SandboxL
 
 // reportEmulation warns the user before a slow boot. If the launcher cannot be reached, the warning is part of the
 // worker's result.
-func (l *launch) reportEmulation(ctx context.Context, noKVM error) {
+func reportEmulation(ctx context.Context, l *launch, noKVM error) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
 	t := l.attempt
@@ -264,40 +242,29 @@ func explainBoot(ctx context.Context, err error) error {
 }
 
 // connectMachine prepares a guest that has booted for the worker's commands.
-func connectMachine(ctx context.Context, l *launch) (func(), error) {
-	m := l.machine
-	l.entry.System = nil // the guest sees none of the host's software
-	l.entry.Hidden = nil
+func connectMachine(ctx context.Context, l *launch, m *vm.Machine) error {
+	l.driver = &machineDriver{machine: m, mounted: make(map[mountns.Bind]bool)}
+	l.system.platform = m.Platform
+	l.system.pilot = vm.Program
+	l.system.writable = true
 	// The worker is root in the guest, which Open MPI refuses by default.
-	l.imageEnv = slices.DeleteFunc(mergeEnv([]string{"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1"}, m.Env), func(kv string) bool {
+	l.system.env = slices.DeleteFunc(mergeEnv([]string{"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1"}, m.Env), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return slices.Contains(shellVariables, name)
 	})
-	if l.peers != nil {
+
+	if l.network != nil {
 		l.network.BeforeAccept(func(ctx context.Context, port uint16) {
 			_ = m.ForwardPorts(ctx, port) // after an error, the connection is refused
 		})
 	}
+
 	// Store the worker's files on the guest's disk. The host's path may be on a tmpfs in the guest.
 	const storage = "/var/lib/zorilla"
 	if err := m.Clear(ctx, storage); err != nil {
-		return nil, err
+		return err
 	}
-	return nil, m.Bind(ctx, storage, realPath(l.x.Dir.Path))
-}
-
-// shareWithMachine makes the ports of --share reachable at the guest's localhost.
-func (l *launch) shareWithMachine(ctx context.Context, ports *wire.ReversePorts) error {
-	job := l.attempt.start.Key.Job
-	for _, port := range ports.Ports {
-		err := l.machine.Serve(ctx, "localhost:"+strconv.Itoa(int(port)), func(ctx context.Context) (net.Conn, error) {
-			return l.x.reversePorts.Ask(ctx, ports.Launcher, access.DialLauncher, job, port)
-		})
-		if err != nil {
-			return unfit(err)
-		}
-	}
-	return nil
+	return m.Bind(ctx, storage, realPath(l.x.Dir.Path))
 }
 
 // separateHosts returns a copy of a table in which each worker has a host of its own. Virtual machines on one host

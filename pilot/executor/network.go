@@ -12,9 +12,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 )
 
@@ -25,9 +26,8 @@ type peers struct {
 	hostsFile string        // the file that $ZORILLA_HOSTS names
 }
 
-// awaitRoster waits until the job's table of worker locations (its roster) lists this attempt, and briefly
-// for the other workers' addresses. The job's lease bounds the wait. It then keeps the file with the
-// workers' addresses up to date.
+// awaitRoster waits until the job's table of worker locations (its roster) lists this attempt. The job's lease
+// bounds the wait.
 func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 	if l.program.Network == "" {
 		return nil, nil
@@ -38,16 +38,28 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 		return nil, errors.New("the job has already ended")
 	}
 	listed := func(r *roster.Table) bool { return r.Member(int(key.Rank)).Attempt >= key.Attempt }
-	if _, err := job.Wait(ctx, listed); err != nil {
+	table, err := job.Wait(ctx, listed)
+	if err != nil {
 		return nil, err
 	}
+	l.peers = &peers{roster: job, table: table}
+	return nil, nil
+}
+
+// writeHostsFile waits briefly for the other workers' addresses, and keeps the file with them up to date.
+func writeHostsFile(ctx context.Context, l *launch) (func(), error) {
+	if l.peers == nil {
+		return nil, nil
+	}
+	job := l.peers.roster
 	table, _ := job.Soon(ctx, (*roster.Table).Complete) // an unresponsive pilot must not delay the others for long
 	dir := l.x.Dir.Own("hosts-" + l.spec.ID)            // a mount of the file alone would not show its updates
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("write the hosts file: %w", err)
 	}
 	l.expose(dir, readOnly)
-	l.peers = &peers{roster: job, table: table, hostsFile: filepath.Join(dir, "hosts")}
+	l.peers.table = table
+	l.peers.hostsFile = filepath.Join(dir, "hosts")
 	return l.attempt.maintainHostsFile(job, l.peers.hostsFile, table.Hosts())
 }
 
@@ -95,58 +107,51 @@ func (p *peers) variables() []string {
 	}
 }
 
-// joinNetwork adds the worker to the job's private network, if the job has one.
+// joinNetwork adds the worker to the network of its job, or gives it a private one, if its plan has such a network.
 func joinNetwork(_ context.Context, l *launch) (func(), error) {
-	if l.peers == nil || l.peers.table.Network != wire.NetworkJob {
-		return nil, nil
+	plan, key := l.plan.Network, l.attempt.start.Key
+	var w *network.Worker
+	var err error
+
+	switch plan.Kind {
+	case isolation.JobNetwork:
+		options := network.Options{Namespaces: plan.Namespaces, Closed: plan.Closed}
+		w, err = l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, options)
+		if errors.Is(err, network.ErrNoNamespaces) {
+			err = unfit(err)
+		}
+	case isolation.PrivateNetwork:
+		w, err = l.x.Networks.Isolate(l.attempt.ctx)
+		if err != nil && !plan.Required {
+			l.attempt.log.Info("ports of the sandbox cannot be forwarded", "error", err)
+			return nil, nil
+		}
+		if err != nil {
+			err = unfit(hint.Errorf(fmt.Errorf("cannot share ports with a sandbox on this host: %w", err), "add --allow-network"))
+		}
 	}
-	key := l.attempt.start.Key
-	confined := l.entry.Sandbox.HasNamespaces()
-	options := network.Options{Namespaces: confined, Closed: confined && !l.program.AllowNetwork}
-	if l.x.Guest != nil { // also if the owner accepts a weaker sandbox
-		options = network.Options{Namespaces: true, Closed: true}
-	}
-	w, err := l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, options)
-	if errors.Is(err, network.ErrNoNamespaces) {
-		err = unfit(err)
-	}
-	if err != nil {
+	if w == nil || err != nil {
 		return nil, err
 	}
-	entry := w.Entry()
-	l.entry.Namespaces = entry.Namespaces
-	l.entry.NetworkFilter = entry.NetworkFilter
-	l.network = w
+
+	l.useNetwork(w)
 	return w.Close, nil
 }
 
-// openReversePorts makes the ports of --share reachable at the worker's localhost. In a private
-// network they close with that network. On the host's network they close when the job is dropped.
+// openReversePorts makes the ports of --share reachable at the worker's localhost.
 func openReversePorts(ctx context.Context, l *launch) (func(), error) {
 	if l.program.ReversePorts == nil {
 		return nil, nil
 	}
-	t, x := l.attempt, l.x
-	job, ports := t.start.Key.Job, *l.program.ReversePorts
-	if t.tasks != nil { // another launcher may have taken the sweep over
+	ports := *l.program.ReversePorts
+	if t := l.attempt; t.tasks != nil { // another launcher may have taken the sweep over
 		ports.Launcher = t.primary().Launcher
 	}
-	if l.machine != nil {
-		return nil, l.shareWithMachine(ctx, &ports)
+
+	if err := l.driver.share(ctx, &l.enclosure, &ports); err != nil {
+		return nil, unfit(err)
 	}
-	if l.network == nil {
-		if err := x.reversePorts.Add(x.Agent.Context(), job, &ports); err != nil {
-			return nil, unfit(err)
-		}
-		return nil, nil
-	}
-	var errs []error
-	for _, port := range ports.Ports {
-		errs = append(errs, l.network.Serve("localhost", port, func(ctx context.Context) (net.Conn, error) {
-			return x.reversePorts.Ask(ctx, ports.Launcher, access.DialLauncher, job, port)
-		}))
-	}
-	return nil, errors.Join(errs...)
+	return nil, nil
 }
 
 // torchPort is PyTorch's default port. It is always free in a job's private network.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 )
 
 // An Observer is told which programs an executor starts. Its methods are called concurrently, and must not
@@ -17,26 +18,26 @@ type Observer interface {
 }
 
 // observeStart reports a process to the executor's observer. It shortens paths in the working directory.
-func (l *launch) observeStart(argv []string) {
-	if l.x.Observer == nil {
+func observeStart(e *enclosure, argv []string) {
+	if e.x.Observer == nil {
 		return
 	}
 	argv = slices.Clone(argv)
 	for i, arg := range argv {
-		if name, ok := strings.CutPrefix(arg, l.root+"/"); ok && l.root != "" { // an installer has no such directory
+		if name, ok := strings.CutPrefix(arg, e.attempt.workDir.Path()+"/"); ok {
 			argv[i] = "./" + name
 		}
 	}
-	l.x.Observer.Started(l.attempt.start.Key.Job, argv, l.kind == kindTask)
+	e.x.Observer.Started(e.attempt.start.Key.Job, argv, e.kind == kindTask)
 }
 
 // ProbeSandbox returns the sandbox that workers get on this host.
 func (x *Executor) ProbeSandbox() (wire.Sandbox, error) {
-	sandbox, err := x.sandbox()
-	if err == nil && !sandbox.Level.HasNamespaces() && !x.worksInSharedMemory() {
-		sandbox.Gaps |= wire.GapSharedMemory
+	best, err := x.sandbox()
+	if plan, refused := x.decide(isolation.Job{Sandbox: true}); refused == nil {
+		return plan.Sandbox, nil
 	}
-	return sandbox, err
+	return best, err
 }
 
 // SetSite replaces Config.Site, for a pilot that learns its site when it joins. It must be called before the

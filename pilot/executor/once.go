@@ -84,7 +84,7 @@ func (o *once) meet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.machine != nil {
+	if l.plan.Root.HasKernel() {
 		table = separateHosts(table)
 	}
 	peers.table = table
@@ -115,7 +115,7 @@ func (o *once) meet(ctx context.Context) error {
 func (o *once) findMPI(ctx context.Context) mpi.Installation {
 	l := o.l
 	mpirun := cmp.Or(l.program.Once.MPI, "mpirun")
-	if l.image == nil {
+	if !l.plan.Root.IsImage() {
 		return mpi.Find(ctx, mpirun, l.spec.Env, l.runHook)
 	}
 	// All workers have the same image, so their installations need no translation.
@@ -150,34 +150,15 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	}
 	spec := &l.spec
 	spec.Env = mergeEnv(defaults, spec.Env, fixed)
-	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil && l.image == nil {
+	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil && !l.plan.Root.IsImage() {
 		spec.Argv = slices.Insert(spec.Argv, 1, mpi.Options(path)...)
 	}
-	if err := o.listen(ctx); err != nil {
-		return err
-	}
-	return mpi.Begin(o.dir, spec.Env)
-}
-
-// listen serves mpirun's helper.
-func (o *once) listen(ctx context.Context) error {
-	if m := o.l.machine; m != nil {
-		return m.Serve(ctx, filepath.Join(realPath(o.dir), mpi.SocketName), func(context.Context) (net.Conn, error) {
-			ours, theirs := net.Pipe()
-			go func() {
-				defer ours.Close()
-				o.relayAgent(ours)
-			}()
-			return theirs, nil
-		})
-	}
-	listener, err := mpi.Listen(o.dir, o.l.entry.Sandbox == wire.SandboxLandlock)
+	stop, err := l.driver.serveMPI(ctx, &l.enclosure, o.dir, o.relayAgent)
 	if err != nil {
 		return err
 	}
-	o.undo = append(o.undo, func() { _ = listener.Close() })
-	go listener.Serve(o.relayAgent)
-	return nil
+	o.undo = append(o.undo, stop)
+	return mpi.Begin(o.dir, spec.Env)
 }
 
 // serverSocket returns the path of the command server of another worker. It is outside o.dir, because a sandboxed
@@ -347,7 +328,7 @@ func (o *once) applyPlace(place mpi.Place) {
 // second choice is a mount, and the last is a link elsewhere.
 func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	l := o.l
-	if l.hasRoot() {
+	if l.plan.Root.IsOwn() {
 		l.bind(root)
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // hookTimeout is the timeout for the hook of one layer of packages.
@@ -43,16 +44,21 @@ func (l *launch) readEnvironment(ctx context.Context, argv, env []string) ([]str
 
 // runHook runs a command in the worker's directory, and returns its standard output.
 func (l *launch) runHook(ctx context.Context, argv, env []string) (string, error) {
+	spec := l.spec
+	spec.Argv = argv
+	spec.Env = env
+	return l.output(ctx, spec)
+}
+
+// output runs a process for at most hookTimeout, and returns its standard output.
+func (e *enclosure) output(ctx context.Context, spec process.Spec) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, hookTimeout, fmt.Errorf("timed out after %v", hookTimeout))
 	defer cancel()
 	var stdout cappedOutput
 	var stderr outputTail
-	spec := l.spec
-	spec.Argv = argv
-	spec.Env = env
 	spec.Stdout = &stdout
 	spec.Stderr = &stderr
-	p, err := l.startInside(ctx, spec)
+	p, err := e.startProcess(ctx, spec)
 	if err != nil {
 		return "", err
 	}
@@ -63,7 +69,7 @@ func (l *launch) runHook(ctx context.Context, argv, env []string) (string, error
 		<-p.Done()
 		return "", context.Cause(ctx)
 	}
-	if exit := l.wait(p); !exit.Success() {
+	if exit := e.wait(p); !exit.Success() {
 		return "", fmt.Errorf("%v: %s", exit, &stderr)
 	}
 	return string(stdout.text), nil

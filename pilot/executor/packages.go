@@ -23,7 +23,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/process"
-	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -126,17 +125,24 @@ func (s *installs) close() {
 	clear(s.jobs)
 }
 
+// An installer installs layers for an attempt. The commands of an installation run in the worker's sandbox and image.
+type installer struct {
+	*attempt
+	in *enclosure
+}
+
+func newInstaller(worker *enclosure) installer {
+	return installer{worker.attempt, worker.forInstaller()}
+}
+
 // installPackages installs the job's packages, and makes the links by which programs find them in
 // the worker's directory. The packages remain until the job is dropped.
 func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
-	if l.isolated() {
-		l.attempt.installer = l
-	}
-	if l.layers, err = l.attempt.packages(ctx); err != nil {
+	if l.layers, err = newInstaller(&l.enclosure).packages(ctx); err != nil {
 		return nil, err
 	}
 	for _, layer := range l.layers {
-		l.exposeLayer(layer)
+		l.expose(layer.dir, readOnly)
 		for _, link := range layer.links {
 			if err := createLink(l.dir.Root(), link); err != nil {
 				return nil, fmt.Errorf("link packages into the working directory: %w", err)
@@ -164,14 +170,13 @@ func createLink(root *os.Root, link wire.Link) error {
 func activatePackages(_ context.Context, l *launch) (func(), error) {
 	for _, layer := range l.layers {
 		env := layer.env
-		if l.isolated() && layer.dir != "" { // the layer is read-only, because other jobs use it too
+		if l.plan.Root.IsIsolated() && layer.dir != "" { // the layer is read-only, because other jobs use it too
 			env = install.MoveCache(env, layer.dir, filepath.Join(l.tempDir, "packages-cache"))
 		}
 		l.spec.Env = install.Environ(l.spec.Env, env)
 	}
 	hasPackages := slices.ContainsFunc(l.layers, func(l layer) bool { return !l.fallback })
 	if s := l.submitted(); s != nil && s.Environment != "" && !hasPackages { // the host has the Python environment itself
-		l.exposeSoftware([]string{"VIRTUAL_ENV=" + s.Environment, "PATH=" + s.Environment + "/bin"})
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
 	return nil, setSearchPaths(l)
@@ -179,7 +184,7 @@ func activatePackages(_ context.Context, l *launch) (func(), error) {
 
 // packages returns the layers that the attempt's job uses on this host. The job's first worker installs
 // them, while the others wait.
-func (t *attempt) packages(ctx context.Context) ([]layer, error) {
+func (t installer) packages(ctx context.Context) ([]layer, error) {
 	if len(t.start.Program.Packages) == 0 {
 		return nil, nil
 	}
@@ -225,7 +230,7 @@ func (t *attempt) installOnce(ctx context.Context, i *installation, doing string
 
 // installLayers installs the layers that this host needs, and adds their directories to i. The result is not
 // nil if it succeeds.
-func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, error) {
+func (t installer) installLayers(ctx context.Context, i *installation) ([]layer, error) {
 	layers := []layer{}
 	for _, wanted := range t.start.Program.Packages {
 		switch {
@@ -239,7 +244,7 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 		case wanted.Name.IsZero():
 			layers = append(layers, layer{env: wanted.Env, links: wanted.Links})
 		default:
-			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: t.platform()}
+			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: t.in.platform()}
 			place, err := t.install(ctx, &report, nil)
 			if err != nil {
 				return nil, err
@@ -257,7 +262,7 @@ func (t *attempt) installLayers(ctx context.Context, i *installation) ([]layer, 
 
 // install installs the layer that the report names, unless this host has it already. It sets report.Took.
 // For a fallback, lacks lists the items to install.
-func (t *attempt) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
+func (t installer) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
 	name := install.NameOf(variantOf(report.Layer, append(t.imageVariant(), lacks...)), report.Platform)
@@ -299,8 +304,8 @@ func variantOf(layer wire.Digest, lacks []string) wire.Digest {
 }
 
 // installSet downloads the package files that the launcher provides for this host, and installs them.
-func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
-	set, err := t.x.installs.request(t, ctx, want)
+func (t installer) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
+	set, err := t.x.installs.request(t.attempt, ctx, want)
 	if err != nil {
 		return err
 	}
@@ -327,12 +332,16 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err := materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
-	installer := t.newInstaller(workDir.Path())
-	if in := t.imageInput(want.Layer); in != nil {
-		if err := in.link(ctx, workDir.Root()); err != nil {
+	in := *t.in
+	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
+		in.expose(earlier.Dir(), readOnly)
+	}
+	in.expose(workDir.Path(), readWrite)
+	if image := t.imageInput(want.Layer); image != nil {
+		if err := image.link(ctx, workDir.Root()); err != nil {
 			return err
 		}
-		installer.expose(in.dir, readOnly)
+		in.expose(image.dir, readOnly)
 	}
 	data, err := disk.ReadSmallFile(workDir.Path(), install.RecipeName)
 	if err != nil {
@@ -342,62 +351,37 @@ func (t *attempt) installSet(ctx context.Context, place *install.Place, want *wi
 	if err != nil {
 		return err
 	}
-	env, err := installer.baseEnvironment(ctx)
+	env, err := in.baseEnvironment(ctx)
 	if err != nil {
 		return err
 	}
 	// The installers' temporary files are removed with workDir.
 	env = install.Environ(env, []string{"TMPDIR=" + workDir.Path(), "TMP=" + workDir.Path(), "TEMP=" + workDir.Path()})
-	env = install.Environ(env, installer.homeVariable(workDir.Path()))
+	if in.plan.Root.IsIsolated() {
+		env = install.Environ(env, []string{"HOME=" + workDir.Path()})
+	}
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
-		installer.expose(place.Dir(), readWrite) // Install has just created it
+		in.expose(place.Dir(), readWrite) // Install has just created it
 		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
 		if argv[0] == install.Pilot {
 			spec.Program = t.x.Program
 			spec.Argv = append([]string{t.x.Name}, argv[1:]...)
 		}
-		if argv[0] == install.Pilot && installer.isolated() {
+		if argv[0] == install.Pilot && in.plan.Root.IsIsolated() {
 			var err error
-			if spec.Argv[0], err = installer.pilotFile(); err != nil {
+			if spec.Argv[0], err = in.pilotFile(); err != nil {
 				return err
 			}
 		}
-		return t.runStep(ctx, installer, spec, place.Tree())
+		return t.runStep(ctx, &in, spec, place.Tree())
 	})
-}
-
-// newInstaller returns the launch in which the commands of an installation run. For an isolated worker they run in
-// its sandbox or container, where they can write to the directory files.
-func (t *attempt) newInstaller(files string) *launch {
-	worker := t.installer
-	if worker == nil {
-		return &launch{x: t.x, attempt: t, program: new(wire.Program)}
-	}
-	l := &launch{x: t.x, attempt: t, program: worker.program, entry: worker.entry, engine: worker.engine, machine: worker.machine, image: worker.image, imageEnv: worker.imageEnv}
-	l.entry.Mounts = slices.DeleteFunc(slices.Clone(l.entry.Mounts), func(b mountns.Bind) bool { return !b.ReadOnly })
-	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
-		l.expose(earlier.Dir(), readOnly)
-	}
-	l.expose(files, readWrite)
-	return l
-}
-
-// platform returns the platform tag for which the attempt's packages are installed.
-func (t *attempt) platform() string {
-	if l := t.installer; l != nil && l.machine != nil {
-		return l.machine.Platform
-	}
-	if l := t.installer; l != nil && l.image != nil {
-		return install.PlatformOf(l.image.dir)
-	}
-	return install.Platform()
 }
 
 // imageVariant returns the items that distinguish packages in an image from the same packages on the host, on
 // whose interpreter those may depend.
-func (t *attempt) imageVariant() []string {
-	if l := t.installer; l != nil && l.image != nil {
-		return []string{l.image.dir}
+func (t installer) imageVariant() []string {
+	if image := t.in.system.image; image != nil {
+		return []string{image.dir}
 	}
 	return nil
 }
@@ -455,8 +439,8 @@ func (s *installs) checkDisk(tree string) error {
 
 // runStep runs one command of a package installation in the worker's slot. If the command fails, the error
 // includes the end of its output.
-func (t *attempt) runStep(ctx context.Context, installer *launch, spec process.Spec, tree string) error {
-	p, err := installer.startInside(ctx, spec)
+func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec, tree string) error {
+	p, err := in.startProcess(ctx, spec)
 	if err != nil {
 		return err
 	}
@@ -488,7 +472,7 @@ func (t *attempt) runStep(ctx context.Context, installer *launch, spec process.S
 		}
 	}
 	reading.Wait()
-	exit := installer.wait(p)
+	exit := in.wait(p)
 	if cause == nil && !exit.Success() { // an installer may fail on a full disk before the next check
 		cause = t.x.installs.checkDisk(tree)
 	}

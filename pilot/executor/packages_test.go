@@ -69,11 +69,21 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 	return p
 }
 
+// plainInstaller returns the installer of a worker that is not isolated.
+func plainInstaller(t *testing.T, a *attempt) installer {
+	t.Helper()
+	l := a.newLaunch()
+	if _, err := planIsolation(t.Context(), l); err != nil {
+		t.Fatal(err)
+	}
+	return newInstaller(&l.enclosure)
+}
+
 // worker installs or finds the job's packages for a worker in the given slot.
 func (p *packagesTest) worker(slot int) ([]layer, error) {
 	program := &wire.Program{Argv: []string{"x"}, Packages: []wire.Layer{{Name: wire.Digest{9}, Except: true}}}
 	t, ctx := newAttempt(p.Context(), p.x, core.Start{Key: wire.Key{Job: wire.JobID{7}, Rank: uint32(slot), Attempt: 1}, Slots: []int{slot}, Program: program, Primary: wire.NodeID{1}})
-	return t.packages(ctx)
+	return plainInstaller(p.T, t).packages(ctx)
 }
 
 // checkRemoved fails the test if any file of an installation remains.

@@ -14,40 +14,37 @@ func newPipeline() pipeline {
 		shell  = kindShell
 	)
 	return pipeline{
-		// Resources of the host.
-		{worker | sweep | shell, checkGuestJob},
+		// The plan, and the resources of the host.
 		{worker | sweep, checkRuntime},
-		{worker | sweep, chooseSandbox},
+		{worker, awaitRoster},
+		{worker | sweep, planIsolation},
 		{worker | sweep, reserveGPUs},
 		{worker | sweep, makeWorkDir},
 		{shell, reserveShellSlot},
-		{worker | sweep | shell, applyLimits},
+		{worker | sweep | shell, trackUsage},
 
-		// Files.
+		// The job's files, the network and the root directory.
 		{worker | sweep, writeInputs},
 		{worker | sweep, linkSiteInputs},
 		{worker | sweep, readLongArguments},
 		{worker | sweep, installImage},
-		{worker | sweep, enterContainer},
-		{worker | sweep, readImageEnvironment},
-		{worker | sweep, bootMachine},
+		{worker | sweep, joinNetwork},
+		{worker | sweep, openDriver},
+
+		// Further files.
 		{worker | sweep, installPackages},
 		{worker | sweep, exposeBinds},
+		{worker | sweep, hideSockets},
 		{worker, exposeSubmitPaths},
 		{worker, takeBaseline}, // files that later stages write count as results
 		{worker, restoreAndFollowFiles},
-
-		// Network.
-		{worker, unlessMachine(awaitRoster)},
-		{worker, unlessMachine(joinNetwork)},
-		{worker, filterInsideEngine},
-		{worker | sweep, checkGuestNetwork},
-		{worker | sweep, unlessMachine(restrictNetwork)},
+		{worker, writeHostsFile},
 		{worker, startClock},
 		{worker | sweep, openReversePorts},
 
 		// Environment and command line.
 		{worker | sweep, makeTempDir},
+		{worker | sweep, makeHome},
 		{worker | sweep, buildEnvironment},
 		{worker | sweep, describeAccount},
 		{worker | sweep, exposeDevices},
@@ -59,6 +56,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reportComplete},
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},
+		{worker | sweep, reportDiscardedFiles},
 
 		// The following five stages register functions that change a worker's result when it exits. The
 		// functions run in this order.

@@ -35,7 +35,7 @@ func TestPipelineOrder(t *testing.T) {
 		{kindWorker, func(context.Context, *launch) (func(), error) { return nil, nil }},
 		r.stage("b", kindWorker, nil),
 	}
-	l := &launch{kind: kindWorker}
+	l := &launch{enclosure: enclosure{kind: kindWorker}}
 	undo, err := p.prepare(t.Context(), l)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestPipelineFailsHalfway(t *testing.T) {
 		r.stage("fails", kindWorker, errStage),
 		r.stage("never", kindWorker, nil),
 	}
-	undo, err := p.prepare(t.Context(), &launch{kind: kindWorker})
+	undo, err := p.prepare(t.Context(), &launch{enclosure: enclosure{kind: kindWorker}})
 	if !errors.Is(err, errStage) {
 		t.Errorf("got %v, want the stage's error", err)
 	}

@@ -24,7 +24,7 @@ type sentLanguage struct {
 // sentLanguages returns the languages for which the site's search paths must not be used. It returns none if the
 // worker's variables come from the user's terminal or from an image, and thus not from the site.
 func sentLanguages(l *launch) (list []sentLanguage) {
-	if l.x.Environment.fromTerminal || l.imageKind() != "" {
+	if l.x.Environment.fromTerminal || l.plan.Root.IsImage() {
 		return nil
 	}
 	for _, language := range searchpath.Languages() {
@@ -155,7 +155,7 @@ func setSearchPaths(l *launch) error {
 func hideNodeUserDirs(l *launch, dirs []searchpath.UserFile) error {
 	home := valueOf(l.spec.Env, "HOME")
 	isPresent := func(d searchpath.UserFile) bool { return exists(filepath.Join(home, d.Base)) }
-	if l.isolated() || !slices.ContainsFunc(dirs, isPresent) { // an isolated worker has a new home directory
+	if l.plan.Root.IsIsolated() || !slices.ContainsFunc(dirs, isPresent) { // an isolated worker has a new home directory
 		return nil
 	}
 
@@ -179,13 +179,10 @@ func userDirs(l *launch, name string) (dirs []string) {
 	if s := l.submitted(); s != nil {
 		root = s.Root
 	}
-	hasUserFiles := l.x.Environment.fromTerminal && l.imageKind() == ""
+	hasUserFiles := l.x.Environment.fromTerminal && !l.plan.Root.IsImage()
 	for _, entry := range l.program.SearchPaths {
 		if entry.Variable != name || entry.Local && !hasUserFiles {
 			continue
-		}
-		if !strings.Contains(entry.Dir, wire.DirMark) {
-			l.exposeSoftware([]string{name + "=" + entry.Dir})
 		}
 		dirs = append(dirs, strings.ReplaceAll(entry.Dir, wire.DirMark, root))
 	}

@@ -27,7 +27,7 @@ func searchEnv(t *testing.T, host *Environment, dir string, list inventory.List,
 	host.ready, host.stop = x.Environment.ready, x.Environment.stop
 	x.Environment = host
 
-	l := &launch{x: x, dir: work, program: &wire.Program{SearchPaths: own}, layers: []layer{{dir: dir, packages: list}}}
+	l := &launch{enclosure: enclosure{x: x}, dir: work, program: &wire.Program{SearchPaths: own}, layers: []layer{{dir: dir, packages: list}}}
 	l.spec.Env = withoutSitePaths(l, slices.Clone(host.env))
 	if err := setSearchPaths(l); err != nil {
 		t.Fatal(err)

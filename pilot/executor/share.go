@@ -39,7 +39,7 @@ func shareOf(l *launch) runtimes.Share {
 	alone := l.kind == kindWorker && l.attempt.start.Size == 1 && p.Cores == 0
 	scriptDivides := script != nil && (script.Processes > 1 || script.Hosts > 1 || script.Exclusive)
 	switch {
-	case l.machine != nil: // a virtual machine has only its share
+	case l.plan.Root.HasKernel(): // a virtual machine has only its share
 		return runtimes.Share{}
 	case alone || scriptDivides:
 		return runtimes.Share{Memory: p.Memory}

@@ -30,6 +30,10 @@ func newShellSlots(first int) chan int {
 // serveShell starts a command server beside the running worker, and connects c to it until either
 // side ends. It returns an error only if it has not answered the request.
 func (t *attempt) serveShell(c net.Conn) error {
+	if refusal := t.gate.launch.plan.NoShell; refusal != nil {
+		return refusal
+	}
+
 	ctx := t.gate.alive
 	l := newShellLaunch(t.gate.launch)
 	undo, err := t.x.pipeline.prepare(ctx, l)
@@ -52,25 +56,22 @@ func (t *attempt) serveShell(c net.Conn) error {
 	return nil
 }
 
-// newShellLaunch returns a launch with the environment, namespaces, mounts and filters of a worker.
+// newShellLaunch returns a launch with the enclosure and the environment of a worker.
 func newShellLaunch(worker *launch) *launch {
-	return &launch{
-		kind:    kindShell,
-		x:       worker.x,
-		attempt: worker.attempt,
-		program: worker.program,
+	l := &launch{
+		enclosure: worker.enclosure,
+		program:   worker.program,
+		root:      worker.root,
 		spec: process.Spec{
 			ID:     "shell-" + rand.Text()[:8],
 			Env:    slices.Concat(worker.spec.Common, worker.spec.Env),
 			Umask:  worker.spec.Umask,
 			Limits: worker.spec.Limits,
 		},
-		entry:   worker.entry,
-		engine:  worker.engine,
-		machine: worker.machine,
-		image:   worker.image,
-		root:    worker.root,
 	}
+	l.kind = kindShell
+	l.entry.Discarded = "" // the user's own files are not results of the worker
+	return l
 }
 
 func (l *launch) shellSocket() string { return filepath.Join(l.dir.Path(), "socket") }

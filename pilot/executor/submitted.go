@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
@@ -72,12 +71,12 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		}
 	}
 	paths := &l.x.submitPaths
-	if _, ok := paths.checked.Load(s.Root); !ok && !l.hasRoot() {
+	if _, ok := paths.checked.Load(s.Root); !ok && !l.plan.Root.IsOwn() {
 		err = enter.CheckBinds(ctx, binds...)
 	}
 	switch {
 	case err == nil:
-		if !l.hasRoot() {
+		if !l.plan.Root.IsOwn() {
 			paths.checked.Store(s.Root, true)
 		}
 		for _, b := range binds {
@@ -97,23 +96,20 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 }
 
 // resolveSource returns the directory to mount for b. A sandbox must already contain it, because the job's links and
-// installers can name any path. The exception is an environment that the user has on this host.
+// installers can name any path.
 func (l *launch) resolveSource(b mountns.Bind) (string, error) {
-	inPlace := slices.DeleteFunc(slices.Clone(l.layers), func(l layer) bool { return l.dir != "" })
 	switch {
-	case !l.isolated():
+	case !l.plan.Root.IsIsolated():
 		return b.Real, nil
-	case l.entry.Sandbox == "" || l.x.Guest == nil && b.Real == environmentPrefix(inPlace):
+	case l.plan.Sandbox.Level == "":
 		return realPath(b.Real), nil
 	}
+
 	real, visible := l.resolveVisible(b.Real)
-	switch {
-	case visible:
-		return real, nil
-	case l.x.Guest != nil:
-		return "", refusedPath
+	if !visible {
+		return "", hint.Errorf(fmt.Errorf("%s leads out of the sandbox", b.Path), "if you trust the job with its target, add that with --bind")
 	}
-	return "", hint.Errorf(fmt.Errorf("%s leads out of the sandbox", b.Path), "if you trust the job with its target, add that with --bind")
+	return real, nil
 }
 
 // environmentPrefix returns the directory of the Python environment that the layers activate, or "".

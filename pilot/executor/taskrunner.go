@@ -53,7 +53,7 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 	l.slot = &taskSlot{
 		table:   table,
 		space:   space,
-		temp:    taskTemp{path: l.tempDir},
+		temp:    taskTemp{path: l.temp},
 		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
 	}
 	l.spec.Common = slices.DeleteFunc(l.spec.Env, func(kv string) bool {
@@ -98,7 +98,7 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		if err := t.finishTask(ctx, l, end, err); err != nil {
 			return wire.Result{}, err
 		}
-		if err := worker.machine.failure(); err != nil { // the worker's replacement boots a new guest
+		if err := worker.driver.failure(); err != nil { // the worker's replacement boots a new guest
 			return wire.Result{}, err
 		}
 	}
@@ -155,7 +155,7 @@ func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, err
 	for restarts := 1; ; restarts++ {
 		exit, err := t.runTaskProcess(ctx, l)
 		if !l.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
-			l.warnings = append(slices.Clip(l.warnings), l.hostPaths.warnings(exit.OK())...)
+			l.warnings = slices.Concat(l.warnings, l.hostPaths.warnings(exit.OK()), l.review(exit))
 			return exit, err
 		}
 		l.spec.Env = append(env, batchjob.RestartsVariable+"="+strconv.Itoa(restarts))
@@ -166,7 +166,7 @@ func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, err
 func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, error) {
 	proc, err := l.start(ctx)
 	if err != nil {
-		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.machine.failure()
+		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.driver.failure()
 	}
 	t.killer.track(proc)
 	var timedOut atomic.Bool
@@ -228,7 +228,7 @@ func (t *attempt) discardTaskOutput(slot *taskSlot) {
 // the next task. It does so even if ctx has ended.
 func (l *launch) resetSlot(ctx context.Context) (staging.ResetResult, error) {
 	slot := l.slot
-	if err := slot.temp.clear(); err != nil {
+	if err := errors.Join(slot.temp.clear(), l.home.reset()); err != nil {
 		return staging.ResetResult{}, fmt.Errorf("empty the directory for temporary files: %w", err)
 	}
 	if l.program.Stdin != "" {

@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -22,12 +25,16 @@ const MaxTemporary = 66
 // makeTempDir gives the worker an empty directory for temporary files.
 func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
-	path, err := temps.take(slot, l.isolated())
+	path, err := temps.take(slot, l.plan.Root.IsIsolated())
 	if err != nil {
 		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
 	}
-	l.tempDir = path
+	l.temp, l.tempDir = path, path
 	l.expose(path, readWrite)
+	if len(path) > MaxTemporary {
+		shortenTempDir(l)
+	}
+
 	empty := sync.OnceFunc(func() {
 		if err := temps.clear(slot); err != nil {
 			log.Warn("cannot remove temporary files", "error", err)
@@ -38,11 +45,36 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	return empty, nil
 }
 
+// shortTempDir is the directory for temporary files in a worker's own root, if the host's path is too long.
+const shortTempDir = "/.zorilla/tmp"
+
+// shortenTempDir gives an isolated worker's directory for temporary files a path that leaves room for sockets. If the
+// worker has no root directory of its own, it adds a hint to failures instead.
+func shortenTempDir(l *launch) {
+	if l.plan.Root.IsOwn() {
+		l.tempDir = shortTempDir
+		l.mount(mountns.Bind{Path: shortTempDir, Real: realPath(l.temp)})
+		return
+	}
+
+	text := hint.Add("the path of $TMPDIR is too long for Unix sockets, which Python's multiprocessing and MPI create there",
+		fmt.Sprintf("choose a shorter directory with --set %s.scratch=DIR", l.x.Site))
+	l.reviews = append(l.reviews, func(exit wire.Exit) []string {
+		if exit.OK() {
+			return nil
+		}
+		return []string{text}
+	})
+}
+
 // tempDirs manages the directories for temporary files of a pilot's workers, one per slot. Programs
 // that are killed leave such files behind, and nothing else would remove them.
 type tempDirs struct{ dir string }
 
 func (t tempDirs) of(slot int) string { return filepath.Join(t.dir, strconv.Itoa(slot)) }
+
+// homeOf returns the path of a slot's temporary home directory.
+func (t tempDirs) homeOf(slot int) string { return t.of(slot) + "h" }
 
 // take creates the directory of a slot if necessary, and returns its path. It returns "" if the path would
 // be longer than MaxTemporary. The worker then uses the host's default directory. An isolated worker cannot
@@ -100,12 +132,14 @@ type taskTemp struct {
 	empty os.FileInfo // state of the directory when it was last known to be empty, or nil
 }
 
-func (t *taskTemp) clear() error {
-	if t.path == "" {
-		return nil
-	}
+// isUnused reports whether the directory is as clear has left it.
+func (t *taskTemp) isUnused() bool {
 	now, err := os.Lstat(t.path)
-	if err == nil && t.empty != nil && os.SameFile(t.empty, now) && now.Mode() == t.empty.Mode() && now.ModTime().Equal(t.empty.ModTime()) {
+	return err == nil && t.empty != nil && os.SameFile(t.empty, now) && now.Mode() == t.empty.Mode() && now.ModTime().Equal(t.empty.ModTime())
+}
+
+func (t *taskTemp) clear() (err error) {
+	if t.path == "" || t.isUnused() {
 		return nil
 	}
 	if err := disk.Remove(t.path); err != nil {

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -11,12 +10,11 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/host/quota"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -52,7 +50,7 @@ type watchdog struct {
 }
 
 func newWatchdog(cfg *Config) *watchdog {
-	if cfg.Guest == nil {
+	if cfg.Policy.Limits == (isolation.Limits{}) {
 		return nil
 	}
 	return &watchdog{
@@ -64,20 +62,11 @@ func newWatchdog(cfg *Config) *watchdog {
 	}
 }
 
-// applyLimits refuses a worker that asks for more memory than a guest has. Otherwise it sets the limits that the
-// kernel enforces, and registers the worker with the watchdog.
-func applyLimits(_ context.Context, l *launch) (func(), error) {
+// trackUsage registers the worker's slot and directories with the watchdog.
+func trackUsage(_ context.Context, l *launch) (func(), error) {
 	w := l.x.watchdog
 	if w == nil {
 		return nil, nil
-	}
-	if limit := w.limits[quota.Memory]; l.program.Memory > limit {
-		return nil, unfit(fmt.Errorf("the worker asks for %s of memory, but the guest's limit is %s", bytesize.Format(l.program.Memory), bytesize.Format(limit)))
-	}
-	l.entry.Limits = enter.Limits{
-		Memory:  w.limits[quota.Memory],
-		Threads: w.limits[quota.Threads],
-		Idle:    l.x.Guest.WhenIdle,
 	}
 	job := l.attempt.start.Key.Job
 	w.mu.Lock()
@@ -85,6 +74,7 @@ func applyLimits(_ context.Context, l *launch) (func(), error) {
 	w.slots[l.spec.Slot] = job
 	w.dirs[l.dir.Path()] = job
 	w.dirs[l.x.temps.of(l.spec.Slot)] = job
+	w.dirs[l.x.temps.homeOf(l.spec.Slot)] = job
 	if tasks := l.attempt.tasks; tasks != nil {
 		w.dirs[tasks.results.dir] = job
 	}

@@ -32,6 +32,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 		ended:  time.Now(),
 		ran:    time.Since(l.began),
 	}
+	o.Warnings = l.review(o.Exit)
 	l.runExitHooks(&o)
 	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && t.start.Key.Rank == 0)...)
 

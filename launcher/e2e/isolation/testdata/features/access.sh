@@ -15,7 +15,7 @@ while True:
 while not os.path.exists("stop"):
     time.sleep(0.1)
 END
-zorilla run $FLAGS --share $shared --live live python3 serve.py $shared &
+zorilla run $FLAGS ${LEVEL:+--allow-shell} --share $shared --live live python3 serve.py $shared &
 run=$!
 poll grep -q shared zorilla-last/worker-0/live
 zorilla shell zorilla-last 0 sh -c 'cat live; ls /home/alice/.ssh' | xargs | grep -x shared

@@ -16,24 +16,24 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // guestFields lists every field that a launcher sends for a job, under the reason why it cannot harm a guest's owner.
 var guestFields = map[string]string{
-	"checkGuestProgram refuses it": `WorkerOptions.Binds WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
+	"the guest's policy denies it": `Program.Software WorkerOptions.AllowShell WorkerOptions.Binds WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
 		Once.MPI`,
-	"checkGuestProgram refuses some values": "Program.Network Layer.Name Layer.Image",
+	"the guest's policy denies some values": "Program.Network Layer.Name Layer.Image",
 	"it is refused in any sandbox":          "Needs.Apptainer",
 	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
 		Script.Withheld Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
-	"the pilot follows its paths only if launch.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
+	"the pilot follows its paths only if enclosure.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
 		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path`,
@@ -77,44 +77,39 @@ func TestGuestFields(t *testing.T) {
 	}
 }
 
-func TestGuestSandboxLevels(t *testing.T) {
+// The job's program, variables and packages add nothing to a sandbox. Only Program.Software does, and not at a guest.
+func TestSandboxContents(t *testing.T) {
 	x := newExecutor(t, 1)
+	x.sandbox = func() (wire.Sandbox, error) { return wire.Sandbox{Level: wire.SandboxFull}, nil }
 	x.privateFiles = func() []string { return []string{"/etc/private"} }
-	image := wire.Program{Packages: []wire.Layer{{Except: true, Image: wire.ImageContainer}}}
-	submitted := wire.Program{Script: &wire.Script{Submitted: &wire.Submitted{Link: true}}}
-	shared := wire.Program{ReversePorts: &wire.ReversePorts{Ports: []uint16{22}}}
-	for name, c := range map[string]struct {
-		host    wire.SandboxLevel
-		trust   bool
-		program wire.Program
-		want    error
-	}{
-		"full":                         {host: wire.SandboxFull, program: shared},
-		"weaker":                       {host: wire.SandboxNamespaces, want: refusedSandbox},
-		"none":                         {want: refusedSandbox},
-		"weaker with trust":            {host: wire.SandboxLandlock, trust: true},
-		"none with trust":              {trust: true},
-		"none, but the job needs one":  {trust: true, program: wire.Program{WorkerOptions: wire.WorkerOptions{Sandbox: true}}, want: errNoSandbox},
-		"the host's container engine":  {trust: true, program: image, want: refusedEngine},
-		"links at the submit paths":    {host: wire.SandboxLandlock, trust: true, program: submitted, want: refusedSubmitPaths},
-		"ports of the host's loopback": {host: wire.SandboxLandlock, trust: true, program: shared, want: refusedHostNetwork},
-	} {
-		x.Guest = &boot.Guest{Trust: c.trust}
-		x.sandbox = func() (wire.Sandbox, error) {
-			if c.host == "" {
-				return wire.Sandbox{}, errors.ErrUnsupported
-			}
-			return wire.Sandbox{Level: c.host}, nil
-		}
-		worker, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: &c.program})
+	x.Environment.env = append(x.Environment.env, "HOME=/nonexistent")
+	named, private := realPath(t.TempDir()), realPath(t.TempDir())
+
+	program := wire.Program{
+		Argv:        []string{private + "/program"},
+		SearchPaths: []wire.SearchDir{{Variable: "PYTHONPATH", Dir: private}},
+		Software:    []wire.SearchDir{{Variable: "PYTHONPATH", Dir: named}},
+	}
+	program.Sandbox = true
+	program.Env = []string{"PATH=env:" + private, "LD_LIBRARY_PATH=" + private}
+	if err := os.WriteFile(program.Argv[0], nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	for rank, policy := range []isolation.Policy{{}, isolation.GuestPolicy(false, isolation.Limits{})} {
+		x.Policy = policy
+		worker, ctx := newAttempt(t.Context(), x, core.Start{Key: wire.Key{Rank: uint32(rank)}, Slots: []int{0}, Program: &program})
 		l := worker.newLaunch()
-		_, err := pipeline{{kindWorker, chooseSandbox}, {kindWorker, checkGuestNetwork}}.prepare(ctx, l)
-		if !errors.Is(err, c.want) || err == nil && l.entry.Sandbox != c.host {
-			t.Errorf("%s: got the level %q and the error %v, want %v", name, l.entry.Sandbox, err, c.want)
+		stages := pipeline{{kindWorker, planIsolation}, {kindWorker, makeWorkDir}, {kindWorker, buildEnvironment}, {kindWorker, activatePackages}}
+		if _, err := stages.prepare(ctx, l); err != nil {
+			t.Fatal(err)
 		}
-		if l.entry.Sandbox != "" && !l.entry.Hides("/etc/private") {
-			t.Errorf("%s: the sandbox does not hide private files", name)
+
+		isGuest := policy.Owner == isolation.Guest
+		if l.canRun(program.Argv[0]) || l.entry.Contains(private) || l.entry.Contains(named) == isGuest || l.entry.Hides("/etc/private") != isGuest {
+			t.Errorf("with the policy %+v, the sandbox is %+v", policy, l.entry)
 		}
+		worker.workDir.Remove()
 	}
 }
 
@@ -142,14 +137,16 @@ func TestPrivateFiles(t *testing.T) {
 	}
 }
 
-func TestGuestDevices(t *testing.T) {
-	all := []process.GPU{{CUDA: "0"}, {CUDA: "3"}, {ROCR: "0"}}
-	got, err := guestDevices(all, []int{1})
-	if err != nil || !slices.Contains(got, "/dev/nvidia3") || slices.Contains(got, "/dev/nvidia0") {
-		t.Errorf("got %q, %v; want only the GPU /dev/nvidia3", got, err)
+// A guest gives a worker only GPUs that have device files of their own.
+func TestSharedDevices(t *testing.T) {
+	all := []process.GPU{{CUDA: "9999"}, {ROCR: "0"}}
+	for i := range all {
+		if _, err := deviceFiles(all, []int{i}, true); !errors.Is(err, errSharedDevice) {
+			t.Errorf("%+v: got %v, want a refusal", all[i], err)
+		}
 	}
-	if _, err := guestDevices(all, []int{2}); !errors.Is(err, refusedGPU) {
-		t.Errorf("AMD GPU: got %v, want a refusal", err)
+	if got, err := deviceFiles(all, nil, true); err != nil || slices.Contains(got, "/dev/dri") {
+		t.Errorf("got %q, %v; want only NVIDIA's common devices", got, err)
 	}
 }
 

@@ -1,0 +1,94 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
+)
+
+// Isolation returns the job as [isolation.Decide] sees it at a site. The job has the network that the user has chosen.
+func (j *Job) Isolation(site string) isolation.Job {
+	p := wire.Program{
+		WorkerOptions: j.WorkerOptions,
+		Packages:      j.Packages.Wire(),
+		Network:       j.Network,
+		ReversePorts:  &wire.ReversePorts{Ports: j.ReversePorts},
+		Channel:       j.Channel != "",
+		Once:          j.Once,
+		GPUs:          uint32(j.GPUs),
+	}
+	if j.Script != nil {
+		p.Script = &j.Script.Script
+	}
+
+	job := isolation.JobOf(&p, site)
+	job.Sweep = j.Sweep != nil
+	return job
+}
+
+// refusalOfGuests returns the reason why no guest would run the job, or nil.
+func (j *Job) refusalOfGuests() *isolation.Refusal {
+	_, err := isolation.Decide(j.Isolation(wire.AllGuests), isolation.HostWith(wire.SandboxFull), isolation.GuestPolicy(false, isolation.Limits{}))
+	if refusal, ok := errors.AsType[*isolation.Refusal](err); ok && refusal.Cause == isolation.DeniedByOwner {
+		return refusal
+	}
+	return nil
+}
+
+// findSoftware sets Job.Software, which is the only way in which the launcher adds software to a sandbox. It lists the
+// directories of --env, of the terminal's search paths, and of the user's own environments.
+func findSoftware(r *resolver) error {
+	j := r.job
+	if !j.Untrusted || r.hasImage() {
+		return nil
+	}
+
+	env := j.Env
+	if j.Script != nil { // the directives of a script can set variables too
+		env = r.userEnv()
+	}
+	dirs := searchpath.SoftwareDirs(env)
+	for _, entry := range j.SearchPaths {
+		if filepath.IsAbs(entry.Dir) {
+			dirs = append(dirs, entry)
+		}
+	}
+
+	// A pilot on this machine also has the terminal's variables.
+	for _, entry := range slices.Concat(dirs, searchpath.SoftwareDirs(os.Environ())) {
+		if err := r.boundary.CheckLink(entry.Dir); err != nil {
+			return fmt.Errorf("%s: %w", entry.Variable, err)
+		}
+	}
+
+	for _, layer := range j.Packages {
+		if !layer.InPlace() {
+			continue
+		}
+		dirs = append(dirs, searchpath.SoftwareDirs(install.Environ(nil, layer.Env))...)
+		for _, link := range layer.Links {
+			dirs = append(dirs, wire.SearchDir{Variable: "link", Dir: link.Target})
+		}
+	}
+
+	if s := j.Script; s != nil && s.Submitted != nil && s.Submitted.Environment != "" && isUsersEnvironment(r, s.Submitted.Environment) {
+		prefix := s.Submitted.Environment
+		dirs = append(dirs, wire.SearchDir{Variable: "VIRTUAL_ENV", Dir: prefix}, wire.SearchDir{Variable: "PATH", Dir: filepath.Join(prefix, "bin")})
+	}
+	j.Software = dirs
+	return nil
+}
+
+// isUsersEnvironment reports whether the user has activated the environment in the directory prefix, or trusts the
+// project that names it.
+func isUsersEnvironment(r *resolver, prefix string) bool {
+	project := r.boundary.Tools(nil).Project
+	return project == nil || project.IsUsers(filepath.Join(prefix, "bin", "python"))
+}
