@@ -246,7 +246,8 @@
 //
 //	pilot TestGuestRefusesJobs
 //	pilot/executor TestGuestFields
-//	pilot/executor TestGuestSandboxLevels
+//	pilot/isolation TestAllCombinations
+//	pilot/executor TestSandboxContents
 //
 // A guest's sandbox has only the job's files, the system directories and the job's own GPUs. No path,
 // variable or link of a job adds to that. Workers get none of the owner's variables, and no login shell runs.
@@ -260,7 +261,7 @@
 //	pilot/enter TestSandboxStartsInNoDirectoryOfHost
 //	pilot/enter TestSandboxCannotExecuteHelper
 //	pilot/executor TestPrivateFiles
-//	pilot/executor TestGuestDevices
+//	pilot/executor TestSharedDevices
 //
 // Every step that installs packages or unpacks an image runs in the sandbox. The pilot runs no program of
 // the job itself. It reads and removes no file through a link that leads out of the job's directories.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
@@ -62,10 +63,8 @@ func findSoftware(r *resolver) error {
 	}
 
 	// A pilot on this machine also has the terminal's variables.
-	for _, entry := range slices.Concat(dirs, searchpath.SoftwareDirs(os.Environ())) {
-		if err := r.boundary.CheckLink(entry.Dir); err != nil {
-			return fmt.Errorf("%s: %w", entry.Variable, err)
-		}
+	if err := checkSoftwareLinks(r.boundary, slices.Concat(dirs, searchpath.SoftwareDirs(os.Environ()))); err != nil {
+		return err
 	}
 
 	for _, layer := range j.Packages {
@@ -86,9 +85,28 @@ func findSoftware(r *resolver) error {
 	return nil
 }
 
+// checkSoftwareLinks returns an error if a link of an untrusted project leads one of the directories to other files.
+// The environment that the user has activated may be such a link.
+func checkSoftwareLinks(b project.Boundary, dirs []wire.SearchDir) error {
+	if !b.Contains(b.Dir) { // the links in the home directory are the user's own
+		return nil
+	}
+
+	for _, entry := range dirs {
+		isActive := func(name string) bool { return os.Getenv(name) != "" && isBelow(os.Getenv(name), entry.Dir) }
+		if isActive("VIRTUAL_ENV") || isActive("CONDA_PREFIX") {
+			continue
+		}
+		if err := b.CheckLink(entry.Dir); err != nil {
+			return fmt.Errorf("%s: %w", entry.Variable, err)
+		}
+	}
+	return nil
+}
+
 // isUsersEnvironment reports whether the user has activated the environment in the directory prefix, or trusts the
 // project that names it.
 func isUsersEnvironment(r *resolver, prefix string) bool {
-	project := r.boundary.Tools(nil).Project
-	return project == nil || project.IsUsers(filepath.Join(prefix, "bin", "python"))
+	untrusted := r.boundary.Tools(nil).Project
+	return untrusted == nil || untrusted.IsUsers(filepath.Join(prefix, "bin", "python"))
 }

@@ -24,6 +24,7 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		return path
 	}
 
+	var sources []string
 	for _, b := range l.plan.Mounts.Binds {
 		source, target := expand(b.Source), expand(b.Target)
 		real, err := filepath.EvalSymlinks(source)
@@ -38,6 +39,14 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		bind := mountns.Bind{Path: target, Real: real, ReadOnly: b.ReadOnly}
 		l.mount(bind)
 		l.binds = append(l.binds, bind)
+		sources = append(sources, source)
+	}
+
+	for _, source := range sources {
+		if link := jobsLinkIn(source, l.binds); link != "" && l.plan.Sandbox.Level != "" {
+			err := fmt.Errorf("--bind %s: %s is a symbolic link in a writable --bind, so a job may have created it", source, link)
+			return nil, unfit(hint.Errorf(err, "if you trust the link, name its target with --bind"))
+		}
 	}
 	if l.plan.Root.IsOwn() {
 		return nil, nil
@@ -51,6 +60,18 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		}
 	}
 	return nil, nil
+}
+
+// jobsLinkIn returns a part of path that is a symbolic link inside one of the writable binds, or "" if there is none.
+func jobsLinkIn(path string, binds []mountns.Bind) string {
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		dir := realPath(filepath.Dir(path))
+		isWritable := func(b mountns.Bind) bool { return !b.ReadOnly && isBelow(dir, b.Real) }
+		if _, err := os.Readlink(path); err == nil && slices.ContainsFunc(binds, isWritable) {
+			return path
+		}
+	}
+	return ""
 }
 
 // describeAccount gives a worker with its own root directory the files that name the user and the host, where the

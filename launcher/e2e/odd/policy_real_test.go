@@ -100,6 +100,12 @@ func TestPolicies(t *testing.T) {
 		if got := b.Stdout(r, 0); got != "hidden\n" {
 			t.Errorf("the worker printed %q", got)
 		}
+
+		job.Sandbox, job.Binds = true, []string{"~"} // no flag opens the administrator's sandbox
+		r, _ = b.Run(job, fmt.Sprintf("[site.confined]\nurl = %q\nslots = 1\n", b.URL(net.Host("confined"))), nil)
+		if r.Exit != 3 {
+			t.Errorf("with --bind: exit status %d, want 3; error: %v", r.Exit, r.Err)
+		}
 		net.Host("confined").NoLeftovers(t)
 	})
 	t.Run("small", func(t *testing.T) {

@@ -18,8 +18,8 @@ from ._scheduler import FIRST_WORKERS, Scheduler
 # Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
 OPTIONS = frozenset(
     "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit listen lease pilot "
-    "dir input env packages with with_ build image sandbox allow_network bind guests trust_guests "
-    "trust_workers quiet verbose".split()
+    "dir input env packages with with_ build image sandbox allow_network allow_shell bind guests "
+    "trust_guests trust_workers quiet verbose".split()
 )
 
 _schedulers = weakref.WeakSet()

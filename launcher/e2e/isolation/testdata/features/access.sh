@@ -26,3 +26,11 @@ if [ "$LEVEL" != landlock ]; then # a sandbox without namespaces cannot listen
 fi
 zorilla shell zorilla-last 0 touch stop || true # the worker may end the shell
 wait $run
+
+# A sandbox has no shell unless the job allows it.
+[ -n "$LEVEL" ] || exit 0
+zorilla run $FLAGS --live ready sh -c 'echo ready >ready; exec sleep 600' &
+poll grep -q ready zorilla-last/worker-0/ready
+zorilla shell zorilla-last 0 true 2>&1 | grep -e --allow-shell
+zorilla cancel zorilla-last
+wait $! || true

@@ -1,0 +1,12 @@
+# A path from the user's home directory appears under $HOME, in each task. Files that are left there are named.
+zorilla run sh -c 'mkdir -p ~/.config/tool && echo tuned >~/.config/tool/rc'
+got=$(zorilla run $FLAGS --bind '~/.config/tool:ro' --array 1-2 -j 1 sh -c 'cat ~/.config/tool/rc; test ! -e ~/.config/mark && touch ~/.config/mark' | xargs)
+zorilla run sh -c 'rm -r ~/.config/tool'
+[ "$got" = "tuned tuned" ]
+
+zorilla run $FLAGS sh -c 'mkdir -p ~/results ~/.cache && echo 1 | tee ~/results/model.txt ~/.cache/file "$TMPDIR/file"' 2>said
+grep 'discarded: [^ ]*/results/model.txt$' said
+
+# An image has none of the host's variables.
+[ -n "$IMAGE" ] || exit 0
+[ "$(zorilla run $FLAGS --set 'setup=export SITE=1' --env GIVEN=2 sh -c 'echo $SITE$SSH_CLIENT$GIVEN')" = 2 ]
