@@ -10,8 +10,6 @@ import (
 	"iter"
 	"maps"
 	"os"
-	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,7 +135,7 @@ func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
 		return err
 	}
 	changes.findRemoved(root)
-	return changes.write(root.Name())
+	return changes.write(root)
 }
 
 // MaterializeChanges is [Materialize] for a file set that [Collect] made after [Baseline.WriteChanges]. The
@@ -159,7 +157,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 	var modes []Change
 	for c, err := range ReadChanges(list) {
 		if err == nil && c.Removed {
-			err = removeBelow(root, c.Path)
+			err = disk.RemoveBelow(root, c.Path)
 		} else if err == nil {
 			modes = append(modes, c)
 		}
@@ -174,19 +172,6 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 		disk.Chmod(root, c.Path, c.Mode) //nolint:errcheck // the file set may lack the file
 	}
 	return root.Remove(ChangesName)
-}
-
-// removeBelow removes a path and everything below it. It follows no link that points outside root.
-func removeBelow(root *os.Root, name string) error {
-	dir, err := root.OpenRoot(path.Dir(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return removeIn(dir, path.Base(name))
 }
 
 // A changeList collects the changes in a working directory during a walk.
@@ -263,7 +248,7 @@ func (c *changeList) findRemoved(root *os.Root) {
 }
 
 // write writes the file [ChangesName] into dir, unless the list is empty.
-func (c *changeList) write(dir string) error {
+func (c *changeList) write(dir *os.Root) error {
 	if len(c.list) == 0 {
 		return nil
 	}
@@ -272,23 +257,11 @@ func (c *changeList) write(dir string) error {
 	for _, change := range c.list {
 		text = fmt.Appendln(text, change)
 	}
-	path := filepath.Join(dir, ChangesName)
-	err := replaceFile(path, text)
-	if err != nil && os.Chmod(dir, 0o700) == nil { // the program may have made its directory read-only
-		err = replaceFile(path, text)
+	err := disk.ReplaceFile(dir, ChangesName, text, 0o644)
+	if err != nil && unlockTop(dir) == nil { // the program may have made its directory read-only
+		err = disk.ReplaceFile(dir, ChangesName, text, 0o644)
 	}
 	return err
-}
-
-// replaceFile writes a new file at path. It never writes to an existing file, which may be a link to any other.
-func replaceFile(path string, data []byte) error {
-	os.Remove(path) // OpenFile fails if the file remains
-	f, err := os.OpenFile(path, disk.CreateFlags, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Close())
 }
 
 // isChanges reports whether a path in a set of results names a file [ChangesName]. In a file set with

@@ -152,11 +152,22 @@ func openTop(root *os.Root) (fs.FileInfo, error) {
 	if err == nil && top.Mode().Perm()&0o500 == 0o500 {
 		return top, nil
 	}
-	// os.Root cannot change the mode of its own directory without search permission, so use the path.
-	if cerr := os.Chmod(root.Name(), 0o700); cerr != nil {
+	if cerr := unlockTop(root); cerr != nil {
 		return nil, errors.Join(err, cerr)
 	}
 	return root.Stat(".")
+}
+
+// unlockTop gives the owner full access to the directory of root. It goes through the parent, because [os.Root]
+// cannot change the mode of its own directory without search permission.
+func unlockTop(root *os.Root) error {
+	dir := filepath.Clean(root.Name())
+	above, err := disk.OpenRoot(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	defer above.Close()
+	return disk.Chmod(above, filepath.Base(dir), 0o700)
 }
 
 func (c *collector) walk(ctx context.Context) error {
@@ -165,11 +176,11 @@ func (c *collector) walk(ctx context.Context) error {
 		return err
 	}
 	c.device = disk.DeviceOf(top)
-	c.names = []string{c.root.Name()}
+	c.names = []string{filepath.Clean(c.root.Name())}
 	if c.before.Alias != "" {
 		c.names = append(c.names, c.before.Alias)
 	}
-	if real, err := filepath.EvalSymlinks(c.root.Name()); err == nil {
+	if real, err := filepath.EvalSymlinks(c.root.Name()); err == nil { //nolint:forbidigo // only compared with the targets of links
 		c.names = append(c.names, real)
 	}
 	w := walker{visit: c.visit, enter: func(f *walkEntry) bool {

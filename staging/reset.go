@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -28,10 +27,10 @@ const cacheName = "__pycache__"
 // remove everything that is not a result, and cannot skip an entry that it cannot read.
 type reset struct {
 	*Workspace
-	resultsDir string // the directory that receives the results
-	device     uint64 // the file system of the workspace
-	outputs    *outputGlobs
-	envs       *environments
+	results *os.Root // the directory that receives the results
+	device  uint64   // the file system of the workspace
+	outputs *outputGlobs
+	envs    *environments
 
 	toMove      []string        // paths to move to the results directory
 	toRemove    []string        // paths that are not results and must be removed from the working directory
@@ -40,15 +39,18 @@ type reset struct {
 	changes     changeList
 }
 
-func (r *reset) run(ctx context.Context) error {
+func (r *reset) run(ctx context.Context, resultsDir string) error {
 	if clean, err := r.isClean(); clean || err != nil {
 		return err
 	}
-	top, err := r.root.Stat(".")
+	results, err := disk.OpenRoot(resultsDir)
 	if err != nil {
 		return err
 	}
-	r.device = disk.DeviceOf(top)
+	defer results.Close()
+	r.results = results
+
+	r.device = disk.DeviceOf(r.info)
 	r.changes = changeList{before: r.before, taskInputs: r.taskInputs}
 	w := walker{visit: r.visit, enter: r.enter}
 	if err := w.walk(ctx, r.root, ""); err != nil {
@@ -61,12 +63,10 @@ func (r *reset) run(ctx context.Context) error {
 		}
 	}
 	r.markHardLinks()
-	for _, name := range r.toMove {
-		if err := r.move(name); err != nil {
-			return err
-		}
+	if err := r.moveAll(); err != nil {
+		return err
 	}
-	if err := r.changes.write(r.resultsDir); err != nil {
+	if err := r.changes.write(r.results); err != nil {
 		return err
 	}
 	for name := range r.taskInputs {
@@ -139,7 +139,7 @@ func (r *reset) visit(f *walkEntry) error {
 		if known { // the environment replaced a file or link
 			r.toRestore[f.path] = true
 		}
-		return cmp.Or(disk.Remove(r.path(f.path)), fs.SkipDir)
+		return cmp.Or(disk.RemoveBelow(f.dir, f.base), fs.SkipDir)
 	}
 	r.changes.visit(f)
 	same := known && old == now
@@ -160,7 +160,7 @@ func (r *reset) visit(f *walkEntry) error {
 	wanted := r.outputs.selects(f.path) && !isCache
 	isMount := f.info.IsDir() && disk.DeviceOf(f.info) != r.device
 	if isMount || isCache {
-		return cmp.Or(disk.Remove(r.path(f.path)), fs.SkipDir)
+		return cmp.Or(disk.RemoveBelow(f.dir, f.base), fs.SkipDir)
 	}
 	switch {
 	case r.movedWithParent(f.path): // nothing to do: the file is moved to the results together with a parent directory
@@ -200,11 +200,19 @@ func (r *reset) relink(f *walkEntry) error {
 	return f.dir.Symlink(filepath.FromSlash(relative(f.path, filepath.ToSlash(rel))), f.base)
 }
 
-func (r *reset) move(name string) error {
-	if err := r.makeDirs(parent(name)); err != nil {
-		return err
+// moveAll moves the results out of the workspace.
+func (r *reset) moveAll() error {
+	mover := disk.Mover{From: r.root, To: r.results}
+	defer mover.Close()
+	for _, name := range r.toMove {
+		if err := r.makeDirs(parent(name)); err != nil {
+			return err
+		}
+		if err := mover.Move(name, ResultName(name)); err != nil {
+			return err
+		}
 	}
-	return os.Rename(r.path(name), r.target(name))
+	return nil
 }
 
 // makeDirs recreates a directory of the workspace and its parents in the results directory, with their
@@ -220,35 +228,34 @@ func (r *reset) makeDirs(name string) error {
 	if err != nil {
 		return err
 	}
-	if !info.IsDir() { // a path of the baseline may now lead through a link to any file of the host
+	if !info.IsDir() { // a path of the baseline may now lead through a link
 		return fmt.Errorf("%s is no longer a directory", name)
 	}
 	if r.createdDirs == nil {
 		r.createdDirs = make(map[string]bool)
 	}
 	r.createdDirs[name] = true
-	if err := os.Mkdir(r.target(name), 0o700); err != nil { // Chmod would follow a link that is already there
+	if err := r.results.Mkdir(ResultName(name), 0o700); err != nil { // Chmod would follow a link that is already there
 		return err
 	}
-	return os.Chmod(r.target(name), info.Mode().Perm()|0o700)
+	return disk.Chmod(r.results, ResultName(name), info.Mode().Perm()|0o700)
 }
 
-// target returns the path in the results directory for a name in the workspace.
-func (r *reset) target(name string) string {
-	return filepath.Join(r.resultsDir, filepath.FromSlash(ResultName(name)))
-}
-
-// removeAll removes the paths that are neither results nor inputs of the job, children before their
-// parents.
+// removeAll removes the paths that are neither results nor inputs of the job.
 func (r *reset) removeAll() error {
-	slices.SortFunc(r.toRemove, func(a, b string) int { return strings.Compare(b, a) })
+	slices.SortFunc(r.toRemove, wire.ComparePaths)
+	removed := ""
 	for _, name := range r.toRemove {
-		if _, isInput := r.taskInputs[name]; isInput && tree.IsBelowLink(r.root, name) {
-			continue // the task has replaced a parent directory by a link, which may lead to any file of the host
+		if removed != "" && isBelow(name, removed) {
+			continue
 		}
-		if err := disk.Remove(r.path(name)); err != nil {
+		if _, isInput := r.taskInputs[name]; isInput && tree.IsBelowLink(r.root, name) {
+			continue // the task has replaced a parent directory by a link, so the path names another file
+		}
+		if err := disk.RemoveBelow(r.root, name); err != nil {
 			return err
 		}
+		removed = name
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 		k.download = nil
 	}
 	if k.download == nil {
-		if err := removeIn(h.dir, part); err != nil {
+		if err := disk.RemoveBelow(h.dir, part); err != nil {
 			return nil, DestinationError(err)
 		}
 	}
@@ -206,7 +206,7 @@ func (k *rankDir) clear(worker *os.Root, attempt uint32, downloaded func() error
 	}
 	for len(k.names) > 0 {
 		n := len(k.names) - 1
-		if err := removeIn(worker, k.names[n]); err != nil {
+		if err := disk.RemoveBelow(worker, k.names[n]); err != nil {
 			return DestinationError(err)
 		}
 		k.names = k.names[:n]
@@ -252,21 +252,11 @@ func (h *Results) Close() error {
 	var errs []error
 	for rank, k := range h.ranks {
 		if k.download != nil {
-			errs = append(errs, removeIn(h.dir, ".part-worker-"+strconv.FormatUint(uint64(rank), 10)))
+			errs = append(errs, disk.RemoveBelow(h.dir, ".part-worker-"+strconv.FormatUint(uint64(rank), 10)))
 		}
 	}
 	clear(h.ranks)
 	return errors.Join(errs...)
-}
-
-// removeIn removes the entry name in dir, and everything below it.
-func removeIn(dir *os.Root, name string) error {
-	d, err := dir.Open(".")
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return disk.RemoveIn(d, name)
 }
 
 func workerName(rank uint32) string { return "worker-" + strconv.FormatUint(uint64(rank), 10) }

@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // maxDepth limits the depth of a walk, because every directory on the current path is held open.
@@ -90,7 +92,7 @@ func (w *walker) visitEntry(ctx context.Context, f *walkEntry, depth int) error 
 	if f.info.IsDir() && (w.enter == nil || w.enter(f)) {
 		if depth >= maxDepth {
 			f.err = errTooDeep
-		} else if sub, f.err = f.dir.OpenRoot(f.base); f.err == nil {
+		} else if sub, f.err = disk.OpenDir(f.dir, f.base); f.err == nil {
 			f.names, f.err = list(sub)
 		}
 		if errors.Is(f.err, fs.ErrNotExist) {

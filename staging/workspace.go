@@ -20,6 +20,7 @@ type Workspace struct {
 	dir        string      // absolute path
 	mode       fs.FileMode // original mode of dir
 	info       fs.FileInfo
+	above      *os.Root // the parent of dir, which is the pilot's
 	root       *os.Root
 	top        *os.File // the working directory, opened for listing
 	set        Name
@@ -40,7 +41,9 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 		return nil, err
 	}
 	w := &Workspace{dir: dir, set: set, store: store, globs: list}
-	err = w.open()
+	if w.above, err = disk.OpenRoot(filepath.Dir(dir)); err == nil {
+		err = w.open()
+	}
 	if err == nil {
 		w.mode = w.info.Mode()
 		w.before, err = TakeBaseline(ctx, w.root)
@@ -56,7 +59,7 @@ func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, sto
 func (w *Workspace) SetUmask(umask disk.Umask) { w.before.Umask = umask }
 
 func (w *Workspace) open() (err error) {
-	if w.root, err = os.OpenRoot(w.dir); err == nil {
+	if w.root, err = disk.OpenRoot(w.dir); err == nil {
 		w.top, err = w.root.Open(".")
 	}
 	if err == nil {
@@ -67,6 +70,13 @@ func (w *Workspace) open() (err error) {
 
 // Close closes the directory and leaves its contents unchanged.
 func (w *Workspace) Close() {
+	w.closeTop()
+	if w.above != nil {
+		w.above.Close()
+	}
+}
+
+func (w *Workspace) closeTop() {
 	if w.top != nil {
 		w.top.Close()
 	}
@@ -78,11 +88,14 @@ func (w *Workspace) Close() {
 // AddTaskInputs moves the contents of the directory from into the workspace, for the next program only. Both
 // directories must be on the same file system.
 func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
-	src, err := os.OpenRoot(from)
+	src, err := disk.OpenRoot(from)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
+	mover := disk.Mover{From: src, To: w.root}
+	defer mover.Close()
+
 	w.taskInputs = make(map[string]stamp)
 	walk := walker{visit: func(f *walkEntry) error {
 		if f.err != nil {
@@ -93,9 +106,9 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 				return nil
 			}
 			w.taskInputs[f.path] = stampOf(f.info)
-			return os.Mkdir(w.path(f.path), 0o700)
+			return w.root.Mkdir(f.path, 0o700)
 		}
-		if err := os.Rename(filepath.Join(from, filepath.FromSlash(f.path)), w.path(f.path)); err != nil {
+		if err := mover.Move(f.path, f.path); err != nil {
 			return err
 		}
 		info, err := w.root.Lstat(f.path)
@@ -110,24 +123,21 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 	return nil
 }
 
-// path returns the absolute path of a name in the workspace.
-func (w *Workspace) path(name string) string { return filepath.Join(w.dir, filepath.FromSlash(name)) }
-
 // Reset moves the files that were made or changed since the last call to another directory on the
-// same file system, and restores the workspace. No program may run in it. The files keep their paths,
-// but stdout and stderr at the top are renamed as [Results.Fetch] renames them. Python's __pycache__
-// directories and new environments are removed, unless a glob names them.
+// same file system, and restores the workspace. The files keep their paths, but stdout and stderr at
+// the top are renamed as [Results.Fetch] renames them. Python's __pycache__ directories and new
+// environments are removed, unless a glob names them.
 //
+// A process that changes the workspace meanwhile can make Reset fail, but cannot make it touch other files.
 // After an error the workspace cannot be used.
 func (w *Workspace) Reset(ctx context.Context, to string) (ResetResult, error) {
 	r := &reset{
-		Workspace:  w,
-		resultsDir: to,
-		toRestore:  make(map[string]bool),
-		outputs:    newOutputGlobs(w.globs),
-		envs:       newEnvironments(w.globs),
+		Workspace: w,
+		toRestore: make(map[string]bool),
+		outputs:   newOutputGlobs(w.globs),
+		envs:      newEnvironments(w.globs),
 	}
-	if err := r.run(ctx); err != nil {
+	if err := r.run(ctx, to); err != nil {
 		return ResetResult{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
 	}
 	return ResetResult{
@@ -147,17 +157,17 @@ type ResetResult struct {
 // isClean reports whether a workspace that was empty at the start is still empty. This is the only work
 // needed after most tasks of a sweep without files.
 func (w *Workspace) isClean() (bool, error) {
-	now, err := os.Lstat(w.dir)
+	now, err := w.above.Lstat(filepath.Base(w.dir))
 	if err != nil || !now.IsDir() {
 		return false, errors.Join(err, errors.New("a task removed its working directory"))
 	}
 	if now.Mode() != w.mode {
-		if err := os.Chmod(w.dir, w.mode); err != nil {
+		if err := disk.Chmod(w.above, filepath.Base(w.dir), w.mode); err != nil {
 			return false, err
 		}
 	}
 	if !os.SameFile(w.info, now) { // reopen the working directory, because the program has removed and recreated it
-		w.Close()
+		w.closeTop()
 		if err := w.open(); err != nil {
 			return false, err
 		}

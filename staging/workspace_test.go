@@ -140,7 +140,29 @@ func BenchmarkWorkspace(b *testing.B) {
 				if change {
 					write(b, dir+"/d7/f7", nil, 0o600)
 				}
-				if _, err := w.Reset(b.Context(), fmt.Sprintf("%s/%d", to, i)); err != nil {
+				results := fmt.Sprintf("%s/%d", to, i)
+				if err := os.Mkdir(results, 0o700); err != nil {
+					b.Fatal(err)
+				}
+				if _, err := w.Reset(b.Context(), results); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// BenchmarkEmptyWorkspace resets a workspace without inputs after a program has created no file, or one.
+func BenchmarkEmptyWorkspace(b *testing.B) {
+	w, dir := workspace(b, b.TempDir())
+	for _, create := range []bool{false, true} {
+		b.Run(fmt.Sprintf("create=%t", create), func(b *testing.B) {
+			to := b.TempDir()
+			for b.Loop() {
+				if create {
+					write(b, dir+"/new", nil, 0o600)
+				}
+				if _, err := w.Reset(b.Context(), to); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -12,6 +12,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Descriptors that a guard, the process that starts and supervises a slot's workers, inherits from the
@@ -350,7 +352,7 @@ func (g *guardState) clean() error {
 		return nil // another guard process has already removed the root
 	}
 	defer root.Close()
-	if err := removeTree(root, g.slot); err != nil {
+	if err := disk.RemoveBelow(root, g.slot); err != nil {
 		return err
 	}
 	if names, err := slotDirs(root); err != nil || len(names) > 0 {

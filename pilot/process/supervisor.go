@@ -121,7 +121,7 @@ func (sup *Supervisor) claim() (err error) {
 		return err
 	}
 	for _, n := range left {
-		if err := removeTree(sup.root, n); err != nil {
+		if err := disk.RemoveBelow(sup.root, n); err != nil {
 			return err
 		}
 	}

@@ -62,7 +62,7 @@ func (s *WorkDir) Renew() error {
 	if err != nil {
 		return fmt.Errorf("working directory %s: %w", s.path, err)
 	}
-	dir, err := s.parent.OpenRoot(s.id)
+	dir, err := disk.OpenDir(s.parent, s.id)
 	if err != nil {
 		return fmt.Errorf("working directory %s: %w", s.path, err)
 	}
@@ -86,7 +86,7 @@ func (s *WorkDir) Remove() error {
 		if s.list != nil {
 			s.list.Close()
 		}
-		if err := removeTree(s.parent, s.id); err != nil {
+		if err := disk.RemoveBelow(s.parent, s.id); err != nil {
 			s.err = fmt.Errorf("remove working directory %s: %w", s.path, err)
 		}
 		s.supervisor.forget(s)
@@ -142,16 +142,6 @@ func (s *WorkDir) recycle() bool {
 }
 
 func slotDir(slot int) string { return slotPrefix + strconv.Itoa(slot) }
-
-// removeTree removes name below root.
-func removeTree(root *os.Root, name string) error {
-	dir, err := root.Open(".")
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return disk.RemoveIn(dir, name)
-}
 
 func validID(id string) error {
 	if id == "" || len(id) > maxID || id[0] == '.' || id[0] == '-' {
@@ -218,7 +208,7 @@ func cleanRoot(root *os.Root) error {
 	}
 	var errs []error
 	for _, n := range names {
-		errs = append(errs, removeTree(root, n))
+		errs = append(errs, disk.RemoveBelow(root, n))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // HardwareName is the name of the JSON file with the [Hardware], in the directory of an installed image.
@@ -47,9 +47,16 @@ const (
 	VMwareSCSI Controller = "pvscsi"
 )
 
-// ReadHardware reads the description of the image that is installed in dir.
+// ReadHardware reads the description of the image that is installed in dir. It refuses disks that are outside dir,
+// because QEMU opens them by their paths.
 func ReadHardware(dir string) (*Hardware, error) {
-	data, err := os.ReadFile(filepath.Join(dir, HardwareName))
+	root, err := disk.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	data, err := disk.ReadSmall(disk.FS{Dir: root}, HardwareName)
 	if err != nil {
 		return nil, err
 	}
@@ -59,6 +66,15 @@ func ReadHardware(dir string) (*Hardware, error) {
 	}
 	if len(h.Disks) == 0 {
 		return nil, errors.New("the image has no disk")
+	}
+
+	for _, d := range h.Disks {
+		if d.File == "" {
+			continue
+		}
+		if info, err := root.Lstat(d.File); err != nil || !info.Mode().IsRegular() {
+			return nil, fmt.Errorf("the disk %.64q is not a regular file of the image", d.File)
+		}
 	}
 	return h, nil
 }

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -27,6 +26,10 @@ type tree struct {
 
 func newTree(dir, only string) *tree {
 	return &tree{dir: dir, only: only, known: make(map[string]stamp)}
+}
+
+func (t *tree) open() (*os.Root, error) {
+	return os.OpenRoot(t.dir + "/") //nolint:forbidigo // the other end controls only the contents of dir
 }
 
 // A stamp holds the metadata that is compared to detect a change to a file.
@@ -94,31 +97,45 @@ type listing map[string]fs.FileInfo
 // scan lists the selected directories, regular files and symbolic links.
 func (t *tree) scan(selected selection) (listing, error) {
 	found := make(listing)
-	var visit func(name string) error
-	visit = func(name string) error {
-		info, err := os.Lstat(filepath.Join(t.dir, name))
-		if err != nil {
-			return err
-		}
+	root, err := t.open()
+	if errors.Is(err, fs.ErrNotExist) { // a program may remove its own directory
+		return found, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	var visit func(name string, info fs.FileInfo) error
+	visit = func(name string, info fs.FileInfo) error {
 		if name != "." && selected.Match(name) && info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) == 0 {
 			found[name] = info
 		}
 		if !info.IsDir() || name != "." && !selected.Enters(name) {
 			return nil
 		}
-		entries, err := os.ReadDir(filepath.Join(t.dir, name))
+		entries, err := fs.ReadDir(disk.FS{Dir: root}, name)
 		if err != nil {
 			return err
 		}
 		for _, e := range entries {
-			if err := visit(path.Join(name, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			info, err := e.Info()
+			if err == nil {
+				err = visit(path.Join(name, e.Name()), info)
+			}
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
 		return nil
 	}
-	err := visit(cmp.Or(t.only, "."))
-	if errors.Is(err, fs.ErrNotExist) { // a program may remove its own directory
+
+	top := cmp.Or(t.only, ".")
+	info, err := root.Lstat(top)
+	if err == nil {
+		err = visit(top, info)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	return found, err
@@ -165,9 +182,17 @@ func (t *tree) send(conn io.ReadWriter, now listing, names []string, valid func(
 	w := bufio.NewWriterSize(conn, 2*blockSize)
 	linked := make(map[disk.FileID]string)
 	block := make([]byte, blockSize)
+	var root *os.Root
 	var err error
+	if len(now) > 0 { // otherwise the directory may be gone, and only removals are sent
+		if root, err = t.open(); err != nil {
+			return cancelTransfer(conn, err)
+		}
+		defer root.Close()
+	}
+
 	for _, name := range names {
-		if err = t.sendEntry(w, name, now[name], linked, block); err != nil {
+		if err = sendEntry(w, root, name, now[name], linked, block); err != nil {
 			break
 		}
 	}
@@ -204,20 +229,19 @@ func cancelTransfer(w io.Writer, cause error) error {
 
 // sendEntry sends the records for one path. Info is nil if the path was removed. Linked holds the files with several
 // names that the transfer has sent so far.
-func (t *tree) sendEntry(w io.Writer, name string, info fs.FileInfo, linked map[disk.FileID]string, block []byte) error {
+func sendEntry(w io.Writer, root *os.Root, name string, info fs.FileInfo, linked map[disk.FileID]string, block []byte) error {
 	r := record{Kind: recordRemove, Path: []byte(name)}
 	if info == nil {
 		return wire.WriteValue(w, r)
 	}
 	r.Mode = uint32(info.Mode().Perm())
 	r.Time = info.ModTime().UnixNano()
-	file := filepath.Join(t.dir, name)
 	id, names := disk.HardLinks(info)
 	switch {
 	case info.IsDir():
 		r.Kind = recordDir
 	case info.Mode()&fs.ModeSymlink != 0:
-		target, err := os.Readlink(file)
+		target, err := root.Readlink(name)
 		if err != nil {
 			return err
 		}
@@ -234,14 +258,14 @@ func (t *tree) sendEntry(w io.Writer, name string, info fs.FileInfo, linked map[
 		if err := wire.WriteValue(w, r); err != nil {
 			return err
 		}
-		return sendContent(w, file, info.Size(), block)
+		return sendContent(w, root, name, info.Size(), block)
 	}
 	return wire.WriteValue(w, r)
 }
 
 // sendContent sends at most size bytes of a file, except the blocks that contain only zeros.
-func sendContent(w io.Writer, file string, size int64, block []byte) error {
-	f, err := os.Open(file)
+func sendContent(w io.Writer, root *os.Root, name string, size int64, block []byte) error {
+	f, err := disk.FS{Dir: root}.OpenRegular(name)
 	if err != nil {
 		return err
 	}

@@ -58,10 +58,10 @@ func (t *tree) receive(conn io.ReadWriter, atomic bool) error {
 }
 
 func (r *receiver) run() (committed bool, err error) {
-	if err := os.MkdirAll(r.dir, 0o700); err != nil {
+	if err := os.MkdirAll(r.dir, 0o700); err != nil { //nolint:forbidigo // see tree.open
 		return false, err
 	}
-	r.root, err = os.OpenRoot(r.dir)
+	r.root, err = r.open()
 	if err != nil {
 		return false, err
 	}
@@ -156,15 +156,7 @@ func (r *receiver) commit() error {
 func (r *receiver) remove(name string) error {
 	delete(r.known, name)
 	delete(r.dirs, name)
-	parent, err := r.root.Open(path.Dir(name) + "/.")
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer parent.Close()
-	return disk.RemoveIn(parent, path.Base(name))
+	return disk.RemoveBelow(r.root, name)
 }
 
 // replace creates a file with the function create. If that fails, it removes the old file, creates the parent

@@ -84,7 +84,7 @@ func (c *DirCache) openRoot(top *os.Root, name string) (*os.Root, error) {
 	if !info.IsDir() {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: syscall.ENOTDIR}
 	}
-	return parent.OpenRoot(base)
+	return OpenDir(parent.Root, base)
 }
 
 // Close empties the cache, which may be used again afterwards.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -29,3 +30,8 @@ func IsBadName(err error) bool {
 
 // HardLinks returns a link count of 1 for every file, because this system does not report it.
 func HardLinks(fs.FileInfo) (id FileID, names uint64) { return FileID{}, 1 }
+
+// renameIn uses paths, because this system has no sandbox that a program could leave with a link.
+func renameIn(from *os.File, oldName string, to *os.File, newName string) error {
+	return os.Rename(filepath.Join(from.Name(), oldName), filepath.Join(to.Name(), newName))
+}

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // ReadFlags are the flags for opening a file for reading. If the file has been replaced by a named pipe,
@@ -34,4 +36,12 @@ func HardLinks(fi fs.FileInfo) (id FileID, names uint64) {
 		return FileID{}, 1
 	}
 	return FileID{uint64(st.Dev), st.Ino}, uint64(st.Nlink) //nolint:unconvert // the types depend on the system
+}
+
+func renameIn(from *os.File, oldName string, to *os.File, newName string) error {
+	for {
+		if err := unix.Renameat(int(from.Fd()), oldName, int(to.Fd()), newName); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
 }

@@ -4,6 +4,7 @@ package disk_test
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"syscall"
 	"testing"
@@ -60,5 +61,46 @@ func TestRemoveBelowNamedPipe(t *testing.T) {
 	}
 	if err := disk.Remove(pipe + "/file"); !errors.Is(err, syscall.ENOTDIR) {
 		t.Errorf("got %v, want ENOTDIR", err)
+	}
+}
+
+// A job can replace any directory in its tree by a link or a named pipe.
+func TestReplacedDirectories(t *testing.T) {
+	dir, outside := t.TempDir(), t.TempDir()
+	err := errors.Join(
+		os.WriteFile(outside+"/file", []byte("private"), 0o600),
+		os.WriteFile(dir+"/own", nil, 0o600),
+		os.Symlink(outside, dir+"/link"),
+		syscall.Mkfifo(dir+"/pipe", 0o600))
+	root, rootErr := disk.OpenRoot(dir)
+	if err := errors.Join(err, rootErr); err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	mover := disk.Mover{From: root, To: root}
+	defer mover.Close()
+
+	for _, name := range []string{"link", "pipe"} {
+		_, rootErr := disk.OpenRoot(dir + "/" + name)
+		_, dirErr := disk.OpenDir(root, name)
+		_, listErr := fs.ReadDir(disk.FS{Dir: root}, name)
+		_, readErr := disk.ReadSmallFile(dir+"/"+name, "file")
+		for call, err := range map[string]error{
+			"OpenRoot":       rootErr,
+			"OpenDir":        dirErr,
+			"ReadDir":        listErr,
+			"ReadSmallFile":  readErr,
+			"WriteSmallFile": disk.WriteSmallFile(dir+"/"+name, "file", nil),
+			"Move from":      mover.Move(name+"/file", "stolen"),
+			"Move to":        mover.Move("own", name+"/file"),
+		} {
+			if err == nil {
+				t.Errorf("%s accepts a %s", call, name)
+			}
+		}
+		disk.RemoveBelow(root, name+"/file")
+	}
+	if got, err := os.ReadFile(outside + "/file"); string(got) != "private" {
+		t.Errorf("the file outside has the content %q, error %v", got, err)
 	}
 }

@@ -45,7 +45,7 @@ func Remove(path string) error {
 // user. The error matches [ErrMounted] if a file system is mounted at or below path.
 func RemoveExceptMounts(path string) error {
 	path = filepath.Clean(path)
-	dir, err := os.Open(filepath.Dir(path))
+	dir, err := os.OpenFile(filepath.Dir(path), os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
@@ -116,10 +118,14 @@ func (c *Checkpoints) Wait(ctx context.Context) {
 // the new checkpoint must be copied before they change.
 func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
 	for end := time.Now().Add(d); backoff.Sleep(ctx, clockTick) && time.Now().Before(end); {
-		if info, err := os.Lstat(filepath.Join(c.Dir, MarkerName)); err == nil && stampOf(info) != c.marker {
+		if info, err := c.statMarker(); err == nil && stampOf(info) != c.marker {
 			return
 		}
 	}
+}
+
+func (c *Checkpoints) statMarker() (fs.FileInfo, error) {
+	return os.Lstat(filepath.Join(c.Dir, MarkerName)) //nolint:forbidigo // the program controls only the last element, which is not followed
 }
 
 // Take returns a new checkpoint of a running program, or nil if there is none.
@@ -171,7 +177,7 @@ func (c *Checkpoints) TakeAfterFailure(ctx context.Context) (*Version, error) {
 // It returns a nil checkpoint if the program has since written to a file of the checkpoint. The result
 // marked reports whether the program uses that marker file at all.
 func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, err error) {
-	info, err := os.Lstat(filepath.Join(c.Dir, MarkerName))
+	info, err := c.statMarker()
 	if err != nil || stampOf(info) == c.marker {
 		return nil, c.marker != stamp{}, nil
 	}
@@ -316,7 +322,7 @@ type Restored struct {
 // checkpoint. It replaces inputs of the job only if replaceInputs is set, which is meant for checkpoints
 // that were written at this site. No program may be running in the directory.
 func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs bool) (r Restored, err error) {
-	root, err := os.OpenRoot(c.Dir)
+	root, err := disk.OpenRoot(c.Dir)
 	if err != nil {
 		return r, err
 	}

@@ -76,7 +76,7 @@ type capturedFile struct {
 func isInternal(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
 
 func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
-	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil {
+	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil { //nolint:forbidigo // the program has not started yet
 		return nil, err
 	}
 	t = &scanner{Config: cfg, matches: matches}
@@ -98,7 +98,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 	found := make(map[string]stamp)
 	var device uint64
 	envs := envdir.Filter{Globs: t.Globs}
-	root, err := os.OpenRoot(t.Dir)
+	root, err := disk.OpenRoot(t.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return found, nil
 	}
@@ -106,8 +106,12 @@ func (t *scanner) scan() (map[string]stamp, error) {
 		return nil, err
 	}
 	defer root.Close()
-	err = fs.WalkDir(confinedFS{root.FS(), root}, ".", func(name string, d fs.DirEntry, err error) error {
-		at, top := filepath.Join(t.Dir, name), name == "."
+	err = fs.WalkDir(confinedFS{disk.FS{Dir: root}, root}, ".", func(name string, d fs.DirEntry, err error) error {
+		has := func(entry string) bool {
+			_, err := root.Lstat(name + "/" + entry)
+			return err == nil
+		}
+		top := name == "."
 		if top {
 			name = ""
 		}
@@ -124,7 +128,7 @@ func (t *scanner) scan() (map[string]stamp, error) {
 			return err
 		case top:
 			device = disk.DeviceOf(info)
-		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device || envs.LeavesOut(name, envdir.Entries(at))):
+		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device || envs.LeavesOut(name, has)):
 			return fs.SkipDir
 		case info == nil || !t.matches(name) || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
 		case len(found) == maxFiles:
@@ -149,7 +153,8 @@ type confinedFS struct {
 
 // ReadDir implements [fs.ReadDirFS]. The directory is opened by its path, because [os.Root] would examine every entry.
 func (c confinedFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	dir, err := os.Open(filepath.Join(c.root.Name(), name) + "/") // with the slash, opening a named pipe fails at once
+	//nolint:forbidigo // with the slash only a directory is opened, and it is listed only if it is the one in root
+	dir, err := os.Open(filepath.Join(c.root.Name(), name) + "/")
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +197,7 @@ const maxOpen = 128
 // each opens the named files in batches, and calls visit for each batch. It skips files that no longer
 // exist. The program may replace or remove a file while it is open here.
 func (t *scanner) each(names []string, visit func([]*entry) error) error {
-	root, err := os.OpenRoot(t.Dir)
+	root, err := disk.OpenRoot(t.Dir)
 	if err != nil {
 		return err
 	}
@@ -233,7 +238,7 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 	case !e.info.Mode().IsRegular():
 		e.Mode |= wire.ModeLink
 		e.Link, err = root.Readlink(name)
-		e.Link = portableTarget(root.Name(), name, e.Link)
+		e.Link = portableTarget(filepath.Clean(root.Name()), name, e.Link)
 	default:
 		if e.file, err = root.OpenFile(name, disk.ReadFlags, 0); err != nil {
 			return nil, err
@@ -260,7 +265,7 @@ func portableTarget(dir, name, target string) string {
 	}
 	if !strings.HasPrefix(abs, dir+"/") || strings.Contains(abs, "/..") {
 		parent, base := filepath.Split(abs)
-		real, err := filepath.EvalSymlinks(parent)
+		real, err := filepath.EvalSymlinks(parent) //nolint:forbidigo // the result is used only if it is in dir, and only as text
 		if err != nil {
 			return target
 		}
