@@ -19,7 +19,7 @@ func unpackMain(kind wire.ImageKind, source, tree, temp string) int {
 	case wire.ImageContainer:
 		err = unpackBeside(tree, temp, func(tree, temp string) error { return image.Install(source, tree, temp, install.MinFreeBytes) })
 	case wire.ImageMachine:
-		err = unpackBeside(tree, temp, func(tree, _ string) error { return appliance.Install(source, tree) })
+		err = unpackBeside(tree, temp, func(tree, _ string) error { return appliance.Install(source, tree, install.MinFreeBytes) })
 	default:
 		err = fmt.Errorf("unknown kind of image %q", kind)
 	}

@@ -16,12 +16,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 // An Image is an open container image for one processor architecture.
@@ -35,6 +38,7 @@ type Image struct {
 
 	partition *io.SectionReader // the squashfs file system of a SIF file
 	size      int64             // bytes in the image's files, from which the limits of Unpack are derived
+	counted   []fs.FileInfo     // the files that size includes
 	files     []*os.File
 }
 
@@ -112,19 +116,18 @@ func Open(path string, o Options) (*Image, error) {
 }
 
 func (img *Image) open(path string, o Options) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if info.IsDir() {
+	//nolint:forbidigo // the user has named this path, which may be a link; with the slash, only a directory is opened
+	if layout, err := os.OpenRoot(path + "/"); err == nil {
+		defer layout.Close()
 		return img.readLayout(func(name string) (*io.SectionReader, error) {
 			if !filepath.IsLocal(name) {
 				return nil, corruptf("the path %.200q is outside the image's directory", name)
 			}
-			return img.openFile(filepath.Join(path, name))
+			return img.addFile(disk.FS{Dir: layout}.OpenRegular(name))
 		}, o)
 	}
-	file, err := img.openFile(path)
+
+	file, err := img.addFile(disk.OpenRegular(path))
 	if err != nil {
 		return err
 	}
@@ -143,21 +146,22 @@ func (img *Image) open(path string, o Options) error {
 	return img.readLayout(members.open, o)
 }
 
-// openFile opens a regular file until the image is closed.
-func (img *Image) openFile(path string) (*io.SectionReader, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() { // opening a named pipe would block
-		return nil, fmt.Errorf("%s is not a regular file", path)
-	}
-	f, err := os.Open(path)
+// addFile takes the results of opening a file, and keeps the file open until the image is closed. A file that the
+// image refers to several times counts once for its size.
+func (img *Image) addFile(f *os.File, err error) (*io.SectionReader, error) {
 	if err != nil {
 		return nil, err
 	}
 	img.files = append(img.files, f)
-	img.size += info.Size()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+
+	if !slices.ContainsFunc(img.counted, func(other fs.FileInfo) bool { return os.SameFile(info, other) }) {
+		img.counted = append(img.counted, info)
+		img.size += info.Size()
+	}
 	return io.NewSectionReader(f, 0, info.Size()), nil
 }
 
@@ -168,13 +172,13 @@ func (img *Image) inflate(file *io.SectionReader, o Options) (*io.SectionReader,
 		return nil, err
 	}
 	defer r.Close()
-	f, err := os.CreateTemp(o.Temp, "archive-")
+	f, err := os.CreateTemp(o.Temp, "archive-") //nolint:forbidigo // the directory is the caller's own
 	if err != nil {
 		return nil, err
 	}
 	img.files = append(img.files, f)
-	b := newBudget(o.Temp, img.size, o.MinFree)
-	size, err := b.copy(f, b.reader(r))
+	b := unpack.NewBudget(o.Temp, img.size, o.MinFree)
+	size, err := b.Copy(f, b.Reader(r))
 	if err != nil {
 		return nil, fmt.Errorf("decompress the archive: %w", err)
 	}

@@ -7,12 +7,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/pilot/image"
 	. "github.com/zorilla-grid/zorilla/pilot/image/imagetest"
+	limits "github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 type files = map[string]string
@@ -184,7 +187,7 @@ func TestHostileLayers(t *testing.T) {
 		{"hard link through a link", Tar(Symlink("l", outside), Link("x", "l/secret")), os.ErrNotExist},
 		{"loop", Tar(Symlink("l", "l"), File("l/x", "")), anyError},
 		{"long path", Tar(File(strings.Repeat("a/", 2000)+"x", "")), anyError},
-		{"huge file", bomb.Bytes(), image.ErrTooLarge},
+		{"huge file", bomb.Bytes(), limits.ErrTooLarge},
 		{"truncated", Tar(File("x", strings.Repeat("x", 2000)))[:1000], image.ErrCorrupt},
 		{"no archive", bytes.Repeat([]byte("x"), 1000), image.ErrCorrupt},
 		{"write through a link", Tar(Symlink("l", outside), File("l/secret", "changed")), nil},
@@ -203,11 +206,73 @@ func TestHostileLayers(t *testing.T) {
 	}
 }
 
+// The files of a layout must be regular files inside it.
+func TestLayoutRefersToOtherFiles(t *testing.T) {
+	for _, members := range [][]Member{OCI(sample("one")), Docker(sample("one"))} {
+		outside := WriteDir(t, members)
+		for _, m := range members {
+			if m.Name == "oci-layout" { // is not read
+				continue
+			}
+			for kind, create := range map[string]func(path string) error{
+				"link": func(path string) error { return os.Symlink(filepath.Join(outside, m.Name), path) },
+				"pipe": func(path string) error { return syscall.Mkfifo(path, 0o600) },
+			} {
+				dir := WriteDir(t, members)
+				path := filepath.Join(dir, m.Name)
+				if err := errors.Join(os.Remove(path), create(path)); err != nil {
+					t.Fatal(err)
+				}
+				if _, _, err := unpack(t, dir, image.Options{}); err == nil {
+					t.Errorf("%s is a %s, but there is no error", m.Name, kind)
+				}
+			}
+		}
+	}
+}
+
+// The work for a path grows with its depth, not with the square of it. Each directory that is opened allocates memory,
+// and unlike the time, the number of allocations does not depend on the load.
+func TestDeepPaths(t *testing.T) {
+	allocations := func(depth int) float64 {
+		deep := strings.Repeat("d/", depth)
+		lower := Tar(File(deep+"old", ""), Symlink("link", "/"+deep))
+		upper := Tar(File("link/new", ""), Dir(deep+"dir", 0o755), File(".wh..wh..opq", ""))
+		return testing.AllocsPerRun(1, func() {
+			if _, err := unpackLayers(t, lower, upper); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if shallow, deep := allocations(50), allocations(400); deep > 12*shallow {
+		t.Errorf("%v allocations at depth 50, but %v at depth 400", shallow, deep)
+	}
+}
+
+func TestRootFS(t *testing.T) {
+	outside := WriteDir(t, []Member{File("secret", "secret")})
+	dir, err := unpackLayers(t, Tar(File("store/file", "inside"), Symlink("absolute", "/store"), Symlink("up", "../../store"), Symlink("out", outside)))
+	if err := errors.Join(err, syscall.Mkfifo(dir+"/pipe", 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	root, err := image.OpenRootFS(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+
+	for name, want := range (files{"absolute/file": "inside", "up/file": "inside", "out/secret": "", "pipe": "", "pipe/file": ""}) {
+		if got, err := fs.ReadFile(root, name); string(got) != want || (err == nil) != (want != "") {
+			t.Errorf("%s: got %q and the error %v, want %q", name, got, err, want)
+		}
+	}
+}
+
 func TestFullDisk(t *testing.T) {
 	layer := Tar(File("large", strings.Repeat("x", 17<<20)))
 	path := WriteDir(t, Docker(Image{Layers: [][]byte{layer}}))
-	if _, _, err := unpack(t, path, image.Options{MinFree: math.MaxInt64}); !errors.Is(err, image.ErrDiskFull) {
-		t.Errorf("got the error %v, want %v", err, image.ErrDiskFull)
+	if _, _, err := unpack(t, path, image.Options{MinFree: math.MaxInt64}); !errors.Is(err, limits.ErrDiskFull) {
+		t.Errorf("got the error %v, want %v", err, limits.ErrDiskFull)
 	}
 }
 

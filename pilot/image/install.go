@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime"
 
@@ -25,35 +24,43 @@ func Install(source, dir, temp string, minFree int64) error {
 		return err
 	}
 	defer img.Close()
-	root := filepath.Join(dir, rootName)
-	if err := os.Mkdir(root, 0o700); err != nil {
+
+	top, err := disk.OpenRoot(dir)
+	if err != nil {
 		return err
 	}
-	if err := img.Unpack(root, minFree); err != nil {
+	defer top.Close()
+	if err := top.Mkdir(rootName, 0o700); err != nil {
+		return err
+	}
+	if err := img.Unpack(filepath.Join(dir, rootName), minFree); err != nil {
 		return err
 	}
 	data, err := json.Marshal(img.Config)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, configName), data, 0o600)
+	return disk.ReplaceFile(top, configName, data, 0o600)
 }
 
 // Installed returns the root file system and the settings of the image that [Install] has unpacked into dir.
 // It returns an error if dir or the root is a symbolic link, because an untrusted process may have filled dir.
 func Installed(dir string) (root string, c Config, err error) {
-	root = filepath.Join(dir, rootName)
-	for _, path := range []string{dir, root} {
-		if info, err := os.Lstat(path); err != nil || !info.IsDir() {
-			return "", c, errors.New("the unpacked image has no root directory")
-		}
+	top, err := disk.OpenRoot(dir)
+	if err != nil {
+		return "", c, fmt.Errorf("open the unpacked image: %w", err)
 	}
-	data, err := disk.ReadSmallFile(dir, configName)
+	defer top.Close()
+	if info, err := top.Lstat(rootName); err != nil || !info.IsDir() {
+		return "", c, errors.New("the unpacked image has no root directory")
+	}
+
+	data, err := disk.ReadSmall(disk.FS{Dir: top}, configName)
 	if err == nil {
 		err = json.Unmarshal(data, &c)
 	}
 	if err != nil {
 		return "", c, fmt.Errorf("read the settings of the image: %w", err)
 	}
-	return root, c, nil
+	return filepath.Join(dir, rootName), c, nil
 }

@@ -11,17 +11,19 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 // Unpack writes the image's root file system into the empty directory dir, and verifies the digests of the
 // layers. It stops when fewer than minFree bytes are free on the disk. After an error, the caller must remove dir.
 // For a SIF file, Unpack also fills in img.Config.
 func (img *Image) Unpack(dir string, minFree int64) error {
-	t, err := openTree(dir, newBudget(dir, img.size, minFree))
+	t, err := openTree(dir, unpack.NewBudget(dir, img.size, minFree))
 	if err != nil {
 		return err
 	}
-	defer t.close()
+	defer t.Close()
 	if img.partition != nil {
 		if err := img.unpackSIF(t); err != nil {
 			return err
@@ -49,7 +51,7 @@ func (l Layer) apply(t *tree) error {
 		return err
 	}
 	defer plain.Close()
-	stream := Verify(t.budget.reader(plain), l.DiffID)
+	stream := Verify(t.budget.Reader(plain), l.DiffID)
 	t.beginLayer()
 	members := tar.NewReader(stream)
 	for {
@@ -86,7 +88,7 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 	if err != nil {
 		return err
 	}
-	dir, base := path.Split(name)
+	dir, base := path.Dir(name), path.Base(name)
 	removed, isWhiteout := strings.CutPrefix(base, whiteoutPrefix)
 	switch {
 	case base == opaqueWhiteout:
@@ -113,8 +115,8 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:
 		return t.omit(e)
 	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
-		before := t.budget.bytes
-		if err := t.budget.check(h.Size); err != nil {
+		before := t.budget.Bytes()
+		if err := t.budget.Check(h.Size); err != nil {
 			return err
 		}
 		if err := t.addFile(e, content); errors.Is(err, io.ErrUnexpectedEOF) {
@@ -122,8 +124,8 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 		} else if err != nil {
 			return err
 		}
-		holes := h.Size - (t.budget.bytes - before) // the holes of a sparse file are not in the stream
-		return t.budget.addBytes(max(holes, 0))
+		holes := h.Size - (t.budget.Bytes() - before) // the holes of a sparse file are not in the stream
+		return t.budget.AddBytes(max(holes, 0))
 	}
 	return corruptf("unknown file type %q", h.Typeflag)
 }

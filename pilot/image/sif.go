@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -119,23 +118,20 @@ func (img *Image) unpackSIF(t *tree) error {
 	if err := s.unpack(t); err != nil {
 		return err
 	}
-	if dir, err := t.resolve(path.Dir(sifRunscript), false); err == nil {
-		if _, err := t.root.Lstat(path.Join(dir, path.Base(sifRunscript))); err == nil {
+	if dir, err := t.resolve(path.Dir(sifRunscript)); err == nil {
+		if _, err := t.lstat(path.Join(dir, path.Base(sifRunscript))); err == nil {
 			img.Config.Entrypoint = []string{sifRunscript}
 		}
 	}
-	dir, err := t.resolve(sifEnvDir, false)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+
+	scripts, err := fs.ReadDir(t, sifEnvDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", sifEnvDir, err)
 	}
-	names, err := t.list(dir)
-	for _, name := range slices.Sorted(slices.Values(names)) {
-		if strings.HasSuffix(name, ".sh") {
-			img.Config.EnvScripts = append(img.Config.EnvScripts, path.Join(sifEnvDir, name))
+	for _, script := range scripts {
+		if strings.HasSuffix(script.Name(), ".sh") {
+			img.Config.EnvScripts = append(img.Config.EnvScripts, path.Join(sifEnvDir, script.Name()))
 		}
 	}
-	return err
+	return nil
 }

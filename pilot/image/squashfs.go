@@ -323,7 +323,7 @@ func (s *squashFS) create(t *tree, name string, ref uint64, n *inode) error {
 	case dirInode:
 		return t.addDir(e)
 	case fileInode:
-		if err := t.budget.addBytes(n.size); err != nil {
+		if err := t.budget.AddBytes(n.size); err != nil {
 			return err
 		}
 		return t.addFile(e, &squashFile{fs: s, inode: n, next: n.start, left: n.size})

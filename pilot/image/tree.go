@@ -1,54 +1,41 @@
 package image
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
-	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
-const (
-	// maxPath limits the bytes of a path in an image. It leaves room for the directory of the image within
-	// Linux's limit of 4096.
-	maxPath = 3072
-	// maxLinks limits the symbolic links in one path, as Linux does.
-	maxLinks = 40
-)
+// maxPath limits the bytes of a path in an image. It leaves room for the directory of the image within Linux's limit
+// of 4096.
+const maxPath = 3072
 
 // ErrUnsafe matches the errors for a member of an image that tries to change something outside the image.
 var ErrUnsafe = errors.New("unsafe file")
 
-var (
-	errLongPath = fmt.Errorf("the path is longer than %d bytes", maxPath)
-	errNotDir   = errors.New("a parent of the file is not a directory")
-)
+var errLongPath = fmt.Errorf("the path is longer than %d bytes", maxPath)
 
-// A tree writes a root file system. It resolves symbolic links as a process inside the image would. All access
-// also goes through an [os.Root], which confines any mistake in that resolution.
+// A tree writes a root file system.
 type tree struct {
-	root   *os.Root
-	budget *budget
+	*RootFS
+	budget *unpack.Budget
 
 	// The keys of these maps are resolved paths, which contain no symbolic links.
 	inLayer  map[string]bool      // the current layer's files and their parents; whiteouts do not remove these
 	omitted  map[string]bool      // devices and other files that are not created
 	dirTimes map[string]time.Time // set at the end, because adding a file changes the time of its directory
-
-	last parent // caches the directory of the previous entry
-}
-
-// A parent is an open directory of a tree.
-type parent struct {
-	*os.Root
-	named    string // the path by which the image names the directory
-	resolved string
 }
 
 // An entry describes a file to create.
@@ -58,29 +45,17 @@ type entry struct {
 	time time.Time
 }
 
-func openTree(dir string, b *budget) (*tree, error) {
-	root, err := os.OpenRoot(dir)
+func openTree(dir string, b *unpack.Budget) (*tree, error) {
+	root, err := OpenRootFS(dir)
 	if err != nil {
 		return nil, err
 	}
-	t := &tree{root: root, budget: b, omitted: make(map[string]bool), dirTimes: make(map[string]time.Time)}
-	if err := disk.Chmod(root, ".", 0o755); err != nil {
-		t.close()
+	t := &tree{RootFS: root, budget: b, omitted: make(map[string]bool), dirTimes: make(map[string]time.Time)}
+	if err := disk.Chmod(t.root, ".", 0o755); err != nil {
+		t.Close()
 		return nil, err
 	}
 	return t, nil
-}
-
-func (t *tree) close() {
-	t.forgetParent()
-	t.root.Close()
-}
-
-func (t *tree) forgetParent() {
-	if t.last.Root != nil {
-		t.last.Close()
-	}
-	t.last = parent{}
 }
 
 func (t *tree) beginLayer() { t.inLayer = make(map[string]bool) }
@@ -92,96 +67,78 @@ func (t *tree) markInLayer(name string) {
 	}
 }
 
-// resolve returns the path of a directory without symbolic links. An absolute link starts at the tree's root, and
-// ".." in the root stays there. If create is set, resolve creates the missing directories.
-func (t *tree) resolve(dir string, create bool) (string, error) {
-	resolved := "."
-	for links := 0; dir != ""; {
-		var elem string
-		elem, dir, _ = strings.Cut(dir, "/")
-		if elem == "" || elem == "." {
-			continue
-		}
-		if elem == ".." {
-			resolved = path.Dir(resolved)
-			continue
-		}
-		next := path.Join(resolved, elem)
-		if len(next) > maxPath {
-			return "", errLongPath
-		}
-		info, err := t.root.Lstat(next)
-		switch {
-		case errors.Is(err, fs.ErrNotExist) && create:
-			if err := errors.Join(t.budget.addEntry(), t.root.Mkdir(next, 0o755), disk.Chmod(t.root, next, 0o755)); err != nil {
-				return "", err
-			}
-			resolved = next
-		case err != nil:
-			return "", err
-		case info.IsDir():
-			resolved = next
-		case info.Mode()&fs.ModeSymlink == 0:
-			return "", errNotDir
-		case links == maxLinks:
-			return "", errors.New("too many levels of symbolic links")
-		default:
-			target, err := t.root.Readlink(next)
-			if err != nil {
-				return "", err
-			}
-			if path.IsAbs(target) {
-				resolved = "."
-			}
-			dir = target + "/" + dir
-			links++
+// openDir returns the directory at a clean path, and its resolved path. If create is set, openDir creates the missing
+// directories.
+func (t *tree) openDir(name string, create bool) (dir *disk.CachedDir, resolved string, err error) {
+	if dir, err = t.openResolved(name); err == nil {
+		return dir, name, nil
+	}
+	if resolved, err = t.resolve(name); err != nil {
+		return nil, "", err
+	}
+	if create {
+		if err := t.makeDirs(resolved); err != nil {
+			return nil, "", err
 		}
 	}
-	return resolved, nil
+	dir, err = t.openResolved(resolved)
+	return dir, resolved, err
 }
 
-// add opens the parent directory of an entry, and calls create with the entry's name in that directory. If create
-// fails with [fs.ErrExist], add removes the existing file and calls create again. It returns the resolved path.
-func (t *tree) add(e entry, create func(dir *os.Root, base string) error) (string, error) {
+// makeDirs creates the missing directories of a resolved path.
+func (t *tree) makeDirs(resolved string) error {
+	parent := "."
+	for base := range strings.SplitSeq(resolved, "/") {
+		dir, err := t.openResolved(parent)
+		if err != nil {
+			return err
+		}
+		if _, err = dir.Lstat(base); errors.Is(err, fs.ErrNotExist) {
+			err = cmp.Or(t.budget.AddEntry(), dir.Mkdir(base, 0o755), disk.Chmod(dir, base, 0o755))
+		}
+		dir.Release()
+		if err != nil {
+			return err
+		}
+		parent = path.Join(parent, base)
+	}
+	return nil
+}
+
+// add opens the parent directory of an entry, and calls create with that directory, the entry's name in it, and its
+// resolved path. If create fails with [fs.ErrExist], add removes the existing file and calls create again.
+func (t *tree) add(e entry, create func(dir *os.Root, base, resolved string) error) error {
 	if e.name == "." {
-		return "", fmt.Errorf("%w: the root is not a directory", ErrUnsafe)
+		return fmt.Errorf("%w: the root is not a directory", ErrUnsafe)
 	}
-	if err := t.budget.addEntry(); err != nil {
-		return "", err
+	if err := t.budget.AddEntry(); err != nil {
+		return err
 	}
-	dir, base := path.Split(e.name)
-	if t.last.Root == nil || t.last.named != dir {
-		t.forgetParent()
-		resolved, err := t.resolve(dir, true)
-		if err != nil {
-			return "", err
-		}
-		opened, err := t.root.OpenRoot(resolved)
-		if err != nil {
-			return "", err
-		}
-		t.last = parent{opened, dir, resolved}
+	dir, parent, err := t.openDir(path.Dir(e.name), true)
+	if err != nil {
+		return err
 	}
-	name := path.Join(t.last.resolved, base)
+	defer dir.Release()
+
+	base := path.Base(e.name)
+	name := path.Join(parent, base)
 	t.markInLayer(name)
 	delete(t.omitted, name)
-	err := create(t.last.Root, base)
-	if !errors.Is(err, fs.ErrExist) {
-		return name, err
+	if err := create(dir.Root, base, name); !errors.Is(err, fs.ErrExist) {
+		return err
 	}
-	defer t.forgetParent() // the path of the parent may lead through the removed file
-	if err := t.remove(name); err != nil {
-		return "", err
+	if err := t.remove(dir.Root, base); err != nil {
+		return err
 	}
-	return name, create(t.last.Root, base)
+	return create(dir.Root, base, name)
 }
 
-// remove removes the file or directory at a resolved path, if it exists.
-func (t *tree) remove(name string) error {
-	if err := t.root.Remove(name); err == nil || errors.Is(err, fs.ErrNotExist) {
-		return nil
+// remove removes a file or directory from dir, if it exists.
+func (t *tree) remove(dir *os.Root, base string) error {
+	if isDir(dir, base) {
+		t.dirs.Close() // the cache may hold the directory
 	}
-	return disk.Remove(filepath.Join(t.root.Name(), name))
+	return disk.RemoveBelow(dir, base)
 }
 
 // addDir creates a directory. An existing directory keeps its content.
@@ -194,16 +151,13 @@ func (t *tree) addDir(e entry) error {
 		t.dirTimes["."] = e.time
 		return disk.Chmod(t.root, ".", mode)
 	}
-	name, err := t.add(e, func(dir *os.Root, base string) error {
+	return t.add(e, func(dir *os.Root, base, resolved string) error {
 		if err := dir.Mkdir(base, 0o700); err != nil && !isDir(dir, base) {
 			return err
 		}
+		t.dirTimes[resolved] = e.time
 		return disk.Chmod(dir, base, mode)
 	})
-	if err == nil {
-		t.dirTimes[name] = e.time
-	}
-	return err
 }
 
 func isDir(root *os.Root, name string) bool {
@@ -213,12 +167,12 @@ func isDir(root *os.Root, name string) bool {
 
 // addFile creates a regular file. It never writes to an existing file, which may have other hard links.
 func (t *tree) addFile(e entry, content io.Reader) error {
-	_, err := t.add(e, func(dir *os.Root, base string) error {
+	return t.add(e, func(dir *os.Root, base, _ string) error {
 		f, err := dir.OpenFile(base, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
 			return err
 		}
-		_, err = t.budget.copy(f, content)
+		_, err = t.budget.Copy(f, content)
 		if err == nil {
 			err = f.Chmod(fs.FileMode(e.mode)&fs.ModePerm | 0o400)
 		}
@@ -227,18 +181,16 @@ func (t *tree) addFile(e entry, content io.Reader) error {
 		}
 		return dir.Chtimes(base, e.time, e.time)
 	})
-	return err
 }
 
 // addSymlink creates a symbolic link. Its target is not changed, because it is resolved inside the image.
 func (t *tree) addSymlink(e entry, target string) error {
-	_, err := t.add(e, func(dir *os.Root, base string) error { return dir.Symlink(target, base) })
-	return err
+	return t.add(e, func(dir *os.Root, base, _ string) error { return dir.Symlink(target, base) })
 }
 
 // addLink creates a hard link to the file with the clean path target.
 func (t *tree) addLink(e entry, target string) error {
-	dir, err := t.resolve(path.Dir(target), false)
+	dir, err := t.resolve(path.Dir(target))
 	if err != nil {
 		return fmt.Errorf("hard link to %.200q: %w", target, err)
 	}
@@ -246,82 +198,97 @@ func (t *tree) addLink(e entry, target string) error {
 	if t.omitted[target] {
 		return t.omit(e)
 	}
-	_, err = t.add(e, func(_ *os.Root, base string) error {
-		if name := path.Join(t.last.resolved, base); name != target {
-			return t.root.Link(target, name)
+	return t.add(e, func(_ *os.Root, _, resolved string) error {
+		if resolved == target {
+			return nil
 		}
-		return nil
+		return t.root.Link(target, resolved)
 	})
-	return err
 }
 
 // omit handles a device or another special file. It only removes the file that the special file replaces.
 func (t *tree) omit(e entry) error {
-	name, err := t.add(e, func(dir *os.Root, base string) error {
-		if _, err := dir.Lstat(base); err == nil {
-			return fs.ErrExist
-		}
-		return nil
+	return t.add(e, func(dir *os.Root, base, resolved string) error {
+		t.omitted[resolved] = true
+		return t.remove(dir, base)
 	})
-	t.omitted[name] = true
-	return err
 }
 
-// whiteout removes the lower layers' file base from the directory dir. If base is empty, it removes all their
-// files from dir.
-func (t *tree) whiteout(dir, base string) error {
-	t.forgetParent()
-	if err := t.budget.addEntry(); err != nil {
+// whiteout removes the lower layers' file base from the directory at a clean path. If base is empty, it removes all
+// their files from that directory.
+func (t *tree) whiteout(parent, base string) error {
+	if err := t.budget.AddEntry(); err != nil {
 		return err
 	}
-	dir, err := t.resolve(dir, base == "")
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNotDir) {
+	dir, parent, err := t.openDir(parent, base == "")
+	if isMissing(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	t.markInLayer(dir)
-	return t.removeLower(path.Join(dir, base))
+	defer dir.Release()
+
+	t.markInLayer(parent)
+	if base == "" {
+		return t.removeLowerIn(parent)
+	}
+	return t.removeLower(dir.Root, path.Join(parent, base))
 }
 
-// removeLower removes everything at or below a resolved path that is not part of the current layer.
-func (t *tree) removeLower(name string) error {
-	if !t.inLayer[name] {
-		return t.remove(name)
+// isMissing reports whether err means that a directory does not exist.
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
+// removeLower removes everything at or below a resolved path that is not part of the current layer. The argument
+// parent is the directory that contains the path.
+func (t *tree) removeLower(parent *os.Root, name string) error {
+	if err := t.budget.CheckTime(); err != nil {
+		return err
 	}
-	if !isDir(t.root, name) {
-		return nil
+	switch base := path.Base(name); {
+	case !t.inLayer[name]:
+		return t.remove(parent, base)
+	case isDir(parent, base):
+		return t.removeLowerIn(name)
 	}
-	children, err := t.list(name)
+	return nil
+}
+
+// removeLowerIn calls removeLower for each entry of the directory at a resolved path.
+func (t *tree) removeLowerIn(name string) error {
+	dir, err := t.openResolved(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Release()
+
+	children, err := fs.ReadDir(disk.FS{Dir: dir}, ".")
 	if err != nil {
 		return err
 	}
 	for _, child := range children {
-		if err := t.removeLower(path.Join(name, child)); err != nil {
+		if err := t.removeLower(dir.Root, path.Join(name, child.Name())); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// list returns the names in the directory at a resolved path.
-func (t *tree) list(dir string) ([]string, error) {
-	f, err := t.root.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return f.Readdirnames(0)
-}
-
 // finish sets the modification times of the directories.
 func (t *tree) finish() error {
-	for name, when := range t.dirTimes {
-		if !isDir(t.root, name) { // a later layer has removed the directory
+	for _, name := range slices.Sorted(maps.Keys(t.dirTimes)) { // in this order, the parent is usually open
+		dir, err := t.openResolved(name)
+		if isMissing(err) { // a later layer has removed the directory
 			continue
 		}
-		if err := t.root.Chtimes(name, when, when); err != nil {
+		if err != nil {
+			return err
+		}
+		err = cmp.Or(dir.Chtimes(".", t.dirTimes[name], t.dirTimes[name]), t.budget.CheckTime())
+		dir.Release()
+		if err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ package appliance
 
 import (
 	"archive/tar"
+	"bytes"
 	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
@@ -26,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/image"
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 const (
@@ -57,7 +59,7 @@ type Appliance struct {
 	others   []string     // names of the descriptor, and of the other files in the manifest that are not disks
 	manifest map[string]checksum
 	members  map[string]*io.SectionReader // the files of an archive, or the files that have been opened
-	dir      string                       // directory of further members; empty for an archive
+	dir      *os.Root                     // directory of further members; nil unless the image is an OVF descriptor
 	open     []*os.File
 }
 
@@ -69,23 +71,29 @@ type diskSource struct {
 
 // Open reads the description of an image, whose kind it takes from the extension of file. It does not read the disks.
 func Open(file string) (_ *Appliance, err error) {
-	a := &Appliance{members: make(map[string]*io.SectionReader), dir: filepath.Dir(file)}
+	a := &Appliance{members: make(map[string]*io.SectionReader)}
 	defer func() {
 		if err != nil {
 			a.Close()
 		}
 	}()
 	name := filepath.Base(file)
-	content, err := a.member(name)
+	f, err := disk.OpenRegular(file)
 	if err != nil {
+		return nil, err
+	}
+	if err := a.addFile(file, f); err != nil {
 		return nil, err
 	}
 	switch extension(name) {
 	case ".ova":
-		if name, err = a.readArchive(content); err != nil {
+		if name, err = a.readArchive(a.members[name]); err != nil {
 			return nil, err
 		}
 	case ".ovf":
+		if a.dir, err = os.OpenRoot(filepath.Dir(file)); err != nil { //nolint:forbidigo // the user has named this directory
+			return nil, err
+		}
 	default:
 		a.hardware.Disks = []vm.Disk{{Controller: vm.Virtio}}
 		a.disks = []diskSource{{name: name}}
@@ -108,11 +116,13 @@ func (a *Appliance) Close() {
 	for _, f := range a.open {
 		f.Close()
 	}
+	if a.dir != nil {
+		a.dir.Close()
+	}
 }
 
 // readArchive replaces the members by the regular files of an OVA archive. It returns the name of the descriptor.
 func (a *Appliance) readArchive(archive *io.SectionReader) (descriptor string, err error) {
-	a.dir = ""
 	clear(a.members)
 	r := tar.NewReader(archive)
 	for range maxMembers {
@@ -145,29 +155,42 @@ func (a *Appliance) member(name string) (*io.SectionReader, error) {
 	if r := a.members[name]; r != nil {
 		return io.NewSectionReader(r, 0, r.Size()), nil
 	}
-	if a.dir == "" {
+	if a.dir == nil {
 		return nil, fmt.Errorf("%.64q in the archive: %w", name, os.ErrNotExist)
 	}
 	if !filepath.IsLocal(name) || filepath.Base(name) != name {
 		return nil, invalidf("%.64q is not a file beside the descriptor", name)
 	}
-	file := filepath.Join(a.dir, name)
-	info, err := os.Stat(file)
+
+	// No link is followed, not even within the directory, which may also contain the user's own files.
+	info, err := a.dir.Lstat(name)
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, invalidf("%.64q is not a regular file", name)
+		return nil, hint.Errorf(invalidf("%.64q is not a regular file", name), "if it is a link that you trust, replace it by a hard link or a copy")
 	}
-	f, err := os.Open(file)
+	f, err := disk.FS{Dir: a.dir}.OpenRegular(name)
 	if err != nil {
 		return nil, err
 	}
+	if err := a.addFile(filepath.Join(a.dir.Name(), name), f); err != nil {
+		return nil, err
+	}
+	return a.member(name)
+}
+
+// addFile makes f, which is open at the path file, a member of the image.
+func (a *Appliance) addFile(file string, f *os.File) error {
 	a.open = append(a.open, f)
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
 	a.Files = append(a.Files, file)
 	a.Size += info.Size()
-	a.members[name] = io.NewSectionReader(f, 0, info.Size())
-	return a.member(name)
+	a.members[filepath.Base(file)] = io.NewSectionReader(f, 0, info.Size())
+	return nil
 }
 
 func (a *Appliance) readText(name string) ([]byte, error) {
@@ -185,19 +208,31 @@ func (a *Appliance) readText(name string) ([]byte, error) {
 // progress, and stops if that fails. It returns the SHA-256 of a single disk. For an appliance it returns the
 // SHA-256 of the digests of its files.
 func (a *Appliance) Check(progress io.Writer) (digest []byte, err error) {
-	return a.read(progress, func(i int, r io.Reader) error { return a.copyDisk(i, r, io.Discard) })
+	return a.read(unpack.NewBudget("", a.Size, 0), progress, func(_ int, content io.Reader) error {
+		_, err := io.Copy(io.Discard, content)
+		return err
+	})
 }
 
-// Unpack checks the image as [Appliance.Check] does, and writes its disks and its [vm.Hardware] into dir.
-func (a *Appliance) Unpack(dir string) error {
-	_, err := a.read(io.Discard, func(i int, r io.Reader) error {
+// Unpack checks the image as [Appliance.Check] does, and writes its disks and its [vm.Hardware] into dir. It stops when
+// fewer than minFree bytes are free on the disk.
+func (a *Appliance) Unpack(dir string, minFree int64) error {
+	root, err := disk.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	budget := unpack.NewBudget(dir, a.Size, minFree)
+	_, err = a.read(budget, io.Discard, func(i int, content io.Reader) error {
 		name := "disk-" + strconv.Itoa(i)
 		a.hardware.Disks[i].File = name
-		f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
+		f, err := root.OpenFile(name, disk.CreateFlags, 0o400)
 		if err != nil {
 			return err
 		}
-		return disk.Error(errors.Join(a.copyDisk(i, r, f), f.Close()))
+		_, err = budget.Copy(f, content)
+		return disk.Error(errors.Join(err, f.Close()))
 	})
 	if err != nil {
 		return err
@@ -206,11 +241,11 @@ func (a *Appliance) Unpack(dir string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, vm.HardwareName), text, 0o400)
+	return disk.ReplaceFile(root, vm.HardwareName, text, 0o400)
 }
 
 // Install unpacks the image in file into dir, for a guest on this host.
-func Install(file, dir string) error {
+func Install(file, dir string, minFree int64) error {
 	a, err := Open(file)
 	if err != nil {
 		return err
@@ -219,7 +254,7 @@ func Install(file, dir string) error {
 	if err := a.CheckProcessor(runtime.GOARCH); err != nil {
 		return err
 	}
-	return a.Unpack(dir)
+	return a.Unpack(dir, minFree)
 }
 
 // CheckProcessor returns an error if the image cannot run on a host with the processor arch, a value of GOARCH. If the
@@ -235,7 +270,8 @@ func (a *Appliance) CheckProcessor(arch string) error {
 }
 
 // read implements [Appliance.Check]. It calls useDisk with the index and the content of each disk that is not blank.
-func (a *Appliance) read(progress io.Writer, useDisk func(int, io.Reader) error) (digest []byte, err error) {
+// All disks count against budget, also if several have the same file.
+func (a *Appliance) read(budget *unpack.Budget, progress io.Writer, useDisk func(int, io.Reader) error) (digest []byte, err error) {
 	var sums []byte
 	for _, name := range a.others {
 		sum, err := a.readMember(name, progress, func(io.Reader) error { return nil })
@@ -248,7 +284,13 @@ func (a *Appliance) read(progress io.Writer, useDisk func(int, io.Reader) error)
 		if d.name == "" {
 			continue
 		}
-		sum, err := a.readMember(d.name, progress, func(r io.Reader) error { return useDisk(i, r) })
+		sum, err := a.readMember(d.name, progress, func(r io.Reader) error {
+			content, err := a.openDisk(i, r)
+			if err != nil {
+				return err
+			}
+			return useDisk(i, budget.Reader(content))
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -290,32 +332,23 @@ func (a *Appliance) readMember(name string, progress io.Writer, use func(io.Read
 	return sum.Sum(nil), nil
 }
 
-// copyDisk decompresses disk i if necessary, records its format and capacity, and writes it to w.
-func (a *Appliance) copyDisk(i int, r io.Reader, w io.Writer) (err error) {
+// openDisk records the format and capacity of disk i, whose file is r. It returns the uncompressed file.
+//
+// The clusters of a qcow2 disk and the grains of a VMDK stay compressed. QEMU expands them in memory as the guest
+// reads them.
+func (a *Appliance) openDisk(i int, r io.Reader) (_ io.Reader, err error) {
 	if a.disks[i].gzipped {
 		if r, err = gzip.NewReader(r); err != nil {
-			return invalidf("%v", err)
+			return nil, invalidf("%v", err)
 		}
 	}
 	head, err := io.ReadAll(io.LimitReader(r, headSize))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	d := &a.hardware.Disks[i]
 	if d.Format, d.Size, err = inspectDisk(head); err != nil {
-		return err
+		return nil, err
 	}
-	if _, err := w.Write(head); err != nil {
-		return err
-	}
-	if !a.disks[i].gzipped {
-		_, err = io.Copy(w, r)
-		return err
-	}
-	limit := d.Size + d.Size/8 // a disk's own tables are much smaller than its capacity
-	n, err := io.Copy(w, io.LimitReader(r, limit+1))
-	if n > limit {
-		return invalidf("it decompresses to more than its capacity of %s", bytesize.Format(d.Size))
-	}
-	return err
+	return io.MultiReader(bytes.NewReader(head), r), nil
 }

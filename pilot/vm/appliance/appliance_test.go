@@ -19,6 +19,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/pilot/vm/appliance"
+	limits "github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 type file struct{ name, content string }
@@ -100,7 +101,7 @@ func unpack(t *testing.T, files ...file) (a *appliance.Appliance, dir string, er
 	if _, err := a.Check(io.Discard); err != nil {
 		return nil, "", err
 	}
-	return a, dir, a.Unpack(dir)
+	return a, dir, a.Unpack(dir, 0)
 }
 
 var compressed = []string{`ovf:id="file1"`, `ovf:id="file1" ovf:compression="gzip"`}
@@ -155,7 +156,6 @@ func TestRefusals(t *testing.T) {
 		"disk elsewhere":       {descriptor(disk.name, "../"+disk.name), appliance.ErrInvalid},
 		"disk at a URL":        {descriptor(disk.name, "http://example.org/disk"), appliance.ErrInvalid},
 		"windows":              {ova(descriptor("Debian_64", "Windows11_64"), disk), appliance.ErrInvalid},
-		"bomb":                 {ova(descriptor(compressed...), gzipped(vmdk(1, strings.Repeat(" ", 1<<16)))), appliance.ErrInvalid},
 		"huge":                 {ova(ovf, vmdk(1<<63, "")), appliance.ErrInvalid},
 		"vmdk with extents":    {ova(ovf, file{disk.name, "createType=\"monolithicFlat\"\nRW 8 FLAT \"/etc/passwd\" 0"}), appliance.ErrNotSelfContained},
 		"embedded extents":     {ova(ovf, vmdk(0, `RW 8 FLAT "/etc/passwd" 0`)), appliance.ErrNotSelfContained},
@@ -167,6 +167,50 @@ func TestRefusals(t *testing.T) {
 	} {
 		if _, _, err := unpack(t, c.image); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// Each disk is within the limit, but their sum is not.
+func TestDisksShareOneLimit(t *testing.T) {
+	const item = "<Item><ResourceType>17</ResourceType><HostResource>/disk/d</HostResource></Item>"
+	ovf := file{"box.ovf", `<Envelope><References><File id="f" href="disk" compression="gzip"/></References>
+		<DiskSection><Disk diskId="d" fileRef="f"/></DiskSection>
+		<VirtualSystem><VirtualHardwareSection>` + strings.Repeat(item, vm.MaxDisks) + `</VirtualHardwareSection></VirtualSystem></Envelope>`}
+	zeros := gzipped(file{content: string(make([]byte, 1<<20))})
+	disk := file{"disk", gzipped(vmdk(1<<30, "")).content + strings.Repeat(zeros.content, 80)}
+
+	if _, _, err := unpack(t, ova(ovf, disk)); !errors.Is(err, limits.ErrTooLarge) {
+		t.Errorf("got the error %v, want %v", err, limits.ErrTooLarge)
+	}
+}
+
+// A descriptor's other files must not be links, which could lead to the user's own disks.
+func TestLinksAreRefused(t *testing.T) {
+	ovf, disk := descriptor(), vmdk(2048, "")
+	files := []file{ovf, disk, manifest(ovf, disk)}
+	for _, linked := range files {
+		dir := t.TempDir()
+		for _, f := range files {
+			if err := os.WriteFile(filepath.Join(dir, f.name), []byte(f.content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		path := filepath.Join(dir, linked.name)
+		if err := errors.Join(os.Rename(path, filepath.Join(dir, "private")), os.Symlink("private", path)); err != nil {
+			t.Skip(err)
+		}
+
+		want := appliance.ErrInvalid
+		if linked == ovf { // the user has named this one
+			want = nil
+		}
+		a, err := appliance.Open(filepath.Join(dir, ovf.name))
+		if !errors.Is(err, want) {
+			t.Errorf("%s is a link: got the error %v, want %v", linked.name, err, want)
+		}
+		if err == nil {
+			a.Close()
 		}
 	}
 }

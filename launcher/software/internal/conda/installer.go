@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 // InstallScript is the shell script with which a host installs packages. Its comment describes its arguments.
@@ -66,13 +68,15 @@ func ExtractInstaller(w io.Writer, p Package, path string) error {
 		return err
 	}
 	defer f.Close()
-	name, zipped := strings.CutSuffix(p.FileName(), ".conda")
-	if !zipped {
-		return extractProgram(w, bzip2.NewReader(f))
-	}
 	info, err := f.Stat()
 	if err != nil {
 		return err
+	}
+
+	budget := unpack.NewBudget("", info.Size(), 0)
+	name, zipped := strings.CutSuffix(p.FileName(), ".conda")
+	if !zipped {
+		return extractProgram(w, bzip2.NewReader(f), budget)
 	}
 	z, err := zip.NewReader(f, info.Size())
 	if err != nil {
@@ -83,17 +87,17 @@ func ExtractInstaller(w io.Writer, p Package, path string) error {
 		return err
 	}
 	defer compressed.Close()
-	files, err := zstd.NewReader(compressed)
+	files, err := zstd.NewReader(budget.Reader(compressed), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return err
 	}
 	defer files.Close()
-	return extractProgram(w, files)
+	return extractProgram(w, files, budget)
 }
 
 // extractProgram copies the micromamba program from a tar archive to w.
-func extractProgram(w io.Writer, archive io.Reader) error {
-	r := tar.NewReader(archive)
+func extractProgram(w io.Writer, archive io.Reader, budget *unpack.Budget) error {
+	r := tar.NewReader(budget.Reader(archive))
 	for {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -103,6 +107,9 @@ func extractProgram(w io.Writer, archive io.Reader) error {
 			return err
 		}
 		if h.Name == "bin/micromamba" {
+			if err := budget.Check(h.Size); err != nil { // the holes of a sparse file are not in the stream
+				return err
+			}
 			_, err := io.Copy(w, r)
 			return err
 		}

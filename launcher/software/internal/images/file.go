@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/image"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A fileImage is a container image on this machine: an archive, an OCI layout or a SIF file.
@@ -77,7 +77,7 @@ const sifName = "image.sif"
 
 // hash sets the digest of a SIF file.
 func (s fileImage) hash(w *source.Plan) error {
-	f, err := os.Open(s.Path)
+	f, err := disk.OpenRegular(s.Path)
 	if err != nil {
 		return err
 	}
@@ -98,9 +98,12 @@ func (s fileImage) hash(w *source.Plan) error {
 func addLayers(w *source.Plan, config []byte, files []string) error {
 	m := image.Manifest{Config: "config.json"}
 	for i, file := range files {
-		name := fmt.Sprintf("layer-%d", i+1)
+		first := slices.Index(files, file) // a repeated layer is sent once, so that it does not raise the limits of unpacking
+		name := fmt.Sprintf("layer-%d", first+1)
 		m.Layers = append(m.Layers, name)
-		w.Add(file, name)
+		if first == i {
+			w.Add(file, name)
+		}
 	}
 	manifest, err := json.Marshal([]image.Manifest{m})
 	if err != nil {

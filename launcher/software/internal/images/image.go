@@ -51,7 +51,7 @@ func unpackImage(w *source.Plan, file string) {
 
 // stampFile writes to w a description of a file that changes whenever the file's content changes.
 func stampFile(w io.Writer, path string) error {
-	info, err := os.Stat(path)
+	info, err := os.Stat(path) //nolint:forbidigo // the result is only a key of the cache
 	if err != nil {
 		return err
 	}

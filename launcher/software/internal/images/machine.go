@@ -63,12 +63,13 @@ func (s machineImage) Plan(w *source.Plan) error {
 		return err
 	})
 
-	for _, file := range a.Files {
-		real, err := filepath.EvalSymlinks(file)
-		if err != nil {
-			return err
-		}
-		w.Add(real, path.Join(machineDir, filepath.Base(file)))
+	real, err := filepath.EvalSymlinks(s.Path) //nolint:forbidigo // the user has named this file; the others are not links
+	if err != nil {
+		return err
+	}
+	w.Add(real, path.Join(machineDir, filepath.Base(s.Path)))
+	for _, file := range a.Files[1:] {
+		w.Add(file, path.Join(machineDir, filepath.Base(file)))
 	}
 	unpackImage(w, path.Join(machineDir, filepath.Base(s.Path)))
 	return nil

@@ -1,7 +1,6 @@
 package pydist
 
 import (
-	"archive/zip"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 // maxLinks limits the symbolic links to directories that a walk follows in one path, and thus ends loops.
@@ -214,7 +214,7 @@ func (d *Dist) IsFrom(wheel string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	z, err := zip.OpenReader(wheel)
+	z, err := unpack.OpenZip(wheel)
 	if err != nil {
 		return false, err
 	}

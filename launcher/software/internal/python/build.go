@@ -1,7 +1,6 @@
 package python
 
 import (
-	"archive/zip"
 	"cmp"
 	"errors"
 	"fmt"
@@ -21,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 // addSource downloads the source of a package, and adds the wheel that it builds from that.
@@ -191,7 +191,7 @@ func (s *wheelSet) checkCompiled(wheel string) error {
 
 // checkWheel calls [libraries.CheckExtensions] for a wheel in the cache.
 func (s *wheelSet) checkWheel(a cache.File) error {
-	z, err := zip.OpenReader(s.Cache.PathOf(a))
+	z, err := unpack.OpenZip(s.Cache.PathOf(a))
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package python
 
 import (
-	"archive/zip"
 	"bytes"
 	"cmp"
 	"context"
@@ -25,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
 // installUV is the command that installs uv on a machine without pip.
@@ -176,7 +176,7 @@ func uvByPip(ctx context.Context, c *cache.Cache, tools tool.Runner, to string) 
 
 // unpackUV extracts the program from a wheel of uv to the path to.
 func unpackUV(wheel, to string) error {
-	z, err := zip.OpenReader(wheel)
+	z, err := unpack.OpenZip(wheel)
 	if err != nil {
 		return err
 	}
