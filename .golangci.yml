@@ -30,14 +30,40 @@ linters:
       # The QF checks are refactorings that an editor offers, not defects.
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
     forbidigo:
+      analyze-types: true
       forbid:
         - pattern: ^time\.Sleep$
           msg: wait for a condition, with a timeout
+        # The next three apply only to the files that are listed under exclusions.
+        - pattern: ^os\.(Open|OpenFile|OpenRoot|OpenInRoot|Create|CreateTemp|ReadFile|WriteFile|ReadDir|Readlink|Stat|Lstat|Mkdir|MkdirAll|MkdirTemp|Remove|RemoveAll|Rename|Link|Symlink|Chmod|Chown|Lchown|Chtimes|Truncate|Chdir|DirFS|CopyFS)$
+          msg: a job or an image controls this tree, so use disk.OpenRoot and the methods of os.Root
+        - pattern: ^(filepath\.(Walk|WalkDir|Glob|EvalSymlinks)|(unix|syscall)\.(Open|Creat|Stat|Lstat|Access|Readlink|Mkdir|Mkfifo|Rmdir|Unlink|Rename|Link|Symlink|Chmod|Truncate|AT_FDCWD)|(elf\.Open|zip\.OpenReader)|disk\.(Remove|WriteFile|Paths|OpenRegular)|envdir\.Entries)$
+          msg: a job or an image controls this tree, so use disk.FS, disk.Mover or disk.RemoveBelow
+        - pattern: ^os\.Root\.(Open|OpenRoot|Create|ReadFile|WriteFile|FS)$
+          msg: a job or an image controls this tree, and a named pipe would block, so use disk.FS, disk.OpenDir or disk.ReplaceFile
     nolintlint:
       require-specific: true
       require-explanation: true
   exclusions:
     rules:
+      # Calls that take a path are forbidden in these files, which run unconfined in trees that a job or an
+      # image controls. The other files of their packages handle the pilot's own directories, or run inside the job.
+      - linters: [forbidigo]
+        text: controls this tree
+        path-except: "^(\
+          staging/(baseline|changes|collect|environments|materialize|reset|walk|workspace)\\.go|\
+          staging/(snapshot|tree)/|\
+          pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
+          pilot/executor/install/(activate|install|platform|recipe)\\.go|\
+          pilot/executor/inventory/|\
+          pilot/image/|\
+          pilot/process/workdir\\.go|\
+          pilot/vm/(appliance/|hardware\\.go|mirror)|\
+          launcher/software/internal/images/)"
+      # Tests build the hostile trees, and notify_linux.go reads /proc.
+      - linters: [forbidigo]
+        text: controls this tree
+        path: _test\.go$|/imagetest/|^staging/snapshot/notify_linux\.go$
       # Code that writes a file checks Close, or syncs the file first, unless the file is a
       # log, a lock or a cache. Everywhere else Close only releases a resource. Setting a
       # deadline fails only on a closed connection, whose next read or write fails too.

@@ -40,9 +40,14 @@ type reset struct {
 }
 
 func (r *reset) run(ctx context.Context, resultsDir string) error {
-	if clean, err := r.isClean(); clean || err != nil {
+	names, err := r.listTop()
+	if err != nil {
 		return err
 	}
+	if len(names)+len(r.before.files)+len(r.taskInputs) == 0 { // as after most tasks of a sweep without files
+		return nil
+	}
+
 	results, err := disk.OpenRoot(resultsDir)
 	if err != nil {
 		return err
@@ -53,7 +58,7 @@ func (r *reset) run(ctx context.Context, resultsDir string) error {
 	r.device = disk.DeviceOf(r.info)
 	r.changes = changeList{before: r.before, taskInputs: r.taskInputs}
 	w := walker{visit: r.visit, enter: r.enter}
-	if err := w.walk(ctx, r.root, ""); err != nil {
+	if err := w.names(ctx, r.root, "", names, 1); err != nil {
 		return err
 	}
 	r.changes.findRemoved(r.root)

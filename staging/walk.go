@@ -120,7 +120,7 @@ func (w *walker) visitEntry(ctx context.Context, f *walkEntry, depth int) error 
 
 // list returns the sorted names in a directory.
 func list(dir *os.Root) ([]string, error) {
-	d, err := dir.Open(".")
+	d, err := dir.OpenFile(".", disk.ReadFlags, 0) // these flags save package os four system calls
 	if err != nil {
 		return nil, err
 	}

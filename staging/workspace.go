@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -60,7 +61,7 @@ func (w *Workspace) SetUmask(umask disk.Umask) { w.before.Umask = umask }
 
 func (w *Workspace) open() (err error) {
 	if w.root, err = disk.OpenRoot(w.dir); err == nil {
-		w.top, err = w.root.Open(".")
+		w.top, err = w.root.OpenFile(".", disk.ReadFlags, 0)
 	}
 	if err == nil {
 		w.info, err = w.top.Stat()
@@ -154,33 +155,29 @@ type ResetResult struct {
 	Environments []string // the directories that were left out because they hold installed packages
 }
 
-// isClean reports whether a workspace that was empty at the start is still empty. This is the only work
-// needed after most tasks of a sweep without files.
-func (w *Workspace) isClean() (bool, error) {
+// listTop returns the sorted names at the top of the workspace. It first restores the directory's mode, and reopens a
+// directory that the program has recreated.
+func (w *Workspace) listTop() ([]string, error) {
 	now, err := w.above.Lstat(filepath.Base(w.dir))
 	if err != nil || !now.IsDir() {
-		return false, errors.Join(err, errors.New("a task removed its working directory"))
+		return nil, errors.Join(err, errors.New("a task removed its working directory"))
 	}
 	if now.Mode() != w.mode {
 		if err := disk.Chmod(w.above, filepath.Base(w.dir), w.mode); err != nil {
-			return false, err
+			return nil, err
 		}
 	}
-	if !os.SameFile(w.info, now) { // reopen the working directory, because the program has removed and recreated it
+	if !os.SameFile(w.info, now) {
 		w.closeTop()
 		if err := w.open(); err != nil {
-			return false, err
+			return nil, err
 		}
 	}
-	if len(w.before.files) > 0 || len(w.taskInputs) > 0 {
-		return false, nil
-	}
+
 	if _, err := w.top.Seek(0, io.SeekStart); err != nil {
-		return false, err
+		return nil, err
 	}
-	_, err = w.top.Readdirnames(1)
-	if errors.Is(err, io.EOF) {
-		return true, nil
-	}
-	return false, err
+	names, err := w.top.Readdirnames(-1)
+	slices.Sort(names)
+	return names, err
 }

@@ -1,9 +1,13 @@
 package ca_test
 
 import (
+	"encoding/base32"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"net"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -144,9 +148,21 @@ func TestInvitationText(t *testing.T) {
 }
 
 func FuzzParseInvitation(f *testing.F) {
-	f.Add(invitation.Encode())
-	f.Fuzz(func(t *testing.T, text string) {
-		first, err := ca.ParseInvitation(text)
+	const prefix = "zor1"
+	encoding := base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+	encode := func(fields []byte) string { // with a correct checksum, so that mutations reach the fields
+		return prefix + encoding.EncodeToString(binary.BigEndian.AppendUint32(slices.Clone(fields), crc32.ChecksumIEEE(fields)))
+	}
+	seed, err := encoding.DecodeString(invitation.Encode()[len(prefix):])
+	if err != nil || encode(seed[:len(seed)-crc32.Size]) != invitation.Encode() {
+		f.Fatalf("the test's encoding differs from the package's: %v", err)
+	}
+	f.Add(seed[:len(seed)-crc32.Size])
+	f.Add([]byte(invitation.Encode()))
+
+	f.Fuzz(func(t *testing.T, data []byte) {
+		ca.ParseInvitation(string(data)) // must not panic
+		first, err := ca.ParseInvitation(encode(data))
 		if err != nil {
 			return
 		}

@@ -127,7 +127,7 @@ func (img *Image) open(path string, o Options) error {
 		}, o)
 	}
 
-	file, err := img.addFile(disk.OpenRegular(path))
+	file, err := img.addFile(disk.OpenRegular(path)) //nolint:forbidigo // as above
 	if err != nil {
 		return err
 	}

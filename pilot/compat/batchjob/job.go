@@ -1,8 +1,6 @@
 package batchjob
 
 import (
-	"cmp"
-	_ "embed"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -14,11 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
-	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // An Allocation is a job script together with the resources of the worker that runs it. The
@@ -51,6 +46,7 @@ type Allocation struct {
 // Files in the directory of a job.
 const (
 	binName     = "bin"
+	tempName    = "tmp"
 	jobName     = "job.json"
 	startName   = "start.bash"
 	hostsName   = "hosts"    // the host name of each process, one per line
@@ -69,42 +65,6 @@ const dirVariable = "ZORILLA_BATCH"
 // RestartsVariable is the environment variable that counts how often a task was restarted in its
 // directory; see [Allocation.Requeued].
 const RestartsVariable = "ZORILLA_RESTARTS"
-
-//go:embed start.bash
-var startText string
-
-// Install creates the job's directory dir, which the caller removes after the worker has ended. program is
-// a path with which other processes can execute this binary. Install returns the program to start, with
-// the script's command as its arguments, and an environment variable (K=V) that this program needs.
-func (j *Allocation) Install(dir, program string) (starter, variable string, err error) {
-	if len(commands) == 0 {
-		return "", "", hint.Errorf(errors.New("job scripts are not supported on this operating system"), "run on a Linux host with --site ssh://HOST")
-	}
-	j.dir = dir
-	j.Temp = cmp.Or(j.Temp, j.file("tmp"))
-	text, err := json.Marshal(j)
-	errs := []error{err, os.MkdirAll(j.file(binName), 0o700), os.Mkdir(j.file(tasksName), 0o700), os.MkdirAll(j.Temp, 0o700)}
-	for name := range commands {
-		errs = append(errs, os.Symlink(program, j.command(name)))
-	}
-	files := map[string]string{
-		jobName:   string(text),
-		startName: strings.Replace(startText, "@FUNCTIONS@", loginenv.Functions, 1),
-	}
-	for name, text := range files {
-		errs = append(errs, os.WriteFile(j.file(name), []byte(text), 0o600))
-	}
-	for _, err := range errs {
-		if err != nil {
-			return "", "", fmt.Errorf("install the scheduler commands for the job script: %w", err)
-		}
-	}
-	return j.command(jobCommand), dirVariable + "=" + dir, nil
-}
-
-// Requeued reports whether the script that has just ended asked to be restarted, as with "scontrol
-// requeue". It returns true only once per request. It returns false if j is nil.
-func (j *Allocation) Requeued() bool { return j != nil && os.Remove(j.file(requeueName)) == nil }
 
 // Limits on the warnings about scheduler commands that zorilla refused to run for the script.
 const (
@@ -126,31 +86,6 @@ func (j *Allocation) recordRefusal(message string) {
 	if info, err := f.Stat(); err == nil && info.Size() < maxRefusedSize {
 		fmt.Fprintf(f, "%q\n", message) // quote the message, because one with a hint has several lines
 	}
-}
-
-// Refusals returns a warning for each scheduler command, such as sbatch, that zorilla refused to run for
-// the script that has just ended. It returns at most maxRefusals warnings, and clears the list. It returns
-// nil if j is nil.
-func (j *Allocation) Refusals() (warnings []string) {
-	if j == nil {
-		return nil
-	}
-	text, err := disk.ReadSmallFile(j.dir, refusedName)
-	if err != nil {
-		return nil
-	}
-	os.Remove(j.file(refusedName))
-	for line := range strings.Lines(string(text)) {
-		message, err := strconv.Unquote(strings.TrimSpace(line))
-		if err != nil {
-			continue
-		}
-		line = wire.Text("refused: " + message)
-		if len(warnings) < maxRefusals && !slices.Contains(warnings, line) {
-			warnings = append(warnings, line)
-		}
-	}
-	return warnings
 }
 
 func (j *Allocation) file(name string) string { return filepath.Join(j.dir, name) }

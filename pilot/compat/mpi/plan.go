@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Plan describes the locations of the workers to the command in worker 0.
@@ -52,10 +53,16 @@ const AgentVariable = "ZORILLA_RSH"
 // set (fixed), and those that the user may override (defaults). OMPI_ is for Open MPI 4, PRTE_ for Open
 // MPI 5, HYDRA_ for MPICH and I_MPI_ for Intel MPI.
 func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []string, err error) {
+	root, err := disk.OpenRoot(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer root.Close()
+
 	agent := filepath.Join(dir, AgentName)
 	text, err := json.Marshal(p)
 	hosts, hostsErr := p.WriteHosts(filepath.Join(dir, "hosts"), slots)
-	err = errors.Join(err, hostsErr, os.Symlink(program, agent), os.WriteFile(filepath.Join(dir, planName), text, 0o600))
+	err = errors.Join(err, hostsErr, root.Symlink(program, AgentName), disk.ReplaceFile(root, planName, text, 0o600))
 	fixed = slices.Concat(hosts,
 		set(dir, dirVariable),
 		set(agent, AgentVariable+" HYDRA_LAUNCHER_EXEC I_MPI_HYDRA_BOOTSTRAP_EXEC"),
@@ -89,7 +96,7 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 
 // Begin records the command's initial environment, so that zorilla-rsh can compute later changes to it.
 func Begin(dir string, env []string) error {
-	return os.WriteFile(filepath.Join(dir, envName), []byte(strings.Join(env, "\x00")), 0o600)
+	return disk.WriteSmallFile(dir, envName, []byte(strings.Join(env, "\x00")))
 }
 
 // WriteHosts writes host files for each MPI implementation, and returns the environment variables that
@@ -118,7 +125,11 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 		}
 	}
 	env := append(set(path+".hydra", "HYDRA_HOST_FILE I_MPI_HYDRA_HOST_FILE"), "OMPI_MCA_orte_default_hostfile="+path+".orte", "PRTE_MCA_prte_default_hostfile="+path+".prte")
-	return env, errors.Join(os.WriteFile(path+".orte", orte, 0o600), os.WriteFile(path+".prte", prte, 0o600), os.WriteFile(path+".hydra", hydra, 0o600))
+	dir, name := filepath.Split(path)
+	return env, errors.Join(
+		disk.WriteSmallFile(dir, name+".orte", orte),
+		disk.WriteSmallFile(dir, name+".prte", prte),
+		disk.WriteSmallFile(dir, name+".hydra", hydra))
 }
 
 // Warnings returns warnings about a placement that makes the ranks slower than necessary.
@@ -143,7 +154,7 @@ func Load() (*Plan, error) {
 	if dir == "" {
 		return nil, errors.New("only worker 0 can start processes on other hosts")
 	}
-	text, err := os.ReadFile(filepath.Join(dir, planName))
+	text, err := os.ReadFile(filepath.Join(dir, planName)) //nolint:forbidigo // runs inside the job
 	if err != nil {
 		return nil, err
 	}

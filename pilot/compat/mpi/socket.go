@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Listener accepts the connections from zorilla-rsh to the pilot of worker 0.
@@ -37,7 +37,7 @@ func Listen(dir string, tcp bool) (*Listener, error) {
 		return nil, err
 	}
 	token := rand.Text()
-	if err := os.WriteFile(filepath.Join(dir, addressName), []byte(listener.Addr().String()+" "+token), 0o600); err != nil {
+	if err := disk.WriteSmallFile(dir, addressName, []byte(listener.Addr().String()+" "+token)); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
 	return &Listener{listener, token}, nil
@@ -58,7 +58,7 @@ func (l *Listener) Serve(handle func(net.Conn)) {
 
 // dial connects to the [Listener] of dir.
 func dial(ctx context.Context, dir string) (net.Conn, error) {
-	text, err := os.ReadFile(filepath.Join(dir, addressName))
+	text, err := disk.ReadSmallFile(dir, addressName)
 	if err != nil {
 		return agent.DialUnix(ctx, filepath.Join(dir, SocketName))
 	}

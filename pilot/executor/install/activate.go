@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -122,21 +123,14 @@ func (p *Place) nameOf(path string) (name string, inside bool) {
 func (p *Place) readDir(dir string) ([]fs.DirEntry, error) {
 	name, inside := p.nameOf(dir)
 	if !inside {
-		return os.ReadDir(dir)
+		return os.ReadDir(dir) //nolint:forbidigo // only a trusted recipe may name a directory of the host
 	}
-	root, err := os.OpenRoot(p.path)
+	root, err := disk.OpenRoot(p.path)
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
-	f, err := root.OpenFile(name, disk.ReadFlags, 0) // the installer may have left a named pipe
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	entries, err := f.ReadDir(-1)
-	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	return entries, err
+	return fs.ReadDir(disk.FS{Dir: root}, name)
 }
 
 // readFile returns the content of a file. A path below the place's directory must not lead out of it, because an
@@ -145,7 +139,7 @@ func (p *Place) readFile(path string) ([]byte, error) {
 	if name, inside := p.nameOf(path); inside {
 		return disk.ReadSmallFile(p.path, name)
 	}
-	return os.ReadFile(path)
+	return os.ReadFile(path) //nolint:forbidigo // see readDir
 }
 
 // readJSON decodes a file into v, if the file exists.
@@ -186,14 +180,17 @@ type effect struct{ before, after map[string]string }
 
 // source runs the activation scripts with the additional variables in env.
 func (p *Place) source(ctx context.Context, scripts, env []string, run Run) (effect, error) {
-	temp := filepath.Join(p.path, tempName)
-	if info, err := os.Lstat(temp); err != nil || !info.IsDir() { // a link could lead out of the installer's sandbox
-		return effect{}, errors.New("an installer has replaced the directory for temporary files")
-	}
-	dir, err := os.MkdirTemp(temp, "activate-")
+	temp, err := disk.OpenRoot(filepath.Join(p.path, tempName))
 	if err != nil {
+		return effect{}, fmt.Errorf("an installer has replaced the directory for temporary files: %w", err)
+	}
+	defer temp.Close()
+	base := "activate-" + rand.Text()
+	if err := temp.Mkdir(base, 0o700); err != nil {
 		return effect{}, err
 	}
+
+	dir := filepath.Join(p.path, tempName, base)
 	read := func(name string) string {
 		data, _ := p.readFile(filepath.Join(dir, name)) // a file is missing if the shell has ended early
 		return string(data)

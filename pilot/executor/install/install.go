@@ -2,11 +2,18 @@ package install
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
+	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -37,8 +44,14 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 	if err := p.begin(); err != nil {
 		return err
 	}
+	root, err := disk.OpenRoot(p.path) // the steps may change everything in it
+	if err != nil {
+		return fmt.Errorf("open the package directory: %w", err)
+	}
+	defer root.Close()
+
 	for _, name := range []string{treeName, cacheName, tempName} {
-		if err := os.Mkdir(filepath.Join(p.path, name), 0o700); err != nil {
+		if err := root.Mkdir(name, 0o700); err != nil {
 			return fmt.Errorf("create the package directory: %w", err)
 		}
 	}
@@ -57,8 +70,99 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 	if err != nil {
 		return err
 	}
-	if err := disk.Remove(filepath.Join(p.path, tempName)); err != nil {
+	if err := disk.RemoveBelow(root, tempName); err != nil {
 		return err
 	}
-	return p.finish(r, files, more)
+	return p.finish(root, r, files, more)
+}
+
+// finish makes a tree of packages read-only, marks it as complete, and downgrades the lock to a shared one. The
+// argument root is the place's directory.
+func (p *Place) finish(root *os.Root, r *Recipe, files string, more []string) error {
+	now := &ready{Env: append(p.expand(r.Env, files), more...), Made: time.Now()}
+	forbidden := fs.FileMode(0)
+	if !r.Image {
+		now.Packages = p.listPackages(root)
+		now.Libraries = native.LibraryNames(p.Tree(), "/site-packages/", "/node_modules/")
+		forbidden = 0o222
+	}
+	for from, to := range r.Links {
+		if now.Links == nil {
+			now.Links = make(map[string]string)
+		}
+		now.Links[from] = p.expand([]string{to}, files)[0]
+	}
+	var err error
+	if now.Bytes, err = protect(root, forbidden); err != nil {
+		return err
+	}
+
+	data, err := json.Marshal(now)
+	if err != nil {
+		return err
+	}
+	const draft = readyName + ".new"
+	if err := disk.ReplaceFile(root, draft, data, 0o600); err != nil {
+		return err
+	}
+	if err := root.Rename(draft, readyName); err != nil {
+		return err
+	}
+	p.ready = now
+	if err := filelock.Try(p.lock, filelock.Shared); !errors.Is(err, filelock.ErrLocked) {
+		return err
+	}
+	return nil // another process took the lock while its mode changed; the tree is complete
+}
+
+// listPackages returns the packages in the tree.
+func (p *Place) listPackages(root *os.Root) inventory.List {
+	if p.store.Untrusted {
+		return inventory.ReadWithin(root, treeName)
+	}
+	return inventory.Read(p.Tree())
+}
+
+// protect removes the forbidden permissions from the tree in a place's directory, and returns the total size of its
+// files.
+func protect(root *os.Root, forbidden fs.FileMode) (size int64, err error) {
+	var dirs disk.DirCache
+	defer dirs.Close()
+
+	err = fs.WalkDir(disk.FS{Dir: root}, treeName, func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.Type()&fs.ModeSymlink != 0 {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		if d.Type().IsRegular() {
+			size += info.Size()
+		}
+		mode := info.Mode().Perm()
+		if mode&forbidden == 0 {
+			return nil
+		}
+
+		parent, base := path.Split(name)
+		dir, err := dirs.Open(root, strings.TrimSuffix(parent, "/"))
+		if err != nil {
+			return err
+		}
+		defer dir.Release()
+		return disk.Chmod(dir, base, mode&^forbidden)
+	})
+	return size, err
+}
+
+// markUsed records the time of the last use, if possible.
+func (p *Place) markUsed() {
+	root, err := disk.OpenRoot(p.path)
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	now := time.Now()
+	root.Chtimes(readyName, now, now) //nolint:errcheck // on failure the packages are only evicted sooner
 }

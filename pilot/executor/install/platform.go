@@ -5,15 +5,16 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"runtime"
 
-	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/pilot/image"
 )
 
-// libraries lists glob patterns for the C library of a Linux host.
-var libraries = []string{"/usr/lib/*-linux-gnu/libc.so.6", "/lib/*-linux-gnu/libc.so.6", "/lib64/libc.so.6", "/usr/lib64/libc.so.6", "/usr/lib/libc.so.6", "/lib/libc.so.6"}
+// libraryDirs lists glob patterns for the directory with the C library of a Linux system.
+var libraryDirs = []string{"usr/lib/*-linux-gnu", "lib/*-linux-gnu", "lib64", "usr/lib64", "usr/lib", "lib"}
+
+// maxLibraryDirs limits the matches of one pattern that are tried, because an image may have any number.
+const maxLibraryDirs = 16
 
 // glibcVersion finds the version in the file of glibc, which has a line such as
 // "GNU C Library (Debian GLIBC 2.36-9) stable release version 2.36."
@@ -50,11 +51,18 @@ func PlatformOf(root string) string {
 	case "windows":
 		return "win_" + runtime.GOARCH
 	}
-	system := os.DirFS(root)
-	for _, pattern := range libraries {
-		found, _ := fs.Glob(system, pattern[1:])
-		for _, path := range found {
-			data, err := readLibrary(filepath.Join(root, path))
+
+	common := "manylinux_2_17_" + machine // the platform that most wheels are built for
+	system, err := image.OpenRootFS(root)
+	if err != nil {
+		return common
+	}
+	defer system.Close()
+
+	for _, pattern := range libraryDirs {
+		dirs, _ := fs.Glob(system, pattern)
+		for _, dir := range dirs[:min(len(dirs), maxLibraryDirs)] {
+			data, err := readLibrary(system, dir+"/libc.so.6")
 			if major, minor, ok := glibcVersion(data); err == nil && ok {
 				return fmt.Sprintf("manylinux_%d_%d_%s", major, minor, machine)
 			}
@@ -63,12 +71,12 @@ func PlatformOf(root string) string {
 	if found, _ := fs.Glob(system, "lib/ld-musl-*.so.1"); len(found) > 0 {
 		return "musllinux_1_2_" + machine
 	}
-	return "manylinux_2_17_" + machine // the platform that most wheels are built for
+	return common
 }
 
-// readLibrary reads at most 64 MiB of a regular file. In an image, the path may be a link to a device.
-func readLibrary(path string) ([]byte, error) {
-	f, err := disk.OpenRegular(path)
+// readLibrary reads at most 64 MiB of a file.
+func readLibrary(system fs.FS, name string) ([]byte, error) {
+	f, err := system.Open(name)
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func ReadRecipe(data []byte) (*Recipe, error) {
 		}
 	}
 	for from := range r.Links {
-		if !filepath.IsLocal(filepath.FromSlash(from)) {
+		if name := filepath.FromSlash(from); !filepath.IsLocal(name) || filepath.Clean(name) == "." {
 			return nil, fmt.Errorf("invalid package recipe: link %q is outside the working directory", from)
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
-	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -123,8 +122,7 @@ func (p *Place) tryLock() error {
 		p.ready = p.read()
 		switch {
 		case p.ready != nil && mode == filelock.Shared:
-			now := time.Now()
-			os.Chtimes(filepath.Join(p.path, readyName), now, now) //nolint:errcheck // records the last use; best effort
+			p.markUsed()
 			p.lock = f
 			return nil
 		case p.ready == nil && mode == filelock.Exclusive:
@@ -203,75 +201,6 @@ func (p *Place) begin() error {
 	return nil
 }
 
-// finish makes a tree of packages read-only, marks it as complete, and downgrades the lock to a shared one.
-func (p *Place) finish(r *Recipe, files string, more []string) error {
-	now := &ready{Env: append(p.expand(r.Env, files), more...), Made: time.Now()}
-	forbidden := fs.FileMode(0)
-	if !r.Image {
-		now.Packages = p.listPackages()
-		now.Libraries = native.LibraryNames(p.Tree(), "/site-packages/", "/node_modules/")
-		forbidden = 0o222
-	}
-	for from, to := range r.Links {
-		if now.Links == nil {
-			now.Links = make(map[string]string)
-		}
-		now.Links[from] = p.expand([]string{to}, files)[0]
-	}
-	var err error
-	if now.Bytes, err = protect(p.Tree(), forbidden); err != nil {
-		return err
-	}
-	data, err := json.Marshal(now)
-	if err != nil {
-		return err
-	}
-	temp := filepath.Join(p.path, readyName+".new")
-	if err := disk.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) { // a sandboxed installer could have put a link here
-		return err
-	}
-	if err := os.WriteFile(temp, data, 0o600); err != nil {
-		return err
-	}
-	if err := os.Rename(temp, filepath.Join(p.path, readyName)); err != nil {
-		return err
-	}
-	p.ready = now
-	if err := filelock.Try(p.lock, filelock.Shared); !errors.Is(err, filelock.ErrLocked) {
-		return err
-	}
-	return nil // another process took the lock while its mode changed; the tree is complete
-}
-
-// listPackages returns the packages in the tree.
-func (p *Place) listPackages() inventory.List {
-	if p.store.Untrusted {
-		return inventory.ReadWithin(p.path, p.Tree()) // other installers may be changing the rest of the store
-	}
-	return inventory.Read(p.Tree())
-}
-
-// protect removes the forbidden permissions from everything in dir, and returns the total size of its files.
-func protect(dir string, forbidden fs.FileMode) (size int64, err error) {
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.Type()&fs.ModeSymlink != 0 {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil {
-			return err
-		}
-		if d.Type().IsRegular() {
-			size += info.Size()
-		}
-		if mode := info.Mode().Perm(); mode&forbidden != 0 {
-			return os.Chmod(path, mode&^forbidden)
-		}
-		return nil
-	})
-	return size, err
-}
-
 // CachedTree describes one installed set of packages in a [Store].
 type CachedTree struct {
 	Path  string
@@ -295,7 +224,7 @@ func (s *Store) List() (list []CachedTree) {
 		if r := p.read(); r != nil {
 			k.Bytes = r.Bytes
 		}
-		if info, err := os.Stat(filepath.Join(p.path, readyName)); err == nil {
+		if info, err := os.Lstat(filepath.Join(p.path, readyName)); err == nil {
 			k.Used = info.ModTime()
 		}
 		list = append(list, k)

@@ -172,7 +172,43 @@ func TestReadWithin(t *testing.T) {
 	if err := os.Symlink(outside, filepath.Join(tree, "conda-meta")); err != nil {
 		t.Skip(err)
 	}
-	if all, within := inventory.Read(tree), inventory.ReadWithin(tree, tree); len(all) != 1 || len(within) != 0 {
+	root, err := os.OpenRoot(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	if all, within := inventory.Read(tree), inventory.ReadWithin(root, "."); len(all) != 1 || len(within) != 0 {
 		t.Errorf("got %v, and %v within the tree; want one package and none", all, within)
 	}
+}
+
+// FuzzRead gives each reader a file with any content, in a package with any name.
+func FuzzRead(f *testing.F) {
+	f.Add("a-1.0-0", []byte("version = 3.12.1\nVersion: 1\nPackage: a-1.0-0\nJAVA_VERSION=\"21\"\n"))
+	f.Add("@scope", []byte(`{"version": "1.0.0", "os": ["linux"]}`))
+	f.Fuzz(func(t *testing.T, name string, content []byte) {
+		root, err := os.OpenRoot(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer root.Close()
+
+		name = strings.ReplaceAll(name[:min(len(name), 200)], "/", "")
+		for _, file := range []string{
+			"conda/conda-meta/" + name + ".json",
+			"conda/lib/python3/site-packages/" + name + ".dist-info/INSTALLER",
+			"venv/pyvenv.cfg",
+			"venv/lib/python3/site-packages/" + name + ".egg-info/PKG-INFO",
+			"node_modules/" + name + "/package.json",
+			"java/release",
+			"julia/packages/" + name + "/slug/Project.toml",
+			"r/" + name + "/DESCRIPTION",
+		} {
+			root.MkdirAll(filepath.Dir(file), 0o700) // the file system refuses some names
+			root.WriteFile(file, content, 0o600)
+		}
+		if err := inventory.ReadWithin(root, ".").Validate(); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,37 +28,19 @@ const (
 //   - a Java runtime.
 //
 // Read skips files that it cannot read or parse.
-func Read(dirs ...string) List { return reader{}.read(dirs) }
-
-// ReadWithin is like [Read], but follows no symbolic link that leads out of the directory limit. No process may change
-// the files meanwhile.
-func ReadWithin(limit string, dirs ...string) List {
-	real, err := filepath.EvalSymlinks(limit)
-	if err != nil {
-		return nil
-	}
-	return reader{limit: real}.read(dirs)
+func Read(dirs ...string) List {
+	return reader{disk.FS{Dir: disk.Paths{}}}.read(dirs) //nolint:forbidigo // untrusted installations need ReadWithin
 }
+
+// ReadWithin is like [Read] for directories in root. It follows no symbolic link that is absolute or leads out of root.
+func ReadWithin(root *os.Root, dirs ...string) List { return reader{disk.FS{Dir: root}}.read(dirs) }
 
 // A reader reads the files of installations.
-type reader struct {
-	limit string // the directory in which all files must be, without symbolic links; empty means any
-}
-
-func (r reader) mayRead(path string) bool {
-	if r.limit == "" {
-		return true
-	}
-	real, err := filepath.EvalSymlinks(path)
-	return err == nil && strings.HasPrefix(real, r.limit+string(filepath.Separator))
-}
+type reader struct{ files disk.FS }
 
 // entries returns the entries of a directory, or nil if it cannot be read.
-func (r reader) entries(dir string) []os.DirEntry {
-	if !r.mayRead(dir) {
-		return nil
-	}
-	entries, _ := os.ReadDir(dir)
+func (r reader) entries(dir string) []fs.DirEntry {
+	entries, _ := fs.ReadDir(r.files, dir)
 	return entries
 }
 
@@ -286,11 +269,7 @@ func (r reader) names(dir string) (list []string) {
 // readText returns the content of the regular file whose path has the given elements, or "" if the file cannot
 // be read.
 func (r reader) readText(elements ...string) string {
-	path := filepath.Join(elements...)
-	if !r.mayRead(path) {
-		return ""
-	}
-	f, err := disk.OpenRegular(path)
+	f, err := r.files.OpenRegular(filepath.Join(elements...))
 	if err != nil {
 		return ""
 	}

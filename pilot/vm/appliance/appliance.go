@@ -78,7 +78,7 @@ func Open(file string) (_ *Appliance, err error) {
 		}
 	}()
 	name := filepath.Base(file)
-	f, err := disk.OpenRegular(file)
+	f, err := disk.OpenRegular(file) //nolint:forbidigo // the user has named this file, which may be a link
 	if err != nil {
 		return nil, err
 	}

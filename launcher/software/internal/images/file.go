@@ -77,7 +77,7 @@ const sifName = "image.sif"
 
 // hash sets the digest of a SIF file.
 func (s fileImage) hash(w *source.Plan) error {
-	f, err := disk.OpenRegular(s.Path)
+	f, err := disk.OpenRegular(s.Path) //nolint:forbidigo // the user has named this file
 	if err != nil {
 		return err
 	}

@@ -24,11 +24,15 @@ type File struct {
 
 // OpensLibraries reports whether the ELF file at path calls dlopen.
 func OpensLibraries(path string) bool {
-	e, err := elf.Open(path)
+	file, err := disk.OpenRegular(path)
 	if err != nil {
 		return false
 	}
-	defer e.Close()
+	defer file.Close()
+	e, err := elf.NewFile(file)
+	if err != nil {
+		return false
+	}
 	symbols, _ := e.ImportedSymbols() // a static program has none
 	return slices.ContainsFunc(symbols, func(s elf.ImportedSymbol) bool { return s.Name == "dlopen" })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Loader searches for shared libraries in the same order as the dynamic loader of glibc.
@@ -201,13 +202,19 @@ var compilerLibrary = lazyregexp.New(`^lib(gcc_s|stdc\+\+|gomp|gfortran|quadmath
 // LibraryNames returns the sorted names of the shared libraries below dir whose paths contain one of the given parts.
 // It omits the libraries of which a host's own copy may be used.
 func LibraryNames(dir string, parts ...string) (names []string) {
-	filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error { //nolint:errcheck // the function returns no error
+	root, err := disk.OpenRoot(dir)
+	if err != nil {
+		return nil
+	}
+	defer root.Close()
+
+	fs.WalkDir(disk.FS{Dir: root}, ".", func(path string, d fs.DirEntry, err error) error { //nolint:errcheck // the function returns no error
 		if err != nil || d.IsDir() {
 			return nil // no program can load a library from an unreadable directory
 		}
 		name := d.Name()
 		isLibrary := strings.HasPrefix(name, "lib") && strings.Contains(name+".", ".so.")
-		isWanted := isLibrary && slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(path, part) })
+		isWanted := isLibrary && slices.ContainsFunc(parts, func(part string) bool { return strings.Contains("/"+path, part) })
 		if isWanted && !belongsToHost(name) && !compilerLibrary.MatchString(name) {
 			names = append(names, name)
 		}
