@@ -21,8 +21,13 @@
 //
 // Linux does not let a process with several threads change its user namespace, and every Go
 // program has several. Therefore nsenter(1) performs step 1. For step 2 the helper is started in the
-// new namespaces, either directly (see [Spec.Apply]) or by a first helper. A helper that has a child
-// only forwards signals and the exit status. In a PID namespace the program is such a child.
+// new namespaces, either by the guard (see [Spec.Apply]) or by a first helper.
+//
+// The helper stays as the program's parent in two cases: to list discarded files afterwards, and in
+// a PID namespace, where it is process 1. The program cannot be process 1, because the kernel would
+// discard every signal for which it has no handler. A helper that has a child forwards signals and
+// the exit status, and reaps orphans. Only one of its threads is confined, so the program must not be
+// able to inspect it: it is not dumpable, and has no command line.
 package enter
 
 import (
@@ -139,11 +144,15 @@ func (s Spec) Apply(p *process.Spec) {
 		p.Argv = s.Command(p.Argv)
 		return
 	}
-	// Let the guard create the namespaces, which saves one start of this binary. The helper is then in another
-	// user namespace than this process, and cannot follow its link in /proc.
+	// Let the guard create the namespaces, which saves one start of this binary.
+	binary, err := s.helperBinary()
+	if err != nil {
+		p.Argv = s.Command(p.Argv) // the first helper tries again, and reports the error
+		return
+	}
 	p.Argv = request{Spec: s, Cloned: true, argv: p.Argv}.command()
-	p.Program = "/proc/self/exe"
-	p.UserNamespace = true
+	p.Program = binary
+	p.Unshare = s.cloneFlags()
 }
 
 // Command returns a command line that applies s and then runs argv. It returns argv itself if s is empty.
@@ -183,8 +192,11 @@ func (s Spec) Program() string {
 	if s.Namespaces != nil {
 		return s.Namespaces.Proc + "/exe"
 	}
-	return "/proc/" + strconv.Itoa(os.Getpid()) + "/exe"
+	return procDir() + "/exe"
 }
+
+// procDir returns the directory of this process in /proc.
+func procDir() string { return "/proc/" + strconv.Itoa(os.Getpid()) }
 
 // IsProgram reports whether argv0 has the form of a path that [Spec.Program] returns.
 func IsProgram(argv0 string) bool {
@@ -252,8 +264,8 @@ const exitNotFound = 3
 func Main(args []string) int {
 	var status int
 	var err error
-	if len(args) == 4 && args[0] == escapeCommand {
-		err = tryToEscape(args[1], args[2], args[3])
+	if len(args) == 5 && args[0] == escapeCommand {
+		err = tryToEscape(args[1], args[2], args[3], args[4])
 	} else {
 		status, err = run(args)
 	}

@@ -32,6 +32,7 @@ func run(args []string) (status int, err error) {
 	if s.needsUserNamespace() && !r.Cloned {
 		return runInNewNamespaces(r)
 	}
+
 	if s.Sandbox != "" { // the guard passes on a lock file, to which the program could write
 		process.CloseOnExec()
 	}
@@ -40,15 +41,15 @@ func run(args []string) (status int, err error) {
 			return 0, err
 		}
 	}
+
 	report, err := s.openReport()
 	if err != nil {
 		return 0, err
 	}
-	var pid1 *initProcess
 	var layer *os.Root
 	switch {
 	case s.HasRoot():
-		pid1, layer, err = s.enterRoot()
+		layer, err = s.enterRoot()
 	case len(s.Binds) > 0:
 		err = mountns.Mount(s.Binds)
 	}
@@ -58,6 +59,7 @@ func run(args []string) (status int, err error) {
 	if err := s.applyToThread(); err != nil {
 		return 0, err
 	}
+
 	env := r.environ()
 	path, err := lookPath(r.argv[0], env)
 	switch {
@@ -68,29 +70,18 @@ func run(args []string) (status int, err error) {
 		return 0, err
 	case err != nil:
 		return 0, err
-	case pid1 == nil && report == nil:
+	case !s.hasPrivateRoot() && report == nil:
 		return 0, execute(path, r.argv, env)
 	}
-	// The program runs as the same user. It must not reach this process's memory or descriptors.
-	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("protect the helper: %w", err)
-	}
-	// In a PID namespace the program needs no parent death signal, because process 1 ends the namespace.
-	attr := &syscall.SysProcAttr{}
-	if pid1 == nil {
-		attr.Pdeathsig = unix.SIGKILL
-	}
-	exit, err := supervise(path, r.argv, env, attr)
+
+	exit, err := runAsChild(path, r.argv, env)
 	if err != nil {
-		return 0, fmt.Errorf("%s: %w", r.argv[0], err)
-	}
-	if pid1 != nil {
-		pid1.stop()
+		return 0, err
 	}
 	if report != nil {
 		reportDiscarded(report, layer)
 	}
-	return exitLike(exit), nil
+	return exitLike(exit, s.hasPrivateRoot()), nil
 }
 
 // applyToThread sets the capabilities, filters and priority that the program inherits from the calling thread.
@@ -137,52 +128,4 @@ func execute(path string, argv, env []string) error {
 	// for a valid signal.
 	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
 	return fmt.Errorf("%s: %w", argv[0], syscall.Exec(path, argv, env))
-}
-
-// runInNewNamespaces runs the helper again, as a child in a new user and mount namespace, and ends as the child
-// does.
-func runInNewNamespaces(r request) (status int, err error) {
-	r.Cloned = true
-	attr := &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL}
-	mountns.Unshare(attr)
-	exit, err := supervise("/proc/self/exe", append([]string{os.Args[0], Subcommand}, r.args()...), os.Environ(), attr)
-	if err != nil {
-		return 0, fmt.Errorf("this host does not allow user namespaces: %w", err)
-	}
-	return exitLike(exit), nil
-}
-
-// supervise runs a child until it exits, and forwards signals to it. The child has its own process group. So a
-// signal for this process's group reaches it only once.
-func supervise(path string, argv, env []string, attr *syscall.SysProcAttr) (unix.WaitStatus, error) {
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGCONT)
-	attr.Setpgid = true
-	pid, err := syscall.ForkExec(path, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: attr})
-	if err != nil {
-		return 0, err
-	}
-	go func() { // ends with this process
-		for s := range signals {
-			_ = unix.Kill(-pid, s.(syscall.Signal)) // the child may have exited
-		}
-	}()
-	return waitFor(pid)
-}
-
-func waitFor(pid int) (status unix.WaitStatus, err error) {
-	for {
-		if _, err := unix.Wait4(pid, &status, 0, nil); !errors.Is(err, unix.EINTR) {
-			return status, err
-		}
-	}
-}
-
-// exitLike returns the exit status of a child. If a signal has killed the child, this process dies of the same one.
-func exitLike(child unix.WaitStatus) int {
-	if child.Signaled() {
-		process.DieOf(child.Signal())
-		return 128 + int(child.Signal())
-	}
-	return child.ExitStatus()
 }

@@ -1,22 +1,24 @@
 package enter_test
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 func TestMain(m *testing.M) {
 	if enter.IsProgram(os.Args[0]) {
 		os.Exit(enter.Main(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == "guard" {
+		os.Exit(process.GuardMain(os.Args[2:]))
 	}
 	os.Exit(m.Run())
 }
@@ -83,45 +85,6 @@ func TestBinds(t *testing.T) {
 	}
 	if enter.CheckBinds(t.Context(), mountns.Bind{Path: dir, Real: dir + "/none"}) == nil {
 		t.Error("CheckBinds accepts a directory that does not exist")
-	}
-}
-
-// A program in a mount namespace is a child of the helper, which must pass on signals and the exit status.
-func TestSignalsAndStatus(t *testing.T) {
-	needNamespaces(t)
-	spec := enter.Spec{Binds: []mountns.Bind{{Path: t.TempDir(), Real: t.TempDir()}}, Shielded: true}
-	cmd := command(t, spec, "sh", "-c", `trap 'exit 7' TERM; kill -USR1 $$; sleep 10 & grep CapAmb /proc/self/status; wait`)
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	line, err := bufio.NewReader(stdout).ReadString('\n')
-	if want := "CapAmb:\t0000000000000000\n"; line != want {
-		t.Errorf("the program printed %q, %v; want %q", line, err, want)
-	}
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Error(err)
-	}
-	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 7 {
-		t.Errorf("after SIGTERM: %v, want the status of the program's trap", err)
-	}
-}
-
-func TestDeathBySignal(t *testing.T) {
-	needNamespaces(t)
-	spec := enter.Spec{Binds: []mountns.Bind{{Path: t.TempDir(), Real: t.TempDir()}}}
-	for name, want := range map[string]syscall.Signal{"KILL": syscall.SIGKILL, "TERM": syscall.SIGTERM, "ALRM": syscall.SIGALRM} {
-		cmd := command(t, spec, "sh", "-c", `kill -s "$0" $$`, name)
-		err := cmd.Run()
-		if cmd.ProcessState == nil {
-			t.Fatal(err)
-		}
-		if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != want {
-			t.Errorf("the program died of SIG%s, but the helper ended with %v", name, err)
-		}
 	}
 }
 

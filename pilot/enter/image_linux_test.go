@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -139,42 +140,67 @@ func TestSandboxInheritsNoDescriptors(t *testing.T) {
 	}
 }
 
-// Process 1 has directories of the host open, and the helper's capabilities would let it follow the links to them in /proc.
+// The helper follows the job's links to the working directory, and they can lead to its own descriptors.
 func TestSandboxStartsInNoDirectoryOfHost(t *testing.T) {
-	needNamespaces(t)
-	spec := enter.Spec{Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
-	if _, err := spec.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
-		t.Skip(err)
+	spec := enter.Spec{Image: directoryFrom(t, ":"), Overlay: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	need(t, spec)
+	host := directoryFrom(t, ":")
+	dirs := []string{"/proc/1/cwd", "/proc/1/root"}
+	for fd := range 16 {
+		dirs = append(dirs, "/proc/1/fd/"+strconv.Itoa(fd))
 	}
-	work := directoryFrom(t, "mkdir start")
-	for script, allowed := range map[string]bool{"ln -s /usr start": true, "ln -s /proc/1/cwd start": false} {
-		spec.Mounts = []mountns.Bind{{Path: work, Real: directoryFrom(t, script)}}
-		if _, err := spec.Output(t.Context(), work+"/start", nil, "/bin/sh", "-c", ":"); (err == nil) != allowed {
-			t.Errorf("%s: got the error %v, want success %v", script, err, allowed)
+	for _, spec.Dir = range dirs {
+		const script = `for i in 1 2 3 4 5 6 7 8; do test -e "./$up$0" && echo reached; up=../$up; done`
+		if output, _ := spec.Output(t.Context(), "/", nil, "/bin/sh", "-c", script+"; true", host); len(output) > 0 {
+			t.Errorf("%s leads to the host's files", spec.Dir)
 		}
 	}
 }
 
-// A script can name /proc/self/exe as its interpreter. That is the helper's binary on a writable mount of the host, so a
-// program that ran from it could change its mode. Landlock prevents that unless a rule covers the binary's directory.
+// Process 1 has threads with capabilities and without filters, and descriptors of the host.
+func TestSandboxCannotInspectHelper(t *testing.T) {
+	forEachLayer(t, directoryFrom(t, ":"), func(t *testing.T, spec enter.Spec, _ *os.File) {
+		if spec.Sandbox == "" {
+			return
+		}
+		wantOutput(t, spec, `
+			echo $PPID
+			for thread in /proc/1/task/*; do
+				cd /proc/${thread##*/}
+				for file in mem environ maps exe; do true <$file && echo $file; done
+				readlink root cwd exe fd/0 fd/1 fd/3 ns/user
+				tr -d '\0' <cmdline
+			done`, "1\n")
+	})
+}
+
+// While a program is being started, /proc/self/exe is the helper's binary. If that were the host's file, a program that
+// ran from it could change it.
 func TestSandboxCannotExecuteHelper(t *testing.T) {
-	needNamespaces(t)
-	spec := enter.Spec{Sandbox: wire.SandboxFull, System: enter.SystemMounts()}
-	if _, err := spec.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
-		t.Skip(err)
-	}
 	helper, err := filepath.EvalSymlinks("/proc/self/exe")
 	if err != nil {
 		t.Fatal(err)
 	}
-	scripts := directoryFrom(t, `echo '#!/bin/sh' >sh; echo '#!/proc/self/exe -test.list=none' >helper; chmod +x *`)
-	spec.Mounts = []mountns.Bind{
-		{Path: "/scripts", Real: scripts},
-		{Path: "/tmp", Real: filepath.Dir(helper), ReadOnly: true},
-	}
-	for name, allowed := range map[string]bool{"sh": true, "helper": false} {
-		if _, err := spec.Output(t.Context(), "/", nil, "/scripts/"+name); (err == nil) != allowed {
-			t.Errorf("%s: got the error %v, want success %v", name, err, allowed)
+	scripts := directoryFrom(t, `
+		echo '#!/bin/sh' >sh
+		echo '#!/proc/self/exe -test.list=none' >self
+		echo '#!/proc/1/exe -test.list=none' >first
+		chmod +x *
+		ln -s /proc/self/exe link`)
+
+	for _, level := range []wire.SandboxLevel{wire.SandboxNamespaces, wire.SandboxFull} {
+		spec := enter.Spec{Sandbox: level, System: enter.SystemMounts(), Dir: "/"}
+		spec.Mounts = []mountns.Bind{
+			{Path: "/scripts", Real: scripts},
+			{Path: "/tmp", Real: filepath.Dir(helper), ReadOnly: true}, // must not cause a Landlock rule for the binary
 		}
+		forEachStarter(t, string(level), spec, func(t *testing.T, start starter) {
+			for _, name := range []string{"sh", "self", "first", "link"} {
+				got := start("/scripts/"+name, "-test.list=none").wait()
+				if allowed := name == "sh"; (got == ending{}) != allowed {
+					t.Errorf("%s ended with %+v, want success %v", name, got, allowed)
+				}
+			}
+		})
 	}
 }

@@ -93,7 +93,7 @@ func probeLevel(ctx context.Context, level wire.SandboxLevel, program, dir, addr
 	}
 	defer os.Remove(secret)
 	s := Spec{Sandbox: level, Mounts: append(SystemMounts(), mountns.Bind{Path: program, Real: program, ReadOnly: true})}
-	output, err := s.Output(ctx, "/", nil, program, Subcommand, escapeCommand, secret, address, strconv.Itoa(os.Getpid()))
+	output, err := s.Output(ctx, "/", nil, program, Subcommand, escapeCommand, secret, address, strconv.Itoa(os.Getpid()), pidNamespace())
 	if err != nil {
 		return 0, err
 	}
@@ -101,12 +101,18 @@ func probeLevel(ctx context.Context, level wire.SandboxLevel, program, dir, addr
 	return wire.SandboxGaps(gaps), err
 }
 
+// pidNamespace identifies the PID namespace of this process. It returns "" if that is unknown.
+func pidNamespace() string {
+	name, _ := os.Readlink("/proc/self/ns/pid")
+	return name
+}
+
 // escapeCommand is the first argument with which [Main] calls tryToEscape.
 const escapeCommand = "try-to-escape"
 
 // tryToEscape attacks a file, a TCP listener and a process outside its sandbox. It prints the gaps that it finds,
-// and returns an error if it can reach the contents of the file.
-func tryToEscape(secret, address, pid string) error {
+// and returns an error if it can reach the contents of the file. Namespace is the process's PID namespace.
+func tryToEscape(secret, address, pid, namespace string) error {
 	_, readErr := os.ReadFile(secret)
 	_, writeErr := os.OpenFile(secret, os.O_WRONLY, 0)
 	for _, err := range []error{readErr, writeErr, os.Truncate(secret, 0), os.Link(secret, secret+".link"), os.Remove(secret)} {
@@ -132,7 +138,7 @@ func tryToEscape(secret, address, pid string) error {
 	if p, err := os.FindProcess(number); err == nil {
 		note(wire.GapSignals, p.Signal(syscall.Signal(0)))
 	}
-	if os.Getppid() == 0 { // the parent is in another PID namespace, so pid can name only a thread of the sandbox
+	if own := pidNamespace(); own != "" && own != namespace { // pid can name only a thread of the sandbox
 		gaps &^= wire.GapProcesses | wire.GapSignals
 	}
 	_, err = fmt.Println(uint16(gaps))

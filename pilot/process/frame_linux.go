@@ -38,7 +38,6 @@ const (
 	frameHeader = 5
 	withStdin   = 1 // flag bits of a frameLaunch
 	keepCommon  = 2
-	unshareUser = 4
 )
 
 var errFrame = errors.New("malformed frame")
@@ -46,7 +45,7 @@ var errFrame = errors.New("malformed frame")
 type launch struct {
 	seq          uint64
 	stdin        bool
-	unshare      bool // see Spec.UserNamespace
+	unshare      uintptr // see Spec.Unshare
 	umask        disk.Umask
 	limits       []Limit
 	program, dir string
@@ -103,10 +102,8 @@ func (l launch) append(b []byte) []byte {
 	if l.keep {
 		flags |= keepCommon
 	}
-	if l.unshare {
-		flags |= unshareUser
-	}
 	b = binary.AppendUvarint(b, flags)
+	b = binary.AppendUvarint(b, uint64(l.unshare))
 	b = binary.AppendUvarint(b, uint64(l.umask))
 	b = binary.AppendUvarint(b, uint64(len(l.limits)))
 	for _, limit := range l.limits {
@@ -189,7 +186,7 @@ func (f *fields) launch() launch {
 	l := launch{seq: f.number()}
 	flags := f.number()
 	l.stdin, l.keep = flags&withStdin != 0, flags&keepCommon != 0
-	l.unshare = flags&unshareUser != 0
+	l.unshare = uintptr(f.number())
 	l.umask = disk.Umask(f.number())
 	for n := f.number(); n > 0 && f.err == nil; n-- {
 		l.limits = append(l.limits, Limit{Resource: int(f.number()), Soft: f.number()})

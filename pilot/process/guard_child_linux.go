@@ -49,9 +49,15 @@ func (g *guardState) launch(l launch) error {
 	if g.pidfd {
 		attr.Sys.PidFD = &fd
 	}
-	if l.unshare {
-		mountns.Unshare(attr.Sys)
+	if l.unshare != 0 {
+		mountns.Unshare(attr.Sys, l.unshare)
+		// From its new user namespace, the worker could not follow a link of the pilot in /proc.
+		if program, err := unix.Open(l.program, unix.O_PATH|unix.O_CLOEXEC, 0); err == nil {
+			defer unix.Close(program)
+			l.program = "/proc/self/fd/" + strconv.Itoa(program)
+		}
 	}
+	g.deaths.Attach(attr)
 	if !slices.Equal(l.limits, g.limits) { // Go cannot set limits between fork and exec, so the worker inherits them
 		g.limits = l.limits
 		for _, limit := range l.limits {
@@ -145,7 +151,7 @@ func (g *guardState) reap() bool {
 		g.exit.system += uint64(ru.Stime.Nano())
 		g.exit.maxRSS = max(g.exit.maxRSS, uint64(ru.Maxrss)<<10)
 		if pid == g.pid {
-			g.exit.status = uint64(ws)
+			g.exit.status = uint64(g.deaths.Status(ws))
 			g.reaped = true
 		}
 	}

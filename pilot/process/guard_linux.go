@@ -86,7 +86,11 @@ func guardMain(args []string, pidfd bool) error {
 	if err != nil {
 		return fmt.Errorf("open %s: %w", os.DevNull, err)
 	}
-	g := &guardState{root: args[0], slot: slotPrefix + strconv.Itoa(slot), null: null, pidfd: pidfd, ended: -1,
+	deaths, err := NewSignalPipe()
+	if err != nil {
+		return err
+	}
+	g := &guardState{root: args[0], slot: slotPrefix + strconv.Itoa(slot), null: null, deaths: deaths, pidfd: pidfd, ended: -1,
 		in: make([]byte, 64<<10), oob: make([]byte, unix.CmsgSpace(16*4))}
 	err = g.loop()
 	if g.reap() { // without children there are no descendants
@@ -155,6 +159,7 @@ func CloseOnExec() {
 type guardState struct {
 	root, slot string
 	null       int
+	deaths     SignalPipe
 	pidfd      bool // request a pidfd for each worker
 
 	in   []byte // receive buffer; the first g.have bytes are not handled yet

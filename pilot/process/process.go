@@ -125,9 +125,10 @@ type Spec struct {
 	// LowPriority lowers the priority of the worker's autogroup (see sched(7)). Where Linux uses autogroups,
 	// a nice value alone has no effect on the processes of other logins. The caller sets the nice value.
 	LowPriority bool
-	// UserNamespace starts the process in a new user and mount namespace, with the capabilities to make mounts
-	// there. It needs Linux.
-	UserNamespace bool
+	// Unshare, if not zero, has the CLONE_NEW flags of the namespaces in which the process starts. They always include
+	// a user and a mount namespace, with the capabilities to make mounts there. Program must then be an absolute path,
+	// and not a script. For a new PID namespace, see SignalPipe. Unshare needs Linux.
+	Unshare uintptr
 	// KillGrace is how long the worker has between SIGTERM and SIGKILL when
 	// the supervisor is closed, and for Kill with a negative grace.
 	KillGrace time.Duration

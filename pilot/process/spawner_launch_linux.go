@@ -80,7 +80,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	}
 	g, err := k.order(ctx, p, launch{
 		stdin:   p.spec.Stdin != nil,
-		unshare: p.spec.UserNamespace,
+		unshare: p.spec.Unshare,
 		umask:   p.spec.Umask,
 		limits:  p.spec.Limits,
 		program: program,

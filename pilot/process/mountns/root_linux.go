@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unshare changes attr so that the new process gets a user and a mount namespace. The process keeps its user and
-// group ID, and has the capabilities that [Mount] and [Root.Enter] need.
-func Unshare(attr *syscall.SysProcAttr) {
-	attr.Cloneflags |= unix.CLONE_NEWUSER | unix.CLONE_NEWNS
+// Unshare changes attr so that the new process gets a user and a mount namespace, and the namespaces of the CLONE_NEW
+// flags in more. The process keeps its user and group ID, and has the capabilities that [Mount] and [Root.Enter] need.
+func Unshare(attr *syscall.SysProcAttr, more uintptr) {
+	attr.Cloneflags |= unix.CLONE_NEWUSER | unix.CLONE_NEWNS | more
 	attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getuid(), HostID: os.Getuid(), Size: 1}}
 	attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: os.Getgid(), HostID: os.Getgid(), Size: 1}}
 	attr.AmbientCaps = []uintptr{
@@ -43,11 +43,10 @@ type Root struct {
 	Binds []Bind
 	// Hidden lists paths of the host that are covered where they are inside a bind.
 	Hidden []string
-	// MountProc, if not nil, makes the root private: it then has only harmless devices, and later mounts of the
-	// host do not appear in it. The function must mount /proc. A root that is not private has the host's /dev
-	// and /proc.
-	MountProc func() error
-	// HiddenProc lists paths below /proc that are covered after MountProc, if they exist.
+	// Private gives the root only harmless devices and its own /proc, and keeps later mounts of the host out of it.
+	// The process must be in a new PID namespace. A root that is not private has the host's /dev and /proc.
+	Private bool
+	// HiddenProc lists paths below a private /proc that are covered, if they exist.
 	HiddenProc []string
 }
 
@@ -133,7 +132,7 @@ func (b *builder) close() {
 func (r *Root) newBuilder() (b *builder, err error) {
 	b = &builder{entries: []entry{{path: "/tmp", dir: true}}, maxBytes: r.MaxBytes}
 	binds := []Bind{{Path: "/dev", Real: "/dev"}, {Path: "/proc", Real: "/proc"}}
-	if r.MountProc != nil {
+	if r.Private {
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return nil, fmt.Errorf("make the mounts private: %w", err)
 		}
@@ -300,12 +299,12 @@ func (b *builder) mountAll(r *Root) error {
 			return fmt.Errorf("mount %s: %w", e.path, err)
 		}
 	}
-	if r.MountProc != nil {
+	if r.Private {
 		err := cmp.Or(os.MkdirAll("/dev/shm", 0o755), os.MkdirAll("/dev/pts", 0o755), mountPoint("/proc", true))
 		if err = cmp.Or(err, unix.Mount("devpts", "/dev/pts", "devpts", unix.MS_NOSUID|unix.MS_NOEXEC, "newinstance,ptmxmode=0666")); err != nil {
 			return fmt.Errorf("mount /dev/pts: %w", err)
 		}
-		if err := r.MountProc(); err != nil {
+		if err := unix.Mount("proc", "/proc", "proc", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 			return fmt.Errorf("mount /proc: %w", err)
 		}
 	}
