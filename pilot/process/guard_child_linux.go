@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"syscall"
@@ -105,7 +104,6 @@ func (g *guardState) watch() {
 	}
 	g.ended = p[0]
 	pid := g.pid
-	runtime.GOMAXPROCS(2) // the main goroutine holds its processor during [wait]
 	go func() {
 		for unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR {
 		}

@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"strconv"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -27,9 +26,8 @@ const (
 )
 
 const (
-	useLockFD  = 100                  // descriptor at which workers inherit the useLock file; high, to avoid those of scripts
-	briefWait  = 5 * time.Millisecond // length of the wait that bypasses the Go scheduler; see wait
-	orphanTick = 5 * time.Second      // interval for reaping orphans while a worker runs
+	useLockFD  = 100             // descriptor at which workers inherit the useLock file; high, to avoid those of scripts
+	orphanTick = 5 * time.Second // interval for reaping orphans while a worker runs
 )
 
 // guardArgs returns the arguments that follow a guard's command.
@@ -67,7 +65,6 @@ func guardMain(args []string, pidfd bool) error {
 	if args[2] == "true" {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit the ignored signals; see Config.Shielded
 	}
-	dropHandlers()
 	if err := inheritOrphans(); err != nil {
 		return err
 	}
@@ -101,31 +98,6 @@ func guardMain(args []string, pidfd bool) error {
 		err = errors.Join(err, g.clean())
 	}
 	return err
-}
-
-// dropHandlers restores the default action of the real-time signals. The Go runtime has a handler for
-// each, which every child must remove before its exec. That accounts for a third of the system calls of a
-// start.
-//
-// It also restores the default for SIGCHLD, which would interrupt a thread at each exit. It must be called
-// before the first child is started.
-func dropHandlers() {
-	const first, last, setBytes = 35, 64, 8 // C libraries use the lower real-time signals
-	var action [4]uint64                    // a struct sigaction with SIG_DFL
-	setDefault := func(sig unix.Signal) bool {
-		_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&action)), 0, setBytes, 0, 0)
-		return errno == 0
-	}
-	drop := func(sig unix.Signal) {
-		if setDefault(sig) {
-			signal.Ignore(sig) // the only way to make the runtime forget a handler
-			setDefault(sig)    // otherwise workers would inherit the ignored state
-		}
-	}
-	drop(unix.SIGCHLD)
-	for sig := unix.Signal(first); sig <= last; sig++ {
-		drop(sig)
-	}
 }
 
 // SetName sets the name of this process in process listings. By default that name comes from the path by
@@ -258,27 +230,12 @@ func (g *guardState) loop() error {
 }
 
 // wait waits until one of the descriptors is ready. A negative timeout means no limit.
-//
-// It starts with a brief raw system call that bypasses the Go scheduler. During an ordinary system call of
-// a goroutine that never yields, the scheduler takes the processor away after about 20 µs. That and
-// giving it back cost more than the guard's own work for a short worker.
 func wait(fds []unix.PollFd, timeout time.Duration) (int, error) {
-	brief := briefWait
-	if timeout >= 0 {
-		brief = min(brief, timeout)
-	}
-	ts := unix.NsecToTimespec(int64(brief))
-	n, _, errno := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&fds[0])), uintptr(len(fds)), uintptr(unsafe.Pointer(&ts)), 0, 0, 0)
-	switch {
-	case errno != 0:
-		return 0, errno
-	case n > 0 || brief == timeout:
-		return int(n), nil
-	case timeout < 0:
+	if timeout < 0 {
 		return unix.Ppoll(fds, nil, nil)
 	}
-	ts = unix.NsecToTimespec(int64(timeout - brief))
-	return unix.Ppoll(fds, &ts, nil)
+	limit := unix.NsecToTimespec(int64(timeout))
+	return unix.Ppoll(fds, &limit, nil)
 }
 
 // receive reads the available orders and handles the complete frames.

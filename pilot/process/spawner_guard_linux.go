@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -145,29 +144,6 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// replyWait is how long awaitBriefly waits for a new worker's first reply. Most programs of large sweeps
-// have exited by then.
-const replyWait = startReportDelay
-
-// awaitBriefly waits briefly for a reply while bypassing the Go scheduler; see [wait]. The runtime's
-// poller is slower, and would account for a quarter of all the work for a short worker. awaitBriefly
-// reports whether a read would not block.
-func (g *guard) awaitBriefly() (ready bool) {
-	rc, err := g.replies.SyscallConn()
-	if err != nil {
-		return false
-	}
-	rc.Control(func(fd uintptr) { //nolint:errcheck // the next read reports any error
-		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-		n, err := wait(fds, replyWait)
-		if errors.Is(err, unix.EINTR) { // the runtime has preempted this goroutine with a signal
-			n, _ = wait(fds, replyWait)
-		}
-		ready = n > 0
-	})
-	return ready
-}
-
 // awaitStart reads replies until the guard has reported that p has started or was refused. It kills the
 // guard if ctx ends first. The caller holds g.reading.
 func (g *guard) awaitStart(ctx context.Context, p *Process, timeout time.Duration) (err error) {
@@ -177,10 +153,6 @@ func (g *guard) awaitStart(ctx context.Context, p *Process, timeout time.Duratio
 	for !p.link.reported && err == nil {
 		err = g.read(p)
 	}
-	// This goroutine may now run on the thread that was waiting in the runtime's poller, and awaitBriefly never
-	// returns that thread to the scheduler. Gosched wakes another thread to poll. Without it, other slots and
-	// the network would wait up to 10 ms for the runtime's background poll.
-	runtime.Gosched()
 	if !stop() && err == nil && !p.link.ended {
 		return ctx.Err()
 	}

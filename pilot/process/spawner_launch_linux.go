@@ -96,12 +96,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 
 	// This goroutine now holds g.reading. It reads the replies itself, because passing them on from
 	// another goroutine would wake a thread.
-	if g.awaitBriefly() {
-		err = g.read(p)
-	}
-	if err == nil && !p.link.reported {
-		err = g.awaitStart(ctx, p, k.sup.cfg.StartTimeout)
-	}
+	err = g.awaitStart(ctx, p, k.sup.cfg.StartTimeout)
 	switch {
 	case err != nil:
 		return k.lost(ctx, g, err)

@@ -91,6 +91,10 @@ func (k *spawner) guard(slot int) (*guard, error) {
 	return g, nil
 }
 
+// guardProcs limits a guard's threads. With only one processor, the Go scheduler would take it away during each wait
+// for a worker, which makes a trivial task about 5 % more expensive.
+const guardProcs = "GOMAXPROCS=2"
+
 func (k *spawner) fork(slot int) (*guard, error) {
 	g, theirs, err := newGuard(k.sup.cfg.StartTimeout)
 	if err != nil {
@@ -102,7 +106,7 @@ func (k *spawner) fork(slot int) (*guard, error) {
 		Path:        cmp.Or(k.sup.cfg.Program, argv[0]),
 		Args:        argv,
 		Dir:         "/",
-		Env:         []string{"GOMAXPROCS=1"}, // no secrets from the environment, and few threads
+		Env:         []string{guardProcs}, // no secrets from the environment
 		Stderr:      os.Stderr,
 		ExtraFiles:  append(theirs, k.sup.pilot, k.sup.use),
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
