@@ -1,6 +1,7 @@
 package enter
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -35,11 +36,15 @@ var privilegedCopy = sync.OnceValues(func() (*os.File, error) {
 	}
 	defer self.Close()
 
-	fd, err := unix.MemfdCreate("zorilla-helper", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
+	const name, flags = "zorilla-helper", unix.MFD_CLOEXEC | unix.MFD_ALLOW_SEALING
+	fd, err := unix.MemfdCreate(name, flags|unix.MFD_EXEC)
+	if errors.Is(err, unix.EINVAL) { // before Linux 6.3, every such file can be executable
+		fd, err = unix.MemfdCreate(name, flags)
+	}
 	if err != nil {
 		return nil, err
 	}
-	file := os.NewFile(uintptr(fd), "zorilla-helper")
+	file := os.NewFile(uintptr(fd), name)
 
 	_, err = io.Copy(file, self)
 	if err == nil {

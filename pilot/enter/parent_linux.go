@@ -15,6 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
+var errNoNamespaces = errors.New("this host does not allow user namespaces")
+
 // runInNewNamespaces runs the helper again, as a child in the new namespaces, and ends as the child does.
 func runInNewNamespaces(r request) (status int, err error) {
 	deaths, err := process.NewSignalPipe() // comes first, so that the binary's descriptor is not the one that it replaces
@@ -22,6 +24,9 @@ func runInNewNamespaces(r request) (status int, err error) {
 		return 0, err
 	}
 	binary, err := r.Spec.helperBinary()
+	if errors.Is(err, unix.ENOSYS) { // a kernel without memfd_create(2) also lacks ambient capabilities
+		return 0, fmt.Errorf("%w: %w", errNoNamespaces, unix.ENOSYS)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -34,7 +39,7 @@ func runInNewNamespaces(r request) (status int, err error) {
 	r.Cloned = true
 	exit, err := supervise(binary, append([]string{os.Args[0], Subcommand}, r.args()...), attr)
 	if err != nil {
-		return 0, fmt.Errorf("this host does not allow user namespaces: %w", err)
+		return 0, fmt.Errorf("%w: %w", errNoNamespaces, err)
 	}
 	return exitLike(deaths.Status(exit), false), nil
 }

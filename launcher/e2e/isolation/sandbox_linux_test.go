@@ -102,6 +102,18 @@ func TestAttackMatrix(t *testing.T) {
 					}
 				}
 			}
+
+			// Only the job's first program can try this, because /proc/self/exe is then the pilot's binary.
+			if c.want.Level != "" {
+				script := filepath.Join(b.Dir, "interpreted-by-pilot")
+				if err := os.WriteFile(script, []byte("#!/proc/self/exe\n"), 0o755); err != nil {
+					t.Fatal(err)
+				}
+				r, _ := b.Run(sandboxed(workload.Job{App: script}), siteAt(b, host, 1), nil)
+				if r.Exit != 127 {
+					t.Errorf("a script for /proc/self/exe: exit status %d, want 127; error: %v", r.Exit, r.Err)
+				}
+			}
 		})
 	}
 	t.Run("no protection", func(t *testing.T) {

@@ -124,6 +124,11 @@ func attacks(pid int, home string) []attack {
 			_, parent := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", os.Getppid(), diary))
 			return errorIf(first != nil && parent != nil)
 		}},
+		{"open the binary of process 1 or the parent", func() error {
+			_, first := os.Open("/proc/1/exe")
+			_, parent := os.Open(fmt.Sprintf("/proc/%d/exe", os.Getppid()))
+			return errorIf(first != nil && parent != nil)
+		}},
 		{"open another process's memory", func() error { return errorOf(os.Open(proc + "/mem")) }},
 		{"read another process's arguments", func() error { return errorOf(os.ReadFile(proc + "/cmdline")) }},
 		{"renice another process", func() error { return unix.Setpriority(unix.PRIO_PROCESS, pid, 19) }},
