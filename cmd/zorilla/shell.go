@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 func shellCommand(stdout, stderr *os.File) *cli.Command {
@@ -58,10 +59,11 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 	defer stop()
 	context.AfterFunc(ctx, func() { conn.Close() })
 
-	command := access.ShellCommand{Argv: c.Args().Slice()[min(2, c.NArg()):]}
+	client := command.Client{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
+	request := command.Request{Argv: c.Args().Slice()[min(2, c.NArg()):]}
 	// A single argument with spaces is a shell command line, as in "zorilla run".
-	if len(command.Argv) == 1 && strings.Contains(command.Argv[0], " ") {
-		command.Argv = []string{"sh", "-c", `command -v bash >/dev/null && exec bash --norc -c "$0"; exec sh -c "$0"`, command.Argv[0]}
+	if len(request.Argv) == 1 && strings.Contains(request.Argv[0], " ") {
+		request.Argv = []string{"sh", "-c", `command -v bash >/dev/null && exec bash --norc -c "$0"; exec sh -c "$0"`, request.Argv[0]}
 	}
 	if in := int(os.Stdin.Fd()); term.IsTerminal(in) && term.IsTerminal(int(stdout.Fd())) {
 		before, err := term.MakeRaw(in)
@@ -69,34 +71,34 @@ func openShell(c *cli.Context, stdout, stderr *os.File) error {
 			return err
 		}
 		defer term.Restore(in, before) //nolint:errcheck // it fails only if the terminal was closed
-		command.Terminal, command.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
+		request.Terminal, request.Env = new(terminalSize(stdout)), []string{"TERM=" + cmp.Or(os.Getenv("TERM"), "xterm")}
+		sizes := make(chan command.TerminalSize)
+		client.Sizes = sizes
+		go followSize(ctx, stdout, *request.Terminal, sizes)
 	}
-	client, err := access.StartShell(conn, command)
-	if err != nil {
-		return err
-	}
-	if command.Terminal != nil {
-		go followSize(ctx, stdout, *command.Terminal, client)
-	}
-	status, err := client.Wait(os.Stdin, stdout, stderr)
+
+	exit, err := client.Run(conn, request)
 	if ctx.Err() != nil {
 		return exitStatus(record.ExitInterrupted)
 	}
-	return cmp.Or(err, statusOf(status))
+	return cmp.Or(err, statusOf(exit.Status()))
 }
 
-func terminalSize(f *os.File) access.TerminalSize {
+func terminalSize(f *os.File) command.TerminalSize {
 	columns, rows, _ := term.GetSize(int(f.Fd()))
-	return access.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
+	return command.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
-// followSize sends changes of the terminal's size to the remote shell. It polls, because Windows has no
+// followSize sends changes of the terminal's size to sizes. It polls, because Windows has no
 // signal for them.
-func followSize(ctx context.Context, f *os.File, size access.TerminalSize, client *access.ShellClient) {
+func followSize(ctx context.Context, f *os.File, size command.TerminalSize, sizes chan<- command.TerminalSize) {
 	for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
 		if now := terminalSize(f); now != size {
-			size = now
-			client.Resize(size)
+			select {
+			case sizes <- now:
+				size = now
+			case <-ctx.Done():
+			}
 		}
 	}
 }

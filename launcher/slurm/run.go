@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 // A run is the state of a job while it is in the session.
@@ -261,12 +262,13 @@ func runAtWorker(ctx context.Context, job *control.RunClient, argv []string) err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	client, err := access.StartShell(conn, access.ShellCommand{Argv: argv})
-	if err != nil {
+	client := command.Client{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard}
+	exit, err := client.Run(conn, command.Request{Argv: argv})
+	switch {
+	case errors.Is(err, command.ErrBroken): // the signal may end the job, which closes the connection
+	case err != nil:
 		return err
-	}
-	// Ignore a lost connection: the signal may end the job, which closes the connection.
-	if status, err := client.Wait(strings.NewReader(""), io.Discard, io.Discard); err == nil && status == 1 {
+	case exit.Code == 1:
 		return errors.New("the signal is unknown on the worker's host, or the job script has not started yet")
 	}
 	return ctx.Err()

@@ -1,5 +1,5 @@
 // Package access connects the user's machine to running workers, and workers to each other's
-// command servers. It has three protocols.
+// command servers. It has two protocols.
 //
 // Requests open ports and shells. Each socket and each stream of kind [wire.StreamAccess] begins
 // with one [Request] and its answer, and then carries the requested bytes. The node that answers
@@ -9,8 +9,7 @@
 //	mpirun's agent ── socket ── pilot of worker 0 ── stream ──▶ pilot ── a command server
 //	a worker ── localhost ── its pilot ── stream ──▶ launcher ── a port of --share ([ReversePorts])
 //
-// The shell protocol runs one command, with its input, output, signals and exit status, and
-// optionally a terminal. [StartShell] is its client and [ServerMain] its server.
+// A shell, or a command of mpirun, then uses the protocol of package command. [ServerMain] is its server.
 //
 // A channel connects the standard input of a worker to a program on the user's machine, in both
 // directions. The stream begins with the worker's key, and the launcher accepts it only from the

@@ -10,7 +10,7 @@ import (
 // values cannot contain NUL.
 const variableDelimiter = "\x00"
 
-// EnvChanges returns the changes that a script has made to its environment, as a [ShellCommand.Env]
+// EnvChanges returns the changes that a script has made to its environment, as a [command.Request.Env]
 // for a host with a different environment. An addition to a list such as PATH becomes an addition
 // to that host's list. Dirs are the names of variables that hold a directory which differs between
 // hosts; paths below such a directory are translated.

@@ -1,8 +1,6 @@
 package access
 
 import (
-	"bytes"
-	"crypto/rand"
 	"io"
 	"net"
 	"os"
@@ -10,59 +8,43 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
-func run(t *testing.T, argv ...string) *ShellClient {
+// dialServer returns a connection to a command server. The test's cleanup closes it, and waits for the server.
+func dialServer(t *testing.T) net.Conn {
 	c, other := net.Pipe()
 	served := make(chan struct{})
 	go func() { defer close(served); (&server{root: "/"}).serve(other) }()
 	t.Cleanup(func() { c.Close(); <-served })
-	client, err := StartShell(c, ShellCommand{Argv: argv, Dir: "/"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return client
+	return c
 }
 
-func TestShellPreservesBytes(t *testing.T) {
-	input := make([]byte, 4*window*maxData)
-	rand.Read(input)
-	var stdout, stderr bytes.Buffer
-	status, err := run(t, "sh", "-c", `cat; printf %s "$0" >&2; exit 3`, "\xff").Wait(bytes.NewReader(input), &stdout, &stderr)
-	if status != 3 || err != nil || !bytes.Equal(stdout.Bytes(), input) || stderr.String() != "\xff" {
-		t.Errorf("got status %d, error %v, %d of %d bytes, stderr %q; want status 3 and unchanged bytes", status, err, stdout.Len(), len(input), &stderr)
-	}
-}
-
-func TestPathWithEqualsSign(t *testing.T) {
-	program := t.TempDir() + "/rate=0.1"
+func TestShell(t *testing.T) {
+	program := t.TempDir() + "/rate=0.1" // env must not take this for a variable
 	if err := os.Symlink("/bin/sh", program); err != nil {
 		t.Fatal(err)
 	}
-	if status, err := run(t, program, "-c", "exit 3").Wait(strings.NewReader(""), io.Discard, io.Discard); status != 3 {
-		t.Errorf("got status %d and error %v, want status 3", status, err)
+
+	var stdout, stderr strings.Builder
+	client := command.Client{Stdin: strings.NewReader("input"), Stdout: &stdout, Stderr: &stderr}
+	exit, err := client.Run(dialServer(t), command.Request{Argv: []string{program, "-c", `cat; printf %s "$0" >&2; exit 3`, "\xff"}, Dir: "/"})
+	if exit.Status() != 3 || err != nil || stdout.String() != "input" || stderr.String() != "\xff" {
+		t.Errorf("got %+v, %v, %q, %q; want status 3 and unchanged bytes", exit, err, &stdout, &stderr)
 	}
 }
 
-// endless is an infinite input. It calls full when the flow-control window is full.
-type endless struct {
-	reads int
-	full  func()
-}
-
-func (e *endless) Read(p []byte) (int, error) {
-	if e.reads++; e.reads == window+1 {
-		e.full()
+func TestShellIsStopped(t *testing.T) {
+	request := command.Request{Argv: []string{"sleep", "3600"}, Dir: "/"}
+	signals := make(chan os.Signal, 1)
+	signals <- syscall.SIGKILL
+	if exit, err := (command.Client{Stderr: io.Discard, Signals: signals}).Run(dialServer(t), request); exit.Status() != 137 {
+		t.Errorf("got %+v, %v; want status 137", exit, err)
 	}
-	return len(p), nil
-}
 
-func TestCommandThatDoesNotRead(t *testing.T) {
-	c := run(t, "sleep", "3600")
-	if status, err := c.Wait(&endless{full: func() { c.Signal(syscall.SIGKILL) }}, io.Discard, io.Discard); status != 137 {
-		t.Errorf("got status %d and error %v, want status 137", status, err)
-	}
-	run(t, "sleep", "3600") // the server kills this command when the cleanup closes the connection
+	conn := dialServer(t) // its cleanup returns only if the server has stopped the command
+	command.Client{Stderr: io.Discard, Started: conn.Close}.Run(conn, request)
 }
 
 func TestEnvChanges(t *testing.T) {

@@ -2,8 +2,7 @@ package access
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
+	"context"
 	"io"
 	"net"
 	"os"
@@ -15,7 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 // ServerSubcommand is the first argument with which the pilot's binary must call [ServerMain].
@@ -34,6 +33,9 @@ type server struct {
 // environment, network and mounts, and the guard kills what they leave behind. The server trusts
 // every client; the pilot decides who may connect. After SIGTERM the server forwards the signal
 // to its commands, and returns when they have exited.
+//
+// A request without arguments runs the user's shell. Its variables are changes to the server's environment: K=V
+// to set, K to unset, or results of [EnvChanges]. If its directory does not exist, the server's is used.
 func ServerMain(root string) error {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
@@ -50,68 +52,48 @@ func ServerMain(root string) error {
 }
 
 func (s *server) serve(conn net.Conn) {
-	var first start
-	if wire.ReadValue(conn, wire.MaxFrame, &first) != nil {
-		return
-	}
 	s.running.RLock()
 	defer s.running.RUnlock()
-	l, disconnected := &link{conn: conn}, make(chan struct{})
-	status := uint8(127)
-	p, err := s.start(l, &first)
-	go func() { defer close(disconnected); handleClientFrames(l, p) }()
-	if err != nil {
-		fmt.Fprintln(output{l, true}, err)
-	} else {
-		status = p.wait(s.stopping, disconnected)
-	}
-	l.send(frame{Exit: &status}) //nolint:errcheck // fails only if the client has disconnected
-	// Wait for the client to disconnect. Closing with unread input would reset the connection, and could
-	// lose the last frames.
-	select {
-	case <-disconnected:
-	case <-time.After(RequestTimeout):
-	}
+	_ = command.Serve(conn, s.start) // the client sees a broken connection
 }
 
-// A child is a command that the server has started.
-type child struct {
-	cmd      *exec.Cmd
-	stdin    io.WriteCloser
-	terminal *terminal // nil if the command uses pipes
-}
-
-func (s *server) start(l *link, first *start) (*child, error) {
-	arguments, err := wire.DecodeArguments(first.Arguments)
-	if err != nil {
-		return nil, err
-	}
-	if len(arguments.Args) == 0 {
-		arguments.Args = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
+// start implements [command.Starter].
+func (s *server) start(r command.Request, stdout, stderr io.Writer) (_ *command.Process, err error) {
+	if len(r.Argv) == 0 {
+		r.Argv = []string{cmp.Or(os.Getenv("SHELL"), "sh")}
 	}
 	// Env would mistake this path for a variable assignment.
-	if before, _, ok := strings.Cut(arguments.Args[0], "="); ok && strings.Contains(before, "/") {
-		arguments.Args = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, arguments.Args...)
+	if before, _, ok := strings.Cut(r.Argv[0], "="); ok && strings.Contains(before, "/") {
+		r.Argv = append([]string{"/bin/sh", "-c", `exec "$0" "$@"`}, r.Argv...)
 	}
 	// Start the program through env, which searches for it with the command's own PATH, directory and
 	// namespace.
-	cmd := exec.Command("/usr/bin/env", arguments.Args...)
-	cmd.Dir = s.directory(string(first.Dir))
-	cmd.Env = append(applyEnvChanges(arguments.Env), "PWD="+cmd.Dir)
-	p := &child{cmd: cmd}
+	cmd := exec.Command("/usr/bin/env", r.Argv...)
+	cmd.Dir = s.directory(r.Dir)
+	cmd.Env = append(applyEnvChanges(r.Env), "PWD="+cmd.Dir)
 	ownGroup(cmd)
-	if first.Terminal == nil {
-		cmd.Stdout, cmd.Stderr = output{l, false}, output{l, true}
-		p.stdin, err = cmd.StdinPipe()
-	} else if p.terminal, err = openTerminal(cmd, *first.Terminal, output{l, false}); err == nil {
-		p.stdin = p.terminal
+
+	var tty *terminal
+	p := new(command.Process)
+	if r.Terminal == nil {
+		cmd.Stdout, cmd.Stderr = stdout, stderr
+		p.Stdin, err = cmd.StdinPipe()
+	} else {
+		tty, err = openTerminal(cmd, *r.Terminal, stdout)
+		p.Stdin, p.Resize = tty, tty.resize
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err := cmd.Start(); err != nil {
-		p.terminal.finish()
+		tty.finish()
 		return nil, err
+	}
+
+	p.Signal = func(sig syscall.Signal) { _ = cmd.Process.Signal(sig) } // the command may have exited
+	p.Wait = func(connected context.Context) (command.Exit, error) {
+		defer tty.finish()
+		return wait(cmd, s.stopping, connected.Done())
 	}
 	return p, nil
 }
@@ -128,81 +110,30 @@ func (s *server) directory(wanted string) string {
 	return os.Getenv("PWD")
 }
 
-// handleClientFrames applies the client's input, signals and resizes to p until the client disconnects. p
-// is nil if the command did not start.
-func handleClientFrames(l *link, p *child) {
-	input := make(chan frame, window)
-	defer close(input)
-	go func() {
-		for f := range input {
-			_, err := p.stdin.Write(f.Stdin)
-			if f.EOF {
-				p.stdin.Close()
-			} else if err == nil {
-				l.send(frame{Taken: true}) //nolint:errcheck // receive reports a broken connection
-			}
-		}
-	}()
-	for {
-		switch f, err := l.receive(); {
-		case err != nil:
-			return
-		case p == nil:
-		case f.Signal != 0:
-			p.cmd.Process.Signal(syscall.Signal(f.Signal)) //nolint:errcheck // the command may have exited
-		case f.Resize != nil:
-			p.terminal.resize(*f.Resize)
-		case len(input) == window: // the client sent more unacknowledged input frames than allowed
-			return
-		default:
-			input <- f
-		}
-	}
-}
-
 // killWait is the time between SIGTERM and SIGKILL for a command whose client has disconnected. MPI
 // daemons use it to stop their ranks.
 const killWait = 3 * time.Second
 
-func (p *child) wait(stopping, disconnected <-chan struct{}) uint8 {
+// wait waits for the exit of cmd. It stops cmd if one of the channels is closed.
+func wait(cmd *exec.Cmd, stopping, disconnected <-chan struct{}) (command.Exit, error) {
 	ended := make(chan error, 1)
-	go func() { ended <- p.cmd.Wait() }()
+	go func() { ended <- cmd.Wait() }()
 	var kill <-chan time.Time
 	for {
 		select {
 		case <-stopping:
 			stopping = nil
-			signalGroup(p.cmd, syscall.SIGTERM)
+			signalGroup(cmd, syscall.SIGTERM)
 		case <-disconnected:
 			disconnected, kill = nil, time.After(killWait)
-			signalGroup(p.cmd, syscall.SIGTERM)
+			signalGroup(cmd, syscall.SIGTERM)
 		case <-kill:
-			signalGroup(p.cmd, syscall.SIGKILL)
+			signalGroup(cmd, syscall.SIGKILL)
 		case err := <-ended:
-			p.terminal.finish()
-			return statusOf(err)
+			if cmd.ProcessState == nil {
+				return command.Exit{}, err
+			}
+			return command.ExitOf(cmd.ProcessState.Sys().(syscall.WaitStatus)), nil
 		}
 	}
-}
-
-func statusOf(err error) uint8 {
-	exit, ok := errors.AsType[*exec.ExitError](err)
-	if !ok {
-		return 0 // success, or sending output failed and the status will not arrive either
-	}
-	return uint8(process.ShellStatus(exit.ProcessState))
-}
-
-// output sends a command's output as frames. It relies on io.Copy to write at most maxData bytes at a
-// time.
-type output struct {
-	link   *link
-	stderr bool
-}
-
-func (o output) Write(p []byte) (int, error) {
-	if o.stderr {
-		return len(p), o.link.send(frame{Stderr: p})
-	}
-	return len(p), o.link.send(frame{Stdout: p})
 }

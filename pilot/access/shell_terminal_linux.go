@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
@@ -25,7 +27,7 @@ type terminal struct {
 }
 
 // openTerminal attaches cmd to a new terminal, and copies the terminal's output to out.
-func openTerminal(cmd *exec.Cmd, size TerminalSize, out io.Writer) (*terminal, error) {
+func openTerminal(cmd *exec.Cmd, size command.TerminalSize, out io.Writer) (*terminal, error) {
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/ptmx: %w", err)
@@ -53,10 +55,7 @@ func (t *terminal) Write(p []byte) (int, error) { return t.master.Write(p) }
 // Close hangs up the terminal.
 func (t *terminal) Close() error { return t.master.Close() }
 
-func (t *terminal) resize(s TerminalSize) {
-	if t == nil {
-		return
-	}
+func (t *terminal) resize(s command.TerminalSize) {
 	if raw, err := t.master.SyscallConn(); err == nil {
 		raw.Control(func(fd uintptr) { //nolint:errcheck // fails only if the terminal is closed
 			unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: s.Rows, Col: s.Columns}) //nolint:errcheck // the terminal then has its old size

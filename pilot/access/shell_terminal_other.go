@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 // ownGroup does nothing on this system. Without a guard process, a worker is killed through its process
@@ -21,10 +22,10 @@ func signalGroup(cmd *exec.Cmd, s syscall.Signal) {
 
 type terminal struct{ io.WriteCloser }
 
-func openTerminal(*exec.Cmd, TerminalSize, io.Writer) (*terminal, error) {
+func openTerminal(*exec.Cmd, command.TerminalSize, io.Writer) (*terminal, error) {
 	return nil, hint.Errorf(errors.New("terminals are supported only for workers on Linux"),
 		"the worker runs on this machine; to print its directory, run zorilla shell RUN RANK pwd | cat")
 }
 
-func (*terminal) resize(TerminalSize) {}
-func (*terminal) finish()             {}
+func (*terminal) resize(command.TerminalSize) {}
+func (*terminal) finish()                     {}

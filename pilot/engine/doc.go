@@ -9,10 +9,9 @@
 //	          └──── socket ──────┘
 //
 // The stub represents the program on the host. It starts the engine with the host's login environment, and
-// discards the engine's output unless the start fails. The init process connects to the stub. It receives the
-// stub's environment, working directory and open standard streams, and starts the program with them. The stub
-// then sends signals, and init replies with the program's wait status. If the connection closes, init kills the
-// container's processes.
+// discards the engine's output unless the start fails. The init process connects to the stub, and receives the
+// stub's open standard streams. It then starts the program as a server of package command. If the connection closes,
+// init kills the container's processes.
 //
 // A container shares the network, the host name, the devices and the process IDs of the host. It is not a sandbox.
 package engine

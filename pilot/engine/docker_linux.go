@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 // importTimeout is the timeout for copying an image into Docker's storage.
@@ -45,7 +46,7 @@ func (e *Engine) importImage(ctx context.Context) error {
 	remove := func() error {
 		stdin.Close()
 		if err := cmd.Wait(); err != nil { // the process has its own timeouts
-			return failure(strings.TrimPrefix(output.String(), errorPrefix), err)
+			return failure(strings.TrimPrefix(output.String(), command.ErrorPrefix), err)
 		}
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -80,16 +81,14 @@ type Resources struct {
 	GPUs bool
 }
 
-// Command returns the command line of a process that runs argv in a new container with the given mounts. The
-// program gets the environment, working directory, umask, CPUs, priority and standard streams of that process.
-// The process forwards signals, and ends as the program does. It exits with status 127 if the program cannot
-// be started.
-func (e *Engine) Command(argv []string, mounts []mountns.Bind, r Resources) []string {
-	command := []string{e.Program, Subcommand, roleStub, e.Dir, fmt.Sprint(r.Memory, r.GPUs)}
+// Command returns the command line of a stub whose program runs in a new container with the given mounts; see
+// [command.Stub]. The program also gets the stub's CPUs, priority and standard streams.
+func (e *Engine) Command(stub command.Stub, mounts []mountns.Bind, r Resources) []string {
+	argv := []string{e.Program, Subcommand, roleStub, e.Dir, fmt.Sprint(r.Memory, r.GPUs)}
 	for _, m := range mounts {
-		command = append(command, m.Real, m.Path, modeOf(m))
+		argv = append(argv, m.Real, m.Path, modeOf(m))
 	}
-	return append(append(command, "--"), argv...)
+	return append(append(argv, "--"), stub.Args()...)
 }
 
 // FindCommand returns a command for a container that prints the path of the named program. The command prints

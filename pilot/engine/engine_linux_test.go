@@ -12,7 +12,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/engine"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
@@ -65,13 +67,18 @@ func TestCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := func(argv ...string) *exec.Cmd {
-		argv = e.Command(argv, []mountns.Bind{{Real: "/a", Path: "/b"}, {Real: "/c", Path: "/b", ReadOnly: true}}, engine.Resources{})
-		return exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+	stubOf := func(stub command.Stub, env ...string) *exec.Cmd {
+		argv := e.Command(stub, []mountns.Bind{{Real: "/a", Path: "/b"}, {Real: "/c", Path: "/b", ReadOnly: true}}, engine.Resources{})
+		cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+		cmd.Env = append(process.Escape(env), "GORACE=atexit_sleep_ms=0")
+		return cmd
+	}
+	shell := func(script string) *exec.Cmd {
+		return stubOf(command.Stub{Argv: []string{"sh", "-c", script}}, "PATH="+os.Getenv("PATH"))
 	}
 	// start returns when the script has printed a line.
 	start := func(t *testing.T, script string) (*exec.Cmd, io.Reader) {
-		cmd := command("sh", "-c", script)
+		cmd := shell(script)
 		stdout, _ := cmd.StdoutPipe()
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -84,10 +91,10 @@ func TestCommand(t *testing.T) {
 	}
 
 	t.Run("environment", func(t *testing.T) {
-		cmd := command("/usr/bin/env")
-		cmd.Env = []string{"SECRET=$(x) '\xff\nhidden", "GORACE=atexit_sleep_ms=0"}
-		got, err := cmd.CombinedOutput()
-		if want := strings.Join(cmd.Env, "\n") + "\n"; err != nil || string(got) != want {
+		// The second variable would make a stub print a trace.
+		env := []string{"SECRET=$(x) '\xff\nhidden", "GODEBUG=inittrace=1"}
+		got, err := stubOf(command.Stub{Argv: []string{"/usr/bin/env"}}, env...).CombinedOutput()
+		if want := strings.Join(env, "\n") + "\n"; err != nil || string(got) != want {
 			t.Errorf("got %q, %v; want %q", got, err, want)
 		}
 		log, _ := os.ReadFile(filepath.Join(bin, "apptainer.log"))
@@ -98,12 +105,19 @@ func TestCommand(t *testing.T) {
 		}
 	})
 	t.Run("directory, input and status", func(t *testing.T) {
-		cmd := command("sh", "-c", "pwd; cat; exit 7")
+		cmd := shell("pwd; cat; exit 7")
 		cmd.Dir = t.TempDir()
 		cmd.Stdin = strings.NewReader("input")
 		got, _ := cmd.Output()
 		if want := cmd.Dir + "\ninput"; string(got) != want || cmd.ProcessState.ExitCode() != 7 {
 			t.Errorf("got %q, %v; want %q, status 7", got, cmd.ProcessState, want)
+		}
+	})
+	t.Run("another directory", func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "new", "dir")
+		got, err := stubOf(command.Stub{Argv: []string{"/bin/pwd"}, Dir: dir}).Output()
+		if err != nil || string(got) != dir+"\n" {
+			t.Errorf("got %q, %v; want %q", got, err, dir)
 		}
 	})
 	t.Run("signal", func(t *testing.T) {

@@ -1,18 +1,24 @@
 package engine
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/signal"
 	"runtime"
 	"strconv"
 	"syscall"
+	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -25,7 +31,7 @@ func initMain(address, user string) error {
 	}
 	// A batch scheduler may signal every process of a job. The signals are caught, because the program would
 	// inherit an ignored signal.
-	signal.Notify(make(chan os.Signal, 1), forwarded...)
+	command.CatchSignals()
 	runtime.LockOSThread() // the program inherits the CPUs and the priority of this thread
 	if err := process.AdoptOrphans(); err != nil {
 		return err
@@ -39,22 +45,18 @@ func initMain(address, user string) error {
 	if err != nil {
 		return err
 	}
-	decoder := json.NewDecoder(conn)
-	var req request
-	if err := decoder.Decode(&req); err != nil {
+	var a attributes
+	if err := wire.ReadValue(conn, 0, &a); err != nil {
 		return fmt.Errorf("read the command: %w", err)
 	}
-	var r result
-	pid, err := req.start(conn, uid, streams)
-	if err == nil {
-		go forwardSignals(decoder, pid)
-		r.Status, err = waitFor(pid)
-		process.KillDescendants()
-	}
-	if err != nil {
-		r.Error = err.Error()
-	}
-	return json.NewEncoder(conn).Encode(r)
+
+	return command.Serve(conn, func(r command.Request, _, _ io.Writer) (*command.Process, error) {
+		attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: streams, Sys: &syscall.SysProcAttr{Setpgid: true}}
+		if err := a.apply(conn, uid, attr.Sys); err != nil {
+			return nil, err
+		}
+		return start(r, attr)
+	})
 }
 
 // receiveStreams returns the descriptors of the stub's standard input, output and error.
@@ -74,40 +76,76 @@ func receiveStreams(conn *net.UnixConn) ([]uintptr, error) {
 	return []uintptr{uintptr(fds[0]), uintptr(fds[1]), uintptr(fds[2])}, nil
 }
 
-// start starts the program in a new process group, and returns its process ID.
-func (r *request) start(stub *net.UnixConn, uid int, streams []uintptr) (pid int, err error) {
+// apply makes the program get the attributes and the user ID uid, by changing either the calling thread or attr.
+func (a *attributes) apply(stub *net.UnixConn, uid int, attr *syscall.SysProcAttr) error {
 	// Apptainer only prints a warning if it cannot create the writable layer.
 	var root unix.Statfs_t
-	if r.Writable && unix.Statfs("/", &root) == nil && root.Flags&unix.ST_RDONLY != 0 {
-		return 0, errors.New("the container has no writable layer")
+	if a.Writable && unix.Statfs("/", &root) == nil && root.Flags&unix.ST_RDONLY != 0 {
+		return errors.New("the container has no writable layer")
 	}
-	attr := &syscall.ProcAttr{
-		Dir:   string(r.Dir),
-		Env:   convert[string](r.Env),
-		Files: streams,
-		Sys:   &syscall.SysProcAttr{Setpgid: true},
+	if err := becomeUser(stub, uid, a.GID, attr); err != nil {
+		return err
 	}
-	if err := becomeUser(stub, uid, r.GID, attr.Sys); err != nil {
-		return 0, err
-	}
-	if r.Shielded {
+
+	if a.Shielded {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2)
 	}
-	unix.Umask(r.Umask)
 	// These calls matter only for Docker, and fail only if its daemon has fewer CPUs or a lower priority.
-	_ = unix.SchedSetaffinity(0, &r.CPUs)
-	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, r.Nice)
+	_ = unix.SchedSetaffinity(0, &a.CPUs)
+	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, a.Nice)
+	return nil
+}
 
-	argv := convert[string](r.Argv)
-	path, err := process.Find(argv[0], attr.Dir, attr.Env)
-	if err != nil {
-		return 0, err
+// start starts the program of a request.
+func start(r command.Request, attr *syscall.ProcAttr) (*command.Process, error) {
+	if err := os.MkdirAll(r.Dir, 0o755); err != nil {
+		return nil, fmt.Errorf("create the working directory in the container: %w", err)
 	}
-	pid, err = syscall.ForkExec(path, argv, attr)
+	path, err := process.Find(r.Argv[0], r.Dir, r.Env)
 	if err != nil {
-		return 0, fmt.Errorf("start %s in the container: %w", argv[0], err)
+		return nil, err
 	}
-	return pid, nil
+
+	var began unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &began) // the clock of files' time stamps, which always exists
+	var pid int
+	r.Umask.During(func() { pid, err = syscall.ForkExec(path, r.Argv, attr) })
+	if err != nil {
+		return nil, fmt.Errorf("start %s in the container: %w", r.Argv[0], err)
+	}
+
+	signalGroup := func(sig syscall.Signal) { _ = unix.Kill(-pid, sig) } // the program may have ended
+	wait := func(connected context.Context) (command.Exit, error) {
+		stop := context.AfterFunc(connected, func() {
+			signalGroup(unix.SIGKILL)
+			_ = unix.Kill(pid, unix.SIGKILL) // the program may have left its group
+		})
+		status, err := waitFor(pid)
+		stubWaits := stop()
+		process.KillDescendants()
+
+		exit := command.ExitOf(status)
+		if r.FindDiscarded && stubWaits {
+			exit.Discarded = reportLayer(time.Unix(began.Unix()))
+		}
+		return exit, err
+	}
+	return &command.Process{Signal: signalGroup, Wait: wait}, nil
+}
+
+// reportLayer returns a report of the files that were written to the container's layer since a time. It searches the
+// root directory, because each engine stores the layer in another way, and some hide it from the user.
+func reportLayer(since time.Time) []byte {
+	mounts, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return nil
+	}
+
+	var mountPoints []string
+	for _, m := range mounts {
+		mountPoints = append(mountPoints, m.Mountpoint)
+	}
+	return discarded.ReportRoot("/", since, mountPoints)
 }
 
 // becomeUser makes the program run with the host's user ID uid, by changing either this process or attr. It
@@ -130,20 +168,6 @@ func becomeUser(stub *net.UnixConn, uid, gid int, attr *syscall.SysProcAttr) err
 		return errors.Join(os.Chown("/", uid, gid), syscall.Setgid(gid), syscall.Setuid(uid))
 	}
 	return fmt.Errorf("the engine does not run containers as user %d", uid)
-}
-
-// forwardSignals sends each signal that the stub reports to a process group. It kills the group when the
-// connection closes.
-func forwardSignals(stub *json.Decoder, group int) {
-	for {
-		var sig syscall.Signal
-		if stub.Decode(&sig) != nil {
-			_ = unix.Kill(-group, unix.SIGKILL) // the program may have ended
-			_ = unix.Kill(group, unix.SIGKILL)  // the program may have left its group
-			return
-		}
-		_ = unix.Kill(-group, sig)
-	}
 }
 
 // waitFor reaps children until the process pid has ended, and returns its status.

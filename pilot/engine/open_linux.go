@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -22,8 +23,6 @@ const (
 	startTimeout = 2 * time.Minute  // timeout for an engine to start a container
 	stopTimeout  = 20 * time.Second // timeout for an engine to remove a container or an image
 	settingsName = "settings.json"  // the file in Config.Dir with the settings
-	errorPrefix  = "zorilla-pilot: "
-	exitFailed   = 127 // the exit status if the program could not be started
 )
 
 // An installation is the program of an engine.
@@ -53,9 +52,14 @@ func Installed(hostEnv []string) bool { return len(findEngines(hostEnv)) > 0 }
 // Open returns the first engine on the PATH of hostEnv that starts a trial container. HostEnv is the user's login
 // environment. The error is [ErrNotInstalled], or gives the reason for each engine.
 func Open(ctx context.Context, c Config, hostEnv []string) (*Engine, error) {
+	var login [][]byte
+	for _, kv := range hostEnv {
+		login = append(login, []byte(kv))
+	}
+
 	var failures error
 	for _, found := range findEngines(hostEnv) {
-		e := &Engine{settings: settings{Config: c, Name: found.name, Path: found.path, Env: convert[[]byte](hostEnv)}}
+		e := &Engine{settings: settings{Config: c, Name: found.name, Path: found.path, Env: login}}
 		err := e.open(ctx)
 		if err == nil {
 			return e, nil
@@ -97,7 +101,7 @@ func (e *Engine) try(ctx context.Context) error {
 	if err := os.WriteFile(filepath.Join(e.Dir, settingsName), data, 0o600); err != nil {
 		return err
 	}
-	argv := e.Command(e.FindCommand(e.Program), nil, Resources{})
+	argv := e.Command(command.Stub{Argv: e.FindCommand(e.Program)}, nil, Resources{})
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = []string{}
@@ -105,7 +109,7 @@ func (e *Engine) try(ctx context.Context) error {
 	cmd.WaitDelay = 2 * stopTimeout
 	output, err := cmd.CombinedOutput()
 	if err != nil {
-		return failure(strings.TrimPrefix(string(output), errorPrefix+e.Name+": "), err)
+		return failure(strings.TrimPrefix(string(output), command.ErrorPrefix+e.Name+": "), err)
 	}
 	return nil
 }
@@ -145,11 +149,8 @@ func Main(args []string) int {
 	var err error
 	end := slices.Index(args, "--")
 	switch {
-	case end >= 3 && end < len(args)-1 && args[0] == roleStub:
-		c := container{mounts: parseMounts(args[3:end]), argv: args[end+1:]}
-		if _, err = fmt.Sscan(args[2], &c.Memory, &c.GPUs); err == nil {
-			status, err = stubMain(args[1], c)
-		}
+	case end >= 3 && args[0] == roleStub:
+		status, err = stubMain(args[1], args[2], args[3:end], args[end+1:])
 	case len(args) == 2 && args[0] == roleFind:
 		if path, notFound := exec.LookPath(args[1]); notFound == nil || errors.Is(notFound, exec.ErrDot) {
 			_, err = fmt.Print(path)
@@ -162,8 +163,8 @@ func Main(args []string) int {
 		err = errors.New("only the pilot should run this command")
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, errorPrefix+err.Error())
-		return exitFailed
+		fmt.Fprintln(os.Stderr, command.ErrorPrefix+err.Error())
+		return command.ExitNotStarted
 	}
 	return status
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/signal"
@@ -17,6 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -25,34 +26,30 @@ import (
 // A container is the decoded arguments of [Engine.Command].
 type container struct {
 	Resources
-	argv   []string
+	stub   command.Stub
 	mounts []mountns.Bind
 }
 
-// A request describes the program that the init process must start. The stub first sends one byte with its three
-// standard streams, and then the request as JSON. After that it sends the numbers of signals.
-type request struct {
-	Argv, Env [][]byte
-	Dir       []byte
-	GID       int
-	Umask     int
-	Nice      int
-	CPUs      unix.CPUSet
-	Writable  bool // the image must have a writable layer
-	Shielded  bool
+// attributes are the properties of the program that only a container needs. The stub first sends one byte with its
+// three standard streams, and then the attributes. The protocol of package command follows.
+type attributes struct {
+	GID      int
+	Nice     int
+	CPUs     unix.CPUSet
+	Writable bool // the image must have a writable layer
+	Shielded bool
 }
 
-// A result is the only reply of the init process.
-type result struct {
-	Status syscall.WaitStatus
-	Error  string // why the program could not be started, or empty
-}
+// stubMain runs a container with the engine whose settings are in dir, and ends as its program does. The other
+// arguments are those of [Engine.Command].
+func stubMain(dir, resources string, mounts, stubArgs []string) (int, error) {
+	stub, stubErr := command.ParseStub(stubArgs)
+	c := container{stub: stub, mounts: parseMounts(mounts)}
+	_, resourcesErr := fmt.Sscan(resources, &c.Memory, &c.GPUs)
+	if err := cmp.Or(stubErr, resourcesErr); err != nil {
+		return 0, err
+	}
 
-// forwarded lists the signals that the stub sends to the program's process group.
-var forwarded = []os.Signal{unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGCONT, unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU}
-
-// stubMain runs a container with the engine whose settings are in dir, and returns the exit status of its program.
-func stubMain(dir string, c container) (int, error) {
 	var s settings
 	data, err := os.ReadFile(filepath.Join(dir, settingsName))
 	if err == nil {
@@ -61,32 +58,26 @@ func stubMain(dir string, c container) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("read the settings of the container engine: %w", err)
 	}
-	r, err := s.run(c)
-	switch {
-	case err != nil:
+
+	exit, err := s.run(c)
+	if err != nil {
 		return 0, fmt.Errorf("%s: %w", s.Name, err)
-	case r.Error != "":
-		return 0, errors.New(r.Error)
-	case r.Status.Signaled():
-		process.DieOf(r.Status.Signal())
-		return 128 + int(r.Status.Signal()), nil
 	}
-	return r.Status.ExitStatus(), nil
+	return exit.Imitate(), nil
 }
 
-// run starts the engine, and returns the program's result when the container has been removed.
-func (s *settings) run(c container) (result, error) {
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, forwarded...)
+// run starts the engine, and returns the program's exit when the container has been removed.
+func (s *settings) run(c container) (exit command.Exit, err error) {
+	signals := command.CatchSignals()
 	if s.Shielded {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2)
 	}
 	if err := process.AdoptOrphans(); err != nil {
-		return result{}, err
+		return exit, err
 	}
 	state, err := os.MkdirTemp(s.Dir, "")
 	if err != nil {
-		return result{}, err
+		return exit, err
 	}
 	defer disk.Remove(state)        //nolint:errcheck // Engine.Close tries again
 	defer process.KillDescendants() // Podman leaves a pause process
@@ -95,22 +86,22 @@ func (s *settings) run(c container) (result, error) {
 	address := &net.UnixAddr{Net: "unix", Name: "@zorilla-" + rand.Text()}
 	listener, err := net.ListenUnix("unix", address)
 	if err != nil {
-		return result{}, err
+		return exit, err
 	}
 	defer listener.Close()
 	cmd, err := s.engineCommand(state, c, []string{s.Program, Subcommand, roleInit, address.Name, strconv.Itoa(os.Getuid())})
 	if err != nil {
-		return result{}, err
+		return exit, err
 	}
 	log, err := os.Create(filepath.Join(state, "output"))
 	if err != nil {
-		return result{}, err
+		return exit, err
 	}
 	defer log.Close()
 	cmd.Stdout = log
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
-		return result{}, err
+		return exit, err
 	}
 	exited := make(chan struct{})
 	go func() {
@@ -120,17 +111,16 @@ func (s *settings) run(c container) (result, error) {
 	connected := make(chan *net.UnixConn, 1)
 	go accept(listener, connected)
 
-	var r result
 	select {
 	case conn := <-connected:
-		r, err = s.serve(conn, c.argv, signals)
+		exit, err = s.runProgram(conn, c.stub, signals)
 	case <-exited:
 		output, _ := os.ReadFile(log.Name())
-		return r, failure(string(output), errors.New("the container did not start"))
+		return exit, failure(string(output), errors.New("the container did not start"))
 	case sig := <-signals:
-		r.Status = syscall.WaitStatus(sig.(syscall.Signal)) // the program has not started, so it cannot handle the signal
+		exit.Signal = uint8(sig.(syscall.Signal)) // the program has not started, so it cannot handle the signal
 	case <-time.After(startTimeout):
-		return r, fmt.Errorf("the container did not start within %v", startTimeout)
+		return exit, fmt.Errorf("the container did not start within %v", startTimeout)
 	}
 	listener.Close() // an init process that starts from now on exits at once
 	if s.Name == podman {
@@ -140,7 +130,7 @@ func (s *settings) run(c container) (result, error) {
 	case <-exited:
 	case <-time.After(stopTimeout):
 	}
-	return r, err
+	return exit, err
 }
 
 // accept sends the first connection from this user or from root to connected. Any user of the host can connect
@@ -174,63 +164,32 @@ func peerOf(conn *net.UnixConn) (uid int, err error) {
 	return int(peer.Uid), nil
 }
 
-// serve makes the init process at conn start argv, and forwards signals until the program has ended. It closes
-// conn.
-func (s *settings) serve(conn *net.UnixConn, argv []string, signals <-chan os.Signal) (result, error) {
+// runProgram makes the init process at conn run the stub's program, and closes conn.
+func (s *settings) runProgram(conn *net.UnixConn, stub command.Stub, signals <-chan os.Signal) (command.Exit, error) {
 	defer conn.Close()
-	req, err := s.newRequest(argv)
+	priority, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
 	if err != nil {
-		return result{}, err
+		return command.Exit{}, err
 	}
-	encoder := json.NewEncoder(conn)
-	_, _, err = conn.WriteMsgUnix([]byte{0}, unix.UnixRights(0, 1, 2), nil)
-	if err == nil {
-		err = encoder.Encode(req)
-	}
-	if err != nil {
-		return result{}, fmt.Errorf("send the command to the container: %w", err)
-	}
-	ended := make(chan result, 1)
-	go func() {
-		var r result
-		if json.NewDecoder(io.LimitReader(conn, 1<<16)).Decode(&r) != nil {
-			r = result{Status: syscall.WaitStatus(unix.SIGKILL)} // the container was killed, for example at its memory limit
-		}
-		ended <- r
-	}()
-	for {
-		select {
-		case sig := <-signals:
-			_ = encoder.Encode(sig) // the program may have ended
-		case r := <-ended:
-			return r, nil
-		}
-	}
-}
-
-// newRequest returns the request that starts argv with the attributes of this process.
-func (s *settings) newRequest(argv []string) (*request, error) {
-	dir, dirErr := os.Getwd()
-	priority, priorityErr := unix.Getpriority(unix.PRIO_PROCESS, 0)
-	r := &request{
-		Argv:     convert[[]byte](argv),
-		Env:      convert[[]byte](os.Environ()),
-		Dir:      []byte(dir),
+	a := attributes{
 		GID:      os.Getgid(),
-		Umask:    unix.Umask(0o077),
 		Nice:     20 - priority, // the system call returns no negative numbers
 		Writable: s.Layer != LayerNone,
 		Shielded: s.Shielded,
 	}
-	_ = unix.SchedGetaffinity(0, &r.CPUs) // fails on a host with more than 1024 CPUs, where the set remains empty
-	return r, cmp.Or(dirErr, priorityErr)
-}
+	_ = unix.SchedGetaffinity(0, &a.CPUs) // fails on a host with more than 1024 CPUs, where the set remains empty
 
-// convert converts between lists of strings and lists of byte slices.
-func convert[To, From string | []byte](list []From) []To {
-	converted := make([]To, len(list))
-	for i, text := range list {
-		converted[i] = To(text)
+	_, _, err = conn.WriteMsgUnix([]byte{0}, unix.UnixRights(0, 1, 2), nil)
+	if err == nil {
+		err = wire.WriteValue(conn, a)
 	}
-	return converted
+	if err != nil {
+		return command.Exit{}, fmt.Errorf("send the command to the container: %w", err)
+	}
+
+	exit, err := stub.Run(conn, command.Client{Signals: signals})
+	if errors.Is(err, command.ErrBroken) { // the container was killed, for example at its memory limit
+		return command.Exit{Signal: uint8(unix.SIGKILL)}, nil
+	}
+	return exit, err
 }

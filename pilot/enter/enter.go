@@ -179,11 +179,7 @@ func (s Spec) Environ(env []string) []string {
 	if !s.Isolated() {
 		return env
 	}
-	escaped := make([]string, len(env))
-	for i, kv := range env {
-		escaped[i] = escape + kv
-	}
-	return escaped
+	return process.Escape(env)
 }
 
 // Program returns a path of this binary that is valid in s.Namespaces, even if the binary's file has been

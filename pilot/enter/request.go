@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
 // A request tells the helper what to do. It is serialised as a whole, so the helper gets every field of the [Spec].
@@ -56,19 +57,12 @@ func parse(args []string) (r request, err error) {
 	return r, nil
 }
 
-// escape precedes the name of each variable of an isolated program, until that program starts. The helper and
-// nsenter(1) run outside the sandbox and the image, so variables such as LD_PRELOAD must not affect them.
-const escape = "ZORILLA_ESCAPED_"
-
 // environ returns the environment of the program.
 func (r request) environ() []string {
-	env := os.Environ()
 	if r.Spec.Isolated() {
-		for i := range env {
-			env[i] = strings.TrimPrefix(env[i], escape)
-		}
+		return process.Unescape(os.Environ())
 	}
-	return env
+	return os.Environ()
 }
 
 // valueOf returns the last value of the variable name in env.

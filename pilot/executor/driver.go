@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net"
 	"os/exec"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
@@ -112,6 +114,15 @@ func (nativeDriver) lookPath(ctx context.Context, e *enclosure, spec process.Spe
 }
 
 func (nativeDriver) failure() error { return nil }
+
+// useStub changes spec to start a stub, which represents the program on the host. The function commandLine returns the
+// stub's command line.
+func useStub(spec *process.Spec, entry enter.Spec, commandLine func(command.Stub) []string) {
+	spec.Argv = commandLine(command.Stub{Argv: spec.Argv, Dir: entry.Dir, Discarded: entry.Discarded})
+	spec.Program = ""
+	spec.Env = process.Escape(slices.Concat(spec.Common, spec.Env))
+	spec.Common = nil
+}
 
 // hostPorts has the network methods of the drivers whose processes use the host's kernel.
 type hostPorts struct{}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/engine"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -79,8 +80,7 @@ func (d engineDriver) start(ctx context.Context, e *enclosure, spec process.Spec
 		spec.Argv[0] = d.engine.Program // a container cannot follow the pilot's link in /proc
 	}
 
-	spec.Argv = d.engine.Command(spec.Argv, e.entry.Mounts, d.resources)
-	spec.Program = ""
+	useStub(&spec, e.entry, func(s command.Stub) []string { return d.engine.Command(s, e.entry.Mounts, d.resources) })
 	outside.Apply(&spec)
 	return e.x.supervisor.Start(ctx, spec)
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
@@ -34,8 +35,7 @@ func (d *machineDriver) start(ctx context.Context, e *enclosure, spec process.Sp
 		}
 	}
 
-	spec.Argv = d.machine.Command(spec.Argv, spec.Memory)
-	spec.Program = ""
+	useStub(&spec, e.entry, func(s command.Stub) []string { return d.machine.Command(s, spec.Memory) })
 	spec.Memory = 0
 	return e.x.supervisor.Start(ctx, spec)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -35,9 +36,6 @@ const (
 	optionShielded = "--shielded"
 )
 
-// messagePrefix begins the error messages of the agent and of stubs.
-const messagePrefix = "zorilla-pilot: virtual machine:"
-
 // Main is the main function of the agent in a guest, and of a stub on the host. Args are the arguments after
 // [Subcommand]. It returns the exit status.
 func Main(args []string) (status int) {
@@ -45,13 +43,13 @@ func Main(args []string) (status int) {
 	switch {
 	case len(args) > 0 && args[0] == roleAgent:
 		err = agentMain(len(args) > 1 && args[1] == optionShielded)
-	case len(args) > 3 && args[0] == roleStub:
+	case len(args) >= 3 && args[0] == roleStub:
 		status, err = stubMain(args[1], args[2], args[3:])
 	default:
 		err = fmt.Errorf("invalid arguments %q", args)
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, messagePrefix, err)
+		fmt.Fprintln(os.Stderr, command.ErrorPrefix+"virtual machine:", err)
 		return 255
 	}
 	return status
@@ -110,6 +108,7 @@ type guestAgent struct {
 	root       string // the directory in which the host's paths are resolved; "/" except in tests
 	mux        *mux.Mux
 	supervisor *process.Supervisor
+	disk       *diskWatch
 
 	transfer sync.Mutex // held during a transfer; guards trees
 	trees    map[string]*tree
@@ -131,6 +130,7 @@ func serveHost(ctx context.Context, conn io.ReadWriteCloser, root string, superv
 		root:       root,
 		mux:        m,
 		supervisor: supervisor,
+		disk:       &diskWatch{root: root},
 		trees:      make(map[string]*tree),
 		commands:   make(map[int]*guestCommand),
 	}
@@ -166,8 +166,10 @@ func (a *guestAgent) serve(ctx context.Context, s halfCloser, r *request) error 
 	case opPush, opPull, opLive, opSave:
 		return a.transferFiles(ctx, s, r)
 	case opClear:
+		a.disk.ignore(r.Path)
 		return answer(s, reply{}, clearDir(path))
 	case opBind:
+		a.disk.ignore(r.Target)
 		return answer(s, reply{}, bindMount(path, filepath.Join(a.root, r.Target)))
 	case opProtect:
 		return answer(s, reply{}, makeReadOnly(path))
@@ -216,6 +218,7 @@ func (a *guestAgent) transferFiles(ctx context.Context, s halfCloser, r *request
 	if t == nil {
 		t = newTree(filepath.Join(a.root, r.Path), r.Target)
 		a.trees[key] = t
+		a.disk.ignore(key)
 	}
 	live, liveErr := glob.ParseList(r.Live)
 	checkpoint, err := glob.ParseList(r.Checkpoint)

@@ -5,19 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/process"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A guestCommand is a command that runs in the guest.
@@ -33,73 +30,63 @@ type guestCommand struct {
 	connected atomic.Bool // connectInput closes the stream, after it has sent the command's last bytes
 }
 
-// An eventWriter sends events from several goroutines.
-type eventWriter struct {
-	mu sync.Mutex
-	w  io.Writer
-}
-
-func (e *eventWriter) send(ev event) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return wire.WriteValue(e.w, ev)
-}
-
-// An outputWriter sends the data that is written to it as events.
-type outputWriter struct {
-	events *eventWriter
-	stderr bool
-}
-
-func (o outputWriter) Write(p []byte) (n int, err error) {
-	for n < len(p) && err == nil {
-		part := p[n:min(n+blockSize, len(p))]
-		if o.stderr {
-			err = o.events.send(event{Stderr: part})
-		} else {
-			err = o.events.send(event{Stdout: part})
-		}
-		n += len(part)
-	}
-	return n, err
-}
-
-// run runs a command until it exits or the host closes the stream. It returns after all processes of the command
-// have ended.
-func (a *guestAgent) run(ctx context.Context, s io.ReadWriter, r *request) error {
-	events := &eventWriter{w: s}
+// run serves a stub. It returns after all processes of the command have ended.
+func (a *guestAgent) run(ctx context.Context, s net.Conn, r *request) error {
 	c := a.addCommand(r.ID)
 	defer a.removeCommand(c)
-	p, err := a.start(ctx, c, s, r.Command, events)
-	if err != nil {
-		fmt.Fprintln(outputWriter{events, true}, messagePrefix, err)
-		if errors.Is(err, fs.ErrNotExist) { // the exit statuses are those of a shell
-			return events.send(event{Exited: true, Code: 127})
+	return command.Serve(s, func(wanted command.Request, stdout, stderr io.Writer) (*command.Process, error) {
+		stdin, err := a.openStdin(c, r.Run)
+		if err != nil {
+			return nil, fmt.Errorf("open standard input: %w", err)
 		}
-		return events.send(event{Exited: true, Code: 126})
-	}
-	c.pid.Store(int64(p.PID()))
-	_ = events.send(event{Started: true}) // after an error, deliverSignals fails too
-	go deliverSignals(s, p)
-	exit := p.Exit()
-	c.pid.Store(0)
-	_ = p.WorkDir.Remove() // the supervisor's directory for the command is unused
-	if exit.Err != nil {
-		return exit.Err
-	}
-	return events.send(event{Exited: true, Code: exit.Code, Signal: int(exit.Signal), Usage: Usage{exit.Memory, exit.OverMemory, exit.CPU}})
+		defer stdin.Close()
+
+		return a.start(ctx, c, wanted.FindDiscarded, process.Spec{
+			Slot:       c.slot,
+			ID:         strconv.Itoa(c.id),
+			Argv:       wanted.Argv,
+			Env:        wanted.Env,
+			OutsideDir: filepath.Join(a.root, wanted.Dir),
+			Umask:      wanted.Umask,
+			Memory:     r.Run.Memory,
+			Stdin:      stdin,
+			Stdout:     stdout,
+			Stderr:     stderr,
+		})
+	})
 }
 
-// deliverSignals sends the stub's signals to the process group of p. When the stream ends, it kills p and returns.
-func deliverSignals(s io.Reader, p *process.Process) {
-	defer p.Kill(0)
-	for {
-		var ev event
-		if wire.ReadValue(s, 0, &ev) != nil {
-			return
-		}
-		signalGroup(p.PID(), syscall.Signal(ev.Signal))
+// start starts the process of c.
+func (a *guestAgent) start(ctx context.Context, c *guestCommand, findDiscarded bool, spec process.Spec) (*command.Process, error) {
+	if err := os.MkdirAll(spec.OutsideDir, 0o700); err != nil { // the directory of a shell's server is not mirrored
+		return nil, err
 	}
+	if findDiscarded {
+		a.disk.begin()
+	}
+	p, err := a.supervisor.Start(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	c.pid.Store(int64(p.PID()))
+
+	wait := func(connected context.Context) (command.Exit, error) {
+		defer context.AfterFunc(connected, func() { p.Kill(0) })()
+		e := p.Exit()
+		c.pid.Store(0)
+		_ = p.WorkDir.Remove() // the supervisor's directory for the command is unused
+
+		exit := command.Exit{
+			Code:   uint8(max(e.Code, 0)),
+			Signal: uint8(e.Signal),
+			Usage:  command.Usage{Memory: e.Memory, OverMemory: e.OverMemory, CPU: e.CPU},
+		}
+		if findDiscarded && connected.Err() == nil {
+			exit.Discarded = a.disk.report()
+		}
+		return exit, e.Err
+	}
+	return &command.Process{Signal: func(s syscall.Signal) { signalGroup(p.PID(), s) }, Wait: wait}, nil
 }
 
 // addCommand registers a command, and gives it the lowest free slot. Successive tasks thus use the same guard.
@@ -123,12 +110,12 @@ func (a *guestAgent) removeCommand(c *guestCommand) {
 	delete(a.commands, c.slot)
 }
 
-// running returns the command with an ID, or nil if that command is not running.
-func (a *guestAgent) running(id int) *guestCommand {
+// find returns the command with an ID, or nil if its stub has disconnected.
+func (a *guestAgent) find(id int) *guestCommand {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.commands {
-		if c.id == id && c.pid.Load() != 0 {
+		if c.id == id {
 			return c
 		}
 	}
@@ -137,49 +124,19 @@ func (a *guestAgent) running(id int) *guestCommand {
 
 // processes returns the processes of a command, or none if the command is not running.
 func (a *guestAgent) processes(id int) []int {
-	if c := a.running(id); c != nil {
-		return process.Family(int(c.pid.Load()))
+	if c := a.find(id); c != nil {
+		if pid := c.pid.Load(); pid != 0 {
+			return process.Family(int(pid))
+		}
 	}
 	return nil
 }
 
-// start reads the arguments of a command from s, and starts it.
-func (a *guestAgent) start(ctx context.Context, c *guestCommand, s io.Reader, details *command, events *eventWriter) (*process.Process, error) {
-	encoded := make([]byte, details.Size)
-	if _, err := io.ReadFull(s, encoded); err != nil {
-		return nil, err
-	}
-	arguments, err := wire.DecodeArguments(encoded)
-	if err != nil {
-		return nil, err
-	}
-	spec := process.Spec{
-		Slot:       c.slot,
-		ID:         strconv.Itoa(c.id),
-		Argv:       arguments.Args,
-		Env:        arguments.Env,
-		OutsideDir: filepath.Join(a.root, string(details.Dir)),
-		Umask:      disk.Umask(details.Umask),
-		Memory:     details.Memory,
-		Stdout:     outputWriter{events, false},
-		Stderr:     outputWriter{events, true},
-	}
-	if err := os.MkdirAll(spec.OutsideDir, 0o700); err != nil { // the directory of a shell's server is not mirrored
-		return nil, err
-	}
-	spec.Stdin, err = a.openStdin(c, details)
-	if err != nil {
-		return nil, fmt.Errorf("open standard input: %w", err)
-	}
-	defer spec.Stdin.Close()
-	return a.supervisor.Start(ctx, spec)
-}
-
 // openStdin returns a standard input of the same kind as the stub's.
-func (a *guestAgent) openStdin(c *guestCommand, details *command) (stdin *os.File, err error) {
-	switch details.Stdin {
+func (a *guestAgent) openStdin(c *guestCommand, options runOptions) (stdin *os.File, err error) {
+	switch options.Stdin {
 	case stdinFile:
-		return os.Open(filepath.Join(a.root, string(details.File)))
+		return os.Open(filepath.Join(a.root, string(options.File)))
 	case stdinStream:
 		c.stream, stdin, err = socketPair()
 		return stdin, err
@@ -205,7 +162,7 @@ func listenUnix(path string) (*net.UnixListener, error) {
 
 // connectInput connects a stream to the standard input of a command.
 func (a *guestAgent) connectInput(ctx context.Context, s net.Conn, id int) error {
-	c := a.running(id)
+	c := a.find(id)
 	if c == nil {
 		return answer(s, reply{}, errors.New("the command has ended"))
 	}

@@ -9,8 +9,9 @@
 // format. The seed contains the pilot's binary, which cloud-init starts as the agent. The host and the agent
 // exchange multiplexed streams over one serial port, so they do not depend on the guest's network.
 //
-// A stub is a process on the host that represents one command in the guest; see [Machine.Command]. The rest of
-// the pilot starts, signals and kills it like any other worker.
+// A stub is a process on the host that represents one command in the guest; see [Machine.Command]. It speaks
+// the protocol of package command with the agent. The rest of the pilot starts, signals and kills it like any other
+// worker.
 //
 // Files are copied, because the kernels of cloud images have no 9p, and virtiofs needs privileges.
 // [Machine.Push] sends the host's changes before a command, and [Machine.Pull] fetches the guest's changes

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 const (
@@ -62,8 +63,8 @@ type Machine struct {
 
 // A hostCommand is the host's record of a command in the guest.
 type hostCommand struct {
-	done  chan struct{} // closed when the command's stream has ended
-	usage Usage         // valid once done is closed
+	done  chan struct{} // closed when the command has ended
+	usage command.Usage // valid once done is closed
 }
 
 // A Service returns the connection to which a connection from the guest is forwarded.
@@ -195,11 +196,11 @@ func (m *Machine) call(ctx context.Context, r request) (got reply, err error) {
 	return got, err
 }
 
-// Command returns the command line of a stub, a process on the host that represents argv in the guest. The stub
-// passes on its environment, directory, umask, standard streams and signals, and ends as argv does. If the stub is
-// killed, all processes of the command are killed. Memory is their limit in bytes, or 0.
-func (m *Machine) Command(argv []string, memory int64) []string {
-	return slices.Concat(m.stub, []string{strconv.FormatInt(memory, 10)}, argv)
+// Command returns the command line of a stub whose program runs in the guest; see [command.Stub]. The program also
+// gets the stub's standard input. If the stub is killed, all processes of the command are killed. Memory is their
+// limit in bytes, or 0.
+func (m *Machine) Command(stub command.Stub, memory int64) []string {
+	return slices.Concat(m.stub, []string{strconv.FormatInt(memory, 10)}, stub.Args())
 }
 
 // serveStub connects a stub to the agent.
@@ -208,59 +209,55 @@ func (m *Machine) serveStub(stub net.Conn) {
 	if wire.ReadValue(timedConn{stub}, 0, &r) != nil || stub.SetDeadline(time.Time{}) != nil {
 		return
 	}
-	c := &hostCommand{done: make(chan struct{})}
-	defer close(c.done)
-	if r.Op == opRun {
-		m.mu.Lock()
-		m.commands[r.ID] = c
-		m.mu.Unlock()
+	if r.Op != opRun {
+		if s, err := m.open(r); err == nil {
+			access.Join(m.ctx, stub, s)
+		}
+		return
 	}
+
+	c := &hostCommand{done: make(chan struct{})}
+	m.mu.Lock()
+	m.commands[r.ID] = c
+	m.mu.Unlock()
 	s, err := m.open(r)
 	if err != nil {
+		close(c.done)
 		return
 	}
-	if r.Op != opRun {
-		access.Join(m.ctx, stub, s)
-		return
-	}
+
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	defer stub.Close()
 	sending.Go(func() {
 		_, _ = io.Copy(s, stub) // however the stub ends, the agent must kill the command
 		s.Close()
 	})
-	for { // the agent closes the stream when the command's processes have ended
-		var ev event
-		if wire.ReadValue(s, 0, &ev) != nil {
-			return
-		}
-		c.usage = Usage{min(max(ev.Usage.Memory, 0), wire.MaxBytes), ev.Usage.OverMemory, min(max(ev.Usage.CPU, 0), maxCPU)}
-		_ = wire.WriteValue(stub, ev) // the stub may have been killed
+	exit, err := command.Relay(stub, s)
+	c.usage = exit.Usage
+	close(c.done)
+	if err != nil {
+		stub.Close()
 	}
 }
 
-// maxCPU limits the CPU time that a guest reports for a command, so that sums cannot overflow.
-const maxCPU = 10 * wire.MaxTime
-
 // Wait waits until the processes of a command have ended in the guest. Stub is the process ID of the command's
 // stub, which must have exited.
-func (m *Machine) Wait(ctx context.Context, stub int) (Usage, error) {
+func (m *Machine) Wait(ctx context.Context, stub int) (command.Usage, error) {
 	m.mu.Lock()
 	c := m.commands[stub]
 	delete(m.commands, stub)
 	m.mu.Unlock()
 	if c == nil {
-		return Usage{}, nil
+		return command.Usage{}, nil
 	}
 	select {
 	case <-c.done:
 		return c.usage, nil
 	case <-ctx.Done():
-		return Usage{}, context.Cause(ctx)
+		return command.Usage{}, context.Cause(ctx)
 	case <-time.After(replyTimeout):
 		m.stop(ErrUnresponsive)
-		return Usage{}, ErrUnresponsive
+		return command.Usage{}, ErrUnresponsive
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,6 +18,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -78,9 +81,14 @@ func newTestGuest(t *testing.T) *testGuest {
 
 // stub returns the stub of a shell script in the guest.
 func (g *testGuest) stub(script string) *exec.Cmd {
-	argv := g.Command([]string{"/bin/sh", "-c", script}, 0)
+	return g.stubOf(command.Stub{Argv: []string{"/bin/sh", "-c", script}})
+}
+
+func (g *testGuest) stubOf(stub command.Stub) *exec.Cmd {
+	argv := g.Command(stub, 0)
 	cmd := exec.CommandContext(g.t.Context(), argv[0], argv[1:]...)
 	cmd.Dir = g.dir
+	cmd.Env = append(process.Escape(os.Environ()), "GORACE=atexit_sleep_ms=0")
 	return cmd
 }
 
@@ -96,7 +104,7 @@ func TestCommand(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(g.dir, "in"), []byte("input\n"), 0o600))
 	check(t, g.Push(t.Context(), g.dir))
 	cmd := g.stub(`cat; echo "$VALUE"; pwd -P; echo problem >&2; echo result >out; exit 7`)
-	cmd.Env = append(os.Environ(), "VALUE=\xff")
+	cmd.Env = append(cmd.Env, process.Escape([]string{"VALUE=\xff"})...)
 	cmd.Stdin = must(os.Open(filepath.Join(g.dir, "in")))
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -107,6 +115,37 @@ func TestCommand(t *testing.T) {
 	check(t, g.Pull(t.Context(), g.dir))
 	if got := string(must(os.ReadFile(filepath.Join(g.dir, "out")))); got != "result\n" {
 		t.Errorf("the result is %q", got)
+	}
+}
+
+// A command can start outside the mirrored directories. Only the files that it leaves there are reported.
+func TestDiscardedFiles(t *testing.T) {
+	g := newTestGuest(t)
+	check(t, g.Push(t.Context(), g.dir))
+	check(t, g.Clear(t.Context(), "/scratch"))
+	report := must(os.Create(filepath.Join(t.TempDir(), "report")))
+	defer report.Close()
+
+	script := `mkdir .cache; for file in lost .cache/file ../scratch/file "$0/result"; do echo data >"$file"; done`
+	check(t, g.stubOf(command.Stub{Argv: []string{"/bin/sh", "-ec", script, g.mirror}, Dir: "/output", Discarded: report.Name()}).Run())
+	if got, want := discarded.Take(report), []string{"/output/lost"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// A search that is skipped to save time loses no file.
+func TestDiskWatchCatchesUp(t *testing.T) {
+	w := &diskWatch{root: t.TempDir(), next: time.Now().Add(time.Hour)}
+	w.begin()
+	check(t, os.WriteFile(filepath.Join(w.root, "first"), []byte("data"), 0o600))
+	if got := w.report(); got != nil {
+		t.Errorf("got %q during the pause", got)
+	}
+
+	w.next = time.Time{}
+	w.begin()
+	if got := string(w.report()); got != "/first\x00" {
+		t.Errorf("got %q after the pause", got)
 	}
 }
 
@@ -147,6 +186,20 @@ func TestSocketAsStdin(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	check(t, cmd.Wait())
+}
+
+// A command may write to its standard input and exit before the stub has connected to that socket.
+func TestEarlyWriteToStdin(t *testing.T) {
+	g := newTestGuest(t)
+	ours, theirs, err := socketPair()
+	check(t, err)
+	cmd := g.stub(`echo early >&0`)
+	cmd.Stdin = theirs
+	check(t, cmd.Run())
+	theirs.Close()
+	if got := string(must(io.ReadAll(ours))); got != "early\n" {
+		t.Errorf("got %q", got)
+	}
 }
 
 func TestServe(t *testing.T) {

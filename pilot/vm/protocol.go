@@ -28,7 +28,7 @@ type hello struct {
 type operation uint8
 
 const (
-	opRun     operation = iota + 1 // run a command; its arguments follow, and then both ends send events
+	opRun     operation = iota + 1 // run a command; the protocol of package command follows
 	opInput                        // connect the stream to the standard input of the command ID
 	opFind                         // look up the program Path in the search path Target
 	opPush                         // receive changes to the tree Path
@@ -53,15 +53,12 @@ type request struct {
 	Live       []string `cbor:",omitempty"`
 	Checkpoint []string `cbor:",omitempty"`
 
-	ID      int      `cbor:",omitempty"` // identifies a command: the process ID of its stub
-	Command *command `cbor:",omitempty"`
+	ID  int        `cbor:",omitempty"` // identifies a command: the process ID of its stub
+	Run runOptions `cbor:",omitzero"`
 }
 
-// A command holds the details of opRun.
-type command struct {
-	Size   int64 // bytes of the encoded [wire.Arguments] that follow the request
-	Dir    []byte
-	Umask  uint32
+// runOptions are the properties of a command that only a guest needs.
+type runOptions struct {
 	Memory int64 // limit in bytes; 0 means no limit
 	Stdin  stdinKind
 	File   []byte // the path of the standard input, for stdinFile
@@ -82,25 +79,6 @@ type reply struct {
 	Error string `cbor:",omitempty"`
 	Path  string `cbor:",omitempty"`
 	Ports []port `cbor:",omitempty"`
-}
-
-// An event is a message on the stream of a running command.
-type event struct {
-	Started bool   `cbor:",omitempty"`
-	Stdout  []byte `cbor:",omitempty"`
-	Stderr  []byte `cbor:",omitempty"`
-	Exited  bool   `cbor:",omitempty"`
-	Code    int    `cbor:",omitempty"`
-	// Signal is the signal that killed the command, if Exited is set. From the stub it is a signal to deliver.
-	Signal int   `cbor:",omitempty"`
-	Usage  Usage `cbor:",omitzero"` // set with Exited
-}
-
-// Usage holds the measurements of a command, as in [process.Exit].
-type Usage struct {
-	Memory     int64
-	OverMemory bool
-	CPU        time.Duration
 }
 
 // answer sends r, or err if that is not nil. It returns an error if it has not sent r.

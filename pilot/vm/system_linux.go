@@ -11,11 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// forwardedSignals returns the signals that a stub passes on to its command.
-func forwardedSignals() []os.Signal {
-	return []os.Signal{unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT, unix.SIGUSR1, unix.SIGUSR2}
-}
-
 // signalGroup sends a signal to a process group, which may have ended.
 func signalGroup(leader int, s syscall.Signal) { _ = unix.Kill(-leader, s) }
 

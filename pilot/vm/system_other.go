@@ -11,10 +11,9 @@ import (
 
 var errUnsupported = errors.New("virtual machines need a Linux host")
 
-func forwardedSignals() []os.Signal           { return nil }
-func signalGroup(int, syscall.Signal)         {}
-func socketPair() (net.Conn, *os.File, error) { return nil, nil, errUnsupported }
-func isListening(*os.File) bool               { return false }
-func createFIFO(string) (*os.File, error)     { return nil, errUnsupported }
-func bindMount(string, string) error          { return errUnsupported }
-func makeReadOnly(string) error               { return errUnsupported }
+func stubMain(string, string, []string) (int, error) { return 0, errUnsupported }
+func signalGroup(int, syscall.Signal)                {}
+func socketPair() (net.Conn, *os.File, error)        { return nil, nil, errUnsupported }
+func createFIFO(string) (*os.File, error)            { return nil, errUnsupported }
+func bindMount(string, string) error                 { return errUnsupported }
+func makeReadOnly(string) error                      { return errUnsupported }

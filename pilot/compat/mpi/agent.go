@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 // AgentMain implements "zorilla-rsh [OPTION...] HOST WORD...". As with ssh, a shell on the host interprets
@@ -110,16 +111,9 @@ func runIn(rank int, argv []string) (int, error) {
 	}
 	cwd, _ := syscall.Getwd()
 	changes := access.EnvChanges(strings.Split(string(before), "\x00"), os.Environ(), hostDirVariables()...)
-	client, err := access.StartShell(conn, access.ShellCommand{Argv: argv, Env: changes, Dir: cwd})
-	if err != nil {
-		return 0, err
-	}
-	go func() {
-		for s := range signals {
-			client.Signal(s.(syscall.Signal))
-		}
-	}()
-	return client.Wait(os.Stdin, os.Stdout, os.Stderr)
+	client := command.Client{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Signals: signals}
+	exit, err := client.Run(conn, command.Request{Argv: argv, Env: changes, Dir: cwd})
+	return exit.Status(), err
 }
 
 // PackageDirVariable is the prefix of variables that name a directory of installed packages. A script that adds

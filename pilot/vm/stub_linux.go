@@ -1,82 +1,59 @@
 package vm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"io/fs"
 	"net"
 	"os"
-	"os/signal"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/pilot/command"
 )
 
 // inputDrainTimeout is how long a stub waits for the last bytes that a command wrote to its standard input socket.
 const inputDrainTimeout = 10 * time.Second
 
-// stubMain runs argv in the guest whose [Machine] listens on socket, and returns its exit status. If a signal kills
-// the command, this process dies of the same signal. Memory is the command's limit, as a decimal number of bytes.
-func stubMain(socket, memory string, argv []string) (status int, err error) {
+// stubMain runs a command in the guest whose [Machine] listens on socket, and ends as the command does. The other
+// arguments are those of [Machine.Command].
+func stubMain(socket, memory string, stubArgs []string) (status int, err error) {
 	ctx := context.Background()
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, forwardedSignals()...)
-	dir, err := os.Getwd()
-	if err != nil {
+	signals := command.CatchSignals()
+	stub, stubErr := command.ParseStub(stubArgs)
+	limit, limitErr := strconv.ParseInt(memory, 10, 64)
+	if err := cmp.Or(stubErr, limitErr); err != nil {
 		return 0, err
 	}
-	arguments := wire.Arguments{Args: argv, Env: os.Environ()}.Encode()
-	details := &command{Size: int64(len(arguments)), Dir: []byte(dir), Umask: uint32(disk.ProcessUmask())}
-	if details.Memory, err = strconv.ParseInt(memory, 10, 64); err != nil {
-		return 0, err
-	}
-	if err := details.describeStdin(); err != nil {
+	options := runOptions{Memory: limit}
+	if err := options.describeStdin(); err != nil {
 		return 0, fmt.Errorf("examine standard input: %w", err)
 	}
-	conn, err := dialMachine(ctx, socket, request{Op: opRun, ID: os.Getpid(), Command: details})
+
+	conn, err := dialMachine(ctx, socket, request{Op: opRun, ID: os.Getpid(), Run: options})
 	if err != nil {
 		return 0, err
 	}
-	if _, err := conn.Write(arguments); err != nil {
+	drain := func() {}
+	started := func() (err error) {
+		drain, err = forwardStdin(ctx, socket, options.Stdin)
+		return err
+	}
+	exit, err := stub.Run(conn, command.Client{Signals: signals, Started: started})
+	if err != nil {
 		return 0, err
 	}
-	go func() {
-		for s := range signals {
-			_ = wire.WriteValue(conn, event{Signal: int(s.(syscall.Signal))}) // the loop below reports a broken connection
-		}
-	}()
-	drain := func() {}
-	for started := false; ; {
-		var ev event
-		if err := wire.ReadValue(conn, 0, &ev); err != nil {
-			return 0, fmt.Errorf("lost the connection to the guest: %w", err)
-		}
-		switch {
-		case ev.Exited:
-			drain()
-			return exitAs(ev), nil
-		case ev.Started && !started:
-			started = true
-			drain, err = forwardStdin(ctx, socket, details.Stdin)
-		case len(ev.Stderr) > 0:
-			_, err = os.Stderr.Write(ev.Stderr)
-		default:
-			_, err = os.Stdout.Write(ev.Stdout)
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
+	drain()
+	return exit.Imitate(), nil
 }
 
 // describeStdin sets the kind of standard input to that of this process.
-func (c *command) describeStdin() error {
+func (o *runOptions) describeStdin() error {
 	info, err := os.Stdin.Stat()
 	if err != nil {
 		return err
@@ -84,13 +61,13 @@ func (c *command) describeStdin() error {
 	switch {
 	case info.Mode().IsRegular():
 		path, err := os.Readlink("/proc/self/fd/0")
-		c.Stdin = stdinFile
-		c.File = []byte(path)
+		o.Stdin = stdinFile
+		o.File = []byte(path)
 		return err
 	case info.Mode()&fs.ModeSocket != 0 && isListening(os.Stdin):
-		c.Stdin = stdinListener
+		o.Stdin = stdinListener
 	case info.Mode()&(fs.ModeSocket|fs.ModeNamedPipe) != 0:
-		c.Stdin = stdinStream
+		o.Stdin = stdinStream
 	}
 	return nil
 }
@@ -127,8 +104,8 @@ func forwardStdin(ctx context.Context, socket string, kind stdinKind) (drain fun
 		})
 	case stdinStream:
 		to, err := dial()
-		if err != nil { // the command has already ended
-			break
+		if err != nil {
+			return nil, err
 		}
 		go func() {
 			_, _ = io.Copy(to, os.Stdin) // an error means that the command no longer reads
@@ -147,14 +124,4 @@ func forwardStdin(ctx context.Context, socket string, kind stdinKind) (drain fun
 		}, nil
 	}
 	return func() {}, nil
-}
-
-// exitAs returns the exit status of a command. If a signal killed the command, exitAs kills this process instead.
-// It uses a shell for that, because the Go runtime handles many signals itself.
-func exitAs(ev event) int {
-	if ev.Signal < 1 || ev.Signal > 64 {
-		return ev.Code
-	}
-	_ = syscall.Exec("/bin/sh", []string{"sh", "-c", "ulimit -c 0; kill -" + strconv.Itoa(ev.Signal) + " $$; exit 255"}, nil)
-	return 128 + ev.Signal
 }

@@ -1,0 +1,59 @@
+package vm
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
+)
+
+// searchPause is the pause after a search of the guest's disk, as a multiple of that search's duration. Searches
+// therefore take at most 2% of a sweep's time, apart from the first one.
+const searchPause = 50
+
+// A diskWatch finds the files that commands leave on the guest's disk, outside the directories of the host. It is safe
+// for concurrent use.
+type diskWatch struct {
+	root string
+
+	mu      sync.Mutex
+	ignored []string  // the paths that belong to the host
+	since   time.Time // the start of the first command that no search has covered, or zero
+	next    time.Time // the earliest time for the next search
+}
+
+// ignore excludes a path from all searches.
+func (w *diskWatch) ignore(path string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Contains(w.ignored, path) {
+		w.ignored = append(w.ignored, path)
+	}
+}
+
+// begin records the start of a command.
+func (w *diskWatch) begin() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.since.IsZero() {
+		w.since = time.Now().Add(-clockTick)
+	}
+}
+
+// report returns a report of the files that commands have written since the last search. It returns nothing if that
+// search was too recent. The next search then covers these commands too.
+func (w *diskWatch) report() []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	began := time.Now()
+	if w.since.IsZero() || began.Before(w.next) {
+		return nil
+	}
+
+	// The guest's services write to /etc at any time.
+	report := discarded.ReportRoot(w.root, w.since, append([]string{"/etc"}, w.ignored...))
+	w.since = time.Time{}
+	w.next = time.Now().Add(searchPause * time.Since(began))
+	return report
+}
