@@ -3,9 +3,6 @@ package isolation_test
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -16,15 +13,13 @@ import (
 )
 
 // TestEngines runs the scripts of testdata/engines and testdata/features on hosts where only a container engine can run
-// an image. The scripts get the variables of [TestFeatures], and the name of the engine in $ENGINE.
+// an image. The scripts also get the name of the engine in $ENGINE.
 func TestEngines(t *testing.T) {
 	long.Require(t)
 	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle", "podman", "runc", "uidmap", "docker.io")
 	apptainer := testbed.Conda(t, "apptainer", "apptainer")
 	bin, image := e2e.BuildPrograms(t), e2e.DebianImage(t)
-	own, _ := filepath.Glob("testdata/engines/*.sh") // fails only for an invalid pattern
-	features, _ := filepath.Glob("testdata/features/*.sh")
-	all := slices.Concat(own, features)
+	own, all := []string{"engines/*"}, []string{"engines/*", allFeatures}
 	for _, c := range []struct {
 		engine  string
 		host    testbed.Oddity // its name selects a setup in testdata/install-engine.sh
@@ -46,12 +41,8 @@ func TestEngines(t *testing.T) {
 			if c.engine == "docker" {
 				defer startDocker(t, host)()
 			}
-			env := []string{"FLAGS=--image " + image, "IMAGE=" + image, "LEVEL=", "HOST=" + host.Addr, "ENGINE=" + c.engine}
-			for _, script := range c.scripts {
-				t.Run(strings.TrimSuffix(filepath.Base(script), ".sh"), func(t *testing.T) {
-					runScript(t, b, bin, script, env)
-				})
-			}
+			r := scriptRunner{bench: b, bin: bin, host: host, driver: "engine", image: image, env: []string{"ENGINE=" + c.engine}}
+			r.run(t, c.scripts...)
 		})
 	}
 }

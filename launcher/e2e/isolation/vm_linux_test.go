@@ -1,6 +1,7 @@
 package isolation_test
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"os"
@@ -17,55 +18,55 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// buildGuests returns the paths of the two images of testdata/vm-guests.sh. They are cached for later tests.
-func buildGuests(t *testing.T) (tiny, debian string) {
+// buildGuests returns the directory with the images of testdata/vm-guests.sh. They are cached for later tests.
+func buildGuests(t *testing.T) string {
 	t.Helper()
 	long.Require(t)
 	if runtime.GOARCH != "amd64" {
 		t.Skip("needs an amd64 host")
 	}
 	testbed.Require(t, "qemu-system-x86", "qemu-utils", "ovmf", "busybox-static", "syslinux", "syslinux-common", "mtools", "dosfstools",
-		"e2fsprogs", "fdisk", "cpio", "kmod", "xz-utils", "python3-cloudpickle")
+		"e2fsprogs", "fdisk", "cpio", "kmod", "xz-utils", "libopenmpi-dev", "python3-cloudpickle")
 	const script = "testdata/vm-guests.sh"
 	text, err := os.ReadFile(script)
 	if err != nil {
 		t.Fatal(err)
 	}
 	system := ec2test.Debian(t, "bookworm").Root()
-	dir := filepath.Join(filepath.Dir(system), fmt.Sprintf("guests-%.4x", sha256.Sum256(text)))
-	imageTool(t, ".", `sh "$1" "$2" "$3" "$PWD/../../../pilot/vm/appliance/testdata/virtualbox.ovf"`, script, dir, system)
-	return filepath.Join(dir, "tiny.qcow2"), filepath.Join(dir, "debian.ova")
+	image := e2e.DebianImage(t)
+	dir := filepath.Join(filepath.Dir(system), fmt.Sprintf("guests-%.4x", sha256.Sum256(append(text, image...))))
+	imageTool(t, ".", `sh "$1" "$2" "$3" "$PWD/../../../pilot/vm/appliance/testdata/virtualbox.ovf" "$4"`, script, dir, system, image)
+	return dir
 }
 
-// TestMachineFeatures runs the scripts of testdata/vm. They get the images in $TINY and $DEBIAN, and otherwise the
-// same variables as in [TestFeatures]. A boot is slow without KVM, so only some scripts run in a sandbox too.
+// TestMachineFeatures runs the feature scripts and those of testdata/vm, which also get an appliance in $DEBIAN. A boot
+// is slow without KVM, so only the scripts that use the network run in a sandbox too.
 func TestMachineFeatures(t *testing.T) {
-	tiny, debian := buildGuests(t)
+	guests := buildGuests(t)
 	b := sandboxHosts(t)
 	bin := e2e.BuildPrograms(t)
 	for _, c := range []struct {
-		script string
-		level  wire.SandboxLevel
+		name, image string
+		level       wire.SandboxLevel
+		scripts     []string
 	}{
-		{script: "failures"},
-		{script: "worker"},
-		{script: "worker", level: wire.SandboxFull},
-		{script: "worker", level: wire.SandboxLandlock},
-		{script: "sweep"},
-		{script: "script"},
-		{script: "gang"},
-		{script: "gang", level: wire.SandboxFull},
-		{script: "debian"},
+		{"plain", "image.qcow2", "", []string{allFeatures}},
+		{"full", "image.qcow2", wire.SandboxFull, []string{"features/access", "features/gang"}},
+		{"landlock", "image.qcow2", wire.SandboxLandlock, []string{"features/access"}},
+		{"tiny", "tiny.qcow2", "", []string{"vm/failures", "vm/worker"}},
+		{"appliance", "debian.ova", "", []string{"vm/debian"}},
 	} {
-		name, host, flags := c.script, string(wire.SandboxFull), ""
-		if c.level != "" {
-			host = string(c.level)
-			name += "-" + host
-			flags = "--sandbox"
-		}
-		t.Run(name, func(t *testing.T) {
-			env := []string{"FLAGS=" + flags, "LEVEL=" + string(c.level), "TINY=" + tiny, "DEBIAN=" + debian, "HOST=" + useAsLab(t, b, host).Addr}
-			runScript(t, b, bin, "testdata/vm/"+c.script+".sh", env)
+		t.Run(c.name, func(t *testing.T) {
+			r := scriptRunner{
+				bench:  b,
+				bin:    bin,
+				host:   useAsLab(t, b, string(cmp.Or(c.level, wire.SandboxFull))),
+				driver: "vm",
+				level:  c.level,
+				image:  filepath.Join(guests, c.image),
+				env:    []string{"DEBIAN=" + filepath.Join(guests, "debian.ova")},
+			}
+			r.run(t, c.scripts...)
 		})
 	}
 	b.Net.NoLeftovers(t)
@@ -73,7 +74,7 @@ func TestMachineFeatures(t *testing.T) {
 
 // A pilot that is killed leaves neither QEMU nor an overlay.
 func TestMachineKilledPilot(t *testing.T) {
-	tiny, _ := buildGuests(t)
+	tiny := filepath.Join(buildGuests(t), "tiny.qcow2")
 	requireImageTools(t)
 	w := testbed.WideArea(t, testbed.Place{Name: "lab", Inner: 1})
 	b := e2e.NewBenchIn(t, w.Net)

@@ -1,11 +1,12 @@
-# Build the disks of two guests in the directory $1, unless it exists. $2 is a root file system with systemd
-# and cloud-init. $3 is an OVF descriptor for the disk box-disk001.vmdk.
+# Build the disks of three guests in the directory $1, unless it exists. $2 is a root file system with systemd
+# and cloud-init. $3 is an OVF descriptor for the disk box-disk001.vmdk. $4 is the archive of a container image.
 #
 #   debian.ova   boots that system, with Debian's kernel. It has the format in which VirtualBox exports appliances.
 #   tiny.qcow2   has only the kernel and BusyBox, and runs the seed's script itself. It boots in seconds, with
 #                a BIOS or with EFI.
+#   image.qcow2  boots like tiny.qcow2, but has the files of the container image.
 set -e
-out=$1 system=$2 descriptor=$3
+out=$1 system=$2 descriptor=$3 image=$4
 mkdir -p "${out%/*}"
 exec 9>"$out.lock"
 flock 9
@@ -43,11 +44,14 @@ if [ -n "$system" ]; then
 fi
 mkdir -p /usr/bin
 ln -s /bin/env /usr/bin
+echo 'export PATH=/opt/tiny/bin:/bin' >/etc/profile
+. /start
+END
+cat >initrd/start <<'END'
 ip link set lo up
 ip link set eth0 up
 ip address add 10.0.2.15/24 dev eth0
 ip route add default via 10.0.2.2
-echo 'export PATH=/opt/tiny/bin:/bin' >/etc/profile
 echo '127.0.0.1 localhost' >/etc/hosts
 mkdir /seed
 mount -r "$(findfs LABEL=CIDATA)" /seed
@@ -75,6 +79,23 @@ boot_disk() {
 
 boot_disk 40M ''
 qemu-img convert -f raw -O qcow2 disk.raw disks/tiny.qcow2
+
+mkdir -p image/busybox
+tar -xOf "$image" layer.tar | tar -x -C image
+cp /bin/busybox image/busybox
+cat - initrd/start >image/sbin/init <<'END'
+#!/bin/sh
+/busybox/busybox --install -s /busybox
+export PATH=/usr/bin:/usr/sbin:/busybox
+mount -t devtmpfs dev /dev
+mount -t proc proc /proc
+mount -t sysfs sys /sys
+mkdir /dev/shm
+END
+chmod +x image/sbin/init
+boot_disk 1G system=yes
+mke2fs -q -t ext4 -L system -d image -E offset=$((33 << 20)) disk.raw 990M
+qemu-img convert -f raw -O qcow2 disk.raw disks/image.qcow2
 
 boot_disk 1G system=yes
 mke2fs -q -t ext4 -L system -d "$system" -E offset=$((33 << 20)) disk.raw 990M

@@ -19,7 +19,7 @@ zorilla run $FLAGS ${LEVEL:+--allow-shell} --share $shared --live live python3 s
 run=$!
 poll grep -q shared zorilla-last/worker-0/live
 zorilla shell zorilla-last 0 sh -c 'cat live; ls /home/alice/.ssh' | xargs | grep -x shared
-if [ "$LEVEL" != landlock ]; then # a sandbox without namespaces cannot listen
+if [ "$LEVEL" != landlock ] || [ "$DRIVER" = vm ]; then # a sandbox without namespaces cannot listen
 	zorilla shell zorilla-last 0 python3 -m http.server $forwarded &
 	zorilla forward zorilla-last $forwarded &
 	poll python3 -c "import urllib.request as r; r.urlopen('http://localhost:$forwarded/live')"

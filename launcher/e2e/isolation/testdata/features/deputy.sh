@@ -1,5 +1,5 @@
 # A sandboxed job cannot make its pilot run, read or wait for a file on its behalf.
-[ -n "$LEVEL" ] || exit 0
+[ -n "$LEVEL" ] || skip 'needs a sandbox'
 printf '#!/bin/sh\necho escaped >/home/alice/escaped\n' >mpirun
 chmod +x mpirun
 zorilla run $FLAGS -n 2 ./mpirun true || true

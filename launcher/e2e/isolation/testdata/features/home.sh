@@ -1,8 +1,12 @@
 # A path from the user's home directory appears under $HOME, in each task. Files that are left there are named.
-zorilla run sh -c 'mkdir -p ~/.config/tool && echo tuned >~/.config/tool/rc'
-got=$(zorilla run $FLAGS --bind '~/.config/tool:ro' --array 1-2 -j 1 sh -c 'cat ~/.config/tool/rc; test ! -e ~/.config/mark && touch ~/.config/mark' | xargs)
-zorilla run sh -c 'rm -r ~/.config/tool'
-[ "$got" = "tuned tuned" ]
+if [ "$DRIVER" = vm ]; then
+	refused --bind run $FLAGS --bind '~/.config/tool:ro' true
+else
+	zorilla run sh -c 'mkdir -p ~/.config/tool && echo tuned >~/.config/tool/rc'
+	got=$(zorilla run $FLAGS --bind '~/.config/tool:ro' --array 1-2 -j 1 sh -c 'cat ~/.config/tool/rc; test ! -e ~/.config/mark && touch ~/.config/mark' | xargs)
+	zorilla run sh -c 'rm -r ~/.config/tool'
+	[ "$got" = "tuned tuned" ]
+fi
 
 zorilla run $FLAGS sh -c 'mkdir -p ~/results ~/.cache && echo 1 | tee ~/results/model.txt ~/.cache/file "$TMPDIR/file"' 2>said
 grep 'discarded: [^ ]*/results/model.txt$' said
@@ -10,3 +14,7 @@ grep 'discarded: [^ ]*/results/model.txt$' said
 # An image has none of the host's variables.
 [ -n "$IMAGE" ] || exit 0
 [ "$(zorilla run $FLAGS --set 'setup=export SITE=1' --env GIVEN=2 sh -c 'echo $SITE$SSH_CLIENT$GIVEN')" = 2 ]
+
+# Files that are left in the image are named too, unlike those in the working directory.
+zorilla run $FLAGS sh -c 'mkdir /output && echo 1 | tee /output/lost.txt kept.txt /tmp/file' 2>said || grep 'no writable layer' said
+grep -e 'discarded: /output/lost.txt$' -e 'no writable layer' said

@@ -1,6 +1,10 @@
 # The directives of Pyxis select an image and its mounts, but cannot open a sandbox.
-[ -n "$IMAGE" ] || exit 0
+[ -n "$IMAGE" ] || skip 'needs an image'
 printf '#!/bin/sh\n#SBATCH --container-image=%s\n#SBATCH --container-mounts=/home:/mnt:ro\nsrun ls /mnt\n' "$IMAGE" >job.sh
+if [ "$DRIVER" = vm ]; then
+	refused 'virtual machine' run job.sh
+	exit
+fi
 if [ -n "$LEVEL" ]; then
 	echo 'sandbox = true' >>"$XDG_CONFIG_HOME/zorilla/sites.toml"
 	zorilla run job.sh 2>&1 | grep 'hint: .*--image' # the image is outside the project

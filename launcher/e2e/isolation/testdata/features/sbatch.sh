@@ -1,5 +1,8 @@
 # A job of zorilla slurm sees the project at its own path, which needs namespaces.
-[ "$LEVEL" != landlock ] || exit 0
 echo input >file
+if [ "$LEVEL" = landlock ]; then
+	refused 'cannot mount the project' slurm $FLAGS sbatch --wait --wrap "cat $PWD/file"
+	exit
+fi
 zorilla slurm $FLAGS sbatch --wait --wrap "cat $PWD/file >$PWD/result"
 [ "$(cat result)" = input ]

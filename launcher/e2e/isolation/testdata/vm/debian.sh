@@ -6,7 +6,7 @@ from zorilla_grid import Executor
 def call(data):
     import six
     return len(data), six.__version__, open("/proc/1/comm").read()
-with Executor(image=os.environ["DEBIAN"], packages="requirements.txt", max_workers=1) as pool:
+with Executor(image=os.environ["IMAGE"], packages="requirements.txt", max_workers=1) as pool:
     assert pool.submit(call, bytes(2_000_000)).result() == (2_000_000, "1.16.0", "systemd\n")
 END
 ZORILLA_BOOT_TIMEOUT=15m /usr/bin/python3 calls.py
