@@ -97,7 +97,9 @@ func (d engineDriver) wait(_ *enclosure, p *process.Process) process.Exit {
 func (d engineDriver) lookPath(ctx context.Context, e *enclosure, spec process.Spec, _ string) (string, error) {
 	name := spec.Argv[0]
 	spec.Argv = d.engine.FindCommand(name)
-	path, err := e.output(ctx, spec)
+	lookup := *e
+	lookup.entry.Discarded = "" // saves a search of the container
+	path, err := lookup.output(ctx, spec)
 
 	switch {
 	case err != nil && e.network != nil:
