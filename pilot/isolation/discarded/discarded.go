@@ -42,7 +42,8 @@ func isCache(file string) bool {
 func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) (files []string) {
 	entries := 0
 	visit := func(name string, e fs.DirEntry, err error) error {
-		if entries++; entries > maxEntries || len(files) == MaxFiles {
+		entries++
+		if entries > maxEntries || len(files) == MaxFiles {
 			return fs.SkipAll
 		}
 		if err != nil || name == "." {

@@ -4,11 +4,13 @@ if [ "$DRIVER" = vm ]; then
 else
 	zorilla run sh -c 'mkdir -p ~/.config/tool && echo tuned >~/.config/tool/rc'
 	got=$(zorilla run $FLAGS --bind '~/.config/tool:ro' --array 1-2 -j 1 sh -c 'cat ~/.config/tool/rc; test ! -e ~/.config/mark && touch ~/.config/mark' | xargs)
-	zorilla run sh -c 'rm -r ~/.config/tool'
+	zorilla run sh -c 'rm -r ~/.config/tool; rmdir ~/.config'
 	[ "$got" = "tuned tuned" ]
 fi
 
-zorilla run $FLAGS sh -c 'mkdir -p ~/results ~/.cache && echo 1 | tee ~/results/model.txt ~/.cache/file "$TMPDIR/file"' 2>said
+# The commands are in files, because an output path in an argument would be moved to the results.
+echo 'mkdir -p ~/results ~/.cache && echo 1 | tee ~/results/model.txt ~/.cache/file "$TMPDIR/file"' >home.sh
+zorilla run $FLAGS sh home.sh 2>said
 grep 'discarded: [^ ]*/results/model.txt$' said
 
 # An image has none of the host's variables.
@@ -16,5 +18,6 @@ grep 'discarded: [^ ]*/results/model.txt$' said
 [ "$(zorilla run $FLAGS --set 'setup=export SITE=1' --env GIVEN=2 sh -c 'echo $SITE$SSH_CLIENT$GIVEN')" = 2 ]
 
 # Files that are left in the image are named too, unlike those in the working directory.
-zorilla run $FLAGS sh -c 'mkdir /output && echo 1 | tee /output/lost.txt kept.txt /tmp/file' 2>said || grep 'no writable layer' said
+echo 'mkdir /output && echo 1 | tee /output/lost.txt kept.txt /tmp/file' >layer.sh
+zorilla run $FLAGS sh layer.sh 2>said || grep 'no writable layer' said
 grep -e 'discarded: /output/lost.txt$' -e 'no writable layer' said
