@@ -54,9 +54,11 @@ linters:
           staging/(baseline|changes|collect|environments|materialize|reset|walk|workspace)\\.go|\
           staging/(snapshot|tree)/|\
           pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
+          pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskrunner|tasks|worker)\\.go|\
           pilot/executor/install/(activate|install|platform|recipe)\\.go|\
           pilot/executor/inventory/|\
           pilot/image/|\
+          pilot/isolation/discarded/|\
           pilot/process/workdir\\.go|\
           pilot/vm/(appliance/|hardware\\.go|mirror)|\
           launcher/software/internal/images/)"

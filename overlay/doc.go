@@ -272,6 +272,7 @@
 //	staging TestResetRemovesNothingThroughLinks
 //	staging TestResetMovesNothingThroughLinks
 //	staging TestChangesFollowNoLink
+//	staging TestRunningProcessCannotRedirect
 //	staging/snapshot TestScanListsNothingThroughLinks
 //	pilot/executor/runtimes TestPreferredJavaIsNotRun
 //
@@ -283,6 +284,7 @@
 //	pilot/executor/install TestInstallerForgesReady
 //	staging/disk TestOpenRegular
 //	staging/disk TestRemoveBelowNamedPipe
+//	staging/disk TestReplacedDirectories
 //
 // A guest connects only to the addresses in its token. It accepts no connection, relays for no node, and
 // publishes no local address. Forwarded and shared ports end in a worker's own network namespace. A guest

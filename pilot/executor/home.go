@@ -63,7 +63,7 @@ func makeHome(_ context.Context, l *launch) (func(), error) {
 	isMounted := func(path string) bool {
 		return slices.ContainsFunc(l.binds, func(b mountns.Bind) bool { return isBelow(path, b.Path) || isBelow(b.Path, path) })
 	}
-	remove := func() { _ = disk.Remove(scratch) } // after an error, the directory is removed with the session's
+	remove := func() { _ = disk.Remove(scratch) } //nolint:forbidigo // its parent is the pilot's; after an error, it is removed with the session's
 	if err := h.reset(); err != nil {
 		return remove, fmt.Errorf("create the home directory: %w", err)
 	}
@@ -105,8 +105,7 @@ func imageHome(s system) string {
 	}
 
 	user, _, _ := strings.Cut(cmp.Or(s.image.user, "0"), ":")
-	passwd, _ := disk.ReadSmallFile(s.image.dir, "etc/passwd") // an unreadable file counts as empty
-	for line := range strings.Lines(string(passwd)) {
+	for line := range strings.Lines(s.image.readText("/etc/passwd")) {
 		const name, uid, dir = 0, 2, 5
 		fields := strings.Split(line, ":")
 		if len(fields) > dir && (fields[name] == user || fields[uid] == user) && filepath.IsAbs(fields[dir]) && !s.image.lacks(fields[dir]) {
@@ -132,7 +131,7 @@ func (h *home) reset() error {
 		return err
 	}
 
-	root, err := os.OpenRoot(h.scratch.path)
+	root, err := disk.OpenRoot(h.scratch.path)
 	if err != nil {
 		return err
 	}
@@ -154,12 +153,12 @@ func (h *home) files() []string {
 	if h == nil || h.path != h.scratch.path || h.scratch.isUnused() {
 		return nil
 	}
-	root, err := os.OpenRoot(h.path)
+	root, err := disk.OpenRoot(h.path)
 	if err != nil {
 		return nil
 	}
 	defer root.Close()
-	return discarded.Find(root.FS(), "~", time.Time{}, nil)
+	return discarded.Find(disk.FS{Dir: root}, "~", time.Time{}, nil)
 }
 
 // reportDiscardedFiles warns about the files that the program leaves in a temporary home directory or in its image.
@@ -171,14 +170,14 @@ func reportDiscardedFiles(_ context.Context, l *launch) (undo func(), err error)
 
 	var report *os.File
 	if l.system.writable {
-		report, err = os.Create(l.x.Dir.Own("discarded-" + l.spec.ID))
+		report, err = os.Create(l.x.Dir.Own("discarded-" + l.spec.ID)) //nolint:forbidigo // the directory is the pilot's
 		if err != nil {
 			return nil, err
 		}
 		l.entry.Discarded = report.Name()
 		undo = func() {
 			report.Close()
-			os.Remove(report.Name())
+			os.Remove(report.Name()) //nolint:forbidigo // as above
 		}
 	}
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/image"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A jobImage is the image of a job, installed on this host.
@@ -92,7 +92,7 @@ func (i *jobImage) lacks(path string) bool {
 	if i == nil {
 		return false
 	}
-	root, err := os.OpenRoot(i.dir)
+	root, err := disk.OpenRoot(i.dir)
 	if err != nil {
 		return false
 	}
@@ -100,4 +100,16 @@ func (i *jobImage) lacks(path string) bool {
 
 	_, err = root.Lstat(filepath.Join(".", path))
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// readText returns the content of a small file as a program in a container image sees it, or "" if it cannot be read.
+func (i *jobImage) readText(path string) string {
+	root, err := image.OpenRootFS(i.dir)
+	if err != nil {
+		return ""
+	}
+	defer root.Close()
+
+	data, _ := disk.ReadSmall(root, path)
+	return string(data)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -66,7 +65,7 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 		return nil, nil
 	}
 	p, root := *l.program, l.dir.Root()
-	data, err := disk.ReadSmallFile(l.dir.Path(), p.ArgumentsFile)
+	data, err := disk.ReadSmall(disk.FS{Dir: root}, p.ArgumentsFile)
 	if err == nil {
 		err = root.Remove(p.ArgumentsFile)
 	}
@@ -102,7 +101,8 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 	switch name := l.program.Stdin; {
 	case name != "":
 		l.openStdin = func(_ context.Context, spec *process.Spec) (err error) {
-			spec.Stdin, err = openRegular(l.dir.Root(), name)
+			// A directory must never be passed to a worker, because paths relative to its descriptor lead out of a sandbox.
+			spec.Stdin, err = disk.FS{Dir: l.dir.Root()}.OpenRegular(name)
 			if err != nil {
 				return fmt.Errorf("open standard input: %w", err)
 			}
@@ -123,18 +123,4 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 		}
 	}
 	return nil, nil
-}
-
-// openRegular opens a regular file in root. A directory must never be passed to a worker, because paths relative to its
-// descriptor lead out of a sandbox.
-func openRegular(root *os.Root, name string) (*os.File, error) {
-	f, err := root.OpenFile(name, disk.ReadFlags, 0)
-	if err != nil {
-		return nil, err
-	}
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		f.Close()
-		return nil, fmt.Errorf("%s is not a regular file", name)
-	}
-	return f, nil
 }

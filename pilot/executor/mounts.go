@@ -102,15 +102,17 @@ func describeAccount(_ context.Context, l *launch) (func(), error) {
 // prependLine mounts a copy of a file of the worker's /etc that begins with a further line. It does nothing if the
 // file is the host's and contains the text known. The copy is stored in dir.
 func prependLine(l *launch, dir, name, known, line string) error {
-	root := "/"
-	if l.system.image != nil {
-		root = l.system.image.dir
+	var text string
+	if image := l.system.image; image != nil {
+		text = image.readText("/etc/" + name)
+	} else {
+		data, _ := disk.ReadSmallFile("/", "etc/"+name) // an unreadable file counts as empty
+		text = string(data)
+		if text == "" || strings.Contains(text, known) && name != "hosts" {
+			return nil
+		}
 	}
-	data, _ := disk.ReadSmallFile(root, "etc/"+name) // an unreadable file counts as empty
-	text := string(data)
-	if l.system.image == nil && (text == "" || strings.Contains(text, known) && name != "hosts") {
-		return nil
-	}
+
 	file := filepath.Join(dir, name)
 	if err := os.WriteFile(file, []byte(line+text), 0o644); err != nil {
 		return err

@@ -343,7 +343,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 		}
 		in.expose(image.dir, readOnly)
 	}
-	data, err := disk.ReadSmallFile(workDir.Path(), install.RecipeName)
+	data, err := disk.ReadSmall(disk.FS{Dir: workDir.Root()}, install.RecipeName)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A sentLanguage is a language whose interpreter or packages were installed for the job.
@@ -56,7 +57,7 @@ func hasOwnClasses(l *launch) (found bool) {
 		return true
 	}
 
-	fs.WalkDir(l.dir.Root().FS(), ".", func(path string, _ fs.DirEntry, _ error) error { //nolint:errcheck // the function returns no error
+	fs.WalkDir(disk.FS{Dir: l.dir.Root()}, ".", func(path string, _ fs.DirEntry, _ error) error { //nolint:errcheck // the function returns no error
 		found = found || strings.HasSuffix(path, ".class")
 		return nil
 	})
@@ -160,7 +161,7 @@ func hideNodeUserDirs(l *launch, dirs []searchpath.UserFile) error {
 	}
 
 	hook := filepath.Join(l.x.Dir.Path, fmt.Sprintf("node-hook-%d.cjs", l.spec.Slot))
-	if err := os.WriteFile(hook, []byte(searchpath.NodeHook), 0o600); err != nil {
+	if err := os.WriteFile(hook, []byte(searchpath.NodeHook), 0o600); err != nil { //nolint:forbidigo // the directory is the pilot's
 		return fmt.Errorf("hide the host's packages for Node.js: %w", err)
 	}
 	options := fmt.Sprintf("--require %q %s", hook, valueOf(l.spec.Env, "NODE_OPTIONS"))
@@ -169,7 +170,7 @@ func hideNodeUserDirs(l *launch, dirs []searchpath.UserFile) error {
 }
 
 func exists(path string) bool {
-	_, err := os.Stat(path)
+	_, err := os.Stat(path) //nolint:forbidigo // only for the host's files
 	return err == nil
 }
 
@@ -191,9 +192,15 @@ func userDirs(l *launch, name string) (dirs []string) {
 
 // libraries returns the installed package directories of the language that must precede the site's.
 func (s *sentLanguage) libraries() (dirs []string) {
+	root, err := disk.OpenRoot(s.layer.dir)
+	if err != nil {
+		return nil
+	}
+	defer root.Close()
+
 	for _, pattern := range s.Libraries {
 		for _, prefix := range []string{"*/", "*/*/"} { // an environment is the layer's tree, or a directory in it
-			found, _ := fs.Glob(os.DirFS(s.layer.dir), prefix+pattern) // the pattern is valid
+			found, _ := fs.Glob(disk.FS{Dir: root}, prefix+pattern) // the pattern is valid
 			for _, dir := range found {
 				dirs = append(dirs, filepath.Join(s.layer.dir, dir))
 			}

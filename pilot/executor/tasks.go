@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // tasks is the queue of a sweep's tasks that this pilot has received and not yet started. The job's
@@ -197,7 +198,7 @@ func (s *tasks) open(root *os.Root, path string) (*sweep.Table, error) {
 	if s.table != nil {
 		return s.table, root.Remove(path)
 	}
-	f, err := openRegular(root, path)
+	f, err := disk.FS{Dir: root}.OpenRegular(path)
 	if err != nil {
 		return nil, fmt.Errorf("open the task table: %w", err)
 	}

@@ -14,6 +14,9 @@ import (
 // OpenRoot is like [os.OpenRoot] for a directory that an untrusted process may have replaced. It refuses a symbolic
 // link, and does not wait for the writer of a named pipe. The parents of dir must be trusted.
 func OpenRoot(dir string) (*os.Root, error) {
+	if dir == "" { // Clean would turn it into the current directory
+		return nil, &fs.PathError{Op: "open", Err: fs.ErrNotExist}
+	}
 	dir = filepath.Clean(dir)
 	root, err := os.OpenRoot(dir + string(filepath.Separator)) // with the separator, only a directory is opened
 	if err != nil {

@@ -38,7 +38,7 @@ func isCache(file string) bool {
 // Each name begins with prefix, which is the tree's path as the user knows it. Find does not enter the directories
 // for which skip, if not nil, returns true. It follows no symbolic link, and returns at most [MaxFiles] names.
 //
-// The tree is untrusted, so it should come from [os.Root.FS].
+// The tree is untrusted, so it should be a disk.FS of an [os.Root].
 func Find(tree fs.FS, prefix string, since time.Time, skip func(name string) bool) (files []string) {
 	entries := 0
 	visit := func(name string, e fs.DirEntry, err error) error {
