@@ -48,7 +48,7 @@ func (r *reset) run(ctx context.Context, resultsDir string) error {
 		return nil
 	}
 
-	results, err := disk.OpenRoot(resultsDir)
+	results, err := os.OpenRoot(resultsDir) //nolint:forbidigo // the directory is the pilot's, and disk.OpenRoot would cost every task two system calls
 	if err != nil {
 		return err
 	}
