@@ -233,6 +233,7 @@ func TestEnviron(t *testing.T) {
 }
 
 func FuzzQuestion(f *testing.F) {
+	f.Add([]byte("id\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x011\x010\x0218\x03198\x07in-addr\x04arpa\x00\x00\x0c\x00\x01"))
 	f.Add([]byte("id\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x08worker-1\x03lab\x00\x00\x01\x00\x01"))
 	f.Fuzz(func(t *testing.T, m []byte) {
 		if q, ok := parseQuestion(m); ok {

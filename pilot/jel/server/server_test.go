@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -122,12 +123,13 @@ func (w worker) send(t *testing.T, text string) (string, io.Reader) {
 
 const getEvents = "GET /events HTTP/1.1\r\nTOKEN\r\n"
 
+func post(path, body string) string {
+	return fmt.Sprintf("POST /%s HTTP/1.1\r\nTOKENContent-Length: %d\r\n\r\n%s", path, len(body), body)
+}
+
 func TestGarbage(t *testing.T) {
 	w := newJob(t).worker("0.1")
 	w.join(t)
-	post := func(path, body string) string {
-		return fmt.Sprintf("POST /%s HTTP/1.1\r\nTOKENContent-Length: %d\r\n\r\n%s", path, len(body), body)
-	}
 	for _, c := range [][2]string{
 		{"400", "\x16\x03\x01\x00\xff\n"},
 		{"400", strings.Repeat("A", 1<<20)},
@@ -221,4 +223,32 @@ func TestSilentConnections(t *testing.T) {
 	if _, err := held[len(held)-200].Write([]byte("G")); err == nil {
 		t.Error("more than 200 silent connections are still open")
 	}
+}
+
+// FuzzRequest sends any bytes, and any body for an endpoint, as a member of a pool.
+func FuzzRequest(f *testing.F) {
+	f.Add(getEvents, "signal", `{"name":"a","data":"b","to":["0.1"]}`)
+	f.Add("POST /join HTTP/1.1\r\nTOKENExpect: 100-continue\r\nContent-Length: 15\r\n\r\n{\"closed\":true}", "maybe-dead", `{"member":"0.1"}`)
+	f.Add("POST /leave HTTP/1.1\r\nTOKENTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n", "elect", `{"name":"a"}`)
+	f.Fuzz(func(t *testing.T, raw, path, body string) {
+		synctest.Test(t, func(t *testing.T) {
+			tokenFile := filepath.Join(t.TempDir(), "token")
+			added, err := newJob(t).server.Add(wire.Key{Attempt: 1}, "host", tokenFile)
+			check(t, err)
+			defer added.Close(wire.Exit{})
+			token, err := os.ReadFile(tokenFile)
+			check(t, err)
+
+			for _, text := range []string{post("join", ""), post(path, body), raw} {
+				c, err := added.Dial(t.Context())
+				check(t, err)
+				go fmt.Fprint(c, strings.ReplaceAll(text, "TOKEN", "Authorization: Bearer "+string(token)+"\r\n"))
+				check(t, c.SetReadDeadline(time.Now().Add(time.Hour)))
+				if answer, _ := io.ReadAll(c); len(answer) > 0 && !strings.HasPrefix(string(answer), "HTTP/1.1 ") {
+					t.Errorf("%q: the answer is %q", text, answer)
+				}
+				c.Close()
+			}
+		})
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -129,4 +130,37 @@ func TestHostilePeer(t *testing.T) {
 			t.Errorf("%s: the connection was not aborted", name)
 		}
 	}
+}
+
+// FuzzFrames gives a tunnel two streams with arbitrary frames. It must end, and release all its memory.
+func FuzzFrames(f *testing.F) {
+	data := append(header(kindData, 2), "hi"...)
+	f.Add([]byte(slices.Concat(header(kindStart, 0), data, header(kindAck, 1))), []byte(slices.Concat(data, header(kindEnd, 0), header(kindReset, 0))))
+	f.Fuzz(func(t *testing.T, first, second []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			var buffers Buffers
+			worker, local := net.Pipe()
+			end := New(local, &buffers)
+			go io.Copy(io.Discard, worker)
+			worker.Write([]byte("hello"))
+
+			for _, frames := range [][]byte{first, second} {
+				ours, theirs := net.Pipe()
+				go io.Copy(io.Discard, theirs)
+				go func() {
+					theirs.Write(frames)
+					synctest.Wait()
+					theirs.Close()
+				}()
+				end.Carry(&limitedStream{ours, 1 << 20}, 0)
+				time.Sleep(time.Second) //nolint:forbidigo // it advances the fake clock
+			}
+
+			<-end.Done()
+			synctest.Wait()
+			if held := buffers.Held(); held != 0 {
+				t.Errorf("the ended tunnel holds %d bytes", held)
+			}
+		})
+	})
 }
