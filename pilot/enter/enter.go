@@ -88,6 +88,9 @@ type Spec struct {
 	// Sockets lists the sockets with which a sandboxed program can reach its host's or its job's network. With
 	// namespaces only Internet matters: if it is not set, the program has a network with only localhost.
 	Sockets restrict.Sockets
+	// Supervisor is the socket of a [seccomp.Supervisor]. It is required if [restrict.Sockets.NeedSupervisor], unless
+	// NetworkFilter is set.
+	Supervisor string
 	// Limits, if not zero, apply to a program in a sandbox.
 	Limits Limits
 }

@@ -91,10 +91,8 @@ func (s Spec) applyToThread() error {
 			return err
 		}
 	}
-	if s.NetworkFilter != "" {
-		if err := seccomp.Install(s.NetworkFilter); err != nil {
-			return err
-		}
+	if err := s.interceptCalls(); err != nil {
+		return err
 	}
 	if s.Shielded {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2)
@@ -106,6 +104,22 @@ func (s Spec) applyToThread() error {
 	}
 	if s.Sandbox != "" {
 		return s.restrict()
+	}
+	return nil
+}
+
+// interceptCalls passes the system calls that the job's network or the sandbox's Unix sockets need to the pilot.
+func (s Spec) interceptCalls() error {
+	var scope *seccomp.Scope
+	if s.Sandbox != "" && !s.Sandbox.HasNamespaces() && s.Sockets.NeedSupervisor() {
+		scope = &seccomp.Scope{Files: s.landlockFiles(), Ports: s.Sockets.Ports}
+	}
+
+	switch {
+	case s.NetworkFilter != "":
+		return seccomp.Install(s.NetworkFilter, scope)
+	case scope != nil:
+		return seccomp.Confine(s.Supervisor, scope)
 	}
 	return nil
 }

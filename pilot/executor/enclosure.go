@@ -122,6 +122,11 @@ func (e *enclosure) useNetwork(w *network.Worker) {
 		Internet: w != nil || e.plan.Network.Kind == isolation.HostNetwork,
 		Ports:    e.plan.Network.Ports,
 	}
+	if e.entry.Sandbox != "" && !e.entry.Sandbox.HasNamespaces() {
+		if err := e.x.Networks.AllowUnixSockets(&e.entry); err != nil {
+			e.attempt.log.Info("the sandbox allows no Unix sockets", "error", err)
+		}
+	}
 }
 
 // startProcess starts a process in the enclosure. Its exit must be awaited with [enclosure.wait].

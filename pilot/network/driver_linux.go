@@ -42,6 +42,22 @@ func openNamespaces(context.Context, int) (attachFunc, error) {
 	}, nil
 }
 
+// startSupervisor starts a supervisor that runs until this process exits, tests it, and returns its socket.
+func startSupervisor() (string, error) {
+	s, err := seccomp.NewSupervisor(context.Background())
+	if err != nil {
+		return "", err
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), tryTimeout)
+	defer cancel()
+	if err := (enter.Spec{NetworkFilter: s.Socket()}).Try(ctx, "/bin/sh", "-c", ":"); err != nil {
+		s.Close()
+		return "", err
+	}
+	return s.Socket(), nil
+}
+
 func driverMain(args []string) error {
 	if args[0] == "helper" && len(args) == 3 {
 		if rank, err := strconv.Atoi(args[1]); err == nil {

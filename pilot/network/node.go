@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
 )
 
@@ -24,11 +25,12 @@ const (
 
 // A Node is a pilot's endpoint in the networks of its jobs.
 type Node struct {
-	rosters   *roster.Node
-	log       *slog.Logger
-	drivers   []driver
-	chosen    func() (driver, error)
-	confining func() (driver, error) // returns the driver for [Options.Namespaces]
+	rosters    *roster.Node
+	log        *slog.Logger
+	drivers    []driver
+	chosen     func() (driver, error)
+	confining  func() (driver, error) // returns the driver for [Options.Namespaces]
+	supervisor func() (string, error) // returns the socket for [enter.Spec.Supervisor]
 
 	buffers     tunnel.Buffers
 	connections chan struct{} // semaphore that enforces the limit on connections
@@ -52,7 +54,24 @@ func New(rosters *roster.Node, log *slog.Logger) *Node {
 		}
 		return d, err
 	})
+	n.supervisor = sync.OnceValues(startSupervisor)
 	return n
+}
+
+// AllowUnixSockets lets the programs of a sandbox without namespaces use Unix sockets among themselves. It fails,
+// and leaves s unchanged, if that needs a supervisor and the host does not allow one.
+func (n *Node) AllowUnixSockets(s *enter.Spec) error {
+	sockets := s.Sockets
+	sockets.OwnUnix = true
+	if sockets.NeedSupervisor() {
+		socket, err := n.supervisor()
+		if err != nil {
+			return err
+		}
+		s.Supervisor = socket
+	}
+	s.Sockets = sockets
+	return nil
 }
 
 // RequireNamespaces makes all networks use the driver of [Options.Namespaces]. It must be called before any other

@@ -22,7 +22,7 @@ import (
 // [TestMachineFeatures] run the same scripts.
 func TestFeatures(t *testing.T) {
 	long.Require(t)
-	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle")
+	testbed.Require(t, "mmdebstrap", "libopenmpi-dev", "python3-cloudpickle", "python3-joblib")
 	b := sandboxHosts(t)
 	bin, debian := e2e.BuildPrograms(t), e2e.DebianImage(t)
 	for _, c := range []struct {

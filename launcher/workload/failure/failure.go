@@ -71,6 +71,9 @@ func (e *Explainer) Explain(exit wire.Exit, output []byte) string {
 		return hint.Add("Java found no fonts on the host", "to use a Java that has fonts, add --with openjdk")
 	case strings.Contains(text, "Fontconfig error: Cannot load default config file"):
 		return e.search("fonts", explainFonts)
+	case strings.Contains(text, "multiprocessing/") && socketDenied.MatchString(text):
+		return hint.Add("the sandbox on this host allows no Unix sockets, which multiprocessing needs for forkserver and Manager",
+			`call multiprocessing.set_start_method("spawn") and use no Manager, or use a host with user namespaces`)
 	case text == "" && exit.Code == exitNotFound: // the error output went to a file
 		return hint.Add("exit status 127 usually means that a program was not found", format.WithHint(""))
 	}
@@ -88,6 +91,9 @@ func (e *Explainer) search(item string, explain func() string) string {
 	}
 	return text
 }
+
+// socketDenied matches the end of Python's traceback when a seccomp filter has denied a new socket.
+var socketDenied = lazyregexp.New(`_socket\.socket\.__init__.*\n(?:.*\n)?PermissionError: \[Errno 1\]`)
 
 // notStarted matches the messages of Python, Java and make about a program that is not on the PATH.
 var notStarted = lazyregexp.New(`(?m)raise child_exception_type\(.*\nFileNotFoundError: [^']*'([\w.+-]+)'|` +

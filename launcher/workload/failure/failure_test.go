@@ -33,6 +33,7 @@ func TestExplain(t *testing.T) {
 		"/bin/sh: 1: Rscript: not found\nmake[1]: *** [Makefile:2: all] Error 127":                                                        "r-base",
 		"java.lang.RuntimeException: Fontconfig head is null, check your fonts or fonts configuration":                                    "openjdk",
 		"  File \"/env/torch/hub.py\", line 620, in download_url_to_file\nurllib.error.URLError: <urlopen error Network is unreachable>":  "TORCH_HOME",
+		"multiprocessing/forkserver.py\n    _socket.socket.__init__(self, family)\nPermissionError: [Errno 1] Operation not permitted":    "spawn",
 		"Please use the NLTK Downloader to obtain the resource":                                                                           "",
 	} {
 		e := failure.NewExplainer(failure.Job{Root: home})

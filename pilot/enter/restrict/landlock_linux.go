@@ -37,7 +37,10 @@ const (
 	firstRights = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1 // all rights of ABI 1
 	readRights  = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_READ_DIR
 	// fileRights are the rights that apply to a file that is not a directory.
-	fileRights = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_WRITE_FILE | unix.LANDLOCK_ACCESS_FS_TRUNCATE
+	fileRights = unix.LANDLOCK_ACCESS_FS_EXECUTE | unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_WRITE_FILE |
+		unix.LANDLOCK_ACCESS_FS_TRUNCATE | unix.LANDLOCK_ACCESS_FS_RESOLVE_UNIX
+	unlistedRights = fileRights&^unix.LANDLOCK_ACCESS_FS_RESOLVE_UNIX | unix.LANDLOCK_ACCESS_FS_MAKE_REG |
+		unix.LANDLOCK_ACCESS_FS_REMOVE_FILE | unix.LANDLOCK_ACCESS_FS_REFER
 )
 
 // ruleNetPort is LANDLOCK_RULE_NET_PORT.
@@ -47,7 +50,8 @@ const ruleNetPort = 2
 // signals and connections to abstract Unix sockets outside the restricted processes. Paths that do not exist are
 // skipped. The caller must be locked to its thread, and must have set no_new_privs.
 //
-// Landlock does not restrict the metadata of files, UDP, or connections to socket files. See [Seccomp].
+// Landlock does not restrict the metadata of files or UDP, and only new versions restrict connections to socket files.
+// See [Seccomp].
 func Landlock(files Files, sockets Sockets) error {
 	abi := ABI()
 	if abi == 0 || len(sockets.Ports) > 0 && abi < PortsABI {
@@ -59,6 +63,9 @@ func Landlock(files Files, sockets Sockets) error {
 	}
 	if abi >= truncateABI {
 		attr.Handled_access_fs |= unix.LANDLOCK_ACCESS_FS_TRUNCATE
+	}
+	if abi >= unixABI && sockets.OwnUnix {
+		attr.Handled_access_fs |= unix.LANDLOCK_ACCESS_FS_RESOLVE_UNIX
 	}
 	if len(sockets.Ports) > 0 {
 		attr.Handled_access_net = unix.LANDLOCK_ACCESS_NET_BIND_TCP | unix.LANDLOCK_ACCESS_NET_CONNECT_TCP
@@ -75,7 +82,7 @@ func Landlock(files Files, sockets Sockets) error {
 	err := errors.Join(
 		r.allow(files.Read, readRights),
 		r.allow(files.Write, attr.Handled_access_fs),
-		r.allow(files.Unlisted, attr.Handled_access_fs&^unix.LANDLOCK_ACCESS_FS_READ_DIR))
+		r.allow(files.Unlisted, attr.Handled_access_fs&unlistedRights))
 	if err != nil {
 		return err
 	}

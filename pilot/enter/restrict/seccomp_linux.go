@@ -62,6 +62,8 @@ func commonRules() []filter.Rule {
 		// A new user namespace has all capabilities.
 		deny(unix.SYS_CLONE, filter.Has(0, unix.CLONE_NEWUSER)),
 		deny(unix.SYS_UNSHARE, filter.Has(0, unix.CLONE_NEWUSER)),
+		// Once the pilot has exited, a program could answer the calls that are meant for it.
+		deny(unix.SYS_SECCOMP, filter.Has(1, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)),
 		// These requests type into a terminal.
 		deny(unix.SYS_IOCTL, filter.Is(1, unix.TIOCSTI)),
 		deny(unix.SYS_IOCTL, filter.Is(1, unix.TIOCLINUX)),
@@ -85,6 +87,11 @@ func socketRules(s Sockets) (rules []filter.Rule) {
 			allow(unix.SYS_SOCKETPAIR, ofType(unix.SOCK_SEQPACKET)),
 			deny(unix.SYS_SOCKETPAIR))
 	}
+	if s.OwnUnix { // these types ignore the address of a message
+		rules = append(rules,
+			allow(unix.SYS_SOCKET, filter.Is(0, unix.AF_UNIX), ofType(unix.SOCK_STREAM)),
+			allow(unix.SYS_SOCKET, filter.Is(0, unix.AF_UNIX), ofType(unix.SOCK_SEQPACKET)))
+	}
 	switch {
 	case s.Internet:
 		for _, family := range []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK} {
@@ -100,8 +107,10 @@ func socketRules(s Sockets) (rules []filter.Rule) {
 		rules = append(rules,
 			deny(unix.SYS_SENDTO, filter.Has(3, unix.MSG_FASTOPEN)),
 			deny(unix.SYS_SENDMSG, filter.Has(2, unix.MSG_FASTOPEN)),
-			deny(unix.SYS_SENDMMSG, filter.Has(3, unix.MSG_FASTOPEN)),
-			deny(unix.SYS_LISTEN))
+			deny(unix.SYS_SENDMMSG, filter.Has(3, unix.MSG_FASTOPEN)))
+		if !s.NeedSupervisor() {
+			rules = append(rules, deny(unix.SYS_LISTEN))
+		}
 	}
 	return append(rules, deny(unix.SYS_SOCKET))
 }

@@ -101,6 +101,7 @@ func TestArguments(t *testing.T) {
 		{"unshare nothing", unix.SYS_UNSHARE, [4]uintptr{}, 0},
 		{"TIOCSTI", unix.SYS_IOCTL, [4]uintptr{invalid, unix.TIOCSTI}, unix.EPERM},
 		{"TIOCSTI with high bits", unix.SYS_IOCTL, [4]uintptr{invalid, unix.TIOCSTI | highBits}, unix.EPERM},
+		{"filter with a listener", unix.SYS_SECCOMP, [4]uintptr{unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER}, unix.EPERM},
 		{"vsock", unix.SYS_SOCKET, [4]uintptr{unix.AF_VSOCK, unix.SOCK_STREAM}, unix.EPERM},
 		{"query the personality", unix.SYS_PERSONALITY, [4]uintptr{1<<32 - 1}, 0},
 		{"READ_IMPLIES_EXEC", unix.SYS_PERSONALITY, [4]uintptr{0x400000}, unix.ENOSYS},

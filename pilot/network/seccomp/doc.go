@@ -16,7 +16,26 @@
 // Other workers can reach only the ports that this worker has bound. The host's own services also listen
 // on all of 127.0.0.0/8, and must stay behind the site's firewall.
 //
-// The package needs Linux 5.9 and permission to trace descendants. It is not a security boundary: 32-bit
-// programs bypass the filter, and other users of the host can reach a worker's ports like any loopback
-// port.
+// The package needs Linux 5.9 and permission to trace descendants. The job's network is not a security
+// boundary: 32-bit programs bypass the filter, and other users of the host can reach a worker's ports like
+// any loopback port.
+//
+// The same mechanism gives Unix sockets to a sandbox without namespaces. That is a security boundary; see
+// [Scope].
 package seccomp
+
+import "github.com/zorilla-grid/zorilla/pilot/enter/restrict"
+
+// A Scope says what a sandbox without namespaces may connect to. Before ABI 9, Landlock would let it connect to any
+// socket file, such as that of the user's SSH agent.
+//
+// The pilot makes every connect for such a sandbox, with its own copies of the socket and the address. It never lets
+// the kernel continue a call that it has checked, because another thread could replace either in the meantime. The
+// credentials that the listener sees (SO_PEERCRED) therefore have the pilot's process ID.
+type Scope struct {
+	// Files decides about socket files: the sandbox may connect to those that it can write. It may not connect to
+	// abstract addresses, which have no owner.
+	Files restrict.Files
+	// Ports, unless it is empty, lists the only ports to which Internet sockets may connect. They then cannot listen.
+	Ports []uint16
+}

@@ -10,14 +10,28 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
-// Install installs the seccomp filter on the calling thread and passes its notification descriptor to the
-// pilot that listens on socket. The caller must be locked to its thread, and must execute the worker's
-// program next.
-func Install(socket string) error {
+// Install installs the filter of a job's network on the calling thread, and passes it to the [Worker] that listens
+// on socket. If scope is not nil, it also has the effect of [Confine]: a thread can have only one such filter. The
+// caller must be locked to its thread, and must execute the worker's program next.
+func Install(socket string, scope *Scope) error { return handOver(socket, networkFilter(), scope) }
+
+// Confine restricts the connections of the calling thread to scope, with the help of the [Supervisor] that listens
+// on socket. The caller must be locked to its thread. It must also call [restrict.Seccomp], which denies the other
+// ways to reach a socket.
+func Confine(socket string, scope *Scope) error {
+	rules := []filter.Rule{intercept(unix.SYS_CONNECT)}
+	if len(scope.Ports) > 0 {
+		rules = append(rules, intercept(unix.SYS_LISTEN))
+	}
+	return handOver(socket, filter.Filter{Rules: rules, Default: filter.Allow}, scope)
+}
+
+// handOver installs f, and passes its notification descriptor to the supervisor at socket.
+func handOver(socket string, f filter.Filter, scope *Scope) error {
 	pilot, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err == nil {
 		err = unix.Connect(pilot, &unix.SockaddrUnix{Name: socket})
@@ -28,13 +42,21 @@ func Install(socket string) error {
 	if peer, err := unix.GetsockoptUcred(pilot, unix.SOL_SOCKET, unix.SO_PEERCRED); err != nil || int(peer.Uid) != os.Geteuid() {
 		return errors.New("the pilot's network socket is closed or belongs to another user")
 	}
-	listener, err := loadFilter(networkFilter())
+	listener, err := loadFilter(f)
 	if err != nil {
 		return fmt.Errorf("intercept system calls: %w", err)
 	}
+	defer unix.Close(listener) // a process that has it could answer its own calls
+
+	message, err := wire.EncodeLocal(handover{listener, scope})
+	if err != nil {
+		return err
+	}
 	answer := make([]byte, 256)
 	conn := os.NewFile(uintptr(pilot), "pilot")
-	_, _ = conn.Write(sock.Uint32(listener))
+	defer conn.Close()
+	_, _ = conn.Write(message)
+	_ = unix.Shutdown(pilot, unix.SHUT_WR)
 	if n, _ := conn.Read(answer); string(answer[:n]) != handoverOK {
 		return fmt.Errorf("the pilot cannot take over the seccomp filter: %s", answer[:n])
 	}
@@ -43,6 +65,15 @@ func Install(socket string) error {
 
 // handoverOK is the pilot's answer when it has taken over the filter.
 const handoverOK = "taken"
+
+// maxHandover is the size in bytes at which the supervisor stops reading a handover.
+const maxHandover = 1 << 20
+
+// A handover is the message with which a process passes its filter to a [Supervisor].
+type handover struct {
+	Listener int // the number of the notification descriptor
+	Scope    *Scope
+}
 
 func loadFilter(f filter.Filter) (listener int, err error) {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {

@@ -111,11 +111,14 @@ func (s socket) bind(a netip.Addr, port uint16) error {
 }
 
 // connect starts to connect the socket. It never blocks.
-func (s socket) connect(to netip.AddrPort) error {
-	if s.tcp && s.blocks() && unix.SetNonblock(s.fd, true) == nil {
+func (s socket) connect(to netip.AddrPort) error { return s.startConnect(s.encode(to)) }
+
+// startConnect is like connect, but takes a struct sockaddr.
+func (s socket) startConnect(raw []byte) error {
+	if !s.udp && s.blocks() && unix.SetNonblock(s.fd, true) == nil {
 		defer unix.SetNonblock(s.fd, false) //nolint:errcheck // the same call succeeded just now
 	}
-	return s.withAddr(unix.SYS_CONNECT, s.encode(to))
+	return s.withAddr(unix.SYS_CONNECT, raw)
 }
 
 // ready polls fd for up to wait milliseconds and returns the events that occurred.

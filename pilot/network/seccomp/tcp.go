@@ -104,6 +104,11 @@ func (w *Worker) connect(c *call) error {
 	if errors.Is(err, unix.EINPROGRESS) && at == w.net.hold.Addr {
 		w.route(c, to)
 	}
+	return awaitConnect(err, blocks, connect)
+}
+
+// awaitConnect returns the result of a connect whose first attempt has returned err.
+func awaitConnect(err error, blocks bool, connect func() error) error {
 	if !sock.InProgress(err) || !blocks {
 		return err
 	}
