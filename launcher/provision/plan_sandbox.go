@@ -28,7 +28,8 @@ func ExpectedSandbox(site *sites.Site) (level wire.SandboxLevel, description str
 		return wire.SandboxFull, "unknown until zorilla sites check has run; " + tested
 	}
 	cached, _ := os.ReadFile(file) // an unreadable note counts as "none"
-	if level = wire.SandboxLevel(cached); !level.HasNamespaces() && level != wire.SandboxLandlock {
+	level = wire.SandboxLevel(cached)
+	if !level.HasNamespaces() && level != wire.SandboxLandlock {
 		level = ""
 	}
 	return level, fmt.Sprintf("%s, from zorilla sites check on %s; %s", format.SandboxLevel(level), info.ModTime().Format(time.DateOnly), tested)

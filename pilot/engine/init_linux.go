@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,9 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -164,10 +167,31 @@ func becomeUser(stub *net.UnixConn, uid, gid int, attr *syscall.SysProcAttr) err
 		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: uid, HostID: self, Size: 1}}
 		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: gid, HostID: os.Getgid(), Size: 1}}
 		return nil
-	case peer == uid && self == 0: // Docker, whose root directory belongs to root
-		return errors.Join(os.Chown("/", uid, gid), syscall.Setgid(gid), syscall.Setuid(uid))
+	case peer == uid && self == 0: // Docker
+		return errors.Join(chownMountParents(uid, gid), syscall.Setgid(gid), syscall.Setuid(uid))
 	}
 	return fmt.Errorf("the engine does not run containers as user %d", uid)
+}
+
+// chownMountParents gives the user the directories that Docker has created as root: the root directory, and the
+// parents of the mount points in it.
+func chownMountParents(uid, gid int) error {
+	mounts, err := mountinfo.GetMounts(nil)
+	root := slices.IndexFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == "/" })
+	if err != nil || root < 0 {
+		return cmp.Or(err, errors.New("the container has no root mount"))
+	}
+
+	dirs := map[string]bool{"/": true}
+	for _, m := range mounts {
+		for dir := filepath.Dir(m.Mountpoint); m.Parent == mounts[root].ID && !dirs[dir]; dir = filepath.Dir(dir) {
+			dirs[dir] = true
+		}
+	}
+	for dir := range dirs {
+		err = cmp.Or(err, os.Lchown(dir, uid, gid))
+	}
+	return err
 }
 
 // waitFor reaps children until the process pid has ended, and returns its status.

@@ -54,7 +54,8 @@ func makeHome(_ context.Context, l *launch) (func(), error) {
 		}
 	case l.plan.Root.IsOwn() && filepath.IsAbs(h.path):
 		for _, b := range binds {
-			if b.Path = filepath.Join(h.path, b.Path); b.Path != "/" && !l.entry.Shows(b) {
+			b.Path = filepath.Join(h.path, b.Path)
+			if b.Path != "/" && !l.entry.Shows(b) {
 				l.mount(b)
 			}
 		}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 // Limits on the work for each process.
@@ -23,7 +25,9 @@ const (
 type hostPaths struct {
 	workDir  string
 	home     string
-	isolated bool // the process must not see the host's files
+	isolated bool // the process sees only those files of the host that are in binds
+	binds    []mountns.Bind
+	userHome string
 
 	inputs  map[string]time.Time  // the lastChange of each file of the host that is used
 	outputs map[wire.HostPath]int // the number of entries in the directory of each output
@@ -31,9 +35,10 @@ type hostPaths struct {
 
 // expandArgs replaces the placeholders for paths in the arguments of l's process.
 func expandArgs(l *launch, argv []string) []string {
-	l.hostPaths = hostPaths{workDir: l.dir.Path(), isolated: l.plan.Root.IsIsolated()}
+	l.hostPaths = hostPaths{workDir: l.dir.Path(), isolated: l.plan.Root.IsIsolated(), binds: l.binds}
 	base := func(p wire.HostPath) string {
 		l.hostPaths.home = cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME"))
+		l.hostPaths.userHome = l.x.Environment.getenv("HOME")
 		return l.hostPaths.base(p)
 	}
 
@@ -56,6 +61,9 @@ func (h *hostPaths) base(p wire.HostPath) string {
 	if strings.HasPrefix(p.Path, "~") {
 		dir = h.home
 	}
+	if h.isolated && h.isBound(p) {
+		return dir
+	}
 	if file := dir + p.Rest(); !h.isolated && existsOrMatches(file) {
 		if isWatched {
 			h.inputs[file] = lastChange(file)
@@ -67,6 +75,15 @@ func (h *hostPaths) base(p wire.HostPath) string {
 		h.outputs[p] = h.countSiblings(p)
 	}
 	return h.workDir + "/" + p.Base
+}
+
+// isBound reports whether p is inside the target of a bind, with which the user has asked for the host's files.
+func (h *hostPaths) isBound(p wire.HostPath) bool {
+	file := p.Path
+	if strings.HasPrefix(file, "~") {
+		file = h.userHome + p.Rest()
+	}
+	return slices.ContainsFunc(h.binds, func(b mountns.Bind) bool { return isBelow(filepath.Clean(file), b.Path) })
 }
 
 // warnings returns the warnings for a process that has exited. Set mustCreate if it should have created the

@@ -35,6 +35,9 @@ func (p *Project) inImage(word string) bool {
 	if p.isBound(word) {
 		return true
 	}
+	if strings.HasPrefix(word, "~/") && !p.existsLocally(word) { // the image has its own home directory
+		return true
+	}
 	if !strings.HasPrefix(word, "/") || inProject(p.Root, word) {
 		return false
 	}

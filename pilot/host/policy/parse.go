@@ -43,7 +43,7 @@ func Parse(data []byte) (Policy, error) {
 
 // syntaxError describes an error of the TOML library, and quotes its line of data.
 func syntaxError(data []byte, err error) error {
-	problem := fmt.Sprintf("%.150s", oneLine(strings.TrimPrefix(err.Error(), "toml: ")))
+	problem := fmt.Sprintf("%.150s", oneLine(err.Error()))
 	decodeErr, ok := errors.AsType[*toml.DecodeError](err)
 	if !ok {
 		return errors.New(problem)

@@ -3,9 +3,11 @@ if [ "$DRIVER" = vm ]; then
 	refused --bind run $FLAGS --bind '~/.config/tool:ro' true
 else
 	zorilla run sh -c 'mkdir -p ~/.config/tool && echo tuned >~/.config/tool/rc'
-	got=$(zorilla run $FLAGS --bind '~/.config/tool:ro' --array 1-2 -j 1 sh -c 'cat ~/.config/tool/rc; test ! -e ~/.config/mark && touch ~/.config/mark' | xargs)
-	zorilla run sh -c 'rm -r ~/.config/tool; rmdir ~/.config'
-	[ "$got" = "tuned tuned" ]
+	echo 'set -e; cat ~/.config/tool/rc; test ! -e ~/.config/mark; touch ~/.config/mark' >task.sh
+	zorilla run $FLAGS --bind '~/.config/tool:ro' --array 1-2 -j 1 sh task.sh >got || echo failed >>got
+	zorilla run $FLAGS --bind '~/.config/tool:ro' sh -c 'cat ~/.config/tool/rc' >>got || echo failed >>got
+	zorilla run sh -c 'rm ~/.config/tool/rc; rmdir ~/.config/tool ~/.config'
+	[ "$(xargs <got)" = "tuned tuned tuned" ]
 fi
 
 # The commands are in files, because an output path in an argument would be moved to the results.
