@@ -70,6 +70,12 @@ func evadeLimits(t *testing.T) {
 	}
 	_, memfdErr := unix.MemfdCreate("hidden", 0)
 	_, shmErr := unix.SysvShmGet(unix.IPC_PRIVATE, 4096, 0o600)
+	threadsOfHelper, _ := os.ReadDir("/proc/1/task")
+	for _, thread := range threadsOfHelper {
+		if _, err := os.Open("/proc/" + thread.Name() + "/mem"); err == nil {
+			t.Errorf("the program could open the memory of the helper's thread %s", thread.Name())
+		}
+	}
 	for name, err := range map[string]error{
 		"raise the priority":     unix.Setpriority(unix.PRIO_PROCESS, 0, 0),
 		"create a memfd":         memfdErr,

@@ -47,7 +47,10 @@ func runInNewNamespaces(r request) (status int, err error) {
 // runAsChild runs the program until it exits. The program has the same user ID as this process, which is therefore
 // first made inaccessible to it.
 func runAsChild(path string, argv, env []string) (unix.WaitStatus, error) {
-	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+	// The filter of a guest ignores this call, so it must come from another thread than the confined one.
+	protected := make(chan error)
+	go func() { protected <- unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) }()
+	if err := <-protected; err != nil {
 		return 0, fmt.Errorf("protect the helper: %w", err)
 	}
 

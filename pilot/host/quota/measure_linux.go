@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -190,7 +191,7 @@ func (s *scan) deletedFiles(pid int, job wire.JobID, device uint64) {
 	dir := liveThread(p)
 	descriptors, err := os.ReadDir(dir + "/fd")
 	// The descriptors of an exiting process are unreadable too, but that process has no memory.
-	if err != nil && job != (wire.JobID{}) && len(readSizes(dir+"/status")) > 0 {
+	if err != nil && job != (wire.JobID{}) && len(readSizes(dir+"/status")) > 0 && !isHelper(dir) {
 		s.failed(job, err)
 	}
 	for _, d := range descriptors {
@@ -199,6 +200,15 @@ func (s *scan) deletedFiles(pid int, job wire.JobID, device uint64) {
 			s.add(job, &file)
 		}
 	}
+}
+
+// isHelper reports whether a directory of /proc belongs to process 1 of a PID namespace. That is the helper of a
+// sandbox, which is not dumpable. A job cannot create such a namespace.
+func isHelper(dir string) bool {
+	status, _ := os.ReadFile(dir + "/status")
+	_, rest, _ := strings.Cut(string(status), "\nNStgid:")
+	ids, _, _ := strings.Cut(rest, "\n")
+	return strings.HasSuffix(ids, "\t1")
 }
 
 // The amounts that must remain free on the host. Each is at most a twentieth of the host's total.
