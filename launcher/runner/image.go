@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -24,20 +23,35 @@ import (
 // must not need the image's default command or --bind, which only work in an image that the pilot has unpacked.
 func (j *jobRun) moveImageToPilots() string {
 	job := &j.job
-	reference, inRegistry := strings.CutPrefix(job.Request.Spec.Image, "docker://")
-	needsUnpacking := job.App == wire.EntryPoint || len(job.Binds) > 0 || job.Script != nil && len(job.Script.Binds) > 0
-	if !inRegistry || job.Untrusted || needsUnpacking || job.Packages.Image() == nil || !j.sharesRecord() {
-		return ""
-	}
-	layer := *job.Packages.Image()
-	layer.Sites = nil
+	var names []string
 	for _, site := range j.cfg.Sites {
 		if site.Kind.Containers {
-			layer.Sites = append(layer.Sites, site.Name)
+			names = append(names, site.Name)
 		}
 	}
+
+	img, _ := software.ParseImage(job.Dir, job.Request.Spec.Image) // Resolve has reported any error
+	needsDefault := job.App == wire.EntryPoint && len(job.Args) == 0
+	needsUnpacking := needsDefault || len(job.Binds) > 0 || job.Script != nil && len(job.Script.Binds) > 0
+	if len(names) == 0 || job.Packages.Image() == nil || img.Digest() == "" || job.Untrusted || needsUnpacking || !j.sharesRecord() {
+		return ""
+	}
+
+	// A pod starts the pilot in place of the entry point, and the pilot cannot read the settings of its own image.
+	config, err := img.Config("", "amd64")
+	if err != nil {
+		j.log.Debug("cannot read the settings of the image", "error", err)
+		return "" // the preparation of the layer reports the error
+	}
+	job.ImageDir = config.WorkingDir
+	if len(job.Entrypoint) == 0 {
+		job.Entrypoint = config.Entrypoint
+	}
+
+	layer := *job.Packages.Image()
+	layer.Sites = names
 	job.Packages = slices.Concat(software.List{&layer}, job.Packages[1:])
-	return reference
+	return img.Reference
 }
 
 // stepEvent returns the event for a step in the preparation of a layer, or in its installation at a site. The site

@@ -120,6 +120,8 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Swarm:         session.SwarmFrom(j.session.Requests(), want.Workers, j.mayGetGuests(j.session.Requests())),
 		Umask:         uint16(want.Umask),
 		ShellLine:     want.ShellLine,
+		Implied:       uint32(want.Implied),
+		ImageDir:      want.ImageDir,
 		Locale:        want.Locale,
 		Cores:         uint32(want.Cores),
 

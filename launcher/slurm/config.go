@@ -68,6 +68,9 @@ func (cfg *Config) Complete() (err error) {
 		root, _ = project.RootFor(root) // ignore the error; sbatch reports it if a job is submitted from this directory
 	}
 	cfg.Root = root
+	if cfg.Spec.Binds, err = workload.AbsoluteBinds(cfg.Spec.Binds, root); err != nil {
+		return err
+	}
 	for i, name := range cfg.Inputs {
 		dir, err := absoluteDir(name)
 		if err != nil {

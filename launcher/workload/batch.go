@@ -70,6 +70,9 @@ func (r *resolver) resolveBatch() (err error) {
 	if batch.ThinDir != "" {
 		j.Project.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
 	}
+	if err := sendBinds(j, r.boundary); err != nil {
+		return err
+	}
 	for _, dir := range batch.ReadOnly {
 		in := Input{Src: dir, ReadOnly: true}
 		if isBelow(submitted.Root, dir) {

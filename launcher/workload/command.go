@@ -74,6 +74,10 @@ func (r *resolver) readCommand() (err error) {
 	r.redirected = c.Redirected()
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.ShellLine = c.IsLine()
+	isTyped := c.App == wire.EntryPoint || filepath.Base(c.App) == filepath.Base(r.spec.Command[0])
+	if r.mayHaveEntrypoint() && r.script == nil && !isTyped {
+		j.Implied = 1 + len(c.Args) - len(r.spec.Command)
+	}
 	j.JVM = slices.Concat(c.JVMOpts, j.JVM)
 	if c.Site {
 		j.Runtime = "command"

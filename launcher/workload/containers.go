@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // useContainerOptions applies the image that a script requests, unless the Spec has one. It removes those mounts from
@@ -27,6 +26,11 @@ func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 		spec.Image = image
 		r.imageOfScript = true
 	}
+	skipsEntrypoint := s.SkipEntrypoint || r.imageOfScript && !s.RunEntrypoint // as in Pyxis
+	if skipsEntrypoint && len(spec.Entrypoint) == 0 {
+		r.job.Entrypoint = []string{""}
+	}
+
 	s.Binds = slices.DeleteFunc(slices.Clone(s.Binds), func(mount string) bool {
 		return spec.Image == "" || slices.ContainsFunc(spec.Binds, func(bind string) bool { return bindTarget(bind) == bindTarget(mount) })
 	})
@@ -51,12 +55,6 @@ func (r *resolver) checkScriptImage(text string) error {
 		return nil
 	}
 	return hint.Errorf(err, "if you trust the script with that file, add --image %s", shellquote.Readable(text))
-}
-
-// bindTarget returns the path at which a value of --bind appears, or "" if the value is invalid.
-func bindTarget(text string) string {
-	bind, _ := wire.ParseBind(text) // an invalid value is reported later
-	return bind.Target
 }
 
 // checkContainerCalls examines the calls with which the command starts containers itself. It sends their image

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -18,14 +19,22 @@ import (
 // readImage parses Spec.Image. An image turns off the detection of packages, and makes the command optional.
 func (r *resolver) readImage() (err error) {
 	spec := &r.spec
-	if spec.Image == "" {
-		return nil
+	if spec.Image != "" {
+		if r.image, err = software.ParseImage(r.job.Dir, spec.Image); err != nil {
+			return err
+		}
+		spec.Packages = cmp.Or(spec.Packages, software.None)
 	}
-	if r.image, err = software.ParseImage(r.job.Dir, spec.Image); err != nil {
-		return err
+
+	switch {
+	case r.image.Kind == wire.ImageContainer:
+	case spec.Batch != nil: // the flag applies to those jobs that have an image
+		r.job.Entrypoint = nil
+	case len(spec.Entrypoint) > 0:
+		return hint.Errorf(errors.New("--entrypoint applies only to a container image"), "add --image, or write the program in the command")
 	}
-	spec.Packages = cmp.Or(spec.Packages, software.None)
-	if r.image.Kind == wire.ImageContainer && (len(spec.Command) == 0 || strings.HasPrefix(spec.Command[0], "-")) {
+
+	if r.mayHaveEntrypoint() && (len(spec.Command) == 0 || strings.HasPrefix(spec.Command[0], "-")) {
 		spec.Command = append([]string{wire.EntryPoint}, spec.Command...)
 	}
 	return nil
@@ -34,12 +43,22 @@ func (r *resolver) readImage() (err error) {
 // hasImage reports whether the workers run in an image. It is valid after [resolver.readImage].
 func (r *resolver) hasImage() bool { return r.image.Kind != "" }
 
+// mayHaveEntrypoint reports whether the command may be the arguments of an entry point. Only the pilots read the
+// image, so they decide that.
+func (r *resolver) mayHaveEntrypoint() bool {
+	return r.image.Kind == wire.ImageContainer && !slices.Equal(r.job.Entrypoint, []string{""})
+}
+
 // readCommandInImage is [command.Read] for a job with an image.
 func (r *resolver) readCommandInImage(words []string) (*command.Command, error) {
 	program := words[0]
 	isLine := len(words) == 1 && strings.ContainsAny(program, " \t\n|;&<>")
 	inImage := program == wire.EntryPoint || strings.HasPrefix(program, "/") && !isLine && !project.Contains(r.job.Dir, r.spec.Project, program)
-	return command.ReadInImage(r.job.Dir, words, inImage)
+	c, err := command.ReadInImage(r.job.Dir, words, inImage)
+	if r.mayHaveEntrypoint() && (err != nil || c.IsData()) {
+		return command.ReadInImage(r.job.Dir, append([]string{wire.EntryPoint}, words...), true)
+	}
+	return c, err
 }
 
 // imagePaths returns the rules for the paths in the command, or nil if the job has no image.
@@ -48,15 +67,8 @@ func (r *resolver) imagePaths() *project.Image {
 		return nil
 	}
 	paths := &project.Image{Path: r.image.Path}
-	binds := r.spec.Binds
 	if r.script != nil {
 		paths.Script = r.command.Script
-		binds = slices.Concat(binds, r.script.Binds)
-	}
-	for _, text := range binds {
-		if target := bindTarget(text); target != "" {
-			paths.Binds = append(paths.Binds, target)
-		}
 	}
 	return paths
 }

@@ -53,6 +53,7 @@ func TestCommandInImage(t *testing.T) {
 		command, binds []string
 		want           []string // nil means the command itself
 		warnings       int
+		implied        int
 	}{
 		{want: []string{wire.EntryPoint}},
 		{command: []string{"-v", "x"}, want: []string{wire.EntryPoint, "-v", "x"}},
@@ -60,9 +61,12 @@ func TestCommandInImage(t *testing.T) {
 		{command: []string{"/opt/tool/run", "/etc/passwd"}},
 		{command: []string{"/usr/bin/python3", "sim.py"}},
 		{command: []string{"java", "-jar", "app.jar"}},
-		{command: []string{"./app.jar"}, want: []string{"java", "-jar", "./app.jar"}},
-		{command: []string{"./sim.py"}, want: []string{"/opt/env/bin/python3", "./sim.py"}},
-		{command: []string{"/opt/tool/run | wc"}, want: []string{"sh", "-c", "/opt/tool/run | wc"}},
+		{command: []string{"./app.jar"}, want: []string{"java", "-jar", "./app.jar"}, implied: 2},
+		{command: []string{"./sim.py"}, want: []string{"/opt/env/bin/python3", "./sim.py"}, implied: 1},
+		{command: []string{"/opt/tool/run | wc"}, want: []string{"sh", "-c", "/opt/tool/run | wc"}, implied: 2},
+		{command: []string{"requirements.txt", "-v"}, want: []string{wire.EntryPoint, "requirements.txt", "-v"}},
+		{command: []string{"./"}, want: []string{wire.EntryPoint, "./"}},
+		{command: []string{"n=1"}, want: []string{wire.EntryPoint, "n=1"}},
 		{command: []string{"cat", filepath.Join(dir, "sim.py")}, want: []string{"cat", wire.DirMark + "/sim.py"}},
 		{command: []string{"cat", data}, warnings: 1},
 		{command: []string{"tool", "--out=" + data + ".new"}, warnings: 1},
@@ -76,6 +80,9 @@ func TestCommandInImage(t *testing.T) {
 		}
 		if got := append([]string{job.App}, job.Args...); !slices.Equal(got, c.want) || job.Runtime != "command" {
 			t.Errorf("%q became %q with the runtime %q, want %q", c.command, got, job.Runtime, c.want)
+		}
+		if job.Implied != c.implied {
+			t.Errorf("%q has %d implied words, want %d", c.command, job.Implied, c.implied)
 		}
 		if len(job.Packages) != 1 || job.Packages.Image() == nil {
 			t.Errorf("%q has the layers %v, want only the image", c.command, job.Packages.Wire())
@@ -136,5 +143,30 @@ func TestScriptImageIsNotTheUsers(t *testing.T) {
 
 	if names := resolve(t, spec, workload.Target{Sandbox: true}).Script.Names; len(names) > 0 {
 		t.Errorf("a sandboxed script chooses the settings %v of pilots", names)
+	}
+}
+
+// As in Pyxis, the entry point of a script's own image runs only on request.
+func TestEntrypointOfJobScript(t *testing.T) {
+	dir := imageProject(t)
+	for _, c := range []struct {
+		directives, image string
+		flag, want        []string
+	}{
+		{directives: "-n 1", image: "image.tar"},
+		{directives: "--no-container-entrypoint", image: "image.tar", want: []string{""}},
+		{directives: "--container-image=./image.tar", want: []string{""}},
+		{directives: "--container-image=./image.tar --container-entrypoint"},
+		{directives: "--container-image=./image.tar", flag: []string{"tini"}, want: []string{"tini"}},
+	} {
+		if err := os.WriteFile(filepath.Join(dir, "job.sh"), []byte("#!/bin/sh\n#SBATCH "+c.directives+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+
+		spec := workload.Spec{Dir: dir, Image: c.image, Command: []string{"./job.sh"}}
+		spec.Entrypoint = c.flag
+		if got := resolve(t, spec, workload.Target{}).Entrypoint; !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got the entry point %q", c, got)
+		}
 	}
 }

@@ -36,6 +36,10 @@ type Job struct {
 	Runtime string   // "auto" or the name of a runtime; empty means "auto"
 	// ShellLine is [wire.Program.ShellLine].
 	ShellLine bool
+	// Implied is [wire.Program.Implied].
+	Implied int
+	// ImageDir is [wire.Program.ImageDir].
+	ImageDir string
 	// ScriptToFix is the local path of a script that must be fixed for the workers: they get a copy without
 	// Windows line endings and byte order mark. It is empty if no script needs that.
 	ScriptToFix string

@@ -20,17 +20,22 @@ func (r *resolver) findProject() error {
 		r.sendScriptAlone()
 		return nil
 	}
+	binds := r.spec.Binds
+	if r.script != nil {
+		binds = slices.Concat(binds, r.script.Binds)
+	}
 	p, err := project.New(project.Options{
-		WorkDir:    j.Dir,
-		Dir:        r.spec.Project,
-		Script:     c.Reads,
-		Command:    slices.Clone(c.Args),
-		Own:        r.unsentPaths(),
-		NoPackages: r.spec.Packages == software.None,
-		Image:      r.imagePaths(),
-		Untrusted:  r.boundary,
-		Remote:     r.target.Remote,
-		Written:    r.redirected,
+		WorkDir:     j.Dir,
+		Dir:         r.spec.Project,
+		Script:      c.Reads,
+		Command:     slices.Clone(c.Args),
+		Own:         r.unsentPaths(),
+		NoPackages:  r.spec.Packages == software.None,
+		Image:       r.imagePaths(),
+		BindTargets: bindTargets(binds),
+		Untrusted:   r.boundary,
+		Remote:      r.target.Remote,
+		Written:     r.redirected,
 	})
 	if err != nil {
 		return err
@@ -82,6 +87,15 @@ func (r *resolver) findProject() error {
 	})
 	c.PathsAndPrefixes(workerWord, p.Rewrite)
 	j.Args = c.Args
+	if r.mayHaveEntrypoint() {
+		if c.Site && filepath.IsLocal(c.App) { // to an entry point, the name may be that of a file or directory
+			p.AddArg(c.App)
+		}
+		if len(j.Entrypoint) > 0 && strings.Contains(j.Entrypoint[0], "/") && exists(j.Path(j.Entrypoint[0])) {
+			file, _ := filepath.Abs(j.Path(j.Entrypoint[0])) // the file exists, so the current directory does
+			j.Entrypoint = slices.Concat([]string{p.AddArg(file)}, j.Entrypoint[1:])
+		}
+	}
 	r.warnOfUnsentPaths(p)
 	program := j.App
 	if c.Site {

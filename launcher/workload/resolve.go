@@ -108,6 +108,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 		r.decideOnce,
 		r.checkInputs,
 		r.findProject,
+		func() error { return sendBinds(r.job, r.boundary) },
 		r.expandEnv,
 		r.applyScript,
 		r.checkStdin,
@@ -195,14 +196,6 @@ func (r *resolver) begin() error {
 	}
 	r.findBoundary()
 	return r.job.adopt(r.spec, r.target.Machines)
-}
-
-// splitBinds splits the values of --bind at commas, as Apptainer does.
-func splitBinds(values []string) (binds []string) {
-	for _, value := range values {
-		binds = append(binds, strings.Split(value, ",")...)
-	}
-	return binds
 }
 
 // adopt copies to the job the parts of a request that describe the run rather than its program.

@@ -109,6 +109,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
 			continue
+		case "WorkerOptions":
+			base.Image = samples.Image
 		case "Array", "Each", "Grid":
 			base.Workers = 0
 		case "Verify":
@@ -153,6 +155,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 		WorkerOptions: controltest.Filled[wire.WorkerOptions]("A=b"),
 		View:          workload.View{JSON: true},
 	}
+	spec.Entrypoint = nil // it needs an image
 	target := workload.Target{Machines: workload.Machines{Dir: dir, Sites: []string{"lab"}, Lease: time.Hour}}
 	first := resolve(t, spec, target)
 	if err := errors.Join(first.SaveRequest(state, "run", "/out"), os.Remove(filepath.Join(dir, "data", "a.csv"))); err != nil {

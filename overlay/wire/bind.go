@@ -2,6 +2,7 @@ package wire
 
 import (
 	"errors"
+	"io/fs"
 	"path"
 	"strings"
 )
@@ -9,13 +10,19 @@ import (
 // MaxBinds limits the paths of a host that a job can bind into its sandbox or image.
 const MaxBinds = 64
 
-// A Bind makes a path of a worker's host visible in the worker's sandbox or image. Both paths are clean. They
-// are absolute, or begin with the element "~", which stands for the user's home directory on the host.
+// A Bind makes a path visible in a worker's sandbox or image. Both paths are clean. They are absolute, or begin with the
+// element "~", which stands for the user's home directory on the host. Source may also be relative to the worker's
+// directory, which it then does not leave.
 type Bind struct {
 	Source   string
 	Target   string
 	ReadOnly bool
 }
+
+// InProject reports whether the source is in the worker's directory, and not elsewhere on its host.
+func (b Bind) InProject() bool { return !isHostPath(b.Source) }
+
+func isHostPath(p string) bool { return path.IsAbs(p) || strings.HasPrefix(p+"/", "~/") }
 
 // ParseBind parses SOURCE[:TARGET][:ro|:rw], as Docker and Apptainer do. The default of TARGET is SOURCE.
 func ParseBind(text string) (Bind, error) {
@@ -28,13 +35,14 @@ func ParseBind(text string) (Bind, error) {
 	if len(parts) > 2 {
 		return Bind{}, errors.New("expected PATH, PATH:ro or SOURCE:TARGET[:ro]")
 	}
-	for i, p := range parts {
-		parts[i] = path.Clean(p)
-		if !path.IsAbs(parts[i]) && !strings.HasPrefix(parts[i]+"/", "~/") {
-			return Bind{}, errors.New("a path on the workers' hosts must begin with / or ~/")
-		}
+
+	b.Source, b.Target = path.Clean(parts[0]), path.Clean(parts[len(parts)-1])
+	switch {
+	case !isHostPath(b.Target):
+		return Bind{}, errors.New("the target must begin with / or ~/, as in data:/data")
+	case parts[0] == "" || isHostPath(parts[0]) != isHostPath(b.Source) || b.InProject() && !fs.ValidPath(b.Source):
+		return Bind{}, errors.New("the source must be a path of the project, or begin with / or ~/")
 	}
-	b.Source, b.Target = parts[0], parts[len(parts)-1]
 	if b.Target == "/" {
 		return Bind{}, errors.New("the root directory cannot be replaced")
 	}

@@ -58,7 +58,7 @@ const (
 // Workers do not get that input.
 const ImageInputDir = ".zorilla-image"
 
-// EntryPoint is the value of Argv[0] in a [Program] that runs the entry point of its container image.
+// EntryPoint is the value of Argv[0] in a [Program] whose arguments are only for the entry point of its container image.
 const EntryPoint = "(entry point)"
 
 // A Link is a symbolic link to create in each worker's directory.

@@ -72,6 +72,11 @@ type Program struct {
 	// ShellLine is set if Argv is "sh -c LINE" or "bash -c LINE", and the user has not chosen that shell. Workers then
 	// use bash where they have it.
 	ShellLine bool `cbor:"81,keyasint,omitempty"`
+	// Implied is the number of words at the start of Argv that the user has not typed, such as the interpreter of a
+	// script. An entry point gets them only if it runs its arguments as a command.
+	Implied uint32 `cbor:"87,keyasint,omitempty"`
+	// ImageDir is the working directory of the job's image, for pilots that themselves run in that image.
+	ImageDir string `cbor:"88,keyasint,omitempty"`
 	// Locale is the name of the user's locale if that uses UTF-8, and otherwise empty.
 	Locale string `cbor:"82,keyasint,omitempty"`
 	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.

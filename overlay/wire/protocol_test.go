@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "d10d16943ad10d7984021981821881a9",
+	1: "8461668fc03a4ee079948867ff3476d9",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

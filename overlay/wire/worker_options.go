@@ -35,14 +35,17 @@ type WorkerOptions struct {
 	AllowNetwork bool `cbor:"101,keyasint,omitempty" json:"allow_network,omitempty"`
 	// AllowShell lets "zorilla shell" run commands in the sandbox of a worker.
 	AllowShell bool `cbor:"104,keyasint,omitempty" json:"allow_shell,omitempty"`
-	// Binds lists paths of the worker's host that are visible in a sandbox or an image, in the form that
+	// Binds lists paths of the worker's host or directory that are visible in a sandbox or an image, in the form that
 	// [ParseBind] accepts.
 	Binds []string `cbor:"102,keyasint,omitempty" json:"binds,omitempty"`
+	// Entrypoint replaces the entry point of a container image, unless it is empty. As in Docker's API, a list of one
+	// empty string removes the entry point.
+	Entrypoint []string `cbor:"110,keyasint,omitempty" json:"entrypoint,omitempty"`
 }
 
 // textSize returns the bytes of text that count towards [MaxProgram].
 func (o *WorkerOptions) textSize() int {
-	return textSize(o.Env, o.JVM, o.Outputs, o.Live, o.Checkpoint, o.Binds)
+	return textSize(o.Env, o.JVM, o.Outputs, o.Live, o.Checkpoint, o.Binds, o.Entrypoint)
 }
 
 func textSize(lists ...[]string) (total int) {
@@ -71,6 +74,7 @@ func (o *WorkerOptions) validate() error {
 	}
 	return firstError(
 		checkList("binds", o.Binds, MaxBinds, 2*MaxPath),
+		checkList("entry point", ExpandDirMarks("", o.Entrypoint), MaxArgs, MaxText),
 		checkList("environment", o.Env, MaxArgs, MaxText),
 		checkList("JVM options", o.JVM, MaxArgs, MaxText),
 		checkList("outputs", o.Outputs, MaxOutputs, MaxPath),

@@ -137,7 +137,7 @@ func setCommand(ctx context.Context, l *launch) error {
 	if err != nil {
 		return err
 	}
-	if kind == runtimes.Command && !l.plan.Root.IsImage() {
+	if kind == runtimes.Command && !l.plan.Root.IsImage() && findsCommand(l) {
 		name := command.Argv[0]
 		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.canRun)
 		if err != nil {
@@ -161,14 +161,20 @@ func setCommand(ctx context.Context, l *launch) error {
 // findProgram enters the worker's enclosure once, and looks for the program there. A mount that fails or a missing
 // program would otherwise look like a failure of each task.
 func findProgram(ctx context.Context, l *launch) error {
-	name := l.spec.Argv[0]
-	found, err := l.driver.lookPath(ctx, &l.enclosure, l.spec, l.startDir())
+	spec := l.spec
+	if !findsCommand(l) {
+		spec.Argv = l.entrypoint.command(spec.Argv)
+	}
+	name := spec.Argv[0]
+	found, err := l.driver.lookPath(ctx, &l.enclosure, spec, l.startDir())
 
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case err == nil:
+	case err == nil && findsCommand(l):
 		l.spec.Argv[0] = found
+		return nil
+	case err == nil:
 		return nil
 	case !errors.Is(err, exec.ErrNotFound):
 		return unfit(err)
@@ -178,6 +184,10 @@ func findProgram(ctx context.Context, l *launch) error {
 	}
 	return nil // the start reports a file that is not executable
 }
+
+// findsCommand reports whether the pilot looks for the program of the job's command. Otherwise it looks for the entry
+// point, which may change the PATH. A shell is always on the image's own PATH.
+func findsCommand(l *launch) bool { return l.entrypoint == nil || l.program.ShellLine }
 
 // missingProgram is the error for a program that is not on a worker's PATH.
 type missingProgram struct {
@@ -199,9 +209,6 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	p := l.program
 	kind, err := runtimes.Lookup(p.Runtime)
 	if err != nil {
-		return kind, runtimes.Launch{}, err
-	}
-	if argv, err = l.system.image.withEntryPoint(argv); err != nil {
 		return kind, runtimes.Launch{}, err
 	}
 	if kind == runtimes.Native && filepath.IsAbs(argv[0]) {

@@ -2,13 +2,10 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
@@ -27,8 +24,8 @@ func prepareContainer(ctx context.Context, l *launch) error {
 
 	image := l.system.image
 	l.system.platform = install.PlatformOf(image.dir)
-	l.system.env = mergeEnv([]string{defaultPath}, image.env)
-	if len(image.envScripts) == 0 {
+	l.system.env = mergeEnv([]string{defaultPath}, image.config.Env)
+	if len(image.config.EnvScripts) == 0 {
 		return nil
 	}
 
@@ -38,25 +35,9 @@ func prepareContainer(ctx context.Context, l *launch) error {
 	if err != nil {
 		return err
 	}
-	l.system.env, err = l.readEnvironment(ctx, slices.Concat([]string{"/bin/sh", "-c", script, "sh"}, image.envScripts), env)
+	l.system.env, err = l.readEnvironment(ctx, slices.Concat([]string{"/bin/sh", "-c", script, "sh"}, image.config.EnvScripts), env)
 	if err != nil {
 		return unfit(fmt.Errorf("run the image's environment scripts: %w", err))
 	}
 	return nil
-}
-
-// withEntryPoint replaces [wire.EntryPoint] in argv as "docker run" does: further arguments replace the image's
-// default command.
-func (i *jobImage) withEntryPoint(argv []string) ([]string, error) {
-	if i == nil || argv[0] != wire.EntryPoint {
-		return argv, nil
-	}
-	args := argv[1:]
-	if len(args) == 0 {
-		args = i.cmd
-	}
-	if len(i.entrypoint)+len(args) == 0 {
-		return nil, unfit(hint.Errorf(errors.New("the image has no entry point"), "add a command after the flags"))
-	}
-	return slices.Concat(i.entrypoint, args), nil
 }

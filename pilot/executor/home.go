@@ -105,7 +105,7 @@ func imageHome(s system) string {
 		return dir
 	}
 
-	user, _, _ := strings.Cut(cmp.Or(s.image.user, "0"), ":")
+	user, _, _ := strings.Cut(cmp.Or(s.image.config.User, "0"), ":")
 	for line := range strings.Lines(s.image.readText("/etc/passwd")) {
 		const name, uid, dir = 0, 2, 5
 		fields := strings.Split(line, ":")

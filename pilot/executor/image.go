@@ -16,15 +16,8 @@ import (
 
 // A jobImage is the image of a job, installed on this host.
 type jobImage struct {
-	dir string // the root file system of a container, or the directory with the files of a virtual machine
-
-	// The settings of a container, as in the OCI image specification.
-	env        []string
-	entrypoint []string
-	cmd        []string
-	user       string
-	// envScripts are the paths in the container of shell scripts that set further variables, in their order.
-	envScripts []string
+	dir    string       // the root file system of a container, or the directory with the files of a virtual machine
+	config image.Config // zero for a virtual machine
 }
 
 // installImage adds the job's image, if it has one, to the worker's enclosure. The job's first worker installs the image, while the others
@@ -62,15 +55,9 @@ func (t installer) unpackImage(ctx context.Context, i *installation, wanted *wir
 	i.places = append(i.places, place)
 	img := &jobImage{dir: place.Tree()}
 	if wanted.Image == wire.ImageContainer {
-		var config image.Config
-		if img.dir, config, err = image.Installed(place.Tree()); err != nil {
+		if img.dir, img.config, err = image.Installed(place.Tree()); err != nil {
 			return err
 		}
-		img.env = config.Env
-		img.entrypoint = config.Entrypoint
-		img.cmd = config.Cmd
-		img.user = config.User
-		img.envScripts = config.EnvScripts
 	}
 	i.image = img
 	i.imageReport = report

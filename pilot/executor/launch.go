@@ -32,21 +32,22 @@ type launch struct {
 
 	// The following fields are the results of pipeline stages. Each is zero if the job does not use the
 	// feature.
-	gpus     []int // indexes into Config.GPUs
-	dir      *process.WorkDir
-	root     string         // path of the job's directory as the worker's commands see it
-	binds    []mountns.Bind // the mounts of --bind
-	home     *home
-	warnings []string // added to the result of the worker, or of each task
-	layers   []layer  // the packages, in the order of activation
-	baseline *staging.Baseline
-	follower *replica.Follower
-	peers    *peers
-	began    time.Time
-	tempDir  string // path of the directory for temporary files as the worker's commands see it
-	script   *batchjob.Allocation
-	once     *once
-	slot     *taskSlot
+	gpus       []int // indexes into Config.GPUs
+	dir        *process.WorkDir
+	root       string         // path of the job's directory as the worker's commands see it
+	binds      []mountns.Bind // the mounts of --bind
+	home       *home
+	warnings   []string // added to the result of the worker, or of each task
+	layers     []layer  // the packages, in the order of activation
+	baseline   *staging.Baseline
+	follower   *replica.Follower
+	peers      *peers
+	began      time.Time
+	tempDir    string // path of the directory for temporary files as the worker's commands see it
+	entrypoint *entrypoint
+	script     *batchjob.Allocation
+	once       *once
+	slot       *taskSlot
 
 	hostPaths hostPaths // the paths in the arguments that may belong to the host; see expandArgs
 
@@ -79,6 +80,9 @@ func (l *launch) runExitHooks(o *outcome) {
 // It may be called again when the process has exited.
 func (l *launch) start(ctx context.Context) (*process.Process, error) {
 	spec := l.spec
+	if l.entrypoint != nil {
+		spec.Argv, spec.Program = l.entrypoint.command(spec.Argv), ""
+	}
 	if !l.entry.Empty() && !l.plan.Root.IsImage() {
 		// If the helper of package enter failed to start the program, that would look like a failure of
 		// the program itself.

@@ -51,9 +51,11 @@ func (d *machineDriver) push(ctx context.Context, e *enclosure) (err error) {
 			if isNew || e.kind == kindTask {
 				err = m.Clear(ctx, b.Real)
 			}
+		case b.Path != b.Real && (isNew || e.kind == kindTask): // an earlier mount contains b.Real, and may have replaced it
+			if err = m.Bind(ctx, b.Real, b.Path); err == nil && b.ReadOnly {
+				err = m.Protect(ctx, b.Path)
+			}
 		case !isNew:
-		case b.Path != b.Real: // an earlier mount contains b.Real
-			err = m.Bind(ctx, b.Real, b.Path)
 		default:
 			if err = m.Push(ctx, b.Real); err == nil {
 				err = m.Protect(ctx, b.Real)

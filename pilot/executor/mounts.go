@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +28,18 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 	var sources []string
 	for _, b := range l.plan.Mounts.Binds {
 		source, target := expand(b.Source), expand(b.Target)
+		if b.InProject() {
+			if err := prepareSource(l.dir.Root(), b.Source); err != nil {
+				return nil, unfit(err)
+			}
+
+			// A link that the job creates later cannot redirect the mount, because mountns refuses it.
+			bind := mountns.Bind{Path: target, Real: filepath.Join(realPath(l.dir.Path()), b.Source), ReadOnly: b.ReadOnly}
+			l.mount(bind)
+			l.binds = append(l.binds, bind)
+			continue
+		}
+
 		real, err := filepath.EvalSymlinks(source)
 		switch {
 		case err != nil:
@@ -72,6 +85,50 @@ func jobsLinkIn(path string, binds []mountns.Bind) string {
 		}
 	}
 	return ""
+}
+
+// prepareSource creates the directory for a bind from a worker's directory, unless a file of that name exists. It
+// refuses a path with a symbolic link.
+func prepareSource(dir *os.Root, source string) error {
+	name := "."
+	for element := range strings.SplitSeq(source, "/") {
+		name = filepath.Join(name, element)
+		info, err := dir.Lstat(name)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			err = dir.Mkdir(name, 0o777)
+		case err == nil && info.Mode()&fs.ModeSymlink != 0:
+			err = hint.Errorf(fmt.Errorf("%s is a symbolic link or a read-only input", name), "bind a directory or file of the project")
+		}
+		if err != nil {
+			return fmt.Errorf("--bind %s: %w", source, err)
+		}
+	}
+	return nil
+}
+
+// restoreBinds creates the directories of --bind again, after the reset that followed the previous task.
+func restoreBinds(_ context.Context, l *launch) (func(), error) {
+	for _, b := range l.plan.Mounts.Binds {
+		if !b.InProject() {
+			continue
+		}
+		if err := prepareSource(l.dir.Root(), b.Source); err != nil {
+			return nil, stagingFailure(err)
+		}
+	}
+	return nil, nil
+}
+
+// moveBinds makes the binds from the worker's directory show the same paths of another worker's directory.
+func moveBinds(l *launch, dir string) {
+	own := realPath(l.dir.Path())
+	l.entry.Mounts = slices.Clone(l.entry.Mounts)
+	for i, b := range l.entry.Mounts {
+		if isBelow(b.Real, own) && slices.Contains(l.binds, b) {
+			l.entry.Mounts[i].Real = dir + strings.TrimPrefix(b.Real, own)
+		}
+	}
 }
 
 // describeAccount gives a worker with its own root directory the files that name the user and the host, where the

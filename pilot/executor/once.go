@@ -279,6 +279,7 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 			return unfit(hint.Errorf(err, "give all sites the same scratch directory with --set scratch=DIR"))
 		}
 		o.undo = append(o.undo, func() { _ = os.Remove(o.serverSocket()) })
+		l.entrypoint = l.entrypoint.forServer(l.program)
 		return l.serveCommandsAt(o.serverSocket())
 	})
 }
@@ -307,6 +308,7 @@ func (o *once) applyPlace(place mpi.Place) {
 	p := l.program
 	l.root = place.Path
 	l.expose(place.Dir, readWrite) // the workers of a host share the first one's directory
+	moveBinds(l, place.Dir)
 	if s := l.submitted(); s != nil {
 		l.root = s.Root
 	}

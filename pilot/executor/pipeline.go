@@ -52,6 +52,7 @@ func newPipeline() pipeline {
 		{worker | sweep, activatePackages},
 		{worker | sweep, runPackageHooks},
 		{worker | sweep, fitToShare},
+		{worker | sweep, chooseEntrypoint},
 		{worker | sweep, buildCommand},
 		{worker | sweep, reportComplete},
 		{worker | sweep, exposeGPUs},
@@ -72,6 +73,7 @@ func newPipeline() pipeline {
 		// The following stages run for every task, so they must be cheap.
 		{task, captureTaskOutput},
 		{task, addTaskInputs},
+		{task, restoreBinds},
 		{task, followTaskFiles},
 		{task, buildTaskCommand},
 	}

@@ -25,18 +25,19 @@ import (
 
 // guestFields lists every field that a launcher sends for a job, under the reason why it cannot harm a guest's owner.
 var guestFields = map[string]string{
-	"the guest's policy denies it": `Program.Software WorkerOptions.AllowShell WorkerOptions.Binds WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
+	"the guest's policy denies it": `Program.Software WorkerOptions.AllowShell WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
 		Once.MPI`,
-	"the guest's policy denies some values": "Program.Network Layer.Name Layer.Image",
+	"the guest's policy denies some values": "WorkerOptions.Binds Program.Network Layer.Name Layer.Image",
 	"it is refused in any sandbox":          "Needs.Apptainer",
-	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine
+	"only processes in the sandbox use it": `Program.Runtime WorkerOptions.JVM Program.Dir Program.Umask Program.ShellLine Program.Implied
 		Layer.Hook Step.Argv Step.Env Task.Args Task.Env Script.Scheduler Script.Name Script.Path Script.SubmitHost
 		Script.Stdout Script.Stderr Script.Join Script.Append Script.Dir Script.Warning Script.Array Script.Defaults
 		Script.Withheld Submitted.From Link.Target SearchDir.Variable SearchDir.Local`,
 	"the pilot follows its paths only if enclosure.mayInspect agrees": `Program.Argv WorkerOptions.Env Layer.Env Recipe.Env
 		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
-		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path`,
+		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path
+		WorkerOptions.Entrypoint Program.ImageDir`,
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
 		Batch.Times Task.Inputs From.Root From.Times SiteInput.Root SiteInput.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
 	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",

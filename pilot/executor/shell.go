@@ -70,6 +70,7 @@ func newShellLaunch(worker *launch) *launch {
 		},
 	}
 	l.kind = kindShell
+	l.entry.Dir = ""
 	l.entry.Discarded = "" // the user's own files are not results of the worker
 	return l
 }

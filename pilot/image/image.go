@@ -47,6 +47,7 @@ type Config struct {
 	Env        []string
 	Entrypoint []string
 	Cmd        []string
+	WorkingDir string `json:",omitempty"`
 	// User is the name or number of the user for whom the image was built, possibly followed by a group.
 	User string `json:",omitempty"`
 	// EnvScripts lists the paths in the image of shell scripts that set further variables, in their order.

@@ -44,8 +44,12 @@ func createFIFO(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_RDWR, 0)
 }
 
-// bindMount makes the file or directory source appear at target, which it creates if necessary.
+// bindMount makes the file or directory source appear at target, which it creates if necessary. It replaces earlier
+// mounts there, unless source is target.
 func bindMount(source, target string) error {
+	for source != target && unix.Unmount(target, unix.MNT_DETACH) == nil {
+	}
+
 	info, err := os.Stat(source)
 	if err != nil {
 		return err

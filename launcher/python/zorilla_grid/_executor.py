@@ -19,7 +19,7 @@ from ._scheduler import FIRST_WORKERS, Scheduler
 OPTIONS = frozenset(
     "site sites set session new cores gpus memory disk walltime idle max_cost upload_limit listen lease pilot "
     "dir input env packages with with_ build image sandbox allow_network allow_shell bind guests "
-    "trust_guests trust_workers quiet verbose".split()
+    "trust_guests trust_workers entrypoint quiet verbose".split()
 )
 
 _schedulers = weakref.WeakSet()

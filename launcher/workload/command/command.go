@@ -77,6 +77,15 @@ func ReadInImage(dir string, words []string, ofImage bool) (*Command, error) {
 	return c, nil
 }
 
+// IsData reports whether App is a local file that is neither a script, a jar nor a program for Linux.
+func (c *Command) IsData() bool {
+	if c.Site || c.Script != "" || filepath.Ext(c.App) == ".jar" {
+		return false
+	}
+	head, _ := readHead(c.path(c.App)) // Read has reported an unreadable file
+	return !strings.HasPrefix(string(head), "\x7fELF")
+}
+
 // UseSiteJava makes the command run the jar c.App with the java on the workers' PATH.
 func (c *Command) UseSiteJava() {
 	c.Args = append([]string{"-jar", c.App}, c.Args...)

@@ -58,7 +58,7 @@ func containerMounts(r *reader, list string) {
 			dropped = slices.DeleteFunc(options, func(option string) bool { return slices.Contains(obeyedMountOptions, option) })
 		}
 
-		if _, err := wire.ParseBind(mount); err != nil || placeholderWarning(mount) != "" {
+		if bind, err := wire.ParseBind(mount); err != nil || bind.InProject() || placeholderWarning(mount) != "" {
 			r.refuse("%s", cmp.Or(placeholderWarning(mount), hint.Add("expected absolute paths on the workers' hosts, as in /data:/mnt:ro",
 				"remove a mount of your project, because the script starts in its copy of the project")))
 			return
@@ -69,6 +69,18 @@ func containerMounts(r *reader, list string) {
 			directive.Warning = "--container-mounts: " + mount + " is mounted without " + strings.Join(dropped, "+") + ", because only ro and rw are supported"
 		}
 	})
+}
+
+// containerEntrypoint returns the handler of --container-entrypoint or --no-container-entrypoint.
+func containerEntrypoint(runs bool) handler {
+	return func(r *reader, _ string) {
+		r.RunEntrypoint, r.SkipEntrypoint = runs, !runs
+		if runs {
+			r.record(Obeyed, "the image's entry point runs the script")
+		} else {
+			r.record(Obeyed, "the image's entry point does not run")
+		}
+	}
 }
 
 // leftOut returns a handler for an option that would change the container. The user gets a warning.

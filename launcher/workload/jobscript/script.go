@@ -42,6 +42,8 @@ type Script struct {
 	OnlyExport bool     // no variables other than Export are sent
 
 	Image string // the container image, in the syntax of --image
+	// RunEntrypoint and SkipEntrypoint are set if a directive decides whether the image's entry point runs.
+	RunEntrypoint, SkipEntrypoint bool
 
 	Names []gat.Name // cluster-specific names, such as those of queues and accounts
 

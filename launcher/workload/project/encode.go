@@ -10,7 +10,7 @@ import (
 func (p *Project) fields() []any {
 	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.workDir, &p.command, &p.script, &p.ownDirs, &p.noPackages, &p.namedOnly, &p.note,
 		&p.named, &p.forced, &p.requiredDirs, &p.inputs, &p.places, &p.placeOf, &p.sitePaths, &p.perTask, &p.common, &p.via, &p.all, &p.thin,
-		&p.hasImage, &p.image, &p.leftToImage, &p.untrusted, &p.withheld, &p.remote, &p.written}
+		&p.hasImage, &p.image, &p.leftToImage, &p.untrusted, &p.withheld, &p.remote, &p.written, &p.targets, &p.bound}
 }
 
 // GobEncode encodes the project for another process on this machine, which scans it again.

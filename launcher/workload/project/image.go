@@ -12,8 +12,6 @@ import (
 // Image describes a job whose workers run in an image. Absolute paths outside the project then belong to the
 // image. They are neither sent nor rewritten.
 type Image struct {
-	// Binds lists the paths at which files of the host appear. A path is absolute, or begins with "~".
-	Binds []string
 	// Script is the path of a job script, as typed. That file is sent from any directory.
 	Script string
 	// Path is the absolute path of the image, if it is a file or directory.
@@ -29,11 +27,14 @@ func (p *Project) LeftToImage() []string { return p.leftToImage }
 
 // inImage reports whether an argument is a path that belongs to the job's image or to a bind.
 func (p *Project) inImage(word string) bool {
-	if !p.hasImage || word == p.image.Script {
+	if word == p.image.Script {
 		return false
 	}
 	if p.isBound(word) {
 		return true
+	}
+	if !p.hasImage {
+		return false
 	}
 	if strings.HasPrefix(word, "~/") && !p.existsLocally(word) { // the image has its own home directory
 		return true
@@ -45,11 +46,6 @@ func (p *Project) inImage(word string) bool {
 		p.leftToImage = append(p.leftToImage, word)
 	}
 	return true
-}
-
-// isBound reports whether an argument is a path at or below the target of a bind.
-func (p *Project) isBound(word string) bool {
-	return slices.ContainsFunc(p.image.Binds, func(target string) bool { return word == target || strings.HasPrefix(word, target+"/") })
 }
 
 // ofUser reports whether an absolute path probably means a file of the user on this machine. That includes a new

@@ -32,6 +32,9 @@ type Options struct {
 	NoPackages bool
 	// Image is nil unless the workers run in an image.
 	Image *Image
+	// BindTargets lists the paths at which binds appear. A path is absolute, or begins with "~". Arguments at or below
+	// them are neither sent nor rewritten.
+	BindTargets []string
 	// Untrusted limits the files that the project's links and its job script can send.
 	Untrusted Boundary
 	// Remote is set if some worker may run on another machine, which may have files that this one lacks.
@@ -78,6 +81,9 @@ type Project struct {
 	remote     bool     // see [Options]
 	written    []string // see [Options]
 
+	targets []string // see [Options.BindTargets]
+	bound   []string // paths in a worker's directory that binds show; see [Project.Bind]
+
 	hasImage    bool
 	image       Image
 	leftToImage []string // see [Project.LeftToImage]
@@ -97,6 +103,7 @@ func New(o Options) (*Project, error) {
 		p.hasImage, p.image = true, *o.Image
 	}
 	p.remote, p.written = o.Remote, o.Written
+	p.targets = o.BindTargets
 	return p, nil
 }
 

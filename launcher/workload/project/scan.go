@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -155,7 +156,8 @@ func (p *Project) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error 
 		if in == sendNamed {
 			in = sendUnignored
 		}
-		if defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir()) {
+		isIgnored := defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir())
+		if isIgnored || slices.Contains(p.bound, at) {
 			in = sendAll
 		}
 	case defaultPart == staging.Whole:

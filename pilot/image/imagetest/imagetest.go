@@ -91,6 +91,8 @@ type Image struct {
 	Tag        string
 	Env        []string
 	Entrypoint []string
+	Cmd        []string
+	WorkingDir string
 	Layers     [][]byte // uncompressed tar archives
 }
 
@@ -111,7 +113,7 @@ func (img Image) Config() []byte {
 	return marshal(object{
 		"os":           "linux",
 		"architecture": cmp.Or(img.Arch, runtime.GOARCH),
-		"config":       object{"Env": img.Env, "Entrypoint": img.Entrypoint},
+		"config":       object{"Env": img.Env, "Entrypoint": img.Entrypoint, "Cmd": img.Cmd, "WorkingDir": img.WorkingDir},
 		"rootfs":       object{"type": "layers", "diff_ids": diffIDs},
 	})
 }

@@ -3,6 +3,7 @@ package imageref
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/registry"
+	"github.com/zorilla-grid/zorilla/pilot/image"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -81,4 +83,27 @@ func addTagged(c *cache.Cache, repo *registry.Repository) (digest string, err er
 	digest = fmt.Sprintf("sha256:%x", sha256.Sum256(data))
 	_, err = c.ReadBlob(ctx, digest, func() ([]byte, error) { return data, nil })
 	return digest, err
+}
+
+// Config returns the settings of a pinned image's variant for a processor, and downloads no layer. See [cache.Open] for
+// cacheDir.
+func (img Image) Config(cacheDir, arch string) (image.Config, error) {
+	var settings struct{ Config image.Config }
+	c, err := cache.Open(cacheDir)
+	if err != nil {
+		return settings.Config, err
+	}
+	repo, err := registry.Open(img.Reference)
+	if err != nil {
+		return settings.Config, err
+	}
+	defer repo.Close()
+
+	ctx, cancel := context.WithTimeout(context.Background(), pinTimeout)
+	defer cancel()
+	variant, err := repo.Image(ctx, img.Digest(), arch, c.ReadBlob)
+	if err == nil {
+		err = json.Unmarshal(variant.Config, &settings)
+	}
+	return settings.Config, err
 }

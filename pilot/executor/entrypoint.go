@@ -1,0 +1,99 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/image"
+)
+
+// An entrypoint turns the command of a worker or task into the arguments of its image's entry point. A nil entrypoint
+// leaves commands unchanged.
+type entrypoint struct {
+	image.Entry
+	skip int // the number of words at the start of a command that the entry point does not get
+}
+
+// chooseEntrypoint sets l.entrypoint, unless the job's command runs unchanged.
+func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
+	p := l.program
+	isProgram := p.Argv[0] != wire.EntryPoint
+	root, config := "/", image.Config{WorkingDir: p.ImageDir} // for a pilot that itself runs in the image
+	switch img := l.system.image; {
+	case l.plan.Root.HasKernel():
+		return nil, nil
+	case img != nil:
+		root, config = img.dir, img.config
+	case isProgram && len(p.Entrypoint) == 0:
+		return nil, nil
+	case l.plan.Root.IsIsolated(): // a confined job must not choose files of the host for the pilot to read
+		return nil, unfit(errors.New("a sandbox without an image has no entry point"))
+	}
+
+	files, err := image.OpenRootFS(root)
+	if err != nil {
+		return nil, err
+	}
+	defer files.Close()
+
+	e := &entrypoint{Entry: config.Entry(files, wire.ExpandDirMarks(l.dir.Path(), p.Entrypoint))}
+	switch {
+	case isProgram && len(e.Words) == 0:
+		return nil, nil
+	case !isProgram && len(p.Argv) == 1 && len(e.Default) == 0:
+		return nil, unfit(hint.Errorf(errors.New("the image has no entry point"), "add a command after the flags"))
+	case !isProgram && len(p.Argv) == 1 && e.Dir != "":
+		l.entry.Dir = e.Dir
+		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + e.Dir})
+	case e.RunsCommands:
+	case p.Script != nil || p.Channel:
+		l.warn(e.explain("may not run the job's command, because it gets that as its arguments"))
+	case int(p.Implied) < len(p.Argv):
+		asTyped := *p
+		asTyped.ShellLine = false
+		l.program = &asTyped
+		e.skip = int(p.Implied)
+	}
+
+	l.entrypoint = e
+	l.reviews = append(l.reviews, e.review)
+	return nil, nil
+}
+
+// command returns the command line that runs argv.
+func (e *entrypoint) command(argv []string) []string {
+	switch {
+	case e == nil:
+		return argv
+	case argv[0] != wire.EntryPoint:
+		return slices.Concat(e.Words, argv[e.skip:])
+	case len(argv) == 1:
+		return slices.Clone(e.Default)
+	}
+	return slices.Concat(e.Words, argv[1:])
+}
+
+// forServer returns the entry point for the server that starts the ranks of p, which inherit its environment.
+func (e *entrypoint) forServer(p *wire.Program) *entrypoint {
+	if e == nil || !e.RunsCommands && p.Script == nil && p.Once.MPI == "" { // it may be mpirun itself
+		return nil
+	}
+	return &entrypoint{Entry: e.Entry}
+}
+
+// review returns a warning if a program has failed under the entry point.
+func (e *entrypoint) review(exit wire.Exit) []string {
+	if len(e.Words) == 0 || exit.Reason != wire.ExitProgram || exit.OK() {
+		return nil
+	}
+	return []string{e.explain("got the command as its arguments")}
+}
+
+// explain returns a warning that says something about the entry point.
+func (e *entrypoint) explain(what string) string {
+	return hint.Add("the image's entry point "+shellquote.JoinReadable(e.Words)+" "+what, "to run the command without it, add --entrypoint ''")
+}
