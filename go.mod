@@ -33,7 +33,7 @@ require (
 	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78
 	github.com/zeebo/blake3 v0.2.4
 	go.yaml.in/yaml/v3 v3.0.6
-	golang.org/x/crypto v0.59.0
+	golang.org/x/crypto v0.58.0
 	golang.org/x/net v0.63.0
 	golang.org/x/sync v0.25.0
 	golang.org/x/sys v0.50.0
@@ -66,3 +66,7 @@ require (
 	golang.org/x/tools v0.53.0 // indirect
 	gotest.tools/v3 v3.5.2 // indirect
 )
+
+// Package x/net asks for this version, although its package bpf does not use it. The version refuses host certificates
+// without principals, which OpenSSH 9 accepts; see TestHostKeyTrustMatchesOpenSSH.
+exclude golang.org/x/crypto v0.59.0
