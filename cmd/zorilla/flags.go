@@ -82,7 +82,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindBool(&s.Sandbox, &cli.BoolFlag{Name: "sandbox", Category: groupIsolation, Usage: "confine workers to their own files and network"}),
 		bindBool(&s.AllowNetwork, &cli.BoolFlag{Name: "allow-network", Category: groupIsolation, Usage: "let sandboxed workers reach other hosts"}),
 		bindBool(&s.AllowShell, &cli.BoolFlag{Name: "allow-shell", Category: groupIsolation, Usage: "let zorilla shell enter sandboxed workers"}),
-		bindList(&s.Binds, &cli.StringSliceFlag{Name: "bind", Category: groupIsolation, Usage: "mount `[SRC:]PATH[:ro]` in the sandbox or image"}),
+		bindList(&s.Binds, &cli.StringSliceFlag{Name: "bind", Category: groupIsolation, Usage: "mount `SRC[:DST]` in the sandbox or image; may end in :ro"}),
 		bindBool(&s.Guests, &cli.BoolFlag{Name: "guests", Category: groupIsolation, Usage: "also run at guests, which can read and fake the data"}),
 		bindBool(&s.TrustGuests, &cli.BoolFlag{Name: "trust-guests", Category: groupIsolation, Usage: "like --guests, and trust them with this machine"}),
 		bindParsed(&s.Verify, workload.ParseVerify, &cli.StringFlag{Name: "verify", Category: groupIsolation, Usage: "check `N%` of the guests' tasks on your own sites"}),

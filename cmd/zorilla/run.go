@@ -24,8 +24,6 @@ import (
 const runHelp = `Examples:
    zorilla run python3 sim.py                    # on your sites, or here
    zorilla run --site lab --array 1-300 python3 sim.py --seed {}
-   zorilla run --each 'data/*.fq' --out . ./count {}
-   zorilla run --site das mpirun -np 32 ./solve
    zorilla run --gpus 1 train.slurm              # a job script, on any site
 
 Exit status: 0, or the program's own; 2 for a mistake in the command; 3 if sites

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -92,5 +93,25 @@ func planSandboxes(job *workload.Job, list []*sites.Site) (notes []string) {
 			notes = append(notes, fmt.Sprintf("warning: site %s is expected to refuse the job: %v", site.Name, err))
 		}
 	}
+
+	if flags := openings(job); len(notes) > 0 && len(flags) > 0 {
+		notes = append(notes, "these flags open the sandbox: "+strings.Join(flags, " "))
+	}
 	return notes
+}
+
+// openings returns the job's flags that relax the rules of a sandbox.
+func openings(job *workload.Job) (flags []string) {
+	for _, text := range job.Binds {
+		if b, err := wire.ParseBind(text); err == nil && !b.InProject() {
+			flags = append(flags, "--bind "+text)
+		}
+	}
+	if job.AllowNetwork {
+		flags = append(flags, "--allow-network")
+	}
+	if job.AllowShell {
+		flags = append(flags, "--allow-shell")
+	}
+	return flags
 }

@@ -113,6 +113,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		Packages:      want.Packages.Wire(),
 		SearchPaths:   want.SearchPaths,
 		Software:      want.Software,
+		Untrusted:     want.UntrustedDir,
 		Root:          set.Root(),
 		Times:         set.Name().Times,
 		Size:          set.Size(),

@@ -81,8 +81,13 @@ func AbsoluteBinds(values []string, root string) ([]string, error) {
 // sendBinds sends the sources of --bind that belong to the project, and makes them relative to the worker's directory.
 // Such a bind has a target. Its source is relative, or is an absolute path inside the project.
 func sendBinds(j *Job, boundary project.Boundary) error {
+	boundary.Granted = nil // --input grants a copy of a file, not a mount
 	j.Binds = slices.Clone(j.Binds)
 	for i, text := range j.Binds {
+		if j.Sweep != nil && j.Sweep.HasPlaceholder(text) {
+			return hint.Errorf(errors.New("--bind "+text+": all tasks have the same mounts"), "bind the parent directory, and use the placeholder in the command")
+		}
+
 		source, rest := cutBind(text)
 		file := j.Path(source)
 		if below, ok := strings.CutPrefix(source, "~/"); ok {

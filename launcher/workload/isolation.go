@@ -62,9 +62,12 @@ func findSoftware(r *resolver) error {
 		}
 	}
 
-	// A pilot on this machine also has the terminal's variables.
-	if err := checkSoftwareLinks(r.boundary, slices.Concat(dirs, searchpath.SoftwareDirs(os.Environ()))); err != nil {
-		return err
+	if r.boundary.Contains(r.boundary.Dir) { // the links in the home directory are the user's own
+		j.UntrustedDir = r.boundary.Dir
+		all := slices.Concat(dirs, searchpath.SoftwareDirs(os.Environ())) // a pilot on this machine has the terminal's variables
+		if err := checkSoftwareLinks(r.boundary, all); err != nil {
+			return err
+		}
 	}
 
 	for _, layer := range j.Packages {
@@ -86,12 +89,8 @@ func findSoftware(r *resolver) error {
 }
 
 // checkSoftwareLinks returns an error if a link of an untrusted project leads one of the directories to other files.
-// The environment that the user has activated may be such a link.
+// A sandbox would silently lack that directory. The environment that the user has activated may be such a link.
 func checkSoftwareLinks(b project.Boundary, dirs []wire.SearchDir) error {
-	if !b.Contains(b.Dir) { // the links in the home directory are the user's own
-		return nil
-	}
-
 	for _, entry := range dirs {
 		isActive := func(name string) bool { return os.Getenv(name) != "" && isBelow(os.Getenv(name), entry.Dir) }
 		if isActive("VIRTUAL_ENV") || isActive("CONDA_PREFIX") {

@@ -104,6 +104,8 @@ type Job struct {
 	SearchPaths []wire.SearchDir
 	// Software is [wire.Program.Software].
 	Software []wire.SearchDir
+	// UntrustedDir is [wire.Program.Untrusted].
+	UntrustedDir string
 	// Interpreters is nil if the job's interpreters must not run on this machine.
 	Interpreters *Interpreters
 	// Locale is [wire.Program.Locale].

@@ -37,6 +37,9 @@ type Program struct {
 	// Software lists the directories that a sandbox shows besides the host's own software. They come from the user's
 	// command line and terminal, and never from the job's files.
 	Software []SearchDir `cbor:"92,keyasint,omitempty"`
+	// Untrusted is the directory of the job's project on the user's machine, or empty. The user's variables may name
+	// directories in it, but a sandbox does not follow its symbolic links.
+	Untrusted string `cbor:"93,keyasint,omitempty"`
 
 	// Tasks with an index below ResumeBelow may have a checkpoint of an earlier run.
 	ResumeBelow uint32 `cbor:"42,keyasint,omitempty"`
@@ -158,6 +161,7 @@ func (p *Program) Validate() error {
 		checkLayers(p.Packages),
 		checkSearchPaths(p.SearchPaths),
 		checkSearchPaths(p.Software),
+		checkText("directory of the project", p.Untrusted, MaxPath),
 		checkList("arguments", ExpandDirMarks("", p.Argv), MaxArgs, MaxText),
 		checkList("read-only inputs", p.ReadOnly, MaxOutputs, MaxPath),
 		checkText("standard input", p.Stdin, MaxPath),

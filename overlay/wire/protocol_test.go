@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "8461668fc03a4ee079948867ff3476d9",
+	1: "8f8ab2c30c762319348afbfce28788f6",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -108,6 +108,23 @@ func TestImageKeepsItsTemporaryFiles(t *testing.T) {
 	})
 }
 
+// While the mounts are made, a relative path would lead out of the new root. A link at /proc would move it.
+func TestImageCannotMoveMountPoints(t *testing.T) {
+	needNamespaces(t)
+	host := directoryFrom(t, ":")
+	plain := enter.Spec{Image: directoryFrom(t, ":"), Overlay: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	need(t, plain)
+
+	relative, moved := plain, plain
+	relative.Mounts = []mountns.Bind{{Path: "relative", Real: host}}
+	moved.Image = directoryFrom(t, "mkdir -p p/sub; ln -s /p/sub/.. proc")
+	for _, spec := range []enter.Spec{relative, moved} {
+		if _, err := spec.Locate(t.Context(), "/", nil, "/bin/sh"); err == nil {
+			t.Errorf("a program could start in %+v", spec)
+		}
+	}
+}
+
 // The links of this image make /data/host lead to /mnt before the bind mount, and to the root directory afterwards.
 func TestImageCannotRedirectMounts(t *testing.T) {
 	needNamespaces(t)

@@ -57,6 +57,9 @@ func (s Spec) enterRoot() (layer *os.Root, err error) {
 	if err := dropCapabilities(); err != nil {
 		return nil, err
 	}
+	if s.Dir != "" {
+		_ = os.MkdirAll(dir, 0o755) // as in Docker; the next call reports an error
+	}
 	if err := unix.Chdir(dir); err != nil {
 		return nil, fmt.Errorf("change to the directory %s: %w", dir, err)
 	}

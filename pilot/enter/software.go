@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // SystemSecrets returns the system's files that a sandbox must hide. Root owns them, so it needs no capability to
@@ -63,6 +64,18 @@ type Software struct {
 	// IsUntrusted reports whether a job or an untrusted project controls a path. Such a path is never added, and its
 	// symbolic links are not followed.
 	IsUntrusted func(path string) bool
+	// Writable lists directories in which an untrusted project or job may have created symbolic links. A path is not
+	// added if such a link leads it out of its directory. The exception is a path in one of the environments Active,
+	// which the user has activated.
+	Writable []string
+	Active   []string
+}
+
+// refuses reports whether an untrusted project or job may have chosen where a path leads.
+func (s Software) refuses(path string) bool {
+	isActive := slices.ContainsFunc(s.Active, func(prefix string) bool { return isBelow(filepath.Clean(path), prefix) })
+	leaves := func(dir string) bool { return disk.HasLinkIn(path, dir) && !isBelow(realPath(path), dir) }
+	return s.IsUntrusted(path) || !isActive && slices.ContainsFunc(s.Writable, leaves)
 }
 
 // AddPathEntry adds the installation of one directory of the variable PATH.
@@ -81,11 +94,15 @@ func (s Software) AddProgram(path string) {
 	}
 
 	program := realPath(path)
-	for range maxLinks {
-		if s.IsUntrusted(path) {
+	for hops := range maxLinks {
+		if s.refuses(path) {
 			return
 		}
 		dir := filepath.Dir(path)
+		isDetour := func(own string) bool { return hops > 0 && isBelow(program, own) && !isBelow(realPath(dir), own) }
+		if slices.ContainsFunc(s.Writable, isDetour) {
+			return
+		}
 		s.addInstallation(dir)
 
 		target, err := os.Readlink(path)
@@ -133,7 +150,7 @@ func (s Software) addInstallation(programs string) {
 // above it.
 func (s Software) Add(path string) bool {
 	real, err := filepath.EvalSymlinks(path)
-	if err != nil || !filepath.IsAbs(path) || real == "/" || isBelow(s.Home, real) || s.IsUntrusted(path) {
+	if err != nil || !filepath.IsAbs(path) || real == "/" || isBelow(s.Home, real) || s.refuses(path) {
 		return false
 	}
 

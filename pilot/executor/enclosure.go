@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
@@ -37,6 +38,8 @@ type enclosure struct {
 	network *network.Worker // nil unless the processes have joined a network
 	system  system
 	temp    string // the host's directory for the processes' temporary files; may be empty
+
+	writable, active []string // see [enter.Software]
 }
 
 // A system describes the operating system in which a driver starts processes.
@@ -79,10 +82,18 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 		e.entry.Unlisted = []string{sharedMemory}
 	}
 
+	e.writable = writableDirs(x, plan, program)
 	env := e.forSandbox(login)
+	dirs := slices.Concat(searchpath.SoftwareDirs(env), program.Software)
+	for _, entry := range dirs {
+		if entry.Variable == "VIRTUAL_ENV" || entry.Variable == "CONDA_PREFIX" {
+			e.active = append(e.active, filepath.Clean(entry.Dir))
+		}
+	}
+
 	software := e.software()
 	software.Add(filepath.Join(valueOf(env, "PYTHONUSERBASE"), "lib"))
-	for _, entry := range slices.Concat(searchpath.SoftwareDirs(env), program.Software) {
+	for _, entry := range dirs {
 		switch {
 		case entry.Local && !x.Environment.fromTerminal:
 		case entry.Variable == "PATH":
@@ -92,6 +103,19 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 		}
 	}
 	return e, nil
+}
+
+// writableDirs returns the host's directories whose content a sandboxed job chooses: its project, and those of --bind.
+func writableDirs(x *Executor, plan isolation.Plan, p *wire.Program) (dirs []string) {
+	if p.Untrusted != "" {
+		dirs = append(dirs, p.Untrusted)
+	}
+	for _, b := range plan.Mounts.Binds {
+		if !b.ReadOnly && !b.InProject() {
+			dirs = append(dirs, realPath(x.expandHome(b.Source)))
+		}
+	}
+	return dirs
 }
 
 // forHostPrograms returns a new enclosure for programs of the host that process the job's image. It has the sandbox
@@ -196,7 +220,13 @@ func (e *enclosure) bind(b mountns.Bind) {
 func (e *enclosure) software() enter.Software {
 	hasSoftware := e.plan.Mounts.Software && e.plan.Sandbox.Level != "" && !e.plan.Root.IsImage()
 	isUntrusted := func(path string) bool { return !hasSoftware || e.x.isJobFile(path) }
-	return enter.Software{Spec: &e.entry, Home: e.x.home(), IsUntrusted: isUntrusted}
+	return enter.Software{
+		Spec:        &e.entry,
+		Home:        e.x.home(),
+		IsUntrusted: isUntrusted,
+		Writable:    e.writable,
+		Active:      e.active,
+	}
 }
 
 // isJobFile reports whether a path is among the files or packages of some job. Those are untrusted, so their links

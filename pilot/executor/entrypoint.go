@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/image"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 // An entrypoint turns the command of a worker or task into the arguments of its image's entry point. A nil entrypoint
@@ -46,10 +49,7 @@ func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
 		return nil, nil
 	case !isProgram && len(p.Argv) == 1 && len(e.Default) == 0:
 		return nil, unfit(hint.Errorf(errors.New("the image has no entry point"), "add a command after the flags"))
-	case !isProgram && len(p.Argv) == 1 && e.Dir != "":
-		l.entry.Dir = e.Dir
-		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + e.Dir})
-	case e.RunsCommands:
+	case !isProgram && len(p.Argv) == 1, e.RunsCommands:
 	case p.Script != nil || p.Channel:
 		l.warn(e.explain("may not run the job's command, because it gets that as its arguments"))
 	case int(p.Implied) < len(p.Argv):
@@ -59,9 +59,27 @@ func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
 		e.skip = int(p.Implied)
 	}
 
+	e.chooseDir(l, !isProgram && len(p.Argv) == 1)
 	l.entrypoint = e
 	l.reviews = append(l.reviews, e.review)
 	return nil, nil
+}
+
+// chooseDir starts the entry point in the image's WORKDIR if it has no arguments, or if --bind has put files there for
+// it. Otherwise the arguments refer to the project, so it starts there.
+func (e *entrypoint) chooseDir(l *launch, isDefault bool) {
+	inDir := func(word string) bool { return strings.Contains("="+word, "="+e.Dir+"/") }
+	isBound := slices.ContainsFunc(l.binds, func(b mountns.Bind) bool { return isBelow(e.Dir, b.Path) })
+
+	switch {
+	case e.Dir == "":
+	case isDefault || isBound && !e.RunsCommands && l.program.Runtime == runtimes.Command.String():
+		l.entry.Dir = e.Dir
+		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + e.Dir})
+	case slices.ContainsFunc(e.Words, inDir):
+		text := "the image's entry point starts in the project, and not in its WORKDIR " + withoutNewlines(e.Dir)
+		l.warn(hint.Add(text, "if it needs files from there, add --entrypoint '' and change the directory in the command"))
+	}
 }
 
 // command returns the command line that runs argv.
@@ -95,5 +113,5 @@ func (e *entrypoint) review(exit wire.Exit) []string {
 
 // explain returns a warning that says something about the entry point.
 func (e *entrypoint) explain(what string) string {
-	return hint.Add("the image's entry point "+shellquote.JoinReadable(e.Words)+" "+what, "to run the command without it, add --entrypoint ''")
+	return hint.Add("the image's entry point "+withoutNewlines(shellquote.JoinReadable(e.Words))+" "+what, "to run the command without it, add --entrypoint ''")
 }

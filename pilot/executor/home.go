@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
@@ -71,7 +71,8 @@ func makeHome(_ context.Context, l *launch) (func(), error) {
 	switch cache := filepath.Join(h.path, ".cache"); {
 	case h.path == scratch:
 		l.expose(scratch, readWrite)
-	case len(binds) == 0 && h.path == imageHome(l.system) && l.system.image.lacks(cache) && !isMounted(cache): // caches can be larger than the image's writable layer
+	case len(binds) > 0 || h.path != imageHome(l.system) || !filepath.IsAbs(cache):
+	case l.system.image.lacks(cache) && !isMounted(cache): // caches can be larger than the image's writable layer
 		l.mount(mountns.Bind{Path: cache, Real: realPath(scratch)})
 	}
 	return remove, nil
@@ -207,14 +208,20 @@ func reportDiscardedFiles(_ context.Context, l *launch) (undo func(), err error)
 // discardedWarning returns the warning about files that are not among a worker's results.
 func discardedWarning(files []string, canBind bool) string {
 	const shown = 3
-	list := strings.Join(files[:min(len(files), shown)], ", ")
+	list := withoutNewlines(strings.Join(files[:min(len(files), shown)], ", "))
 	if len(files) > shown {
 		list += " and more"
 	}
 
 	advice := "write results to the working directory"
-	if dir := path.Dir(files[0]); canBind && path.IsAbs(dir) && dir != "/" {
-		advice += fmt.Sprintf(", or add --bind %s", shellquote.Readable("./"+path.Base(dir)+":"+dir))
+	if dir := path.Dir(files[0]); canBind && plainPath.MatchString(dir) {
+		advice += fmt.Sprintf(", or add --bind ./%s:%s", path.Base(dir), dir)
 	}
 	return hint.Add("these files were written outside the working directory, and are discarded: "+list, advice)
 }
+
+// plainPath matches an absolute path that a job may write into a hint. With a comma or colon, it could add other binds.
+var plainPath = lazyregexp.New(`^(/\w[\w.-]*)+$`)
+
+// withoutNewlines keeps text from a job or image from adding lines, such as hints, to a message.
+func withoutNewlines(text string) string { return strings.ReplaceAll(text, "\n", `\n`) }

@@ -18,16 +18,9 @@ import (
 
 // exposeBinds makes the paths of --bind, and the mounts of a job script, visible to an isolated worker.
 func exposeBinds(_ context.Context, l *launch) (func(), error) {
-	expand := func(path string) string {
-		if rest, ok := strings.CutPrefix(path, "~"); ok {
-			return l.x.Environment.getenv("HOME") + rest
-		}
-		return path
-	}
-
 	var sources []string
 	for _, b := range l.plan.Mounts.Binds {
-		source, target := expand(b.Source), expand(b.Target)
+		source, target := l.x.expandHome(b.Source), l.x.expandHome(b.Target)
 		if b.InProject() {
 			if err := prepareSource(l.dir.Root(), b.Source); err != nil {
 				return nil, unfit(err)
@@ -56,12 +49,14 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 	}
 
 	for _, source := range sources {
-		if link := jobsLinkIn(source, l.binds); link != "" && l.plan.Sandbox.Level != "" {
-			err := fmt.Errorf("--bind %s: %s is a symbolic link in a writable --bind, so a job may have created it", source, link)
+		hasLink := func(b mountns.Bind) bool { return !b.ReadOnly && disk.HasLinkIn(source, b.Real) }
+		if l.plan.Sandbox.Level != "" && slices.ContainsFunc(l.binds, hasLink) {
+			err := fmt.Errorf("--bind %s: the path has a symbolic link in a writable --bind, so a job may have created it", source)
 			return nil, unfit(hint.Errorf(err, "if you trust the link, name its target with --bind"))
 		}
 	}
 	if l.plan.Root.IsOwn() {
+		pinParents(l)
 		return nil, nil
 	}
 
@@ -75,16 +70,35 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-// jobsLinkIn returns a part of path that is a symbolic link inside one of the writable binds, or "" if there is none.
-func jobsLinkIn(path string, binds []mountns.Bind) string {
-	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
-		dir := realPath(filepath.Dir(path))
-		isWritable := func(b mountns.Bind) bool { return !b.ReadOnly && isBelow(dir, b.Real) }
-		if _, err := os.Readlink(path); err == nil && slices.ContainsFunc(binds, isWritable) {
-			return path
+// pinParents mounts the directories between a writable bind and the read-only or hidden paths in it. Each task mounts
+// those by their paths, so an earlier task must not rename a parent. A mount point cannot be renamed.
+func pinParents(l *launch) {
+	if l.plan.Sandbox.Level == "" {
+		return
+	}
+	protected := slices.Clone(l.entry.Hidden)
+	for _, b := range l.binds {
+		if b.ReadOnly {
+			protected = append(protected, b.Real)
 		}
 	}
-	return ""
+
+	for _, outer := range l.entry.Mounts {
+		if outer.ReadOnly || l.x.isJobFile(outer.Real) {
+			continue
+		}
+		for _, file := range protected {
+			for dir := filepath.Dir(file); strings.HasPrefix(dir, outer.Real+"/"); dir = filepath.Dir(dir) {
+				pin := mountns.Bind{Path: outer.Path + strings.TrimPrefix(dir, outer.Real), Real: dir}
+				isMounted := slices.ContainsFunc(l.entry.Mounts, func(b mountns.Bind) bool {
+					return b.Path == pin.Path || b.ReadOnly && isBelow(dir, b.Real) && isBelow(b.Real, outer.Real)
+				})
+				if exists(dir) && !isMounted && !l.entry.Hides(dir) {
+					l.mount(pin)
+				}
+			}
+		}
+	}
 }
 
 // prepareSource creates the directory for a bind from a worker's directory, unless a file of that name exists. It

@@ -273,6 +273,9 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 		if place.Dir == offer.Dir && l.program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version {
 			return o.mpiMismatch(cmp.Or(offer.MPI.Version, "no MPI"), place.MPI)
 		}
+		if l.plan.Root.IsIsolated() && !isWorkerDir(place.Dir, offer.Dir, l.attempt.start.Key.Job) {
+			return fmt.Errorf("worker 0 has asked for %q, which is not a directory of the job", place.Dir)
+		}
 		o.applyPlace(place)
 		if err := o.exposeDirectory(ctx, mountns.Bind{Path: l.root, Real: place.Dir}); err != nil {
 			err = fmt.Errorf("cannot give the working directory the same path as in worker 0: %w", err)
@@ -282,6 +285,14 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 		l.entrypoint = l.entrypoint.forServer(l.program)
 		return l.serveCommandsAt(o.serverSocket())
 	})
+}
+
+// isWorkerDir reports whether dir can be the directory of a worker of a job, given that own is one. It may belong to
+// another pilot of the session on this host. Worker 0 must not be able to add other files to a sandbox.
+func isWorkerDir(dir, own string, job wire.JobID) bool {
+	const session = "../../.." // from a worker's directory, through those of its slot and its pilot
+	isInSession := filepath.Base(filepath.Join(dir, session)) == filepath.Base(filepath.Join(own, session))
+	return dir == realPath(filepath.Clean(dir)) && isInSession && strings.HasPrefix(filepath.Base(dir), job.Short()+"-")
 }
 
 // firstSite returns the site of worker 0, and whether this pilot is at the same site.

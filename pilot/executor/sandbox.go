@@ -138,3 +138,11 @@ func (e *enclosure) trustedJavaPath(path string) string {
 	}
 	return path
 }
+
+// expandHome replaces a leading "~" in a path of [wire.Bind] by the user's home directory.
+func (x *Executor) expandHome(path string) string {
+	if rest, ok := strings.CutPrefix(path, "~"); ok {
+		return x.Environment.getenv("HOME") + rest
+	}
+	return path
+}

@@ -25,7 +25,7 @@ import (
 
 // guestFields lists every field that a launcher sends for a job, under the reason why it cannot harm a guest's owner.
 var guestFields = map[string]string{
-	"the guest's policy denies it": `Program.Software WorkerOptions.AllowShell WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
+	"the guest's policy denies it": `Program.Software Program.Untrusted WorkerOptions.AllowShell WorkerOptions.AllowNetwork Program.Once Script.Binds Needs.QEMU
 		Once.MPI`,
 	"the guest's policy denies some values": "WorkerOptions.Binds Program.Network Layer.Name Layer.Image",
 	"it is refused in any sandbox":          "Needs.Apptainer",

@@ -212,10 +212,10 @@ func (d *decision) checkPolicy() error {
 	return nil
 }
 
-// isHostPath reports whether the source of a bind is on the host, and not in the worker's directory.
+// isHostPath reports whether the source of a valid bind is on the host, and not in the worker's directory.
 func isHostPath(bind string) bool {
-	source, _, _ := strings.Cut(bind, ":")
-	return strings.HasPrefix(source, "/") || strings.HasPrefix(source+"/", "~/")
+	b, _ := wire.ParseBind(bind) // chooseMounts reports an error
+	return !b.InProject()
 }
 
 // confine chooses the sandbox and the limits, and decides about shells.

@@ -22,6 +22,7 @@ var variants = [][]func(*Job){
 	{
 		func(j *Job) { j.Binds = []string{"/data:ro"} },
 		func(j *Job) { j.Binds = []string{"~/data:/data"} },
+		func(j *Job) { j.Binds = []string{"./data:/data"} },
 		func(j *Job) { j.ScriptBinds = []string{"/data"} },
 	},
 	{func(j *Job) { j.Image = wire.ImageContainer }, func(j *Job) { j.Image = wire.ImageMachine }, func(j *Job) { j.InPlace = true }},
@@ -98,6 +99,7 @@ func violation(in input, p Plan) string {
 	job, policy := in.Job, in.Policy
 	sandboxed := p.Sandbox.Level != ""
 	isOwners := policy.Owner != User
+	isOfHost := func(b wire.Bind) bool { return !b.InProject() }
 	usesHostNetwork := p.Network.Kind == HostNetwork || p.Network.Kind == JobNetwork && !p.Network.Closed
 
 	for _, promise := range []struct {
@@ -117,7 +119,7 @@ func violation(in input, p Plan) string {
 		{sandboxed && !job.AllowNetwork && usesHostNetwork, !in.Host.Namespaces, "namespaces close the network"},
 		{job.Network != "", p.Network.Kind == HostNetwork || p.Network.Kind == JobNetwork, "workers reach each other"},
 		{len(job.SharedPorts) > 0 && p.Network.Kind == NoNetwork, len(p.Network.Ports) > 0 || p.Root.HasKernel(), "shared ports can be reached"},
-		{isOwners, len(p.Mounts.Binds) == 0 && !job.AllowNetwork, "flags do not relax an owner's policy"},
+		{isOwners, !slices.ContainsFunc(p.Mounts.Binds, isOfHost) && !job.AllowNetwork, "flags do not relax an owner's policy"},
 		{policy.Sandbox == SandboxFull, p.Sandbox == wire.Sandbox{Level: wire.SandboxFull}, "a guest's sandbox has no gaps"},
 		{policy.Owner == Guest, p.Limits == limits && job.Memory <= limits.Memory, "a guest's limits apply"},
 		{policy.Owner == Guest, !p.Mounts.Software && p.Mounts.Anonymous == sandboxed && p.Driver == Native, "a guest shows only its system"},

@@ -111,6 +111,9 @@ func (r *Refusal) advice() string {
 	case key{NotInMachine, GPUs}:
 		return "remove --gpus, or use a container image"
 	case key{NoNamespaces, MovedPaths}:
+		if !isHostPath(r.Value) {
+			return "remove --bind " + r.Value + ", and use the relative path in the command"
+		}
 		return "remove the target from --bind " + r.Value + ", and use the path as it is"
 	case key{NoNamespaces, SandboxedImages}:
 		return "without a sandbox, the image can run with the host's container engine"

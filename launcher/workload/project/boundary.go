@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Boundary limits the files that the content of an untrusted project may name. That content includes links, job
@@ -31,12 +32,15 @@ func BoundaryOf(workDir, dir string) Boundary {
 }
 
 // physical returns the absolute path without links of the file that the system opens for a path.
-func physical(file string) string {
-	if !filepath.IsAbs(file) {
-		dir, _ := os.Getwd() // without a current directory, the file does not exist
-		file = dir + string(filepath.Separator) + file
+func physical(file string) string { return Real(uncleaned(file)) }
+
+// uncleaned is like [filepath.Abs], but keeps each "..", whose meaning depends on the links before it.
+func uncleaned(file string) string {
+	if filepath.IsAbs(file) {
+		return file
 	}
-	return Real(file)
+	dir, _ := os.Getwd() // without a current directory, the file does not exist
+	return dir + string(filepath.Separator) + file
 }
 
 // IsSet reports whether the project is untrusted.
@@ -99,13 +103,7 @@ func (b Boundary) Leaves(file string) bool {
 	if b.Allows(file) {
 		return false
 	}
-	file, _ = filepath.Abs(file) // without a current directory, the file does not exist
-	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
-		if _, err := os.Readlink(file); err == nil && in(b.Dir, Real(filepath.Dir(file))) {
-			return true
-		}
-	}
-	return false
+	return disk.HasLinkIn(uncleaned(file), b.Dir)
 }
 
 // CheckLink returns an error if [Boundary.Leaves] is true for a path that the user has typed.

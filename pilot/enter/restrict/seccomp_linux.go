@@ -115,7 +115,7 @@ func socketRules(s Sockets) (rules []filter.Rule) {
 	return append(rules, deny(unix.SYS_SOCKET))
 }
 
-// sharedHostRules protects the user's other processes as far as a filter can.
+// sharedHostRules protects the user's other processes and files as far as a filter can.
 func sharedHostRules() []filter.Rule {
 	rules := []filter.Rule{allow(unix.SYS_PRLIMIT64, filter.Is(0, 0)), deny(unix.SYS_PRLIMIT64)}
 	// The IDs of System V objects can be guessed.
@@ -127,17 +127,29 @@ func sharedHostRules() []filter.Rule {
 	} {
 		rules = append(rules, absent(call))
 	}
+
+	// Landlock does not check an open for neither reading nor writing, which is enough to control a terminal or device.
+	rules = append(rules, absent(unix.SYS_OPENAT2))
+	for call, flags := range openCalls() {
+		rules = append(rules, deny(call, filter.Has(flags, unix.O_ACCMODE)))
+	}
+
+	// Nor does it check extended attributes, except through an open file.
+	for _, call := range []uint32{
+		unix.SYS_GETXATTR, unix.SYS_LGETXATTR, unix.SYS_GETXATTRAT, unix.SYS_LISTXATTR, unix.SYS_LLISTXATTR, unix.SYS_LISTXATTRAT,
+		unix.SYS_SETXATTR, unix.SYS_LSETXATTR, unix.SYS_SETXATTRAT, unix.SYS_REMOVEXATTR, unix.SYS_LREMOVEXATTR, unix.SYS_REMOVEXATTRAT,
+	} {
+		rules = append(rules, fail(call, unix.EOPNOTSUPP))
+	}
 	return rules
 }
 
 // truncateRules denies the ways to truncate a file without opening it for writing, which old versions of Landlock
 // allow.
 func truncateRules() []filter.Rule {
-	rules := []filter.Rule{deny(unix.SYS_TRUNCATE), absent(unix.SYS_OPENAT2)}
+	rules := []filter.Rule{deny(unix.SYS_TRUNCATE)}
 	for call, flags := range openCalls() {
-		for _, mode := range []uint32{unix.O_RDONLY, unix.O_ACCMODE} {
-			rules = append(rules, deny(call, filter.Masked(flags, unix.O_TRUNC|unix.O_ACCMODE, unix.O_TRUNC|mode)))
-		}
+		rules = append(rules, deny(call, filter.Masked(flags, unix.O_TRUNC|unix.O_ACCMODE, unix.O_TRUNC|unix.O_RDONLY)))
 	}
 	return rules
 }

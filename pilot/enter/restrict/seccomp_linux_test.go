@@ -117,6 +117,10 @@ func TestArguments(t *testing.T) {
 		{"TCP Fast Open", unix.SYS_SENDTO, [4]uintptr{invalid, 0, 0, unix.MSG_FASTOPEN}, unix.EPERM},
 		{"listen", unix.SYS_LISTEN, [4]uintptr{invalid}, unix.EPERM},
 		{"limits of another process", unix.SYS_PRLIMIT64, [4]uintptr{invalid}, unix.EPERM},
+		{"open only for ioctl", unix.SYS_OPENAT, [4]uintptr{invalid, 0, unix.O_ACCMODE}, unix.EPERM},
+		{"open for reading and writing", unix.SYS_OPENAT, [4]uintptr{invalid, 0, unix.O_RDWR}, unix.EFAULT},
+		{"openat2", unix.SYS_OPENAT2, [4]uintptr{invalid}, unix.ENOSYS},
+		{"extended attribute", unix.SYS_GETXATTR, [4]uintptr{}, unix.EOPNOTSUPP},
 		{"own limits", unix.SYS_PRLIMIT64, [4]uintptr{}, 0},
 		{"System V memory", unix.SYS_SHMAT, [4]uintptr{invalid}, unix.ENOSYS},
 	})

@@ -178,6 +178,9 @@ func (r *Root) newBuilder() (b *builder, err error) {
 }
 
 func (b *builder) addBind(bind Bind) error {
+	if !filepath.IsAbs(bind.Path) || !filepath.IsAbs(bind.Real) { // the working directory is outside the new root
+		return fmt.Errorf("cannot mount %q at %q: both paths must be absolute", bind.Real, bind.Path)
+	}
 	fd, err := b.open(bind.Real)
 	if err != nil {
 		return err
@@ -300,6 +303,9 @@ func (b *builder) mountAll(r *Root) error {
 		}
 	}
 	if r.Private {
+		if _, err := os.Readlink("/proc"); err == nil { // the link could lead elsewhere after the mount, and evade HiddenProc
+			return errors.New("/proc is a symbolic link in the image")
+		}
 		err := cmp.Or(os.MkdirAll("/dev/shm", 0o755), os.MkdirAll("/dev/pts", 0o755), mountPoint("/proc", true))
 		if err = cmp.Or(err, unix.Mount("devpts", "/dev/pts", "devpts", unix.MS_NOSUID|unix.MS_NOEXEC, "newinstance,ptmxmode=0666")); err != nil {
 			return fmt.Errorf("mount /dev/pts: %w", err)

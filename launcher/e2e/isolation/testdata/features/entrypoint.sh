@@ -1,6 +1,6 @@
 # The entry point of an image starts every kind of process of a job.
 [ -n "$IMAGE" ] && [ "$DRIVER" != vm ] || skip 'needs a container image'
-build=$(mktemp -d); trap 'rm -r "$build"' EXIT
+build=$XDG_CONFIG_HOME/build; mkdir "$build" # outside the project
 tar -xf "$IMAGE" -C "$build"
 mkdir -p "$build/top/app/bin"
 printf '#!/bin/sh\nexport PATH=/app/bin:$PATH\nexec "$@"\n' >"$build/top/app/start"
