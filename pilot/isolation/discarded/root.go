@@ -2,11 +2,12 @@ package discarded
 
 import (
 	"bytes"
-	"os"
 	"path"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // rootTimeout is how long [ReportRoot] searches.
@@ -23,14 +24,14 @@ var (
 // machine, except below the paths in skip. It is for a caller that cannot see the writable layer alone. To save time
 // it omits the directories of installed software, and gives up after a few seconds.
 func ReportRoot(dir string, since time.Time, skip []string) []byte {
-	root, err := os.OpenRoot(dir)
+	root, err := disk.OpenRoot(dir)
 	if err != nil {
 		return nil
 	}
 	defer root.Close()
 
 	deadline := time.Now().Add(rootTimeout)
-	files := Find(root.FS(), "/", since, func(name string) bool {
+	files := Find(disk.FS{Dir: root}, "/", since, func(name string) bool {
 		isSoftware := slices.Contains(softwareDirs, name) || slices.Contains(softwareNames, path.Base(name))
 		return isSoftware || slices.Contains(skip, name) || time.Now().After(deadline)
 	})
