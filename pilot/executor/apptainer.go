@@ -20,7 +20,7 @@ import (
 // the command uses.
 func (f *fallback) supplyApptainer(ctx context.Context) (layer, error) {
 	needs := f.wanted.Needs
-	if f.in.plan.Sandbox.Level != "" {
+	if f.in.plan.IsSandboxed() {
 		err := fmt.Errorf("%s cannot start a container inside a sandbox", needs.Apptainer[0])
 		return f.without(ctx, hint.Errorf(err, "add --image IMAGE, and remove %s from the command", needs.Apptainer[0]))
 	}

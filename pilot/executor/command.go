@@ -67,7 +67,7 @@ func (e *enclosure) baseEnvironment(ctx context.Context) ([]string, error) {
 	switch {
 	case e.plan.Root.IsImage(): // a scheduler may have withheld the host's GPUs
 		env = slices.DeleteFunc(env, func(kv string) bool { return !selectsGPUs(kv) })
-	case e.plan.Sandbox.Level != "":
+	case e.plan.IsSandboxed():
 		env = e.forSandbox(env)
 	}
 

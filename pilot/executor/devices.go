@@ -26,7 +26,7 @@ func exposeDevices(ctx context.Context, l *launch) (func(), error) {
 		return nil, nil
 	}
 
-	if l.plan.Sandbox.Level != "" {
+	if l.plan.IsSandboxed() {
 		devices, err := deviceFiles(l.x.GPUs, l.gpus, l.plan.Mounts.Anonymous)
 		if err != nil {
 			return nil, unfit(err)

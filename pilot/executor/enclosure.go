@@ -63,7 +63,7 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 		entry:   enter.Spec{Shielded: x.Shielded, Sandbox: plan.Sandbox.Level, Limits: enter.Limits(plan.Limits)},
 	}
 	e.useNetwork(nil)
-	if plan.Sandbox.Level == "" {
+	if !plan.IsSandboxed() {
 		return e, nil
 	}
 
@@ -218,7 +218,7 @@ func (e *enclosure) bind(b mountns.Bind) {
 
 // software returns the host's software in a sandbox. Nothing can be added to it if the plan has none.
 func (e *enclosure) software() enter.Software {
-	hasSoftware := e.plan.Mounts.Software && e.plan.Sandbox.Level != "" && !e.plan.Root.IsImage()
+	hasSoftware := e.plan.Mounts.Software && e.plan.IsSandboxed() && !e.plan.Root.IsImage()
 	isUntrusted := func(path string) bool { return !hasSoftware || e.x.isJobFile(path) }
 	return enter.Software{
 		Spec:        &e.entry,
@@ -249,7 +249,7 @@ func (e *enclosure) canRun(program string) bool {
 // mayInspect reports whether the pilot may examine a path on the job's behalf. In a sandbox, the path must lead to a
 // file that the worker can read itself.
 func (e *enclosure) mayInspect(path string) bool {
-	if e.plan.Sandbox.Level == "" {
+	if !e.plan.IsSandboxed() {
 		return true
 	}
 	_, visible := e.resolveVisible(path)

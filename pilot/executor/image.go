@@ -20,8 +20,8 @@ type jobImage struct {
 	config image.Config // zero for a virtual machine
 }
 
-// installImage adds the job's image, if it has one, to the worker's enclosure. The job's first worker installs the image, while the others
-// wait. The image remains until the job is dropped.
+// installImage adds the job's image, if it has one, to the worker's enclosure. The job's first worker installs the
+// image, while the others wait. The image remains until the job is dropped.
 func installImage(ctx context.Context, l *launch) (func(), error) {
 	if !l.plan.Root.IsImage() {
 		return nil, nil

@@ -108,7 +108,7 @@ func checkStartable(l *launch, name string, env []string) error {
 	if !filepath.IsAbs(program) {
 		program = filepath.Join(dir, program)
 	}
-	if l.plan.Sandbox.Level != "" && (err != nil || !l.canRun(program)) {
+	if l.plan.IsSandboxed() && (err != nil || !l.canRun(program)) {
 		return fmt.Errorf("start %s: %w", name, fs.ErrNotExist)
 	}
 	return process.Startable(name, dir, env)

@@ -50,7 +50,7 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 
 	for _, source := range sources {
 		hasLink := func(b mountns.Bind) bool { return !b.ReadOnly && disk.HasLinkIn(source, b.Real) }
-		if l.plan.Sandbox.Level != "" && slices.ContainsFunc(l.binds, hasLink) {
+		if l.plan.IsSandboxed() && slices.ContainsFunc(l.binds, hasLink) {
 			err := fmt.Errorf("--bind %s: the path has a symbolic link in a writable --bind, so a job may have created it", source)
 			return nil, unfit(hint.Errorf(err, "if you trust the link, name its target with --bind"))
 		}
@@ -73,7 +73,7 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 // pinParents mounts the directories between a writable bind and the read-only or hidden paths in it. Each task mounts
 // those by their paths, so an earlier task must not rename a parent. A mount point cannot be renamed.
 func pinParents(l *launch) {
-	if l.plan.Sandbox.Level == "" {
+	if !l.plan.IsSandboxed() {
 		return
 	}
 	protected := slices.Clone(l.entry.Hidden)

@@ -124,7 +124,7 @@ func (e *enclosure) forSandbox(login []string) []string {
 
 // runtimeFinder returns the finder for the job's Java. For a sandbox, it runs none of the job's programs.
 func (e *enclosure) runtimeFinder() *runtimes.Finder {
-	if e.plan.Sandbox.Level != "" || !e.plan.Mounts.Software {
+	if e.plan.IsSandboxed() || !e.plan.Mounts.Software {
 		return e.x.sandboxFinder
 	}
 	return e.x.finder

@@ -101,7 +101,7 @@ func (l *launch) resolveSource(b mountns.Bind) (string, error) {
 	switch {
 	case !l.plan.Root.IsIsolated():
 		return b.Real, nil
-	case l.plan.Sandbox.Level == "":
+	case !l.plan.IsSandboxed():
 		return realPath(b.Real), nil
 	}
 

@@ -35,6 +35,9 @@ type Plan struct {
 	NoShell *Refusal
 }
 
+// IsSandboxed reports whether the job is not trusted with the user's account, and so runs in a sandbox.
+func (p Plan) IsSandboxed() bool { return p.Sandbox.Level != "" }
+
 // A Driver names the way in which processes are started.
 type Driver uint8
 
@@ -176,8 +179,6 @@ type decision struct {
 	plan   Plan
 }
 
-func (d *decision) isSandboxed() bool { return d.plan.Sandbox.Level != "" }
-
 // permit returns a refusal if the owner denies a feature.
 func (d *decision) permit(f Feature) error {
 	if d.policy.Denied&f != 0 {
@@ -239,7 +240,7 @@ func (d *decision) confine() error {
 	switch {
 	case d.policy.Denied&Shells != 0:
 		d.plan.NoShell = &Refusal{Feature: Shells, Cause: DeniedByOwner, Owner: d.policy.Owner}
-	case d.isSandboxed() && !d.job.AllowShell:
+	case d.plan.IsSandboxed() && !d.job.AllowShell:
 		d.plan.NoShell = &Refusal{Feature: Shells, Cause: NotInSandbox}
 	}
 	return nil
@@ -276,7 +277,7 @@ func (d *decision) chooseRoot() error {
 func (d *decision) chooseMounts() error {
 	job, plan, mounts := d.job, &d.plan, &d.plan.Mounts
 	mounts.Software = d.policy.Denied&HostSoftware == 0
-	mounts.Anonymous = d.policy.Denied&HostDetails != 0 && d.isSandboxed()
+	mounts.Anonymous = d.policy.Denied&HostDetails != 0 && d.plan.IsSandboxed()
 	if !plan.Root.IsIsolated() {
 		return nil
 	}
@@ -287,14 +288,14 @@ func (d *decision) chooseMounts() error {
 	}
 
 	// The launcher checks a project's choice of packages only if it knows about the sandbox.
-	if d.isSandboxed() && job.InPlace && !job.Sandbox {
+	if d.plan.IsSandboxed() && job.InPlace && !job.Sandbox {
 		return &Refusal{Feature: HostSoftware, Cause: UnexpectedSandbox}
 	}
 	scriptMounts := strings.Join(job.ScriptBinds, ",")
 	switch {
 	case scriptMounts != "" && plan.Root.HasKernel():
 		return &Refusal{Feature: ScriptMounts, Cause: NotInMachine}
-	case scriptMounts != "" && d.isSandboxed():
+	case scriptMounts != "" && d.plan.IsSandboxed():
 		return &Refusal{Feature: ScriptMounts, Cause: NotInSandbox, Value: scriptMounts}
 	}
 
@@ -333,7 +334,7 @@ func (d *decision) chooseNetwork() error {
 	case n.Namespaces:
 	case isShared && !hasNamespaces && avoidsHost:
 		return d.permit(HostPeers)
-	case !d.isSandboxed():
+	case !d.plan.IsSandboxed():
 		n.Unreachable = avoidsHost
 	case job.AllowNetwork:
 		if hasNamespaces && (plan.Sandbox.Level != wire.SandboxFull || !d.host.SocketScopes) {
