@@ -10,4 +10,8 @@ timeout 60 zorilla run $FLAGS pipe.sbatch
 
 # MPI does not give a job the host's Unix sockets.
 [ "$LEVEL" = landlock ] || exit 0
-zorilla run $FLAGS -n 2 mpirun.openmpi python3 -c 'import socket; socket.socket(socket.AF_UNIX)' 2>&1 | grep PermissionError
+echo 'import socket, sys; getattr(socket.socket(socket.AF_UNIX), sys.argv[1])("/home/alice/socket")' >unix.py
+zorilla run python3 unix.py bind
+zorilla run $FLAGS -n 2 mpirun.openmpi python3 unix.py connect >said 2>&1 || true
+zorilla run python3 -c 'import os; os.remove(os.path.expanduser("~") + "/socket")'
+grep PermissionError said # without the sandbox, the connection would be refused
