@@ -10,8 +10,19 @@ timeout 60 zorilla run $FLAGS pipe.sbatch
 
 # MPI does not give a job the host's Unix sockets.
 [ "$LEVEL" = landlock ] || exit 0
-echo 'import socket, sys; getattr(socket.socket(socket.AF_UNIX), sys.argv[1])("/home/alice/socket")' >unix.py
-zorilla run python3 unix.py bind
-zorilla run $FLAGS -n 2 mpirun.openmpi python3 unix.py connect >said 2>&1 || true
-zorilla run python3 -c 'import os; os.remove(os.path.expanduser("~") + "/socket")'
-grep PermissionError said # without the sandbox, the connection would be refused
+cat >listen.py <<'END'
+import os, socket
+with socket.socket(socket.AF_UNIX) as s:
+    s.bind("/home/alice/socket")
+    s.listen()
+    print("listening", flush=True)
+    s.accept()
+os.remove("/home/alice/socket")
+END
+echo 'import socket; socket.socket(socket.AF_UNIX).connect("/home/alice/socket")' >connect.py
+mkfifo "$XDG_CONFIG_HOME/ready"
+zorilla run python3 listen.py >"$XDG_CONFIG_HOME/ready" &
+read -r _ <"$XDG_CONFIG_HOME/ready"
+zorilla run $FLAGS -n 2 mpirun.openmpi python3 connect.py 2>&1 | grep PermissionError
+zorilla run python3 connect.py
+wait $!
