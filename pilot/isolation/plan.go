@@ -1,6 +1,6 @@
 // Package isolation decides how the processes of a worker are separated from their host.
 //
-// [Decide] takes what a [Job] asks for, what its [Host] can provide, and what the [Policy] of the host's owner allows.
+// [Decide] takes a [Job]'s requests, its [Host]'s capabilities and the [Policy] of the host's owner.
 // It returns a [Plan] with the root directory, mounts, network, confinement and limits, or a [*Refusal]. The launcher
 // calls it to refuse a job early and for "zorilla plan". The pilot calls it for each worker, and its drivers carry the
 // plan out. No other code decides which features can be combined.
@@ -86,7 +86,7 @@ type Mounts struct {
 	Binds []wire.Bind
 }
 
-// A Network describes what a worker can connect to.
+// A Network describes a worker's network and the restrictions on its connections.
 type Network struct {
 	Kind NetworkKind
 	// Namespaces is set if the network must be a namespace, which a program cannot bypass.
@@ -120,7 +120,7 @@ type Limits struct {
 	Idle    bool  // the process gets the processor and the disk only when other programs do not need them
 }
 
-// A Host describes what a machine can provide.
+// A Host describes the isolation features of a machine's kernel.
 type Host struct {
 	// Sandbox is the strongest sandbox that works, or zero for none.
 	Sandbox wire.Sandbox

@@ -9,14 +9,14 @@ type Policy struct {
 	Limits  Limits
 }
 
-// An Owner is the person who has set a policy.
+// An Owner identifies the source of a policy, so that a refusal can name it.
 type Owner uint8
 
 // The owners.
 const (
 	User          Owner = iota
 	Administrator       // see package policy
-	Guest               // a person who has run "zorilla join", and does not trust the launcher
+	Guest               // the owner of a machine that was added with "zorilla join"
 )
 
 // A Requirement says which sandbox the workers of all jobs must have.

@@ -5,7 +5,7 @@
 //     may have mounted something in its directory, such as an archive or a remote home directory.
 //     Remove unmounts it or reports it, but never enters it. It does not follow symbolic links.
 //   - Trees that a job or an image controls, and may change at any time: [OpenRoot], [OpenDir], [FS], [Mover] and
-//     [RemoveBelow] add to [os.Root] what it lacks. None of them blocks on a named pipe.
+//     [RemoveBelow] open, read, move and remove files through an [os.Root]. None of them blocks on a named pipe.
 //   - Private directories in places such as /tmp: [OwnDir], [SafeDir] and [CheckParent].
 //   - Protection from the cleaners of such places: [Shield] and [Freshen].
 //   - Files that are created on behalf of another process: [Umask].

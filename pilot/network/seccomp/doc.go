@@ -26,8 +26,8 @@ package seccomp
 
 import "github.com/zorilla-grid/zorilla/pilot/enter/restrict"
 
-// A Scope says what a sandbox without namespaces may connect to. Before ABI 9, Landlock would let it connect to any
-// socket file, such as that of the user's SSH agent.
+// A Scope lists the socket files and ports to which a sandbox without namespaces may connect. Before version 9 of its
+// ABI, Landlock allows connections to any socket file, such as that of the user's SSH agent.
 //
 // The pilot makes every connect for such a sandbox, with its own copies of the socket and the address. It never lets
 // the kernel continue a call that it has checked, because another thread could replace either in the meantime. The
