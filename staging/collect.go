@@ -205,7 +205,7 @@ func (c *collector) visit(f *walkEntry) error {
 		e.file.Mode |= wire.ModeDir
 		c.dirs = append(c.dirs, parentDir{entry: e})
 	}
-	if f.path != ChangesName && !c.outputs.selects(f.path) {
+	if f.path != ChangesName && !c.outputs.selects(f.path, f.info.IsDir()) {
 		return nil
 	}
 	if known && old == stampOf(f.info) {
@@ -218,7 +218,7 @@ func (c *collector) visit(f *walkEntry) error {
 	case f.err != nil:
 		return c.absent(f, wire.AbsentRefused, errorText(f.err))
 	case isDir:
-		c.outputs.record(f.path)
+		c.outputs.record(f.path, f.info.IsDir())
 		return c.addParentDirs()
 	case f.info.IsDir():
 		return c.absent(f, wire.AbsentMount, "")
@@ -239,7 +239,7 @@ func (c *collector) visit(f *walkEntry) error {
 		return c.absent(f, absenceOf(f.info.Mode()), "")
 	}
 	if f.path != ChangesName {
-		c.outputs.record(f.path)
+		c.outputs.record(f.path, f.info.IsDir())
 	}
 	if err := c.addParentDirs(); err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 )
 
 func TestCheckGlob(t *testing.T) {
-	for _, bad := range []string{"", "/abs", "../x", "a/../b", "[", "a/[x", strings.Repeat("a/", 65) + "b", strings.Repeat("{a,b}", 9), "{a,/abs}"} {
+	for _, bad := range []string{"", "!", "!first", "../x", "a/../b", "[", "a/[x", strings.Repeat("a/", 65) + "b", strings.Repeat("{a,b}", 9), "{a,../b}"} {
 		if glob.Check(bad) == nil {
 			t.Errorf("Check accepted the invalid pattern %q", bad)
 		}
@@ -72,7 +72,7 @@ func TestCollect(t *testing.T) {
 	}{
 		{nil, []string{"755 out/", "755 out/a/", "644 out/a/deep.txt 1", "755 out/b.bin 1", "755 out/empty/", "644 result.txt 1", "755 sub/", "600 sub/new 1"}, nil},
 		{[]string{"{result,none}.txt", "{out/{b,c}.bin,*.gone}"}, []string{"755 out/", "755 out/b.bin 1", "644 result.txt 1"}, nil},
-		{[]string{"*.txt"}, []string{"644 result.txt 1"}, nil},
+		{[]string{"/*.txt"}, []string{"644 result.txt 1"}, nil},
 		{[]string{"input.txt", "*.nope"}, nil, []string{"input.txt", "*.nope"}},
 		{[]string{"out"}, []string{"755 out/", "755 out/a/", "644 out/a/deep.txt 1", "755 out/b.bin 1", "755 out/empty/"}, nil},
 		{[]string{"**/*.txt"}, []string{"755 out/", "755 out/a/", "644 out/a/deep.txt 1", "644 result.txt 1"}, nil},

@@ -39,10 +39,12 @@ func (e *environments) leavesOut(f *walkEntry, isInput bool) bool {
 	return false
 }
 
-// record adds an environment to e.leftOut, unless the globs select nothing in it.
+// record adds an environment to e.leftOut, unless the globs could select its files only by a name at any
+// depth, such as "*.csv", or not at all.
 func (e *environments) record(dir string) {
 	globs := e.filter.Globs
-	if (len(globs) == 0 || globs.Enters(dir)) && !slices.Contains(e.leftOut, dir) {
+	isMissed := len(globs) == 0 || globs.MatchEntry(dir, true) || globs.Anchored().Enters(dir)
+	if isMissed && !slices.Contains(e.leftOut, dir) {
 		e.leftOut = append(e.leftOut, dir)
 	}
 }

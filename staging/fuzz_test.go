@@ -143,6 +143,9 @@ func FuzzGlob(f *testing.F) {
 	}
 	f.Cleanup(func() { root.Close() })
 	f.Fuzz(func(t *testing.T, pattern string) {
+		if strings.HasPrefix(pattern, "!") {
+			t.Skip("an exclusion needs another pattern")
+		}
 		bad := glob.Check(pattern)
 		c, err := staging.Collect(context.Background(), root, []string{pattern}, nil)
 		if (bad == nil) != (err == nil) {

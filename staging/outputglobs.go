@@ -13,12 +13,14 @@ func newOutputGlobs(globs glob.List) *outputGlobs {
 }
 
 // selects reports whether a path is a result. Without globs, every path is.
-func (o *outputGlobs) selects(name string) bool { return len(o.globs) == 0 || o.globs.Match(name) }
+func (o *outputGlobs) selects(name string, isDir bool) bool {
+	return len(o.globs) == 0 || o.globs.MatchEntry(name, isDir)
+}
 
 // record marks the globs that match a path as matched.
-func (o *outputGlobs) record(name string) {
+func (o *outputGlobs) record(name string, isDir bool) {
 	for i, g := range o.globs {
-		o.matched[i] = o.matched[i] || g.Match(name)
+		o.matched[i] = o.matched[i] || g.Match(name, isDir)
 	}
 }
 
@@ -26,7 +28,7 @@ func (o *outputGlobs) record(name string) {
 func (o *outputGlobs) unmatched() []string {
 	var patterns []string
 	for i, g := range o.globs {
-		if !o.matched[i] {
+		if !o.matched[i] && !g.Excludes {
 			patterns = append(patterns, g.Pattern)
 		}
 	}

@@ -160,9 +160,9 @@ func (r *reset) visit(f *walkEntry) error {
 	if known {
 		r.toRestore[f.path] = true
 	}
-	r.outputs.record(f.path)
+	r.outputs.record(f.path, f.info.IsDir())
 	isCache := len(r.globs) == 0 && f.base == cacheName && f.info.IsDir()
-	wanted := r.outputs.selects(f.path) && !isCache
+	wanted := r.outputs.selects(f.path, f.info.IsDir()) && !isCache
 	isMount := f.info.IsDir() && disk.DeviceOf(f.info) != r.device
 	if isMount || isCache {
 		return cmp.Or(disk.RemoveBelow(f.dir, f.base), fs.SkipDir)

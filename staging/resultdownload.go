@@ -213,7 +213,14 @@ func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
 }
 
 func (a *resultDownload) isWanted(f *wire.File) bool {
-	return f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) || a.wanted.Match(f.Path)
+	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) {
+		return true
+	}
+	if !a.nested {
+		return a.wanted.Match(f.Path)
+	}
+	_, name, isOfProgram := strings.Cut(f.Path, "/")
+	return !isOfProgram || a.isOutput(f) || a.wanted.Match(name)
 }
 
 // isOutput reports whether an entry is the stdout or stderr of a task. The launcher prints these

@@ -54,7 +54,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	if j.sweep != nil {
 		r.Each = j.sweep.ownSources()
 	}
-	r.Outputs = j.job.Outputs[:max(0, len(j.job.Outputs)-len(j.job.Live))] // omit the --live globs that checkFollowed appended
+	r.Outputs = j.job.Outputs[min(len(j.job.Outputs), len(j.job.Live)):] // omit the --live globs that checkGlobs inserted
 	r.AllLocal = !j.mayRunElsewhere()
 	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
 	return err

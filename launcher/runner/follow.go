@@ -43,23 +43,25 @@ type followed struct {
 	carried sync.Map
 }
 
-// checkFollowed validates the --live and --checkpoint globs, and makes them also match relative to the
-// program's start directory. If the job has output globs, it appends the --live globs to them.
-func checkFollowed(job *workload.Job) error {
-	for flag, list := range map[string]*[]string{"--live": &job.Live, "--checkpoint": &job.Checkpoint} {
+// checkGlobs validates the globs of --output, --live and --checkpoint, and makes them also match relative to
+// the program's start directory. If the job has output globs, it inserts the --live globs before them, where
+// their exclusions cannot affect an output.
+func checkGlobs(job *workload.Job) error {
+	for flag, list := range map[string]*[]string{"--output": &job.Outputs, "--live": &job.Live, "--checkpoint": &job.Checkpoint} {
+		if err, ok := errors.AsType[*glob.SyntaxError](glob.Check(*list...)); ok {
+			err.Role = flag
+			return err
+		}
+		if job.Project == nil {
+			continue
+		}
 		*list = slices.Clone(*list)
 		for i, pattern := range *list {
-			if err, ok := errors.AsType[*glob.SyntaxError](glob.Check(pattern)); ok {
-				err.Role = flag
-				return err
-			}
-			if job.Project != nil {
-				(*list)[i] = glob.AlsoIn(job.Project.Dir, pattern)
-			}
+			(*list)[i] = glob.AlsoIn(job.Project.Dir, pattern)
 		}
 	}
 	if len(job.Outputs) > 0 {
-		job.Outputs = slices.Concat(job.Outputs, job.Live)
+		job.Outputs = slices.Concat(job.Live, job.Outputs)
 	}
 	return nil
 }

@@ -31,7 +31,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
@@ -205,15 +204,7 @@ func (j *jobRun) check() (err error) {
 			return err
 		}
 	}
-	if err := checkFollowed(want); err != nil {
-		return err
-	}
-	for _, pattern := range want.Outputs {
-		if err := glob.Check(pattern); err != nil {
-			return err
-		}
-	}
-	return nil
+	return checkGlobs(want)
 }
 
 // open creates the job's output directory. Then it calls writeRecord, which must set j.record and j.events.

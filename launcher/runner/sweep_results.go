@@ -132,7 +132,7 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 		return staging.DestinationError(err)
 	}
 	defer root.Close()
-	request.Wanted = s.wanted()
+	request.Wanted = s.j.job.Outputs
 	request.Place = s.placeOf
 	files, err := b.fetched.Fetch(ctx, request, root)
 	if err != nil {
@@ -262,19 +262,6 @@ func (s *sweepRun) placeOf(name string) string {
 		return ""
 	}
 	return filepath.Join(s.j.out.Path, tasks.Name(s.tasks.Number(index)), rest)
-}
-
-// wanted returns the globs that a bundle's files must match: stdout, stderr and the user's output globs.
-// It returns nil if the user gave no globs.
-func (s *sweepRun) wanted() []string {
-	if len(s.j.job.Outputs) == 0 {
-		return nil
-	}
-	list := []string{sweep.PackName, "*/stdout", "*/stderr"}
-	for _, glob := range s.j.job.Outputs {
-		list = append(list, "*/"+glob)
-	}
-	return list
 }
 
 // place moves the results of the accepted tasks to their final paths in the output directory. If they

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
 // A run is the state of a job while it is in the session.
@@ -96,8 +97,8 @@ func (r *run) spec(out string) launcher.Spec {
 		spec.Env = append(slices.Clip(spec.Env), fmt.Sprint("ZORILLA_TASK=", task), fmt.Sprint("SLURM_ARRAY_TASK_ID=", task))
 	}
 	for _, at := range slices.Compact([]string{r.stdout.atWorker, r.stderr.atWorker}) {
-		if at != "" && !strings.ContainsAny(at, `*?[]{}\!`) {
-			spec.Live = append(slices.Clip(spec.Live), strings.ReplaceAll(at, "%N", "*"))
+		if at != "" {
+			spec.Live = append(slices.Clip(spec.Live), strings.ReplaceAll(glob.Literal(at), "%N", "*"))
 		}
 	}
 	return spec

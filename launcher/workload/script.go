@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
 // A scriptFile is the job script that a command begins with. Its directives fill in the fields that
@@ -234,7 +235,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 // outputPattern returns a pattern for --output that matches a script's output file. It is as narrow as
 // possible, because every match is returned, and may replace one of the user's files.
 func outputPattern(file, jobName string) string {
-	return batchjob.Expand(file, func(field byte, _ int) string {
+	return batchjob.Expand(glob.Literal(file), func(field byte, _ int) string {
 		switch field {
 		case 'j', 'J', 'A', 'a':
 			return "[0-9]*"

@@ -29,7 +29,7 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	}
 	if all && err == nil {
 		// The other globs add only the environments that they name.
-		globs = slices.Concat([]string{"**"}, globs, l.program.Checkpoint)
+		globs = slices.Concat(globs, l.program.Checkpoint, []string{"**"})
 		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
 		// input. The input is not listed as removed, so the next attempt gets the original.
 		var removed bool

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
 // A resultSet holds the output files of one worker, or of the tasks in one bundle. The pilot offers the
@@ -90,7 +91,7 @@ func outputWarnings(unmatched, environments []string) (warnings []string) {
 	if more := len(environments) - maxShownEnvironments; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	advice := "to get them too, add --output '**' --output " + shellquote.Readable(environments[0])
+	advice := "to get them too, add --output '**' --output " + shellquote.Readable(glob.Literal(environments[0]))
 	return append(warnings, hint.Add("installed packages left out of the results: "+names, advice))
 }
 

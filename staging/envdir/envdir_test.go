@@ -34,6 +34,7 @@ func TestLeavesOut(t *testing.T) {
 		{".nextflow", "history cache", "", false},
 
 		{"env", "pyvenv.cfg", "env", false},
+		{"out/env", "pyvenv.cfg", "env/", false},
 		{"env", "pyvenv.cfg", "env/bin/*", false},
 		{"env-3", "pyvenv.cfg", "{out,env-*}", false},
 		{"a/node_modules", "", "**/node_modules", false},
@@ -42,7 +43,10 @@ func TestLeavesOut(t *testing.T) {
 		{"env", "pyvenv.cfg", "**", true},
 		{"env", "pyvenv.cfg", "**/*.csv", true},
 		{"out/env", "pyvenv.cfg", "out", true},
-		{"out/env", "pyvenv.cfg", "env", true},
+		{"out/env", "pyvenv.cfg", "/env", true},
+		{"env", "pyvenv.cfg", "*.csv", true},
+		{"env", "pyvenv.cfg", "** !env", true},
+		{"env", "pyvenv.cfg", "e* !env/", true},
 	} {
 		globs, err := glob.ParseList(strings.Fields(c.globs))
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,14 +12,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Check returns an error if an output glob is invalid.
-//
-// A glob is a relative, slash-separated pattern. Each element is matched as by [path.Match] ("*", "?",
-// "[a-z]", none of which matches a slash). The element "**" matches any number of elements. "{a,b}"
-// matches either alternative, as in a shell. A glob that matches a directory also matches everything below
-// it.
-func Check(pattern string) error {
-	_, err := parse(pattern)
+// Check returns a [SyntaxError] if one of a user's patterns is invalid, or if the first one excludes paths.
+func Check(patterns ...string) error {
+	list, err := ParseList(patterns)
+	if len(list) > 0 && list[0].Excludes {
+		err = hint.Errorf(errors.New("no earlier pattern selects files to exclude"), "to select all other files, give the pattern '**' first")
+		return &SyntaxError{Role: "output", Pattern: patterns[0], Err: err}
+	}
 	return err
 }
 
@@ -31,13 +31,18 @@ const (
 // A Glob is a parsed file name pattern. It matches a path if one of the alternatives that its braces
 // expand to does.
 type Glob struct {
-	Pattern string
-	choices []choice
+	Pattern  string
+	Excludes bool // the pattern starts with "!"
+	choices  []choice
 }
 
 // A choice is a pattern without braces, split into elements. It is matched as a small automaton whose
 // states are the positions in the pattern.
-type choice []string
+type choice struct {
+	elems    []string
+	anyDepth bool // a match may start in any directory
+	dirsOnly bool
+}
 
 // A SyntaxError reports an invalid pattern.
 type SyntaxError struct {
@@ -53,14 +58,15 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%s %q: %v", e.Role, e.Pattern, e.Err)
 }
 
-// parse parses a pattern; see [Check] for the syntax. The error is a [SyntaxError].
+// parse parses a pattern. The error is a [SyntaxError].
 func parse(pattern string) (*Glob, error) {
 	invalid := func(err error) error { return &SyntaxError{Role: "output", Pattern: pattern, Err: err} }
 	if len(pattern) > wire.MaxPath {
 		return nil, invalid(fmt.Errorf("the pattern is longer than %d bytes", wire.MaxPath))
 	}
-	g := &Glob{Pattern: pattern}
-	texts, ok := expandBraces(pattern, maxGlobChoices)
+	body, excludes := strings.CutPrefix(pattern, "!")
+	g := &Glob{Pattern: pattern, Excludes: excludes}
+	texts, ok := expandBraces(body, maxGlobChoices)
 	if !ok {
 		return nil, invalid(fmt.Errorf("the braces expand to more than %d patterns", maxGlobChoices))
 	}
@@ -116,76 +122,94 @@ func expandBraces(pattern string, limit int) (texts []string, ok bool) {
 }
 
 func parseChoice(pattern string) (choice, error) {
-	bad := func(why string) (choice, error) { return nil, errors.New(why) }
-	switch {
-	case pattern == "":
-		return bad("the pattern is empty")
-	case strings.HasPrefix(pattern, "/"):
-		return nil, hint.Errorf(errors.New("the pattern is absolute"), "write the pattern relative to the worker's directory, without the leading /")
+	if pattern == "" {
+		return choice{}, errors.New("the pattern is empty")
 	}
-	var g choice
+
+	var elems []string
 	for elem := range strings.SplitSeq(pattern, "/") {
 		switch elem {
 		case "", ".":
 			continue
 		case "..":
-			return bad("the pattern points outside the worker's directory")
+			return choice{}, errors.New("the pattern points outside the worker's directory")
 		}
+		elem = bracketOrEscape.ReplaceAllStringFunc(elem, withCaret)
 		if _, err := path.Match(elem, ""); errors.Is(err, path.ErrBadPattern) {
-			return nil, hint.Errorf(errors.New("the pattern is malformed"), `to match a literal [ or \, write \[ or \\`)
+			return choice{}, hint.Errorf(errors.New("the pattern is malformed"), `to match a literal [ or \, write \[ or \\`)
 		}
-		if elem == "**" && len(g) > 0 && g[len(g)-1] == "**" {
+		if elem == "**" && len(elems) > 0 && elems[len(elems)-1] == "**" {
 			continue
 		}
-		g = append(g, elem)
+		elems = append(elems, elem)
 	}
-	switch n := len(g); {
-	case n == 0 || g[n-1] == "**": // the pattern must match at least one element
-		g = append(g, "*")
-	case n > maxGlobElems:
-		return bad("the pattern has too many path elements")
+	if len(elems) > maxGlobElems {
+		return choice{}, errors.New("the pattern has too many path elements")
 	}
-	return g, nil
+
+	c := choice{
+		elems:    elems,
+		anyDepth: !strings.Contains(strings.TrimRight(pattern, "/"), "/"),
+		dirsOnly: len(elems) > 0 && strings.HasSuffix(pattern, "/"),
+	}
+	if len(elems) == 0 || elems[len(elems)-1] == "**" { // the pattern must match at least one element
+		c.elems = append(elems, "*")
+	}
+	return c, nil
 }
 
-// Match reports whether the pattern matches a path or a directory above it.
-func (g *Glob) Match(name string) bool {
-	return slices.ContainsFunc(g.choices, func(c choice) bool { return c.match(name) })
+// bracketOrEscape matches an escaped character or a character class.
+var bracketOrEscape = regexp.MustCompile(`\\.|\[(\\.|[^]\\])*\]`)
+
+// withCaret rewrites the class "[!a]" to "[^a]", which is the only negation that [path.Match] knows.
+func withCaret(class string) string {
+	if rest, ok := strings.CutPrefix(class, "[!"); ok {
+		return "[^" + rest
+	}
+	return class
 }
 
-func (g choice) match(name string) bool {
-	states := make([]bool, len(g)+1)
+// Match reports whether the pattern matches a path or a directory above it. It ignores g.Excludes.
+func (g *Glob) Match(name string, isDir bool) bool {
+	return slices.ContainsFunc(g.choices, func(c choice) bool { return c.match(name, isDir) })
+}
+
+func (c choice) match(name string, isDir bool) bool {
+	end := len(c.elems)
+	states := make([]bool, end+1)
 	states[0] = true
-	g.close(states)
+	c.close(states)
 	next := make([]bool, len(states))
+
 	for elem := range strings.SplitSeq(name, "/") {
+		if states[end] { // a directory above the path has matched
+			return true
+		}
 		clear(next)
-		for i, on := range states[:len(g)] {
+		next[0] = c.anyDepth
+		for i, on := range states[:end] {
 			if !on {
 				continue
 			}
-			if g[i] == "**" {
+			if c.elems[i] == "**" {
 				next[i] = true
-			} else if ok, _ := path.Match(g[i], elem); ok {
+			} else if ok, _ := path.Match(c.elems[i], elem); ok {
 				next[i+1] = true
 			}
 		}
-		g.close(next)
+		c.close(next)
 		states, next = next, states
-		if states[len(g)] {
-			return true
-		}
 		if !slices.Contains(states, true) {
 			return false
 		}
 	}
-	return false
+	return states[end] && (isDir || !c.dirsOnly)
 }
 
 // close adds the automaton states that are reachable without consuming a path element, because "**" may
 // match nothing.
-func (g choice) close(states []bool) {
-	for i, elem := range g {
+func (c choice) close(states []bool) {
+	for i, elem := range c.elems {
 		if states[i] && elem == "**" {
 			states[i+1] = true
 		}

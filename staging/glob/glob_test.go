@@ -41,12 +41,12 @@ func TestGlobAgainstRecursion(t *testing.T) {
 		rec(nil)
 	}
 	combine([]string{"a", "*", "**", "?b"}, 4, func(pattern []string) {
-		g, err := parse(strings.Join(pattern, "/"))
+		g, err := parse("/" + strings.Join(pattern, "/"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		combine([]string{"a", "b", "ab"}, 4, func(name []string) {
-			if got, want := g.Match(strings.Join(name, "/")), oracle(pattern, name); got != want {
+			if got, want := g.Match(strings.Join(name, "/"), false), oracle(pattern, name); got != want {
 				t.Fatalf("pattern %q, path %q: Match = %v, want %v", pattern, name, got, want)
 			}
 		})

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A List matches a path if any of its globs does.
+// A List selects a path if the last of its globs that matches the path is not an exclusion.
 type List []*Glob
 
 // ParseList parses several patterns.
@@ -22,74 +22,122 @@ func ParseList(patterns []string) (List, error) {
 	return l, nil
 }
 
-// Match reports whether a glob matches a path or a directory above it.
-func (l List) Match(name string) bool {
-	return slices.ContainsFunc(l, func(g *Glob) bool { return g.Match(name) })
+// Match reports whether the list selects a path that is not a directory.
+func (l List) Match(name string) bool { return l.MatchEntry(name, false) }
+
+// MatchEntry reports whether the list selects a file or directory. A directory that is not selected may
+// contain paths that are, and the reverse.
+func (l List) MatchEntry(name string, isDir bool) bool {
+	for _, g := range slices.Backward(l) {
+		if g.Match(name, isDir) {
+			return !g.Excludes
+		}
+	}
+	return false
 }
 
-// Enters reports whether a path inside dir could match.
+// Enters reports whether a path inside dir could be selected.
 func (l List) Enters(dir string) bool {
 	elems := strings.Split(dir, "/")
 	enters := func(c choice) bool {
-		for i := 0; i < min(len(c), len(elems)) && c[i] != "**"; i++ {
-			if ok, _ := path.Match(c[i], elems[i]); !ok {
-				return false
+		for i := 0; i < min(len(c.elems), len(elems)) && c.elems[i] != "**"; i++ {
+			if ok, _ := path.Match(c.elems[i], elems[i]); !ok {
+				return c.anyDepth
 			}
 		}
 		return true
 	}
-	return slices.ContainsFunc(l, func(g *Glob) bool { return slices.ContainsFunc(g.choices, enters) })
+	return l.decide(dir, enters)
 }
 
 // Names reports whether a glob names the directory dir itself, or a path through it. The last element of dir
-// must match a pattern element other than "*" and "**". For example, "env/bin" and "**/env*" name env, but
-// "*" and "**/*.csv" do not. A glob that matches only a parent of dir does not name dir.
+// must match a pattern element other than "*" and "**". For example, "env/bin" and "env*" name env, but
+// "*" and "*.csv" do not. A glob that matches only a parent of dir does not name dir.
 func (l List) Names(dir string) bool {
 	elems := strings.Split(dir, "/")
-	return slices.ContainsFunc(l, func(g *Glob) bool {
-		return slices.ContainsFunc(g.choices, func(c choice) bool { return c.names(elems) })
+	return l.decide(dir, func(c choice) bool {
+		if c.anyDepth {
+			return names(c.elems, elems[len(elems)-1:])
+		}
+		return names(c.elems, elems)
 	})
 }
 
-func (c choice) names(elems []string) bool {
-	if len(c) == 0 {
+// decide reports whether test is true for a glob that is not followed by an exclusion of the directory dir.
+func (l List) decide(dir string, test func(choice) bool) bool {
+	for _, g := range slices.Backward(l) {
+		switch {
+		case g.Excludes && g.Match(dir, true):
+			return false
+		case !g.Excludes && slices.ContainsFunc(g.choices, test):
+			return true
+		}
+	}
+	return false
+}
+
+func names(pattern, elems []string) bool {
+	if len(pattern) == 0 {
 		return false
 	}
-	if c[0] == "**" {
+	if pattern[0] == "**" {
 		for i := range elems {
-			if c[1:].names(elems[i:]) {
+			if names(pattern[1:], elems[i:]) {
 				return true
 			}
 		}
 		return false
 	}
-	ok, _ := path.Match(c[0], elems[0])
+	ok, _ := path.Match(pattern[0], elems[0])
 	if len(elems) == 1 {
-		return ok && c[0] != "*"
+		return ok && pattern[0] != "*"
 	}
-	return ok && c[1:].names(elems[1:])
+	return ok && names(pattern[1:], elems[1:])
+}
+
+// Anchored returns a list whose globs select paths only from the top of the tree, as if each started with
+// a slash. It selects a subset of the paths that l selects. Use it where a pattern grants a permission.
+func (l List) Anchored() List {
+	var anchored List
+	for _, g := range l {
+		choices := slices.Clone(g.choices)
+		for i := range choices {
+			choices[i].anyDepth = choices[i].anyDepth && g.Excludes
+		}
+		anchored = append(anchored, &Glob{Pattern: g.Pattern, Excludes: g.Excludes, choices: choices})
+	}
+	return anchored
 }
 
 // AlsoIn returns a pattern that matches the same paths as the given one, and also those paths below the
 // directory dir.
 func AlsoIn(dir, pattern string) string {
-	if dir == "" {
+	if dir == "" || !strings.Contains(strings.TrimRight(pattern, "/"), "/") {
 		return pattern
 	}
-	return "{," + quote(dir) + "/}" + pattern
+	body := strings.TrimPrefix(pattern, "!")
+	return strings.TrimSuffix(pattern, body) + "{," + Literal(dir) + "/}" + body
 }
 
-// Either returns a pattern that matches exactly two paths.
-func Either(a, b string) string { return "{" + quote(a) + "," + quote(b) + "}" }
-
-// quote returns a pattern that matches exactly the given path.
-func quote(path string) string {
-	var quoted strings.Builder
-	for _, r := range path {
-		if strings.ContainsRune(`\*?[]{},`, r) {
-			quoted.WriteByte('\\')
-		}
-		quoted.WriteRune(r)
+// ThroughLink extends a pattern that starts with the path link, so that it also matches below the path target.
+// The result ok is false if the pattern starts otherwise.
+func ThroughLink(pattern, link, target string) (extended string, ok bool) {
+	body := strings.TrimLeft(strings.TrimPrefix(pattern, "!"), "/")
+	rest, ok := strings.CutPrefix(body, link)
+	if !ok || rest != "" && rest[0] != '/' {
+		return pattern, false
 	}
-	return quoted.String()
+	return strings.TrimSuffix(pattern, body) + "{" + Literal(link)[1:] + "," + Literal(target) + "}" + rest, true
+}
+
+// Literal returns a pattern that matches only the given relative path, and the paths below it.
+func Literal(path string) string {
+	quoted := []byte{'/'}
+	for _, c := range []byte(path) {
+		if strings.IndexByte(`\*?[]{},`, c) >= 0 {
+			quoted = append(quoted, '\\')
+		}
+		quoted = append(quoted, c)
+	}
+	return string(quoted)
 }

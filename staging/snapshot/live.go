@@ -49,7 +49,7 @@ func NewFinal(cfg Config, matches func(name string) bool) (*Live, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Globs = slices.Concat(everywhere, cfg.Globs)
+	cfg.Globs = slices.Concat(cfg.Globs, everywhere)
 	cfg.Poll = true
 	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isInternal(name) })
 	return &Live{scanner: t, open: make(map[string]time.Time)}, err

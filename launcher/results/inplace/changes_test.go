@@ -108,8 +108,8 @@ func TestPutChanges(t *testing.T) {
 		want:    files{"log": "old\n", "new": "x\n"},
 	}, {
 		name:    "code of this machine, and code that --output names",
-		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen/*.py"}},
-		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/c.py": "c"},
+		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen", "!old.py"}},
+		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/gen/old.py": "o", "task-2/c.py": "c", "task-2/src/gen/d.py": "d"},
 		want:    files{"a.py": "a", "gen/b.py": "b"},
 	}, {
 		name:    "jobs of zorilla slurm return code",

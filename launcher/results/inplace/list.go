@@ -264,7 +264,7 @@ func (p *putter) isBelowFile(dir, name string) bool {
 // isWanted reports whether --output is absent or covers a result. It covers the journal of a
 // database together with the database.
 func (p *putter) isWanted(f *result) bool {
-	return len(p.outputs) == 0 || p.outputs.Match(f.name) || slices.ContainsFunc(journalSuffixes, func(ending string) bool {
+	return len(p.outputs) == 0 || p.outputs.MatchEntry(f.name, isDir(f.path)) || slices.ContainsFunc(journalSuffixes, func(ending string) bool {
 		return p.outputs.Match(strings.TrimSuffix(f.name, ending))
 	})
 }
@@ -380,6 +380,7 @@ func (p *putter) checkCode(list []*result) {
 			}
 		}
 	}
+	accepted := p.outputs.Anchored() // "build" must not let a site write code to src/build
 	for _, f := range list {
 		switch {
 		case f.skipped:
@@ -391,7 +392,7 @@ func (p *putter) checkCode(list []*result) {
 		case f.removes() && !f.old.IsDir():
 			f.code = p.affectsTools(f.path)
 		}
-		if !f.code || p.Watched || p.isTrusted(f) || p.outputs.Match(f.name) {
+		if !f.code || p.Watched || p.isTrusted(f) || accepted.Match(f.name) {
 			continue
 		}
 		f.skipped = true

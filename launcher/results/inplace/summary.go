@@ -181,7 +181,7 @@ func (s *summary) end() error {
 	replaced := s.name(filepath.Join(s.out, replacedName))
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
-	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "add --output PATTERN to accept such files from a run")
+	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "check them and move them yourself, or add --output '**' to accept every file of a run")
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
 	}

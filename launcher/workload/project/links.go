@@ -248,9 +248,9 @@ func (p *Project) ThroughLinks(pattern string) string {
 			continue
 		}
 		for _, name := range []string{l.at, strings.TrimPrefix(l.at, p.Dir+"/")} {
-			rest, ok := strings.CutPrefix(pattern, name)
-			if ok && (rest == "" || rest[0] == '/') && Real(l.path) != p.Root {
-				return glob.Either(name, p.at(Real(l.path))) + rest
+			extended, ok := glob.ThroughLink(pattern, name, p.at(Real(l.path)))
+			if ok && Real(l.path) != p.Root {
+				return extended
 			}
 		}
 	}
