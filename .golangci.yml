@@ -52,7 +52,7 @@ linters:
         text: controls this tree
         path-except: "^(\
           staging/(baseline|changes|collect|environments|materialize|reset|walk|workspace)\\.go|\
-          staging/(snapshot|tree)/|\
+          staging/(changes|snapshot|tree)/|\
           pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
           pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskrunner|tasks|worker)\\.go|\
           pilot/executor/install/(activate|install|platform|recipe)\\.go|\

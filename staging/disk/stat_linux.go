@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// HasChangeTime reports whether [ChangeStamp] is available.
+const HasChangeTime = true
+
 // ChangeStamp returns a file's inode number and change time, which a program cannot set freely. It returns
 // zeros if they are not available.
 func ChangeStamp(fi fs.FileInfo) (inode uint64, ctime int64) {

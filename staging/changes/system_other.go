@@ -1,0 +1,23 @@
+//go:build !linux
+
+package changes
+
+import (
+	"io/fs"
+	"os"
+)
+
+// Only Linux has overlays and inotify.
+
+func isWhiteout(fs.FileInfo) bool { return false }
+func isOpaque(*os.Root) bool      { return false }
+func isLocal(string) bool         { return false }
+
+type inotify struct{}
+
+func openInotify() (*inotify, int) { return nil, 0 }
+
+func (*inotify) close()                         {}
+func (*inotify) add(string, bool) (int32, bool) { return 0, false }
+func (*inotify) remove(int32)                   {}
+func (*inotify) read(func(int32, string)) bool  { return false }
