@@ -13,7 +13,7 @@ import (
 // while the worker runs.
 func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
 	start := l.attempt.start
-	if err := l.newFollower(start.Key.Rank, start.Key.Attempt); err != nil {
+	if err := l.newFollower(ctx, start.Key.Rank, start.Key.Attempt); err != nil {
 		return nil, err
 	}
 	if !start.From.Root.IsZero() {
@@ -27,7 +27,7 @@ func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
 // followTaskFiles restores a task's checkpoint. It then starts to send the task's checkpoints and live
 // files, which are output files that are copied while the task runs.
 func followTaskFiles(ctx context.Context, l *launch) (func(), error) {
-	if err := l.newFollower(l.task.index, l.task.attempt); err != nil {
+	if err := l.newFollower(ctx, l.task.index, l.task.attempt); err != nil {
 		return nil, stagingFailure(err)
 	}
 	if l.follower == nil {
@@ -45,7 +45,7 @@ const maxFollowedTasks = 1000
 
 // newFollower sets l.follower, which sends files while a worker or task runs, if the job has checkpoints
 // or other such files.
-func (l *launch) newFollower(rank, attempt uint32) (err error) {
+func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err error) {
 	t, p := l.attempt, l.program
 	if len(p.Live)+len(p.Checkpoint) == 0 {
 		return nil
@@ -57,7 +57,7 @@ func (l *launch) newFollower(rank, attempt uint32) (err error) {
 	// If another launcher has taken over, always look for a checkpoint: the program description from the
 	// first launcher does not list the newer ones.
 	takenOver := t.primary().Launcher != t.firstLauncher()
-	l.follower, err = l.x.Replicas.Follow(replica.Program{
+	l.follower, err = l.x.Replicas.Follow(ctx, replica.Program{
 		Job:        t.start.Key.Job,
 		Of:         wire.Attempt{Rank: rank, Attempt: attempt},
 		Workers:    workers,

@@ -226,7 +226,7 @@ func (a *guestAgent) transferFiles(ctx context.Context, s halfCloser, r *request
 	case liveErr != nil || err != nil:
 		return cancelTransfer(s, errors.Join(liveErr, err))
 	case r.Op == opPush:
-		err := t.receive(s, t.only != "") // a single file may be replaced while a program reads it
+		err := t.receive(ctx, s, t.only != "") // a single file may be replaced while a program reads it
 		if err != nil {
 			_, _ = io.Copy(io.Discard, s) // the host reads the error only after it has sent all files
 		}
@@ -236,7 +236,7 @@ func (a *guestAgent) transferFiles(ctx context.Context, s halfCloser, r *request
 	case r.Op == opSave:
 		return t.sendCheckpoint(ctx, s, checkpointFiles{checkpoint}, func() []int { return a.processes(r.ID) })
 	}
-	return t.sendAll(s)
+	return t.sendAll(ctx, s)
 }
 
 // listen accepts connections at an address in the guest, and connects each to the host's service for that address.

@@ -12,6 +12,9 @@ import (
 // therefore take at most 2% of a sweep's time, apart from the first one.
 const searchPause = 50
 
+// clockTick is the longest time by which the time stamps of files lag behind the kernel's clock.
+const clockTick = 20 * time.Millisecond
+
 // A diskWatch finds the files that commands leave on the guest's disk, outside the directories of the host. It is safe
 // for concurrent use.
 type diskWatch struct {

@@ -271,7 +271,7 @@ func (m *Machine) FindProgram(ctx context.Context, name, search string) (string,
 // Push copies a directory or file of the host to the same path in the guest. Later calls for the same path send
 // only the changes since the last transfer.
 func (m *Machine) Push(ctx context.Context, path string) error {
-	err := m.transferFiles(ctx, path, request{Op: opPush}, func(t *tree, s net.Conn) error { return t.sendAll(s) })
+	err := m.transferFiles(ctx, path, request{Op: opPush}, func(t *tree, s net.Conn) error { return t.sendAll(ctx, s) })
 	if err != nil {
 		return fmt.Errorf("copy files into the virtual machine: %w", err)
 	}
@@ -280,7 +280,7 @@ func (m *Machine) Push(ctx context.Context, path string) error {
 
 // Pull applies the guest's changes to a directory that was pushed.
 func (m *Machine) Pull(ctx context.Context, dir string) error {
-	err := m.transferFiles(ctx, dir, request{Op: opPull}, func(t *tree, s net.Conn) error { return t.receive(s, false) })
+	err := m.transferFiles(ctx, dir, request{Op: opPull}, func(t *tree, s net.Conn) error { return t.receive(ctx, s, false) })
 	if err != nil {
 		return fmt.Errorf("copy files from the virtual machine: %w", err)
 	}
@@ -295,7 +295,7 @@ func (m *Machine) Follow(ctx context.Context, dir string, stub int, live, checkp
 	fetch := func(op operation) {
 		r.Op = op
 		// Use the machine's context: after an aborted transfer, the two ends could disagree about its effect.
-		_ = m.transferFiles(m.ctx, dir, r, func(t *tree, s net.Conn) error { return t.receive(s, true) })
+		_ = m.transferFiles(m.ctx, dir, r, func(t *tree, s net.Conn) error { return t.receive(m.ctx, s, true) })
 	}
 	for pause := followInterval; backoff.Sleep(ctx, pause); {
 		if len(checkpoint) > 0 {

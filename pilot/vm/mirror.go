@@ -3,15 +3,17 @@ package vm
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
-	"path"
+	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -21,36 +23,24 @@ import (
 type tree struct {
 	dir   string
 	only  string // if the tree is a single file, its name in dir
-	known map[string]stamp
+	known changes.Baseline
+	clock *changes.Clock
 }
 
 func newTree(dir, only string) *tree {
-	return &tree{dir: dir, only: only, known: make(map[string]stamp)}
+	return &tree{dir: dir, only: only, clock: changes.NewClock(filepath.Join(dir, only))}
 }
 
 func (t *tree) open() (*os.Root, error) {
 	return os.OpenRoot(t.dir + "/") //nolint:forbidigo // the other end controls only the contents of dir
 }
 
-// A stamp holds the metadata that is compared to detect a change to a file.
-type stamp struct {
-	mode  fs.FileMode
-	size  int64
-	mtime int64
-	ctime int64
-	inode uint64
-}
-
-func stampOf(info fs.FileInfo) stamp {
-	s := stamp{mode: info.Mode(), mtime: info.ModTime().UnixNano()}
-	if !info.IsDir() {
-		s.size = info.Size()
-		s.inode, s.ctime = disk.ChangeStamp(info)
-	}
+// stampOf is like [changes.StampOf], but includes the time of a directory, because a transfer preserves it.
+func stampOf(info fs.FileInfo) changes.Stamp {
+	s := changes.StampOf(info)
+	s.Modified = info.ModTime().UnixNano()
 	return s
 }
-
-func sameStamp(a, b fs.FileInfo) bool { return stampOf(a) == stampOf(b) }
 
 // A record is one message of a transfer. The receiver sends a [reply] after the last record.
 type record struct {
@@ -92,10 +82,17 @@ func (everything) Match(string) bool  { return true }
 func (everything) Enters(string) bool { return true }
 
 // A listing holds the state of files, by their path in a tree.
-type listing map[string]fs.FileInfo
+type listing map[string]*listedFile
+
+type listedFile struct {
+	fs.FileInfo
+	changed bool // since the last transfer
+}
+
+func sameStamp(a, b *listedFile) bool { return stampOf(a) == stampOf(b) }
 
 // scan lists the selected directories, regular files and symbolic links.
-func (t *tree) scan(selected selection) (listing, error) {
+func (t *tree) scan(ctx context.Context, selected selection) (listing, error) {
 	found := make(listing)
 	root, err := t.open()
 	if errors.Is(err, fs.ErrNotExist) { // a program may remove its own directory
@@ -106,39 +103,27 @@ func (t *tree) scan(selected selection) (listing, error) {
 	}
 	defer root.Close()
 
-	var visit func(name string, info fs.FileInfo) error
-	visit = func(name string, info fs.FileInfo) error {
-		if name != "." && selected.Match(name) && info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) == 0 {
-			found[name] = info
-		}
-		if !info.IsDir() || name != "." && !selected.Enters(name) {
-			return nil
-		}
-		entries, err := fs.ReadDir(disk.FS{Dir: root}, name)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			info, err := e.Info()
-			if err == nil {
-				err = visit(path.Join(name, e.Name()), info)
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
-		return nil
+	w := changes.Walker{Enter: func(e *changes.Entry) bool { return selected.Enters(e.Path) }}
+	w.Select = func(name string, isDir bool) bool {
+		return t.contains(name) && (isDir || selected.Match(name))
 	}
+	w.Visit = func(e *changes.Entry) error {
+		if selected.Match(e.Path) && e.Info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) == 0 {
+			found[e.Path] = &listedFile{e.Info, t.hasChanged(e)}
+		}
+		return e.Err
+	}
+	return found, w.Walk(ctx, root)
+}
 
-	top := cmp.Or(t.only, ".")
-	info, err := root.Lstat(top)
-	if err == nil {
-		err = visit(top, info)
+// contains reports whether a path in t.dir belongs to the tree.
+func (t *tree) contains(name string) bool { return t.only == "" || name == t.only }
+
+func (t *tree) hasChanged(e *changes.Entry) bool {
+	if old := t.known.Lookup(e.Path); old != nil && e.Info.IsDir() {
+		return old.Stamp != stampOf(e.Info)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	return found, err
+	return !t.known.Verify(e, t.clock)
 }
 
 // changes returns the selected paths that differ from the last transfer, in the order in which they are sent:
@@ -146,13 +131,13 @@ func (t *tree) scan(selected selection) (listing, error) {
 // order to decide whether a checkpoint is complete.
 func (t *tree) changes(now listing, selected selection) []string {
 	var removed, changed []string
-	for name := range t.known {
+	for name := range t.known.All() {
 		if now[name] == nil && selected.Match(name) {
 			removed = append(removed, name)
 		}
 	}
 	for name, info := range now {
-		if stampOf(info) != t.known[name] {
+		if info.changed {
 			changed = append(changed, name)
 		}
 	}
@@ -160,7 +145,7 @@ func (t *tree) changes(now listing, selected selection) []string {
 	slices.Reverse(removed)
 	slices.SortFunc(changed, func(a, b string) int {
 		return cmp.Or(
-			cmp.Compare(stampOf(now[a]).ctime, stampOf(now[b]).ctime), // zero for directories
+			cmp.Compare(stampOf(now[a]).Changed, stampOf(now[b]).Changed), // zero for directories
 			cmp.Compare(markerLast(a), markerLast(b)),
 			cmp.Compare(a, b))
 	})
@@ -168,17 +153,17 @@ func (t *tree) changes(now listing, selected selection) []string {
 }
 
 // sendAll sends all changes. No program may be changing the tree.
-func (t *tree) sendAll(conn io.ReadWriter) error {
-	now, err := t.scan(everything{})
+func (t *tree) sendAll(ctx context.Context, conn io.ReadWriter) error {
+	now, err := t.scan(ctx, everything{})
 	if err != nil {
 		return cancelTransfer(conn, err)
 	}
-	return t.send(conn, now, t.changes(now, everything{}), func() bool { return true })
+	return t.send(ctx, conn, now, t.changes(now, everything{}), func() bool { return true })
 }
 
 // send transfers the named files in the state now. After it has read them, it cancels the transfer unless valid
 // returns true.
-func (t *tree) send(conn io.ReadWriter, now listing, names []string, valid func() bool) error {
+func (t *tree) send(ctx context.Context, conn io.ReadWriter, now listing, names []string, valid func() bool) error {
 	w := bufio.NewWriterSize(conn, 2*blockSize)
 	linked := make(map[disk.FileID]string)
 	block := make([]byte, blockSize)
@@ -210,9 +195,9 @@ func (t *tree) send(conn io.ReadWriter, now listing, names []string, valid func(
 	}
 	for _, name := range names {
 		if info := now[name]; info != nil {
-			t.known[name] = stampOf(info)
+			t.known.Record(ctx, root, name, stampOf(info), t.clock)
 		} else {
-			delete(t.known, name)
+			t.known.Forget(name)
 		}
 	}
 	return nil
@@ -229,7 +214,7 @@ func cancelTransfer(w io.Writer, cause error) error {
 
 // sendEntry sends the records for one path. Info is nil if the path was removed. Linked holds the files with several
 // names that the transfer has sent so far.
-func sendEntry(w io.Writer, root *os.Root, name string, info fs.FileInfo, linked map[disk.FileID]string, block []byte) error {
+func sendEntry(w io.Writer, root *os.Root, name string, info *listedFile, linked map[disk.FileID]string, block []byte) error {
 	r := record{Kind: recordRemove, Path: []byte(name)}
 	if info == nil {
 		return wire.WriteValue(w, r)

@@ -2,6 +2,7 @@ package vm
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -43,15 +45,20 @@ func transfer(t *testing.T, send func(io.ReadWriter) error, to *tree, atomic boo
 	a, b := net.Pipe()
 	sent := make(chan error)
 	go func() { sent <- send(a) }()
-	err := to.receive(b, atomic)
+	err := to.receive(t.Context(), b, atomic)
 	b.Close()
 	check(t, errors.Join(err, <-sent))
+}
+
+func transferAll(t *testing.T, from, to *tree, atomic bool) {
+	t.Helper()
+	transfer(t, func(conn io.ReadWriter) error { return from.sendAll(t.Context(), conn) }, to, atomic)
 }
 
 // describe returns everything that a mirror preserves.
 func describe(t *tree) map[string]string {
 	all := make(map[string]string)
-	for name, info := range must(t.scan(everything{})) {
+	for name, info := range must(t.scan(context.Background(), everything{})) {
 		path := filepath.Join(t.dir, name)
 		if info.Mode()&fs.ModeSymlink != 0 {
 			all[name] = must(os.Readlink(path))
@@ -76,16 +83,29 @@ func TestMirror(t *testing.T) {
 			`echo 0 >locked/g; chmod 600 d`,
 		} {
 			shell(t, a, script)
-			transfer(t, a.sendAll, b, atomic)
+			transferAll(t, a, b, atomic)
 			if diff := cmp.Diff(describe(a), describe(b)); diff != "" {
 				t.Fatalf("after %s (-sent +received):\n%s", script, diff)
 			}
 			for _, end := range []*tree{a, b} {
-				if again := end.changes(must(end.scan(everything{})), everything{}); len(again) > 0 {
+				if again := end.changes(must(end.scan(t.Context(), everything{})), everything{}); len(again) > 0 {
 					t.Fatalf("after %s, the unchanged files %q would be sent", script, again)
 				}
 			}
 			a, b = b, a
+		}
+	}
+}
+
+// Each end rewrites a file in the second in which it sent or received it, with the same size and time.
+func TestMirrorWithWholeSeconds(t *testing.T) {
+	a, b := newTree(testbed.WholeSecondDir(t), ""), newTree(testbed.WholeSecondDir(t), "")
+	for i, from := range []*tree{a, a, b, b, a, b} {
+		to := map[*tree]*tree{a: b, b: a}[from]
+		shell(t, from, fmt.Sprintf("echo %d >file; touch -t 200101010101 file; rm -f link; ln -s %[1]d link", i))
+		transferAll(t, from, to, false)
+		if diff := cmp.Diff(describe(from), describe(to)); diff != "" {
+			t.Fatalf("transfer %d (-sent +received):\n%s", i, diff)
 		}
 	}
 }
@@ -119,7 +139,7 @@ func receiveFrom(t *testing.T, data []byte, atomic bool) error {
 	outer := newTestTree(t)
 	check(t, os.WriteFile(filepath.Join(outer.dir, "secret"), []byte("secret"), 0o600))
 	before := describe(outer)["secret"]
-	err := newTree(filepath.Join(outer.dir, "work"), "").receive(struct {
+	err := newTree(filepath.Join(outer.dir, "work"), "").receive(t.Context(), struct {
 		io.Reader
 		io.Writer
 	}{bytes.NewReader(data), io.Discard}, atomic)
@@ -176,7 +196,7 @@ func FuzzReceive(f *testing.F) {
 
 func TestWrongMessages(t *testing.T) {
 	host := newTestTree(t)
-	hostile.Refuses(t, func(wrong wire.Message) error { return host.receive(hostile.NewConn(wrong), false) })
+	hostile.Refuses(t, func(wrong wire.Message) error { return host.receive(t.Context(), hostile.NewConn(wrong), false) })
 	hostile.Refuses(t, func(wrong wire.Message) error {
 		_, err := readReply(hostile.NewConn(wrong))
 		return err

@@ -2,6 +2,7 @@ package vm
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -48,16 +49,16 @@ type receiver struct {
 // receive applies the changes that the other end sends, and replies. If atomic is set, the changes take effect only
 // after the last one has arrived, and files are renamed into place. Otherwise files are written in place, so that
 // the host does not mistake a half-written checkpoint for one that the program renamed into place.
-func (t *tree) receive(conn io.ReadWriter, atomic bool) error {
+func (t *tree) receive(ctx context.Context, conn io.ReadWriter, atomic bool) error {
 	r := &receiver{tree: t, records: bufio.NewReaderSize(conn, 2*blockSize), atomic: atomic, dirs: make(map[string]record)}
-	committed, err := r.run()
+	committed, err := r.run(ctx)
 	if !committed && err == nil {
 		return nil
 	}
 	return answer(conn, reply{}, disk.Error(err))
 }
 
-func (r *receiver) run() (committed bool, err error) {
+func (r *receiver) run(ctx context.Context) (committed bool, err error) {
 	if err := os.MkdirAll(r.dir, 0o700); err != nil { //nolint:forbidigo // see tree.open
 		return false, err
 	}
@@ -66,7 +67,7 @@ func (r *receiver) run() (committed bool, err error) {
 		return false, err
 	}
 	defer r.root.Close()
-	defer func() { err = errors.Join(err, r.finish()) }()
+	defer func() { err = errors.Join(err, r.finish(ctx)) }()
 	r.unlockDirs()
 	for {
 		var next record
@@ -90,10 +91,10 @@ func (r *receiver) run() (committed bool, err error) {
 // unlockDirs gives the owner full access to the directories of the tree until the transfer ends. It also counts the
 // memory of the known files.
 func (r *receiver) unlockDirs() {
-	for name, s := range r.known {
+	for name, s := range r.known.All() {
 		r.memory += len(name) + entryMemory
-		if s.mode.IsDir() && s.mode&0o700 != 0o700 {
-			r.dirs[name] = record{Mode: uint32(s.mode.Perm()), Time: s.mtime}
+		if s.Mode.IsDir() && s.Mode&0o700 != 0o700 {
+			r.dirs[name] = record{Mode: uint32(s.Mode.Perm()), Time: s.Modified}
 		}
 	}
 	for _, name := range sortedPaths(r.dirs) {
@@ -106,7 +107,7 @@ func (r *receiver) unlockDirs() {
 // add applies the change that begins with the record e, or postpones it until the commit.
 func (r *receiver) add(e record) error {
 	name := string(e.Path)
-	if !wire.ValidPath(name) || r.only != "" && name != r.only {
+	if !wire.ValidPath(name) || !r.contains(name) {
 		return fmt.Errorf("%w: path %.64q", wire.ErrInvalid, name)
 	}
 	r.memory += len(name) + len(e.Data) + entryMemory
@@ -154,7 +155,7 @@ func (r *receiver) commit() error {
 
 // remove removes a file, or a directory and its contents. It is not an error if name does not exist.
 func (r *receiver) remove(name string) error {
-	delete(r.known, name)
+	r.known.Forget(name)
 	delete(r.dirs, name)
 	return disk.RemoveBelow(r.root, name)
 }
@@ -216,12 +217,12 @@ func (r *receiver) writeFile(name string, e record) (err error) {
 }
 
 // finish removes unused drafts, sets the modes and times of directories, and records the new state of the tree.
-func (r *receiver) finish() error {
+func (r *receiver) finish(ctx context.Context) error {
 	for _, draft := range r.drafts {
 		_ = r.root.Remove(draft) // after a commit the draft no longer exists
 	}
 	for _, name := range r.written {
-		r.note(name)
+		r.note(ctx, name)
 	}
 	for _, name := range slices.Backward(sortedPaths(r.dirs)) {
 		e := r.dirs[name]
@@ -232,14 +233,14 @@ func (r *receiver) finish() error {
 		if err != nil {
 			return err
 		}
-		r.note(name)
+		r.note(ctx, name)
 	}
 	return nil
 }
 
 // note records the current state of a file.
-func (r *receiver) note(name string) {
+func (r *receiver) note(ctx context.Context, name string) {
 	if info, err := r.root.Lstat(name); err == nil {
-		r.known[name] = stampOf(info)
+		r.known.Record(ctx, r.root, name, stampOf(info), r.clock)
 	}
 }

@@ -7,18 +7,14 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-const (
-	// clockTick is the longest time for which a kernel gives files the same time stamp. A write that comes at least
-	// this long after a scan therefore changes the file's stamp.
-	clockTick = 20 * time.Millisecond
-	// settleTime is how long a program must continue after it has closed a checkpoint. A script ends only a moment
-	// after one of its programs was killed while writing.
-	settleTime = time.Second
-)
+// settleTime is how long a program must continue after it has closed a checkpoint. A script ends only a moment
+// after one of its programs was killed while writing.
+const settleTime = time.Second
 
 // checkpointFiles selects the files of a checkpoint, with its marker file.
 type checkpointFiles struct{ glob.List }
@@ -45,19 +41,19 @@ func markerLast(name string) int {
 
 // sendLive sends the changes to the selected files of a running program, whether or not they are complete.
 func (t *tree) sendLive(ctx context.Context, conn io.ReadWriter, selected selection) error {
-	now, err := t.scan(selected)
+	now, err := t.scan(ctx, selected)
 	if err != nil {
 		return cancelTransfer(conn, err)
 	}
-	backoff.Sleep(ctx, clockTick)
-	return t.send(conn, now, t.changes(now, selected), func() bool { return true })
+	t.awaitTick(ctx, now)
+	return t.send(ctx, conn, now, t.changes(now, selected), func() bool { return true })
 }
 
 // sendCheckpoint sends the changes to the checkpoint of a running program, if the checkpoint is complete by the
 // rules of package snapshot. The host cannot apply these rules itself, because it does not see the guest's
 // processes. The function processes returns the program's processes, or none if it has ended.
 func (t *tree) sendCheckpoint(ctx context.Context, conn io.ReadWriter, selected selection, processes func() []int) error {
-	now, err := t.scan(selected)
+	now, err := t.scan(ctx, selected)
 	if err != nil {
 		return cancelTransfer(conn, err)
 	}
@@ -65,16 +61,27 @@ func (t *tree) sendCheckpoint(ctx context.Context, conn io.ReadWriter, selected 
 	if len(names) == 0 {
 		return cancelTransfer(conn, nil)
 	}
-	backoff.Sleep(ctx, clockTick)
+	t.awaitTick(ctx, now)
 	marked := now[snapshot.MarkerName] != nil
 	if marked && names[len(names)-1] != snapshot.MarkerName || !marked && t.anyOpen(now, processes()) {
 		return cancelTransfer(conn, nil)
 	}
-	return t.send(conn, now, names, func() bool {
-		after, err := t.scan(selected)
+	return t.send(ctx, conn, now, names, func() bool {
+		after, err := t.scan(ctx, selected)
 		unchanged := err == nil && maps.EqualFunc(now, after, sameStamp)
 		return unchanged && (marked || backoff.Sleep(ctx, settleTime) && len(processes()) > 0)
 	})
+}
+
+// awaitTick waits until any write to a changed file gives it another stamp.
+func (t *tree) awaitTick(ctx context.Context, files listing) {
+	var newest changes.Stamp
+	for _, f := range files {
+		if s := stampOf(f); f.changed && s.Changed > newest.Changed {
+			newest = s
+		}
+	}
+	t.clock.Await(ctx, newest)
 }
 
 // anyOpen reports whether one of the processes has one of the files open for writing.

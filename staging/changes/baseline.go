@@ -157,8 +157,7 @@ func (b *Baseline) hashRecent(ctx context.Context, root *os.Root, paths iter.Seq
 	})
 
 	deadline := time.Now().Add(maxTick)
-	poll := backoff.Policy{First: time.Millisecond, Max: 50 * time.Millisecond}
-	for pause := poll.First; len(recent) > 0; pause = poll.Next(pause) {
+	for pause := tickPolling.First; len(recent) > 0; pause = tickPolling.Next(pause) {
 		now := Now(root)
 		recent = slices.DeleteFunc(recent, func(name string) bool { return !b.files[name].IsRecent(now) })
 

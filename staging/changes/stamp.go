@@ -44,15 +44,21 @@ func (s Stamp) IsRecent(now int64) bool { return !s.Mode.IsDir() && s.Changed >=
 // be a file server's, and may count whole seconds. Now reads it by setting the access time of dir. After an
 // error it returns an earlier time, so that more stamps count as recent.
 func Now(dir *os.Root) int64 {
+	now, _ := touch(dir)
+	return now
+}
+
+// touch sets the access time of dir, and returns its change time.
+func touch(dir *os.Root) (int64, error) {
 	now, modified := time.Now(), time.Time{}
 	if !disk.HasChangeTime {
 		modified = now
 	}
-	_ = dir.Chtimes(".", now, modified)
+	touchErr := dir.Chtimes(".", now, modified)
 
 	info, err := dir.Stat(".")
 	if err != nil {
-		return 0
+		return 0, err
 	}
-	return fullStamp(info).Changed
+	return fullStamp(info).Changed, touchErr
 }

@@ -33,6 +33,18 @@ func isOpaque(dir *os.Root) bool {
 	return err == nil && value[0] == 'y'
 }
 
+// readDir returns the entries of a directory with their types. It reads a duplicate of the descriptor, because
+// package os examines every entry of a directory that an [os.Root] has opened.
+func readDir(d *os.File) ([]fs.DirEntry, error) {
+	fd, err := unix.FcntlInt(d.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "dup", Path: d.Name(), Err: err}
+	}
+	duplicate := os.NewFile(uintptr(fd), d.Name())
+	defer duplicate.Close()
+	return duplicate.ReadDir(-1)
+}
+
 // zfsMagic is the type of ZFS, which is not part of Linux.
 const zfsMagic = 0x2fc12fc1
 

@@ -7,6 +7,8 @@ import (
 	"os"
 )
 
+func readDir(d *os.File) ([]fs.DirEntry, error) { return d.ReadDir(-1) }
+
 // Only Linux has overlays and inotify.
 
 func isWhiteout(fs.FileInfo) bool { return false }

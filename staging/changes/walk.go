@@ -52,6 +52,9 @@ type Walker struct {
 	Visit func(*Entry) error
 	// Enter, if not nil, is called before a directory is opened, and reports whether to descend into it.
 	Enter func(*Entry) bool
+	// Select, if not nil, reports whether to visit a path. The other entries cost no system call, and
+	// [Entry.Has] does not know them.
+	Select func(path string, isDir bool) bool
 
 	choose  func(dir *Entry) error // sets the names of an open directory; nil means all
 	missing func(*Entry) error     // called instead of Visit for a name that does not exist; may be nil
@@ -75,10 +78,30 @@ func (w Walker) walkParallel(ctx context.Context, root *os.Root) error {
 }
 
 func (w Walker) list(dir *Entry) (err error) {
-	if w.choose != nil {
+	switch {
+	case w.choose != nil:
 		return w.choose(dir)
+	case w.Select != nil:
+		return w.listSelected(dir)
 	}
 	dir.names, err = list(dir.self)
+	return err
+}
+
+func (w Walker) listSelected(dir *Entry) error {
+	d, err := dir.self.OpenFile(".", disk.ReadFlags, 0)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+
+	entries, err := readDir(d)
+	for _, e := range entries {
+		if w.Select(join(dir.Path, e.Name()), e.IsDir()) {
+			dir.names = append(dir.names, e.Name())
+		}
+	}
+	slices.Sort(dir.names)
 	return err
 }
 
@@ -138,9 +161,15 @@ func (w Walker) open(e *Entry) {
 	if e.Err == nil {
 		e.Err = w.list(e)
 	}
-	if errors.Is(e.Err, fs.ErrNotExist) {
+	if errors.Is(e.Err, fs.ErrNotExist) || e.Err != nil && e.isReplaced() {
 		e.Err = nil // the directory was just removed, so treat it as empty
 	}
+}
+
+// isReplaced reports whether another type of file has taken the place of a directory.
+func (e *Entry) isReplaced() bool {
+	info, err := e.Dir.Lstat(e.Base)
+	return err == nil && !info.IsDir()
 }
 
 // list returns the sorted names in a directory.

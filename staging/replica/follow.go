@@ -83,21 +83,21 @@ type Follower struct {
 
 // Follow returns a Follower for a program. Call it when the program's directory contains the job's inputs
 // and nothing else.
-func (n *Node) Follow(p Program) (f *Follower, err error) {
+func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
 	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting),
 		changed: make(chan struct{}, 1), deposited: make(map[wire.NodeID]depotUse)}
 	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Store: n.Store, Processes: p.Processes}
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
-		f.live, err = snapshot.NewLive(cfg)
+		f.live, err = snapshot.NewLive(ctx, cfg)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--live: %w", err)
 	}
 	if cfg.Globs, err = glob.ParseList(p.Checkpoint); len(cfg.Globs) > 0 {
-		f.checkpoints, err = snapshot.NewCheckpoints(cfg)
+		f.checkpoints, err = snapshot.NewCheckpoints(ctx, cfg)
 	}
 	if err == nil && f.checkpoints != nil {
-		f.otherFiles, err = watchOtherFiles(cfg, p)
+		f.otherFiles, err = watchOtherFiles(ctx, cfg, p)
 	}
 	if err != nil {
 		f.Close()
@@ -108,7 +108,7 @@ func (n *Node) Follow(p Program) (f *Follower, err error) {
 
 // watchOtherFiles watches the files that match --live, and the result files that are not part of the
 // checkpoint.
-func watchOtherFiles(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
+func watchOtherFiles(ctx context.Context, cfg snapshot.Config, p Program) (*snapshot.Live, error) {
 	matches, err := snapshot.PreviewFilter(p.Live, p.Outputs, p.Checkpoint)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func watchOtherFiles(cfg snapshot.Config, p Program) (*snapshot.Live, error) {
 	if cfg.Globs, err = glob.ParseList(slices.Concat(p.Live, p.Outputs)); err != nil {
 		return nil, err
 	}
-	return snapshot.NewFinal(cfg, matches)
+	return snapshot.NewFinal(ctx, cfg, matches)
 }
 
 // Start restores the checkpoint that the launcher selects, if this attempt can have one, and starts

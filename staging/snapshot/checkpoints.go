@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/tree"
@@ -33,6 +34,9 @@ const (
 	// maxMissed is how many times in a row the program may write the file [MarkerName] without yielding a
 	// usable checkpoint until an error is reported.
 	maxMissed = 3
+	// maxReread is the size, in bytes, above which waiting for the next clock tick is faster than reading a
+	// restored file again.
+	maxReread = 16 << 20
 )
 
 // InCheckpoint returns a function that reports whether a path may be part of a checkpoint.
@@ -58,12 +62,23 @@ type Checkpoints struct {
 	last    state // the newest complete checkpoint
 	pending state // a captured checkpoint that counts as complete if the program is still running at the time c.due
 	due     time.Time
-	marker  stamp // metadata of the file MarkerName at the last check
-	missed  int   // consecutive writes of the file MarkerName that yielded no usable checkpoint
+	marker  marker // the file MarkerName at the last check
+	missed  int    // consecutive writes of the file MarkerName that yielded no usable checkpoint
 }
 
-// A state is a captured checkpoint, together with the metadata (size, times, inode) that its files had in
-// the directory.
+// A marker identifies one write of the file [MarkerName]. The stamp is the same for writes in one clock tick.
+type marker struct {
+	changes.Stamp
+	text  string // the first maxMarker bytes
+	event uint64 // the number of the last inotify event; 0 if there was none
+}
+
+// follows reports whether m exists and was written after old.
+func (m marker) follows(old marker) bool {
+	return m != marker{} && (m.Stamp != old.Stamp || m.text != old.text || m.event > old.event)
+}
+
+// A state is a captured checkpoint, together with the stamps that its files had in the directory.
 type state struct {
 	version *Version // the checkpoint's files and their content; nil if no checkpoint was captured
 	files   map[string]capturedFile
@@ -71,14 +86,14 @@ type state struct {
 
 // NewCheckpoints starts watching a directory for checkpoints. Call it when the directory contains the
 // job's inputs and nothing else.
-func NewCheckpoints(cfg Config) (*Checkpoints, error) {
+func NewCheckpoints(ctx context.Context, cfg Config) (*Checkpoints, error) {
 	t, err := newScanner(cfg, InCheckpoint(cfg.Globs))
 	if err != nil {
 		return nil, err
 	}
 	t.listen()
 	c := &Checkpoints{scanner: t, last: state{version: New(cfg.Store)}}
-	if _, err := t.scan(); err != nil {
+	if err := t.recordInputs(ctx); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -88,13 +103,12 @@ func NewCheckpoints(cfg Config) (*Checkpoints, error) {
 // ReadCheckpoint returns the checkpoint in a directory, or nil if there is none. No program may be writing
 // to the directory.
 func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
-	cfg.Poll = true
-	c, err := NewCheckpoints(cfg)
+	t, err := newScanner(cfg, InCheckpoint(cfg.Globs))
 	if err != nil {
 		return nil, err
 	}
+	c := &Checkpoints{scanner: t}
 	defer c.Close()
-	c.inputs = nil
 	return c.TakeAll(ctx)
 }
 
@@ -118,7 +132,7 @@ func (c *Checkpoints) Wait(ctx context.Context) {
 // the new checkpoint must be copied before they change.
 func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
 	for end := time.Now().Add(d); backoff.Sleep(ctx, clockTick) && time.Now().Before(end); {
-		if info, err := c.statMarker(); err == nil && stampOf(info) != c.marker {
+		if info, err := c.statMarker(); err == nil && changes.StampOf(info) != c.marker.Stamp {
 			return
 		}
 	}
@@ -126,6 +140,17 @@ func (c *Checkpoints) Pause(ctx context.Context, d time.Duration) {
 
 func (c *Checkpoints) statMarker() (fs.FileInfo, error) {
 	return os.Lstat(filepath.Join(c.Dir, MarkerName)) //nolint:forbidigo // the program controls only the last element, which is not followed
+}
+
+// readMarker returns the present state of the file [MarkerName], or the zero value if it does not exist.
+func (c *Checkpoints) readMarker() marker {
+	info, err := c.statMarker()
+	if err != nil {
+		return marker{}
+	}
+	text, _ := disk.ReadSmallFile(c.Dir, MarkerName) // an unreadable marker is identified by the other fields
+	c.events.drain()
+	return marker{changes.StampOf(info), string(text[:min(len(text), maxMarker)]), c.events.last[MarkerName].seq}
 }
 
 // Take returns a new checkpoint of a running program, or nil if there is none.
@@ -177,30 +202,30 @@ func (c *Checkpoints) TakeAfterFailure(ctx context.Context) (*Version, error) {
 // It returns a nil checkpoint if the program has since written to a file of the checkpoint. The result
 // marked reports whether the program uses that marker file at all.
 func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, err error) {
-	info, err := c.statMarker()
-	if err != nil || stampOf(info) == c.marker {
-		return nil, c.marker != stamp{}, nil
+	current := c.readMarker()
+	if !current.follows(c.marker) {
+		return nil, c.marker != marker{}, nil
 	}
 	c.pending.version.Release()
-	c.pending, c.marker = state{}, stampOf(info)
-	if info.Size() == 0 { // wait briefly, because an empty marker file may still be getting its step number
+	c.pending, c.marker = state{}, current
+	if current.Size == 0 { // wait briefly, because an empty marker file may still be getting its step number
 		backoff.Sleep(ctx, 10*clockTick)
 	}
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
 		c.events.drain()
 		for _, e := range list {
-			e.complete = e.info.IsDir() || e.stamp.ctime <= c.marker.ctime && !c.events.writtenAfter(e.Path, MarkerName)
+			e.complete = e.info.IsDir() || e.stamp.Changed <= c.marker.Changed && !c.events.writtenAfter(e.Path, MarkerName)
 		}
 	})
 	if ctx.Err() != nil {
-		c.marker.ctime = 0 // the capture was cancelled, so make the next call treat the checkpoint's marker file as new
+		c.marker.Changed = 0 // the capture was cancelled, so make the next call treat the checkpoint's marker file as new
 	}
 	if err != nil {
 		return nil, true, err
 	}
 	// True if the program has removed its checkpoint files and has not yet written the next ones.
 	emptied := next.count() == 0 && c.last.count() > 0
-	if unfinished == "" && !emptied && next.files[MarkerName].stamp == stampOf(info) {
+	if unfinished == "" && !emptied && next.files[MarkerName].stamp == current.Stamp {
 		c.missed = 0
 		return c.commit(next), true, nil
 	}
@@ -227,7 +252,7 @@ func (s state) count() (n int) {
 // function judge decides which files are complete. If no complete file has changed, read returns the zero
 // state. The result unfinished names an incomplete file, if any.
 func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next state, unfinished string, err error) {
-	found, err := c.scan()
+	found, err := c.scan(ctx, c.last.files)
 	if err != nil {
 		return state{}, "", err
 	}
@@ -250,7 +275,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 		judge(list)
 		for _, e := range list {
 			if e.complete {
-				if _, err := e.read(ctx, next.version, nil, false); err != nil {
+				if _, err := e.read(ctx, next.version, nil, false, c.clock); err != nil {
 					return err
 				}
 			}
@@ -265,7 +290,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	// While the program is still writing a file, keep the previous copy of that file in the checkpoint,
 	// even if it had a different name.
 	for name, old := range c.last.files {
-		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != stamp{} || !c.replaced(name, next)) {
+		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != changes.Stamp{} || !c.replaced(name, next)) {
 			updated = keep(old) && updated
 		}
 	}
@@ -327,13 +352,13 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		return r, err
 	}
 	defer root.Close()
-	found, err := c.scan()
+	found, err := c.scan(ctx, c.last.files)
 	if err != nil {
 		return r, err
 	}
 	present := make(map[string]bool)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(found))) {
-		old, isDir := c.last.files[name], found[name].mode.IsDir()
+		old, isDir := c.last.files[name], found[name].Mode.IsDir()
 		if f := v.Find(name); f != nil && old.stamp == found[name] && f.Equal(&old.File) {
 			present[name] = true
 		} else if err := root.Remove(name); err != nil && !isDir {
@@ -360,7 +385,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		return r, err
 	}
 	r.Links = append(r.Links, links...)
-	if found, err = c.scan(); err != nil {
+	if found, err = c.scan(ctx, nil); err != nil {
 		return r, err
 	}
 	// Forget the checkpoint's files that were not restored, so that they do not reappear in a rollback or
@@ -369,21 +394,29 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	next.version.Files = nil
 	for _, f := range v.Files {
 		if s, ok := found[f.Path]; ok {
-			next.files[f.Path] = capturedFile{f, s, true}
+			restored := capturedFile{File: f, stamp: s, complete: true}
+			if s.Size > maxReread {
+				c.clock.Await(ctx, s)
+			}
+			if c.clock.IsRecent(s) {
+				restored.recent = len(f.Chunks)
+			}
+			next.files[f.Path] = restored
 			next.version.Files = append(next.version.Files, f)
 		}
 	}
 	c.last.version.Release()
-	c.last, c.marker = next, found[MarkerName]
+	c.last, c.marker = next, c.readMarker()
 	return r, nil
 }
 
 // replacesInput reports whether an entry of a checkpoint has the same path as one of the job's inputs. It
 // also asks the file system, which may ignore the case of letters.
 func (c *Checkpoints) replacesInput(root *os.Root, f *File) bool {
-	s, ok := c.inputs[f.Path]
+	isDir := f.Mode&wire.ModeDir != 0
 	if info, err := root.Lstat(f.Path); err == nil {
-		s, ok = stampOf(info), true
+		return !isDir || !info.IsDir()
 	}
-	return ok && !(s.mode.IsDir() && f.Mode&wire.ModeDir != 0)
+	input := c.inputs.Lookup(f.Path)
+	return input != nil && (!isDir || !input.Mode.IsDir())
 }

@@ -15,19 +15,15 @@ func TestScanListsNothingThroughLinks(t *testing.T) {
 	}
 	replaced := false
 	s := &scanner{Config: Config{Dir: dir}}
-	s.matches = func(name string) bool {
-		if name == "sub" {
-			replaced = errors.Join(os.Remove(dir+"/sub"), os.Symlink(outside, dir+"/sub")) == nil
-		}
-		return true
-	}
+	s.matches = func(string) bool { return true }
 	s.events.relevant = func(name string, _ bool) bool {
 		if name != "sub" {
 			t.Errorf("the scan has found %s", name)
 		}
+		replaced = errors.Join(os.Remove(dir+"/sub"), os.Symlink(outside, dir+"/sub")) == nil
 		return true
 	}
-	if _, err := s.scan(); err != nil || !replaced {
+	if _, err := s.scan(t.Context(), nil); err != nil || !replaced {
 		t.Errorf("got the error %v and replaced = %v, want none and true", err, replaced)
 	}
 }

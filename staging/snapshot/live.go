@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
@@ -36,23 +36,29 @@ type Live struct {
 
 // NewLive returns a Live for the files that match cfg.Globs. Call it before the program starts. Files that
 // exist then are captured only if they change.
-func NewLive(cfg Config) (*Live, error) {
-	t, err := newScanner(cfg, func(name string) bool { return cfg.Globs.Match(name) && !isInternal(name) })
-	return &Live{scanner: t, open: make(map[string]time.Time)}, err
+func NewLive(ctx context.Context, cfg Config) (*Live, error) {
+	return newLive(ctx, cfg, cfg.Globs.Match)
+}
+
+func newLive(ctx context.Context, cfg Config, matches func(name string) bool) (*Live, error) {
+	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isInternal(name) })
+	if err != nil {
+		return nil, err
+	}
+	return &Live{scanner: t, open: make(map[string]time.Time)}, t.recordInputs(ctx)
 }
 
 // NewFinal is like [NewLive] for the files, anywhere in the directory, for which matches returns true.
 // They are captured once, by [Live.TakeAll]. NewFinal uses cfg.Globs only to include the environments that
 // they name.
-func NewFinal(cfg Config, matches func(name string) bool) (*Live, error) {
+func NewFinal(ctx context.Context, cfg Config, matches func(name string) bool) (*Live, error) {
 	everywhere, err := glob.ParseList([]string{"**"})
 	if err != nil {
 		return nil, err
 	}
 	cfg.Globs = slices.Concat(cfg.Globs, everywhere)
 	cfg.Poll = true
-	t, err := newScanner(cfg, func(name string) bool { return matches(name) && !isInternal(name) })
-	return &Live{scanner: t, open: make(map[string]time.Time)}, err
+	return newLive(ctx, cfg, matches)
 }
 
 // PreviewFilter returns a function that reports whether a pilot may send a path before an attempt has a
@@ -96,12 +102,12 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 		l.listening = true
 		l.listen()
 	}
-	found, err := l.scan()
+	found, err := l.scan(ctx, l.sent)
 	if err != nil {
 		return nil, err
 	}
-	maps.DeleteFunc(found, func(_ string, s stamp) bool { return !s.mode.IsRegular() })
-	maps.DeleteFunc(l.open, func(name string, _ time.Time) bool { return found[name] == stamp{} })
+	maps.DeleteFunc(found, func(_ string, s changes.Stamp) bool { return !s.Mode.IsRegular() })
+	maps.DeleteFunc(l.open, func(name string, _ time.Time) bool { return found[name] == changes.Stamp{} })
 	files := make(map[string]capturedFile)
 	var changed []string
 	for name, s := range found {
@@ -157,7 +163,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 			if size := wire.ChunkSize(e.Size); grown && !e.complete && old.Size > largeFile && size == wire.ChunkSize(old.Size) {
 				e.Chunks = slices.Clone(old.Chunks[:old.Size/size])
 			}
-			ok, err := e.read(ctx, v, sentChunks, grown || !e.complete)
+			ok, err := e.read(ctx, v, sentChunks, grown || !e.complete, l.clock)
 			if err != nil {
 				return err
 			}
@@ -174,14 +180,9 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 
 // extends reports whether the file appears to be the earlier copy old with more data appended.
 func (e *entry) extends(old *capturedFile) bool {
-	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.inode != old.stamp.inode {
+	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.Inode != old.stamp.Inode {
 		return false
 	}
-	has := func(c wire.Chunk, off int64) bool {
-		data := make([]byte, c.Size)
-		_, err := e.file.ReadAt(data, off)
-		return err == nil && staging.ChunkOf(data) == c
-	}
 	last := old.Chunks[len(old.Chunks)-1]
-	return has(old.Chunks[0], 0) && has(last, old.Size-int64(last.Size))
+	return hasChunk(e.file, old.Chunks[0], 0) && hasChunk(e.file, last, old.Size-int64(last.Size))
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"golang.org/x/sys/unix"
 )
 
@@ -28,7 +29,7 @@ type notifier struct {
 
 const (
 	removals = unix.IN_DELETE | unix.IN_MOVED_FROM
-	changes  = unix.IN_MODIFY | unix.IN_CREATE | unix.IN_MOVED_TO
+	writes   = unix.IN_MODIFY | unix.IN_CREATE | unix.IN_MOVED_TO
 )
 
 func (n *notifier) open() {
@@ -43,7 +44,7 @@ func (n *notifier) add(top, dir string) {
 	if n.file == nil {
 		return
 	}
-	wd, err := unix.InotifyAddWatch(n.fd, filepath.Join(top, dir), changes|removals|unix.IN_CLOSE_WRITE|unix.IN_ONLYDIR|unix.IN_DONT_FOLLOW)
+	wd, err := unix.InotifyAddWatch(n.fd, filepath.Join(top, dir), writes|removals|unix.IN_CLOSE_WRITE|unix.IN_ONLYDIR|unix.IN_DONT_FOLLOW)
 	if err == nil {
 		n.dirs[int32(wd)] = dir
 	} else if errors.Is(err, unix.ENOSPC) {
@@ -99,7 +100,7 @@ func (n *notifier) take(b []byte) {
 			continue
 		case mask&removals != 0:
 			delete(n.last, name)
-		case mask&changes != 0:
+		case mask&writes != 0:
 			n.count++
 			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0}
 		}
@@ -132,5 +133,5 @@ func BeingWritten(dir string, pids []int) func(fs.FileInfo) bool {
 			}
 		}
 	}
-	return func(info fs.FileInfo) bool { return inodes[stampOf(info).inode] }
+	return func(info fs.FileInfo) bool { return inodes[changes.StampOf(info).Inode] }
 }

@@ -41,7 +41,7 @@ func TestRestoreHostileCheckpoint(t *testing.T) {
 		p.must(os.Mkdir("empty", 0o700))
 		p.must(os.Symlink(outside, "shared"))
 		p.must(os.Symlink("d", "alias"))
-		c, err := snapshot.NewCheckpoints(p.Config)
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
 		p.must(err)
 		defer c.Close()
 		inputs := map[string]string{"job.sh": "theirs", "d/input": "->../state", "empty": "->d"}
@@ -83,7 +83,7 @@ func TestRestoreHostileCheckpoint(t *testing.T) {
 // target was written.
 func TestCheckpointLinks(t *testing.T) {
 	withInotifyAndPolling(t, func(p *program) {
-		c, err := snapshot.NewCheckpoints(p.Config)
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
 		p.must(err)
 		defer c.Close()
 		alias := filepath.Join(p.TempDir(), "alias")

@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -43,46 +43,68 @@ type Config struct {
 type scanner struct {
 	Config
 	matches func(name string) bool
-	inputs  map[string]stamp // files that existed before the program started
+	inputs  changes.Baseline // files that existed before the program started
+	clock   *changes.Clock
 	events  notifier
 }
 
-// A stamp holds the metadata that is compared to detect a change to a file.
-type stamp struct {
-	mode               fs.FileMode
-	size, mtime, ctime int64
-	inode              uint64
-}
-
-func stampOf(info fs.FileInfo) stamp {
-	if info.IsDir() {
-		return stamp{mode: info.Mode()}
-	}
-	s := stamp{mode: info.Mode(), size: info.Size(), mtime: info.ModTime().UnixNano()}
-	s.inode, s.ctime = disk.ChangeStamp(info)
-	s.ctime = cmp.Or(s.ctime, s.mtime)
-	return s
-}
-
-// A capturedFile is a file of a [Version], with the metadata (size, times, inode) that it had when it was
-// read.
+// A capturedFile is a file of a [Version], with the stamp that it had when it was read.
 type capturedFile struct {
 	File
-	stamp    stamp
+	stamp    changes.Stamp
 	complete bool
+	// recent is the number of leading chunks that were read while the stamp was recent. They can change although
+	// the stamp does not.
+	recent int
+}
+
+// hasRecentChunks reports whether a file still has the chunks that f counts as recent.
+func (f *capturedFile) hasRecentChunks(file *os.File) bool {
+	var offset int64
+	for _, c := range f.Chunks[:f.recent] {
+		if !hasChunk(file, c, offset) {
+			return false
+		}
+		offset += int64(c.Size)
+	}
+	return true
+}
+
+func hasChunk(file *os.File, c wire.Chunk, offset int64) bool {
+	data := make([]byte, c.Size)
+	_, err := file.ReadAt(data, offset)
+	return err == nil && staging.ChunkOf(data) == c
 }
 
 // isInternal reports whether a path names one of Zorilla's own files instead of one of the program's.
 func isInternal(name string) bool { return strings.HasPrefix(name, ".zorilla-") }
 
+// newScanner returns a scanner that has no inputs.
 func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil { //nolint:forbidigo // the program has not started yet
 		return nil, err
 	}
-	t = &scanner{Config: cfg, matches: matches}
+	t = &scanner{Config: cfg, matches: matches, clock: changes.NewClock(cfg.Dir)}
 	t.events.relevant = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
-	t.inputs, err = t.scan()
-	return t, err
+	return t, nil
+}
+
+// recordInputs records the matching files that exist now. Later scans omit them unless they change.
+func (t *scanner) recordInputs(ctx context.Context) error {
+	found, err := t.scan(ctx, nil)
+	if len(found) == 0 || err != nil {
+		return err
+	}
+	root, err := disk.OpenRoot(t.Dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	for name, s := range found {
+		t.inputs.Record(ctx, root, name, s, t.clock)
+	}
+	return nil
 }
 
 // listen makes the next scan start watching the directories.
@@ -94,10 +116,10 @@ func (t *scanner) listen() {
 
 // scan lists the matching files, links and directories, except for unchanged inputs. It does not follow
 // links or enter mounted file systems. It leaves out the environments that the globs do not name.
-func (t *scanner) scan() (map[string]stamp, error) {
-	found := make(map[string]stamp)
-	var device uint64
-	envs := envdir.Filter{Globs: t.Globs}
+//
+// If a captured file has changed although its stamp has not, scan clears the change time of its stamp in captured.
+func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (map[string]changes.Stamp, error) {
+	found := make(map[string]changes.Stamp)
 	root, err := disk.OpenRoot(t.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return found, nil
@@ -106,82 +128,73 @@ func (t *scanner) scan() (map[string]stamp, error) {
 		return nil, err
 	}
 	defer root.Close()
-	err = fs.WalkDir(confinedFS{disk.FS{Dir: root}, root}, ".", func(name string, d fs.DirEntry, err error) error {
-		has := func(entry string) bool {
-			_, err := root.Lstat(name + "/" + entry)
+	top, err := root.Stat(".")
+	if err != nil {
+		return nil, err
+	}
+
+	envs := envdir.Filter{Globs: t.Globs}
+	var entered bool
+	w := changes.Walker{Select: t.events.relevant}
+	w.Enter = func(e *changes.Entry) bool {
+		has := func(name string) bool {
+			_, err := e.Dir.Lstat(e.Base + "/" + name)
 			return err == nil
 		}
-		top := name == "."
-		if top {
-			name = ""
+		entered = disk.DeviceOf(e.Info) == disk.DeviceOf(top) && !envs.LeavesOut(e.Path, has)
+		if entered {
+			t.events.add(t.Dir, e.Path) // watch the directory before it is listed
 		}
-		var info fs.FileInfo
-		if err != nil || top || t.events.relevant(name, d.IsDir()) {
-			var statErr error
-			info, statErr = lstatInside(root, cmp.Or(name, "."))
-			err = cmp.Or(statErr, err)
+		return entered
+	}
+	w.Visit = func(e *changes.Entry) error {
+		wanted := e.Info.Mode().IsRegular() || e.Info.Mode()&fs.ModeSymlink != 0 || e.Info.IsDir() && entered
+		if !wanted || !t.matches(e.Path) || t.inputs.Verify(e, t.clock) {
+			return e.Err
 		}
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return nil
-		case err != nil:
-			return err
-		case top:
-			device = disk.DeviceOf(info)
-		case d.IsDir() && (info == nil || disk.DeviceOf(info) != device || envs.LeavesOut(name, has)):
-			return fs.SkipDir
-		case info == nil || !t.matches(name) || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0:
-		case len(found) == maxFiles:
+		if len(found) == maxFiles {
 			return hint.Errorf(fmt.Errorf("more than %d files match the patterns", maxFiles), fewerFilesHint)
-		case t.inputs[name] != stampOf(info):
-			found[name] = stampOf(info)
 		}
-		if d.IsDir() {
-			t.events.add(t.Dir, name) // watch the directory before it is listed
+		found[e.Path] = changes.StampOf(e.Info)
+		if f := captured[e.Path]; f.stamp == found[e.Path] {
+			captured[e.Path] = t.verify(f, e)
 		}
-		return nil
-	})
-	return found, err
-}
+		return e.Err
+	}
 
-// A confinedFS lists only the directories inside a root. The program can replace a directory by a link during a scan, and
-// no error may then reveal the names of the files behind that link.
-type confinedFS struct {
-	fs.FS
-	root *os.Root
-}
-
-// ReadDir implements [fs.ReadDirFS]. The directory is opened by its path, because [os.Root] would examine every entry.
-func (c confinedFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	//nolint:forbidigo // with the slash only a directory is opened, and it is listed only if it is the one in root
-	dir, err := os.Open(filepath.Join(c.root.Name(), name) + "/")
-	if err != nil {
+	t.events.add(t.Dir, "")
+	if err := w.Walk(ctx, root); err != nil && !errors.Is(err, fs.ErrNotExist) { // the program may remove its directory
 		return nil, err
 	}
-	defer dir.Close()
-	opened, err := dir.Stat()
-	if err != nil {
-		return nil, err
-	}
-	inside, err := lstatInside(c.root, name)
-	if err != nil {
-		return nil, err
-	}
-	if !os.SameFile(opened, inside) {
-		return nil, fs.ErrNotExist
-	}
-	entries, err := dir.ReadDir(-1)
-	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	return entries, err
+	return found, nil
 }
 
-// lstatInside is [os.Root.Lstat], but a name that leads out of root does not exist.
-func lstatInside(root *os.Root, name string) (fs.FileInfo, error) {
-	info, err := root.Lstat(name)
-	if _, isSystem := errors.AsType[syscall.Errno](err); err != nil && !isSystem {
-		return nil, fs.ErrNotExist
+// verify compares a captured file with the entry that has its path and stamp, and returns the updated record.
+func (t *scanner) verify(f capturedFile, e *changes.Entry) capturedFile {
+	if f.Link != "" {
+		if target, _ := e.Dir.Readlink(e.Base); portableTarget(t.Dir, e.Path, target) != f.Link {
+			f.stamp.Changed = 0
+		}
 	}
-	return info, err
+	if f.recent == 0 {
+		return f
+	}
+
+	settled := !t.clock.IsRecent(f.stamp)
+	file, err := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)
+	if err != nil {
+		f.stamp.Changed = 0
+		return f
+	}
+	defer file.Close()
+
+	switch {
+	case !f.hasRecentChunks(file):
+		f.stamp.Changed = 0
+	case settled:
+		f.recent = 0
+	}
+	return f
 }
 
 // An entry is a link, a directory or an open regular file that is being copied into a snapshot.
@@ -249,7 +262,7 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 		}
 		e.Size, e.Modified = e.info.Size(), e.info.ModTime().UnixNano()
 	}
-	e.stamp = stampOf(e.info)
+	e.stamp = changes.StampOf(e.info)
 	return e, err
 }
 
@@ -278,13 +291,13 @@ func portableTarget(dir, name, target string) string {
 	return strings.Repeat("../", strings.Count(name, "/")) + filepath.ToSlash(rel)
 }
 
-// clockTick is the resolution of the clock that sets file timestamps.
+// clockTick is the resolution of the timestamps of most file systems.
 const clockTick = 10 * time.Millisecond
 
 // findWriters marks the files that the program has open for writing as incomplete. If the program is no
 // longer running it marks all files, because a program that dies also closes its files.
 func (t *scanner) findWriters(ctx context.Context, list []*entry) {
-	backoff.Sleep(ctx, clockTick) // wait one clock tick, so that any later write changes the file's timestamps
+	backoff.Sleep(ctx, clockTick) // few stamps are recent after this, so few chunks must be read again
 	pids := t.Processes()
 	written := BeingWritten(t.Dir, pids)
 	for _, e := range list {
@@ -299,7 +312,7 @@ const tailPiece = 32 << 10
 // read reads the rest of the file, after the chunks that e already lists. It stores each chunk in the
 // snapshot v, unless its digest is in the map skip. It returns false if the file has shrunk. It marks e as
 // incomplete if the file changed while it was read.
-func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool, grows bool) (bool, error) {
+func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool, grows bool, clock *changes.Clock) (bool, error) {
 	if e.file == nil {
 		return true, nil
 	}
@@ -309,6 +322,9 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	for off := size * int64(len(e.Chunks)); off < e.Size; off += size {
 		if grows && e.Size-off < size {
 			size = tailPiece
+		}
+		if clock.IsRecent(e.stamp) {
+			e.recent = len(e.Chunks) + 1
 		}
 		data := buf[:min(size, e.Size-off)]
 		c := wire.Chunk{Size: uint32(len(data))}
@@ -332,7 +348,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	if err != nil {
 		return false, err
 	}
-	e.complete = e.complete && now.Size() == e.Size && now.ModTime().UnixNano() == e.Modified
+	e.complete = e.complete && now.Size() == e.Size && now.ModTime().UnixNano() == e.Modified && e.hasRecentChunks(e.file)
 	return now.Size() >= e.Size, nil
 }
 

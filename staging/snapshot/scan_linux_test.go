@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
@@ -26,11 +27,14 @@ type program struct {
 }
 
 // withInotifyAndPolling runs a test once with inotify and once with polling.
-func withInotifyAndPolling(t *testing.T, test func(*program)) {
+func withInotifyAndPolling(t *testing.T, test func(*program)) { inDirs(t, testing.TB.TempDir, test) }
+
+// inDirs is like withInotifyAndPolling for the directories that newDir returns.
+func inDirs(t *testing.T, newDir func(testing.TB) string, test func(*program)) {
 	for name, poll := range map[string]bool{"inotify": false, "polling": true} {
 		t.Run(name, func(t *testing.T) {
 			p := &program{T: t, now: time.Now()}
-			p.Dir, p.Poll = t.TempDir(), poll
+			p.Dir, p.Poll = newDir(t), poll
 			p.Globs, _ = glob.ParseList([]string{"d/**"})
 			p.Store = store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), disk.Free)
 			p.Processes = func() []int {
@@ -98,7 +102,7 @@ func (p *program) after(d time.Duration) (context.Context, time.Time) {
 
 func TestLive(t *testing.T) {
 	withInotifyAndPolling(t, func(p *program) {
-		l, err := snapshot.NewLive(p.Config)
+		l, err := snapshot.NewLive(p.Context(), p.Config)
 		p.must(err)
 		defer l.Close()
 		p.write("other", "x")
@@ -126,7 +130,7 @@ func TestLive(t *testing.T) {
 
 func TestCheckpointWithoutMarker(t *testing.T) {
 	withInotifyAndPolling(t, func(p *program) {
-		c, err := snapshot.NewCheckpoints(p.Config)
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
 		p.must(err)
 		defer c.Close()
 		take := func() (*snapshot.Version, error) {
@@ -165,7 +169,7 @@ func TestCheckpointWithoutMarker(t *testing.T) {
 
 func TestCheckpointWithMarker(t *testing.T) {
 	withInotifyAndPolling(t, func(p *program) {
-		c, err := snapshot.NewCheckpoints(p.Config)
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
 		p.must(err)
 		defer c.Close()
 		p.write("d/a", "1")
@@ -192,5 +196,55 @@ func TestCheckpointWithMarker(t *testing.T) {
 		p.must(os.Remove("d/a"))
 		p.rename(snapshot.MarkerName, "7")
 		p.wants("=7 b=later")(c.TakeAfterFailure(p.Context()))
+	})
+}
+
+// In the following tests a file is rewritten with the same size, in the second in which it was staged or captured.
+
+func TestLiveWithWholeSeconds(t *testing.T) {
+	inDirs(t, testbed.WholeSecondDir, func(p *program) {
+		l, err := snapshot.NewLive(p.Context(), p.Config)
+		p.must(err)
+		defer l.Close()
+		p.wants("none")(l.Take(p.after(0)))
+		for _, text := range []string{"rewritten", "version-2", "version-3"} {
+			p.write("d/input", text)
+			p.wants("input=" + text)(l.Take(p.after(0)))
+			p.wants("none")(l.Take(p.after(0)))
+		}
+
+		status := p.begin("d/input", "open-file")
+		p.wants("none")(l.Take(p.after(0)))
+		p.wants("input=open-file")(l.Take(p.after(time.Hour)))
+		status.WriteAt([]byte("same"), 0)
+		p.wants("input=same-file")(l.Take(p.after(time.Hour)))
+	})
+}
+
+func TestCheckpointsWithWholeSeconds(t *testing.T) {
+	inDirs(t, testbed.WholeSecondDir, func(p *program) {
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
+		p.must(err)
+		defer c.Close()
+		for _, step := range []string{"1", "2", "3"} {
+			p.write("d/input", "version-"+step)
+			p.write(snapshot.MarkerName, step)
+			p.wants("=" + step + " input=version-" + step)(c.Take(p.after(0)))
+			p.wants("none")(c.Take(p.after(0)))
+		}
+
+		for range 2 { // the first rollback replaces a captured file, and the second a restored one
+			p.write("d/input", "truncated")
+			_, err = c.RollBack(p.Context())
+			if got, _ := os.ReadFile("d/input"); err != nil || string(got) != "version-3" {
+				p.Fatalf("after RollBack: content %q, error %v", got, err)
+			}
+		}
+
+		if !p.Poll { // only inotify shows that the marker was written again with the same content
+			p.write("d/input", "version-4")
+			p.write(snapshot.MarkerName, "3")
+			p.wants("=3 input=version-4")(c.Take(p.after(0)))
+		}
 	})
 }
