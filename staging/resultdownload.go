@@ -200,7 +200,20 @@ func (a *resultDownload) add(i int) error {
 		a.reportIfLimited(f)
 		a.leaf.expect(i, e)
 	}
+	if a.out.Outside == "" && f.Mode&wire.ModeDir == 0 && a.isOutside(f) {
+		a.out.Outside = f.Path
+	}
 	return nil
+}
+
+// isOutside reports whether a program wrote an entry above its working directory.
+func (a *resultDownload) isOutside(f *wire.File) bool {
+	name := f.Path
+	if a.nested {
+		_, name, _ = strings.Cut(name, "/")
+	}
+	_, ok := OutsidePath(name)
+	return ok
 }
 
 // charge counts an entry against the limits on results and the free disk space. A hard link to an earlier
@@ -213,7 +226,7 @@ func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
 }
 
 func (a *resultDownload) isWanted(f *wire.File) bool {
-	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) {
+	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) || a.isOutside(f) {
 		return true
 	}
 	if !a.nested {

@@ -1,6 +1,9 @@
 package staging
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // escapeSuffix is appended to the name of a result file that would collide with the files of a worker's
 // stdout and stderr.
@@ -35,4 +38,28 @@ func OriginalName(name string) string {
 		return name
 	}
 	return strings.TrimSuffix(top, escapeSuffix) + name[len(top):]
+}
+
+// OutsideLevels is the number of directories above a working directory whose new files are results.
+const OutsideLevels = 3
+
+// OutsideName returns the top-level directory of the results that holds the files which a program wrote level
+// directories above its working directory. The level is between 1 and [OutsideLevels].
+func OutsideName(level int) string {
+	if level == 1 {
+		return "zorilla-outside"
+	}
+	return "zorilla-outside-" + strconv.Itoa(level)
+}
+
+// OutsidePath reports whether a result is in a directory [OutsideName], or is that directory. It returns the
+// result's path relative to the working directory, such as ../results/model.
+func OutsidePath(resultName string) (relativePath string, ok bool) {
+	top, _, _ := strings.Cut(resultName, "/")
+	for level := 1; level <= OutsideLevels; level++ {
+		if top == OutsideName(level) {
+			return strings.Repeat("../", level-1) + ".." + resultName[len(top):], true
+		}
+	}
+	return "", false
 }

@@ -75,6 +75,9 @@ type Arrived struct {
 	// created here. SkippedCount counts all of them.
 	Skipped      []Skipped
 	SkippedCount int
+	// Outside is the name of the first file that a program wrote above its working directory, or "".
+	// [OutsidePath] accepts it, after the directory of the task if the set has the results of several.
+	Outside string
 }
 
 // Changed describes a result whose local name or mode differs from the worker's.

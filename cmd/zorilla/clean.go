@@ -18,7 +18,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 const cleanHelp = `Lists the output directories in ./zorilla-runs, or only those of the given runs, and asks
@@ -304,6 +306,9 @@ func onlyCopies(o record.Output, runs []record.RunInfo) (list []string) {
 	}
 	if hasFiles("checkpoints") {
 		list = append(list, "the checkpoints of unfinished work, in checkpoints/")
+	}
+	if results.HasOutside(o.Path) {
+		list = append(list, "files that the program wrote outside the project, in */"+staging.OutsideName(1)+"*/")
 	}
 	if len(runs) > 0 {
 		_, err := inplace.Open(runs[len(runs)-1].Path)

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -65,7 +66,11 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 		root = project.Root
 	}
 	p.notify("started", j.number, root)
-	defer disk.Remove(out) //nolint:errcheck // the directory holds only temporary files
+	defer func() {
+		if !results.HasOutside(out) { // a warning has named those files, and they have no other copy
+			_ = disk.Remove(out) // the directory holds only temporary files
+		}
+	}()
 	l, err := control.Listen(channel)
 	if err != nil {
 		return err

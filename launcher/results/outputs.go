@@ -38,6 +38,7 @@ type Config struct {
 	Out     *record.Out
 	Wanted  []string // globs of the files to fetch; none means all
 	InPlace bool     // the results go to the user's directory, by --out .
+	Start   string   // the slash-separated directory in which programs start, below their working directory
 
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker
@@ -86,6 +87,7 @@ type Outputs struct {
 	fetching    sync.Map
 	skipped     atomic.Int64 // number of links and special files that were left out of the results
 	limitedOnce sync.Once    // ensures that the user is warned only once that the umask has changed a mode
+	outsideOnce sync.Once    // likewise for files that were written beside the project
 
 	downloads downloads
 	syncer    syncer
@@ -313,8 +315,12 @@ const SkippedWarning = "is left out of the results"
 const maxSkippedWarnings = 20
 
 // WarnSkipped warns of the symbolic links, sockets and other special files of a result set that are not
-// created on this machine. The function place maps a name in the set to its path in the output directory.
+// created on this machine, and of files that were written beside the project. The function place maps a name
+// in the set to its path in the output directory.
 func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) string) {
+	if files.Outside != "" {
+		o.outsideOnce.Do(func() { o.warnOutside(place(files.Outside)) })
+	}
 	for _, s := range files.Skipped {
 		if s.Reason.Lost() {
 			continue // the worker's pilot has already sent a warning about this file

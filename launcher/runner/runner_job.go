@@ -142,6 +142,10 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		demand:   r.supply.Demand(j.jobID, j.job.Wanted(), j.needs()),
 	}
 	j.work, j.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
+	start := ""
+	if j.job.Project != nil {
+		start = j.job.Project.Dir
+	}
 	j.sink = results.NewOutputs(results.Config{
 		Session: r.session.ID(),
 		Job:     j.jobID,
@@ -150,6 +154,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		Out:     j.out,
 		Wanted:  j.job.Outputs,
 		InPlace: j.job.InPlace,
+		Start:   start,
 		Holders: holders{r.agent, r.session, r.cfg.leases()},
 		Library: j.agent.Library(),
 		Ledger:  r.dir.Ledger,

@@ -12,4 +12,7 @@
 // if no process of the program had it open for writing, and it did not change while it was read. Inotify
 // reports when to scan the directory, and in which order files were written. Without inotify, or when its
 // watches have run out, the directory is polled once a second.
+//
+// Package changes walks the directory and compares the files. Chunks that were read while a file's stamp was
+// recent are compared again by later scans.
 package snapshot

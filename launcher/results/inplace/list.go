@@ -76,9 +76,12 @@ var (
 	streamName = lazyregexp.New(`^std(out|err)(\.start-\d+)?$`)
 )
 
-// isIgnored reports whether a name in a worker's directory is a cache, or a file of Zorilla's own.
+// isIgnored reports whether a name in a worker's directory is a cache, a file of Zorilla's own, or a file
+// that was written beside the project. The last kind stays in the output directory, because a site must
+// not write outside the project.
 func isIgnored(name string) bool {
-	return strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
+	_, isOutside := staging.OutsidePath(name)
+	return isOutside || strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
 }
 
 // list returns the results that may be applied, each directory before its contents.

@@ -58,7 +58,7 @@ func (v *Preview) Show(dir string, names []string) {
 	p := &putter{Run: v.run, guard: newGuard(v.run), mask: out.Mode().Perm()}
 	for _, name := range names {
 		f := p.locate(dir, staging.OriginalName(name))
-		if f == nil {
+		if f == nil || isIgnored(name) {
 			continue
 		}
 		from := filepath.Join(p.Out, dir, name)

@@ -123,7 +123,7 @@ func (p *Project) Omitted() (line string, likely bool) {
 		hints = append(hints, advice)
 	} else if text := p.mentionedOutside(); text != "" {
 		warnings = append(warnings, text)
-		hints = append(hints, "pass the path of the outside file as an argument, so that it is sent")
+		hints = append(hints, "pass the path of the outside file as an argument, so that it is sent and its changes are returned")
 	}
 	line = strings.Join(append(parts, warnings...), "; ")
 	for _, text := range hints {
