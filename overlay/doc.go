@@ -40,8 +40,8 @@
 //	number          the user's name for a task: the value from --array, or its position, starting at 1
 //	job script      a script with directives such as #SBATCH; its Slurm "tasks" are called processes here
 //	batch           tasks that are assigned to a pilot together
-//	bundle          the results of tasks that ended at about the same time on one pilot
-//	result set      the files of one bundle or one worker, on their way to the launcher
+//	bundle          the results of one worker, or of tasks that ended at about the same time on one pilot
+//	result set      the files of one bundle, on their way to the launcher
 //	attempt         one start of a worker or task; only the newest counts
 //	primary         the node that manages a job, normally the launcher
 //	manager         a hub that acts as the primary of a sweep at its own site while the launcher is away

@@ -32,8 +32,8 @@ func TestKeepsForItsSite(t *testing.T) {
 	w := newWorld(t)
 	p, hub := w.hub()
 	r := w.rogue(hub)
-	h := &wire.Handover{Job: wire.JobID{1}, Epoch: 1, Primary: w.ep.ID(), Lease: time.Minute, Worker: wire.Attempt{Attempt: 1},
-		Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}}}
+	h := &wire.Handover{Job: wire.JobID{1}, Epoch: 1, Primary: w.ep.ID(), Lease: time.Minute,
+		Bundle: wire.WorkerBundle(wire.Attempt{Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}})}
 	for _, ep := range []*transport.Endpoint{r.ep, w.ep} {
 		s, m, err := ask(t.Context(), ep, hub, wire.StreamHandover, h)
 		if err != nil {
@@ -43,7 +43,7 @@ func TestKeepsForItsSite(t *testing.T) {
 		if a, ok := m.(*wire.Accepted); !ok || !strings.Contains(a.Error, core.ErrNotSitePilot.Error()) {
 			t.Errorf("the hub answers %+v", m)
 		}
-		s, m, err = ask(t.Context(), ep, hub, wire.StreamRetain, &wire.Retain{Job: h.Job, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
+		s, m, err = ask(t.Context(), ep, hub, wire.StreamRetain, &wire.Retain{Bundle: wire.BundleID{Job: h.Job}, Primary: h.Primary, Lease: h.Lease, Tasks: []wire.TaskNumber{{}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -190,23 +190,6 @@ func TestHubStoresTaskResultsWhileOffline(t *testing.T) {
 	}
 	id := wire.JobID{5}
 	w.agent.Library().Add(id, set)
-	w.call(func(time.Duration, *core.Node) error {
-		w.agent.Handle(func(ctx context.Context, fx core.Effects) {
-			for _, g := range fx.BundleCollects {
-				if e := g.Bundle.Ended[0]; e.Start == 0 || e.CPU == 0 {
-					t.Errorf("the hub reported a task without its measurements: %+v", e)
-				}
-				w.agent.Go(func() {
-					text := ""
-					if err := w.gather(ctx, g); err != nil {
-						text = err.Error()
-					}
-					w.agent.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, id, g.Node, g.Bundle.Seq, text) })
-				})
-			}
-		})
-		return nil
-	})
 	script := "echo $$ >" + gate + ".$ZORILLA_TASK; until [ -e " + gate + " ]; do sleep 0.05; done; echo after; seq 1000 >result"
 	w.submitSpec(job.Spec{ID: id, Want: 2, Min: 1, Sweep: &sweep.Spec{Tasks: 2}, Program: wire.Program{Argv: []string{"/bin/sh", "-c", script},
 		Root: set.Root(), Holders: []wire.NodeID{w.ep.ID()}, Table: "tasks", KillGrace: time.Second}})
@@ -240,7 +223,10 @@ func TestHubStoresTaskResultsWhileOffline(t *testing.T) {
 }
 
 // gather downloads a bundle of task results, as the launcher would.
-func (w *offlineSite) gather(ctx context.Context, g core.BundleCollect) error {
+func (w *world) gather(ctx context.Context, g core.Collect) error {
+	if e := g.Bundle.Ended[0]; e.Start == 0 || e.CPU == 0 {
+		w.t.Errorf("a task was reported without its measurements: %+v", e)
+	}
 	name := fmt.Sprintf("%s-%d", g.Node.Short(), g.Bundle.Seq)
 	if err := w.out.Mkdir(name, 0o700); err != nil {
 		return err

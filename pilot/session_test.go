@@ -137,26 +137,30 @@ func (w *world) Event(e core.Event) {
 	w.events <- e
 }
 
-// Collect downloads a worker's output and result files for the primary's agent.
+// Collect downloads a bundle for the primary's agent.
 func (w *world) Collect(ctx context.Context, c core.Collect) error {
-	key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt}
-	for fd, size := range map[uint8]int64{1: c.Result.Stdout, 2: c.Result.Stderr} {
+	worker := c.Bundle.Worker
+	if worker == nil {
+		return w.gather(ctx, c)
+	}
+	key := wire.Output{Job: c.Job, Rank: worker.Attempt.Rank, Attempt: worker.Attempt.Attempt}
+	for fd, size := range map[uint8]int64{1: worker.Result.Stdout, 2: worker.Result.Stderr} {
 		key.FD = fd
-		if err := w.sinkOf(c.Key.Job).Wait(ctx, key, size); err != nil {
+		if err := w.sinkOf(c.Job).Wait(ctx, key, size); err != nil {
 			return err
 		}
 	}
 	w.mu.Lock()
-	files := w.files[c.Key.Job]
+	files := w.files[c.Job]
 	if files == nil {
 		files = staging.NewResults(w.out)
-		w.files[c.Key.Job] = files
+		w.files[c.Job] = files
 	}
 	w.mu.Unlock()
-	_, err := files.Fetch(ctx, staging.ResultRequest{Request: staging.Request{Job: c.Key.Job, Set: staging.Name{Root: c.Result.Root, Times: c.Result.Times}, Holders: []wire.NodeID{c.Node},
+	_, err := files.Fetch(ctx, staging.ResultRequest{Request: staging.Request{Job: c.Job, Set: staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times}, Holders: []wire.NodeID{c.Node},
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 			return w.ep.OpenStream(ctx, holder, wire.StreamFetch)
-		}}}, c.Key.Rank, c.Key.Attempt)
+		}}}, key.Rank, key.Attempt)
 	return err
 }
 

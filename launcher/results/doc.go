@@ -3,7 +3,7 @@
 //
 // # Receiving results
 //
-// The results of a worker, and those of a bundle of tasks that are sent together, are a [ResultSet]. The
+// A [ResultSet] is a bundle: the results of one worker, or of tasks that are sent together. The
 // pilot or hub that has a set is its holder. All sets take the same path:
 //
 //	pilot ─────────────────► [Outputs.Receive] ──► [Outputs.Sync] ──► the holder drops its copy

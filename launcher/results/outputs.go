@@ -180,7 +180,7 @@ func (o *Outputs) HeldByHub(key wire.Key, hub wire.Peer) {
 		o.granted[key.Rank] = grantee{key.Attempt, hub.ID, g.site}
 	}
 	for set := range o.receiving {
-		if set.Worker != nil && *set.Worker == (wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) {
+		if set.ID == key.Bundle() {
 			set.Holder = hub.ID
 		}
 	}
@@ -226,11 +226,8 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 // Collect waits for a worker's stdout and stderr, fetches its files, and syncs everything to disk. If some
 // results remain on a host, the error is an [*agent.RetainError]; see [Outputs.Undelivered].
 func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
-	set := &ResultSet{
-		Holder: c.Node,
-		Files:  staging.Name{Root: c.Result.Root, Times: c.Result.Times},
-		Worker: &wire.Attempt{Rank: c.Key.Rank, Attempt: c.Key.Attempt},
-	}
+	key, missing := c.ID().Key(), c.Bundle.Worker.Result.Missing
+	set := new(NewResultSet(c))
 	err := o.Receive(ctx, set, func(ctx context.Context, request staging.ResultRequest) error {
 		if err := o.awaitStreams(ctx, c); err != nil {
 			return err
@@ -242,20 +239,20 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		away = parked.Undelivered
 	} else if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, ErrNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
-			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot fetch the output files of worker %d: %v", c.Key.Rank, err)})
+			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot fetch the output files of worker %d: %v", key.Rank, err)})
 		}
 		return err
-	} else if err := o.Sync(record.WorkerName(int(c.Key.Rank))); err != nil {
+	} else if err := o.Sync(record.WorkerName(int(key.Rank))); err != nil {
 		away = o.Park(ctx, set, NotWritten(err))
-	} else if c.Result.Missing > 0 {
+	} else if missing > 0 {
 		set.Incomplete = true
-		away = o.Park(ctx, set, NotSent(c.Result.Missing))
+		away = o.Park(ctx, set, NotSent(missing))
 	} else {
 		return nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.undelivered[c.Key] = &away
+	o.undelivered[key] = &away
 	return &agent.RetainError{Reason: away.Reason}
 }
 
@@ -268,8 +265,9 @@ func (o *Outputs) Undelivered(key wire.Key) *record.Undelivered {
 
 // awaitStreams waits until a worker's stdout and stderr are in their files.
 func (o *Outputs) awaitStreams(ctx context.Context, c core.Collect) error {
-	for i, size := range []int64{c.Result.Stdout, c.Result.Stderr} {
-		key := wire.Output{Job: c.Key.Job, Rank: c.Key.Rank, Attempt: c.Key.Attempt, FD: uint8(i + 1)}
+	w := c.Bundle.Worker
+	for i, size := range []int64{w.Result.Stdout, w.Result.Stderr} {
+		key := wire.Output{Job: c.Job, Rank: w.Attempt.Rank, Attempt: w.Attempt.Attempt, FD: uint8(i + 1)}
 		if err := o.sink.Wait(ctx, key, size); err != nil {
 			return fmt.Errorf("%s: %w", streamName(key.FD), err)
 		}
@@ -282,29 +280,30 @@ const maxFetching = 64
 
 // fetchFiles fetches a worker's output files.
 func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
-	site, _ := o.fetching.LoadOrStore(o.siteOf(c.Key.Rank), semaphore.NewWeighted(maxFetching))
+	key := c.ID().Key()
+	site, _ := o.fetching.LoadOrStore(o.siteOf(key.Rank), semaphore.NewWeighted(maxFetching))
 	if err := site.(*semaphore.Weighted).Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer site.(*semaphore.Weighted).Release(1)
-	o.live.Ended(c.Key.Rank)
-	request.Downloaded = func() error { return o.live.Clear(c.Key.Rank) }
+	o.live.Ended(key.Rank)
+	request.Downloaded = func() error { return o.live.Clear(key.Rank) }
 	request.Wanted = o.cfg.Wanted
 	request.Place = func(name string) string {
-		return filepath.Join(o.cfg.Out.Path, record.WorkerName(int(c.Key.Rank)), name)
+		return filepath.Join(o.cfg.Out.Path, record.WorkerName(int(key.Rank)), name)
 	}
 	if c.Save {
-		return o.Saves.fetch(ctx, c, request)
+		return o.Saves.fetch(ctx, key, request)
 	}
-	files, err := o.sets.Fetch(ctx, request, c.Key.Rank, c.Key.Attempt)
+	files, err := o.sets.Fetch(ctx, request, key.Rank, key.Attempt)
 	if err != nil {
 		return err
 	}
 	o.mu.Lock()
-	o.arrived[c.Key.Rank] = files
+	o.arrived[key.Rank] = files
 	o.mu.Unlock()
-	o.live.Placed(c.Key.Rank)
-	o.WarnSkipped(files, func(name string) string { return record.WorkerName(int(c.Key.Rank)) + "/" + name })
+	o.live.Placed(key.Rank)
+	o.WarnSkipped(files, func(name string) string { return record.WorkerName(int(key.Rank)) + "/" + name })
 	return nil
 }
 
@@ -378,7 +377,7 @@ func (o *Outputs) Lost(node wire.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for set, cancel := range o.receiving {
-		if set.Holder == node && set.Worker != nil {
+		if set.Holder == node && set.ID.IsWorker() {
 			cancel(ErrNodeGone)
 		}
 	}

@@ -162,7 +162,7 @@ func (w *fixture) finish(pilot wire.Peer, rank, attempt uint32, text string) cor
 	key := wire.Key{Job: testJob, Rank: rank, Attempt: attempt}
 	w.outputs.Grant(key, pilot)
 	name := built.Name()
-	return core.Collect{Key: key, Node: pilot.ID, Result: wire.Result{Root: name.Root, Times: name.Times}}
+	return core.Collect{Job: testJob, Node: pilot.ID, Bundle: wire.WorkerBundle(key.Bundle().Worker, wire.Result{Root: name.Root, Times: name.Times})}
 }
 
 // stall makes a node answer no fetch until resume is called.
@@ -221,7 +221,7 @@ func (d *fullDisk) store(context.Context, staging.ResultRequest) error {
 }
 
 func (w *fixture) receive(holder wire.Peer, rank uint32, d *fullDisk) (wait func() error) {
-	set := &ResultSet{Holder: holder.ID, Worker: &wire.Attempt{Rank: rank, Attempt: 1}}
+	set := &ResultSet{Holder: holder.ID, ID: wire.Key{Job: testJob, Rank: rank, Attempt: 1}.Bundle()}
 	return start(func() error { return w.outputs.Receive(w.t.Context(), set, d.store) })
 }
 
@@ -286,7 +286,7 @@ func TestHubTakesOverFromADyingPilot(t *testing.T) {
 			w.sets[hub.ID] = w.sets[pilotA.ID]
 			delete(w.sets, pilotA.ID)
 		})
-		w.outputs.HeldByHub(c.Key, hub)
+		w.outputs.HeldByHub(c.ID().Key(), hub)
 		w.outputs.Lost(pilotA.ID)
 		resume()
 		w.must(wait())
@@ -341,7 +341,7 @@ func TestStopReceivingParksTransfers(t *testing.T) {
 		wait := w.collect(running)
 		w.outputs.StopReceiving()
 		later := w.finish(pilotB, 1, 1, "late")
-		for key, err := range map[wire.Key]error{running.Key: wait(), later.Key: w.collect(later)()} {
+		for key, err := range map[wire.Key]error{running.ID().Key(): wait(), later.ID().Key(): w.collect(later)()} {
 			away := w.outputs.Undelivered(key)
 			if _, ok := errors.AsType[*agent.RetainError](err); !ok || away == nil || away.Path == "" {
 				t.Errorf("worker %d: error %v, away %+v; want a RetainError and a place", key.Rank, err, away)

@@ -70,13 +70,11 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		return none, errors.New("the pilot has exited")
 	}
 	m := &wire.Retain{
-		Job:     cfg.Job,
+		Bundle:  set.ID,
 		Primary: cfg.Self,
 		Lease:   job.Retention(where.Lease),
 		Root:    set.Files.Root,
 		Times:   set.Files.Times,
-		Worker:  set.Worker,
-		Bundle:  set.Bundle,
 		Tasks:   set.Tasks,
 	}
 	until := time.Now().Add(m.Lease).Truncate(time.Second)
@@ -115,8 +113,8 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		o.logLedger(cfg.Ledger.Remove(seq, "replaced by an entry with the path"))
 	}
 	away := record.Undelivered{Host: at.host, Path: at.path, Until: p.places[at]}
-	if set.Worker != nil {
-		away.Path += "/" + sessiondir.WorkerName(*set.Worker)
+	if set.ID.IsWorker() {
+		away.Path += "/" + sessiondir.WorkerName(set.ID.Worker)
 	}
 	away.Fetch = fetchCommand(where, away.Path, cfg.Out.Path)
 	return away, nil

@@ -11,22 +11,25 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A ResultSet is the output of one worker, or of a bundle of tasks that are sent together, at the node
-// that stores it.
+// A ResultSet is a bundle of results at the node that stores it.
 type ResultSet struct {
-	Holder wire.NodeID  // the pilot or hub that has the results; it may change during [Outputs.Receive]
-	Files  staging.Name // identifies the output files; zero if there are none
-
-	Worker *wire.Attempt     // the worker's rank and attempt; nil for the results of a sweep's tasks
-	Bundle uint64            // number of the bundle of task results at the node that has it
-	Tasks  []wire.TaskNumber // the tasks of the bundle whose results are needed
+	ID     wire.BundleID
+	Holder wire.NodeID       // the pilot or hub that has the results; it may change during [Outputs.Receive]
+	Files  staging.Name      // identifies the output files; zero if there are none
+	Tasks  []wire.TaskNumber // the tasks of the bundle whose results are needed; none for a worker
 
 	// Incomplete means that the pilot has files of the set that it cannot send.
 	Incomplete bool
+}
+
+// NewResultSet returns the set that c requests, without its tasks.
+func NewResultSet(c core.Collect) ResultSet {
+	return ResultSet{ID: c.ID(), Holder: c.Node, Files: staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times}}
 }
 
 // Reasons to stop receiving a result set.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
@@ -39,18 +38,18 @@ type savedSet struct {
 }
 
 // fetch downloads the files that a stopped worker had changed.
-func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.ResultRequest) error {
+func (v *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultRequest) error {
 	defer v.outputs.checkpoints.Saving()()
-	site, ok := v.outputs.siteOfAttempt(c.Key)
+	site, ok := v.outputs.siteOfAttempt(key)
 	if !ok {
 		return staging.ErrSuperseded
 	}
-	dir := filepath.Join(v.cfg.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, c.Key.Rank, c.Key.Attempt))
+	dir := filepath.Join(v.cfg.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, key.Rank, key.Attempt))
 	store, err := staging.OpenStore(dir, 0)
 	if err != nil {
 		return err
 	}
-	saved := savedSet{set: request.Set, attempt: c.Key.Attempt, site: site, store: store}
+	saved := savedSet{set: request.Set, attempt: key.Attempt, site: site, store: store}
 	err = store.FetchWith(ctx, request.Request, staging.FetchOptions{Room: request.Room})
 	for f, e := range store.Files(ctx, saved.set) {
 		if err = errors.Join(err, e); err != nil {
@@ -65,7 +64,7 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Resul
 		}
 	}
 	if err == nil {
-		err = v.outputs.checkpoints.Saved(ctx, c.Key, site, store, saved.set)
+		err = v.outputs.checkpoints.Saved(ctx, key, site, store, saved.set)
 	}
 	if err != nil {
 		store.Close()
@@ -74,7 +73,7 @@ func (v *Saves) fetch(ctx context.Context, c core.Collect, request staging.Resul
 	v.cfg.Library.Add(v.cfg.Job, store)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.sets[c.Key.Rank] = append(v.sets[c.Key.Rank], saved)
+	v.sets[key.Rank] = append(v.sets[key.Rank], saved)
 	return nil
 }
 

@@ -247,10 +247,16 @@ func (t *jobTable) Event(e core.Event) {
 	}
 }
 
-// Collect implements [session.Jobs]. It waits for a worker's stdout and stderr, and fetches its files.
+// Collect implements [session.Jobs].
 func (t *jobTable) Collect(ctx context.Context, c core.Collect) error {
 	err := results.ErrRunEnded
-	t.with(ctx, c.Key.Job, func(ctx context.Context, j *jobRun) { err = j.sink.Collect(ctx, c) })
+	t.with(ctx, c.Job, func(ctx context.Context, j *jobRun) {
+		if j.sweep != nil {
+			err = j.sweep.gather(ctx, c)
+		} else {
+			err = j.sink.Collect(ctx, c)
+		}
+	})
 	return err
 }
 

@@ -224,7 +224,7 @@ func (s *sweepRun) spec() *sweep.Spec {
 	}
 }
 
-// Effects implements [session.Jobs]. It prepares the inputs of tasks and gathers their results.
+// Effects implements [session.Jobs]. It prepares the inputs of tasks.
 func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects) {
 	for _, p := range fx.InputRequests {
 		a.Go(func() {
@@ -238,16 +238,6 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 			a.Do(func(now time.Duration, n *core.Node) {
 				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Text(text))
 			})
-		})
-	}
-	for _, g := range fx.BundleCollects {
-		a.Go(func() {
-			text, err := "", results.ErrRunEnded
-			t.with(ctx, g.Job, func(ctx context.Context, j *jobRun) { err = j.sweep.gather(ctx, g) })
-			if err != nil {
-				text = err.Error()
-			}
-			a.Do(func(now time.Duration, n *core.Node) { n.Gathered(now, g.Job, g.Node, g.Bundle.Seq, wire.Text(text)) })
 		})
 	}
 }

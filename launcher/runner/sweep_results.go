@@ -74,20 +74,15 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 // gather downloads a bundle of task results into a temporary directory. The results are moved to their
 // final paths later, when the node that manages the job has decided which of them to accept. If gather
 // returns an error, the tasks run again.
-func (s *sweepRun) gather(ctx context.Context, g core.BundleCollect) error {
+func (s *sweepRun) gather(ctx context.Context, g core.Collect) error {
 	if !g.Bundle.Of.IsZero() {
 		s.j.log.Info("receiving task results from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))
 	}
 	for _, t := range g.Bundle.Ended {
 		s.j.live.Ended(t.Index)
 	}
-	b := &receivedBundle{set: results.ResultSet{
-		Holder: g.Node,
-		Files:  staging.Name{Root: g.Bundle.Root, Times: g.Bundle.Times},
-		Bundle: g.Bundle.Seq,
-		Tasks:  s.numbers(g.Bundle.Ended),
-	}}
-	b.inline = g.Bundle.Outputs
+	b := &receivedBundle{set: results.NewResultSet(g), inline: g.Bundle.Outputs}
+	b.set.Tasks = s.numbers(g.Bundle.Ended)
 	b.fetched.Nested = true
 	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.ResultRequest) error { return s.fetch(ctx, b, request) })
 	if err != nil {

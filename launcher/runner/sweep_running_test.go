@@ -69,7 +69,7 @@ func TestListRunning(t *testing.T) {
 	d.Report(time.Second, a, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{bundle}}, &fx)
 	check("collecting", first)
 
-	d.Gathered(time.Second, a, 1, "", &fx)
+	d.Collected(time.Second, a, 1, "", &fx)
 	s.event(core.TasksDone{Peer: wire.Peer{ID: a}, Bundle: fx.Done[0].Bundle})
 	check("collected", first)
 

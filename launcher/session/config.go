@@ -83,11 +83,11 @@ func (p *Pilots) Settings(id wire.SessionID, leases Leases) provision.Config {
 
 // Jobs receives everything that concerns the jobs of a session. Its methods are called concurrently.
 type Jobs interface {
-	// Receiver receives all events of the launcher's node, and collects the results of workers.
+	// Receiver receives all events of the launcher's node, and collects results.
 	agent.Receiver
 
-	// Effects is called with the actions that the launcher's node requests, such as collecting task
-	// results. It runs on the node's event loop and must not block.
+	// Effects is called with the actions that the launcher's node requests, such as preparing the
+	// inputs of tasks. It runs on the node's event loop and must not block.
 	Effects(context.Context, *agent.Agent, core.Effects)
 
 	// Rerouted reports that there is a better path to a node.

@@ -5,19 +5,17 @@ import "time"
 // KindHandover is the kind of [Handover], with which a pilot starts to transfer results to its hub.
 const KindHandover Kind = 0x27
 
-// Handover transfers the results of an ended worker, or of some tasks of a sweep, to a hub. A pilot sends
-// it when it must exit before the results have reached the launcher. The worker's unacknowledged output
-// follows on the stream, and the hub fetches the files from the pilot. The hub answers [Accepted] once it
-// has everything. From then on the hub reports the worker to the node that manages the job; see [Status].
+// Handover transfers a [Bundle] to a hub. A pilot sends it when it must exit before the results have reached
+// the launcher. A worker's unacknowledged stdout and stderr follow on the stream, and the hub fetches the
+// files from the pilot. The hub answers [Accepted] once it has everything. From then on the hub reports the
+// results to the node that manages the job; see [Status] and [TaskReport].
 type Handover struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
 	Primary NodeID        `cbor:"3,keyasint"`
-	Lease   time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from the node that manages it
-	Worker  Attempt       `cbor:"5,keyasint"`
-	Result  Result        `cbor:"6,keyasint"`
+	Lease   time.Duration `cbor:"4,keyasint"`           // how long the job lives without a message from the node that manages it
 	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the result files and their manifests, in bytes
-	Bundle  *Bundle       `cbor:"8,keyasint,omitempty"` // results of a sweep's tasks; if set, the Worker and Result fields are unused
+	Bundle  Bundle        `cbor:"8,keyasint"`
 	Now     time.Duration `cbor:"9,keyasint,omitempty"` // the sender's monotonic clock when it sent the message
 }
 
@@ -29,10 +27,7 @@ func (m *Handover) Validate() error {
 	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
 		return invalidf("transfer of %d bytes of results to a hub has no managing node, no lease or a negative size", m.Size)
 	}
-	if m.Bundle != nil {
-		return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Bundle.Validate())
-	}
-	return firstError(checkAttempts([]Attempt{m.Worker}), checkTime("lease", m.Lease), m.Result.Validate())
+	return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Bundle.Validate())
 }
 
 // Kinds of the messages on a [StreamRetain].
@@ -41,21 +36,17 @@ const (
 	KindRetained Kind = 0x1e
 )
 
-// Retain asks the node that has the result files of a worker, or of some tasks, to move them to a
-// directory that outlives the node until a lease ends. The launcher sends it when it cannot store the
-// files, or when some files cannot be sent. A pilot that runs as a scheduler job forwards it to its hub,
-// which fetches the files.
+// Retain asks the node that has a [Bundle] to move its files to a directory that outlives the node until a
+// lease ends. The launcher sends it when it cannot store the files, or when some files cannot be sent. A
+// pilot that runs as a scheduler job forwards it to its hub, which fetches the files.
 type Retain struct {
-	Job     JobID         `cbor:"1,keyasint"`
+	Bundle  BundleID      `cbor:"1,keyasint"`
 	Primary NodeID        `cbor:"2,keyasint"`
 	Lease   time.Duration `cbor:"3,keyasint"`
 	Root    Digest        `cbor:"5,keyasint,omitzero"`  // digest of the manifest of the result files
 	Times   Digest        `cbor:"6,keyasint,omitzero"`  // digest of the result files' modification times
+	Tasks   []TaskNumber  `cbor:"7,keyasint,omitempty"` // the tasks whose results are retained; none for a worker
 	Size    int64         `cbor:"8,keyasint,omitempty"` // size of the result files in bytes; set by a pilot for its hub
-
-	Worker *Attempt     `cbor:"9,keyasint,omitempty"` // the worker whose results are retained; nil for the results of tasks
-	Bundle uint64       `cbor:"4,keyasint,omitempty"`
-	Tasks  []TaskNumber `cbor:"7,keyasint,omitempty"` // the tasks whose results are retained
 }
 
 // TaskNumber gives the number by which the user knows a task.
@@ -69,7 +60,7 @@ func (*Retain) Kind() Kind { return KindRetain }
 
 // Validate implements [Message].
 func (m *Retain) Validate() error {
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || (len(m.Tasks) == 0) == (m.Worker == nil) || len(m.Tasks) > MaxEnded {
+	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || (len(m.Tasks) == 0) != m.Bundle.IsWorker() || len(m.Tasks) > MaxEnded {
 		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(m.Tasks), m.Size, m.Lease)
 	}
 	return checkTime("lease", m.Lease)

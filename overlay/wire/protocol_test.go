@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "8f8ab2c30c762319348afbfce28788f6",
+	1: "015ef83db111dc4e6890e2e23918a593",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Kinds of the messages between the node that manages a sweep and its pilots.
 const (
@@ -129,103 +126,6 @@ func checkClock(t time.Duration) error {
 	return nil
 }
 
-// Bundle holds the results of tasks that ended at about the same time.
-type Bundle struct {
-	Seq   uint64    `cbor:"1,keyasint"` // number of this group of results; consecutive from 1, per job and pilot
-	Ended []TaskEnd `cbor:"2,keyasint"`
-	Root  Digest    `cbor:"3,keyasint,omitzero"`   // manifest of the tasks' files and output; zero means none
-	Times Digest    `cbor:"4,keyasint,omitzero"`   // digest of the modification times of the files in the manifest Root
-	Of    NodeID    `cbor:"7,keyasint,omitzero"`   // set on a hub: the pilot that ran the tasks; see [Handover]
-	Host  string    `cbor:"20,keyasint,omitempty"` // host name of the pilot that the Of field names
-
-	// Outputs is a copy of the tasks' packed stdout and stderr, if they are short and Root has no other files.
-	// It saves the launcher a download. The sender may always omit it.
-	Outputs []byte `cbor:"21,keyasint,omitempty"`
-}
-
-// Validate reports the first field that is out of its limits.
-func (b *Bundle) Validate() error {
-	if b.Seq == 0 || len(b.Ended) == 0 || len(b.Ended) > MaxEnded {
-		return invalidf("group %d of task results has an invalid number, or an invalid count of tasks (%d)", b.Seq, len(b.Ended))
-	}
-	for i := range b.Ended {
-		e := &b.Ended[i]
-		if e.Index >= MaxTasks || e.Attempt == 0 {
-			return invalidf("attempt %d of task %d is out of range", e.Attempt, e.Index)
-		}
-		if err := firstError(checkTime("run time of a task", e.Took), checkUsage(e.CPU, e.Memory), checkClock(e.Start), e.Exit.Validate()); err != nil {
-			return err
-		}
-		for _, text := range e.Warnings {
-			if err := checkText("warning", text, MaxReason); err != nil {
-				return err
-			}
-		}
-	}
-	if n := b.texts(); n > maxEndedText {
-		return invalidf("group of task results has too much text: %d bytes", n)
-	}
-	return checkText("host", b.Host, MaxName)
-}
-
-// Shifted returns a copy of b with the start times on the receiver's clock, which reads now and is ahead of
-// the sender's clock by offset. It removes times that are older than [MaxTime], and limits the others to now.
-func (b *Bundle) Shifted(offset, now time.Duration) *Bundle {
-	shifted := *b
-	shifted.Ended = slices.Clone(b.Ended)
-	for i := range shifted.Ended {
-		e := &shifted.Ended[i]
-		if e.Start == 0 || e.Start+offset < now-MaxTime {
-			e.Start = 0
-		} else {
-			e.Start = min(e.Start+offset, now)
-		}
-	}
-	return &shifted
-}
-
-// warningOverhead is added to the length of each warning, so that maxEndedText also limits their number.
-const warningOverhead = 8
-
-func (b *Bundle) texts() int {
-	n := len(b.Host) + len(b.Outputs)
-	for i := range b.Ended {
-		n += b.Ended[i].Exit.Why.size()
-		for _, text := range b.Ended[i].Warnings {
-			n += len(text) + warningOverhead
-		}
-	}
-	return n
-}
-
-// Clip shortens or drops the warnings and exit reasons of the tasks until b is within its size limits.
-// The copy of the outputs is dropped first, and then the warnings.
-func (b *Bundle) Clip() {
-	left := maxEndedText - len(b.Host)
-	for i := range b.Ended {
-		why := b.Ended[i].Exit.Why.Clip(MaxReason)
-		if why.size() > left {
-			why = Reason{}
-		}
-		left -= why.size()
-		b.Ended[i].Exit.Why = why
-	}
-	for i := range b.Ended {
-		var warnings []string
-		for _, text := range b.Ended[i].Warnings {
-			text = Clip(text, MaxReason)
-			if size := len(text) + warningOverhead; size <= left {
-				left -= size
-				warnings = append(warnings, text)
-			}
-		}
-		b.Ended[i].Warnings = warnings
-	}
-	if len(b.Outputs) > left {
-		b.Outputs = nil
-	}
-}
-
 // TaskReport reports the outcome of a pilot's tasks to the node that manages the sweep. The pilot repeats
 // it until a [Tasks] message acknowledges it, and then sends the next report.
 type TaskReport struct {
@@ -254,6 +154,9 @@ func (m *TaskReport) Validate() error {
 		b := &m.Bundles[i]
 		if err := b.Validate(); err != nil {
 			return err
+		}
+		if b.Worker != nil {
+			return invalidf("task report has the results of a worker")
 		}
 		if i > 0 && b.Seq != m.Bundles[i-1].Seq+1 {
 			return invalidf("group %d of task results cannot follow group %d", b.Seq, m.Bundles[i-1].Seq)

@@ -29,9 +29,9 @@ var ErrStopped = errors.New("the agent has stopped")
 
 // A Receiver gets the events and results of the jobs that an agent manages. The launcher implements it.
 type Receiver interface {
-	// Collect downloads the results of a worker. It is called on its own goroutine, and returns
-	// when all results are stored. After a [RetainError] the worker does not run again. After any
-	// other error the worker counts as lost.
+	// Collect downloads a bundle. It is called on its own goroutine, and returns when all results
+	// are stored. After an error the worker or the tasks count as lost. For a worker it may return a
+	// [RetainError], after which the worker does not run again.
 	Collect(ctx context.Context, c core.Collect) error
 	// Event is called on the agent's loop, in order. It must not block.
 	Event(e core.Event)
@@ -311,11 +311,11 @@ func (a *Agent) collect(ctx context.Context, c core.Collect) {
 	} else if err := a.receiver.Collect(ctx, c); err != nil {
 		text = err.Error()
 		if retained, ok := errors.AsType[*RetainError](err); ok {
-			a.Do(func(now time.Duration, n *core.Node) { n.Retained(now, c.Key, wire.Text(retained.Reason)) })
+			a.Do(func(now time.Duration, n *core.Node) { n.Retained(now, c.ID().Key(), wire.Text(retained.Reason)) })
 			return
 		}
 	}
-	a.Do(func(now time.Duration, n *core.Node) { n.Collected(now, c.Key, wire.Text(text)) })
+	a.Do(func(now time.Duration, n *core.Node) { n.Collected(now, c.Node, c.ID(), wire.Text(text)) })
 }
 
 // serveFetch serves the files of a job to the nodes that the core authorizes.

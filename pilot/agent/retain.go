@@ -29,7 +29,7 @@ func (a *Agent) RetainHandler(retain RetainFunc) transport.Handler {
 		defer cancel()
 		answer, err := retain(ctx, from.ID, request)
 		if err != nil {
-			a.log.Warn("cannot retain results", "job", request.Job.Short(), "error", err)
+			a.log.Warn("cannot retain results", "job", request.Bundle.Job.Short(), "error", err)
 			return &wire.Retained{Error: wire.Text(err.Error())}
 		}
 		if answer.Host == "" {

@@ -44,7 +44,7 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 			return a
 		}
 		launcher, hub := node(wire.RoleLauncher), node(wire.RoleHub)
-		request := &wire.Retain{Job: wire.JobID{1}, Primary: launcher.ep.ID(), Lease: time.Hour, Bundle: 1, Tasks: []wire.TaskNumber{{Number: 7}}}
+		request := &wire.Retain{Bundle: wire.BundleID{Job: wire.JobID{1}, Seq: 1}, Primary: launcher.ep.ID(), Lease: time.Hour, Tasks: []wire.TaskNumber{{Number: 7}}}
 
 		began := time.Now()
 		if _, err := launcher.RequestRetention(t.Context(), hub.ep.ID(), request); !errors.Is(err, transport.ErrNoRoute) || time.Since(began) != retainRedial {

@@ -35,10 +35,10 @@ func (x *leaving) handOver(now time.Duration) {
 	}
 }
 
-// WorkerHanded reports that the hub has stored a worker's results after a [Handover].
-func (n *Node) WorkerHanded(now time.Duration, key wire.Key) {
-	if c := n.jobs.hostedJob(key.Job); c != nil {
-		c.WorkerHanded(key)
+// Handed reports that the hub has stored a bundle after a [Handover].
+func (n *Node) Handed(now time.Duration, id wire.BundleID) {
+	if c := n.jobs.hostedJob(id.Job); c != nil {
+		c.Handed(id)
 	}
 	n.settle(now)
 }
@@ -51,7 +51,7 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 		return errors.New("this node is not a hub, or is leaving, and cannot store results")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
 		return ErrNotSitePilot
-	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && m.Bundle == nil: // a sweep may have a different launcher by now
+	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && len(m.Bundle.Ended) == 0: // a sweep may have a different launcher by now
 		return job.ErrNotPrimary
 	}
 	return nil
@@ -62,9 +62,9 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 // permits that hub to fetch them.
 func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
 	if from != m.Primary {
-		return hub, n.MayHold(from, &wire.Handover{Job: m.Job, Primary: m.Primary})
+		return hub, n.MayHold(from, &wire.Handover{Job: m.Bundle.Job, Primary: m.Primary})
 	}
-	c := n.jobs.hostedJob(m.Job)
+	c := n.jobs.hostedJob(m.Bundle.Job)
 	if c == nil || c.Launcher() != from || c.Closing() {
 		return hub, job.ErrNotPrimary
 	}
@@ -77,32 +77,13 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 	return hub, nil
 }
 
-// Hold records that this hub has stored all results of a worker, which it received from a leaving pilot.
-// The hub reports the worker to the job's managing node, which collects the results from the hub. A
-// [Discard] effect eventually releases the results.
-func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) error {
-	return n.holderFor(now, pilot, m, func(c *hostedJob) error { return c.HoldWorker(now, pilot, m, n.jobs.jobEffects()) })
-}
-
-// HoldTasks is like [Node.Hold] for a bundle, which holds the results of several tasks of a sweep. It
-// returns the bundle's number on this hub. The bundle is released by a [BundleAck] with that number or a
-// later one, or when the job is dropped.
-func (n *Node) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover) (seq uint64, err error) {
-	err = n.holderFor(now, pilot, m, func(c *hostedJob) error {
-		m.Bundle.Host = n.overlay.Describe(pilot).Name
-		seq, err = c.HoldTasks(now, pilot, m, n.jobs.jobEffects())
-		if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
-			// This hub manages the sweep itself, so report the results locally before the pilot leaves.
-			n.jobs.applyAdvert(now, ad)
-		}
-		return err
-	})
-	return seq, err
-}
-
-func (n *Node) holderFor(now time.Duration, pilot wire.NodeID, m *wire.Handover, take func(c *hostedJob) error) error {
+// Hold records that this hub has stored a bundle that it received from a leaving pilot. The hub reports the
+// results to the job's managing node, and the launcher collects them from the hub. Hold returns the bundle's
+// identity on this hub. The bundle is released when [Effects].Discards has that identity, or when the job is
+// dropped.
+func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
 	if err := n.MayHold(pilot, m); err != nil {
-		return err
+		return wire.BundleID{}, err
 	}
 	c := n.jobs.hostedJob(m.Job)
 	if c == nil {
@@ -110,8 +91,14 @@ func (n *Node) holderFor(now time.Duration, pilot wire.NodeID, m *wire.Handover,
 		c = &hostedJob{Pilot: job.NewHolder(now, m), id: m.Job}
 		n.jobs.hosted = append(n.jobs.hosted, c)
 	}
-	err := take(c)
+
+	m.Bundle.Host = n.overlay.Describe(pilot).Name
+	id, err := c.Hold(now, pilot, m, n.jobs.jobEffects())
+	if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
+		// This hub manages the sweep itself, so report the results locally before the pilot leaves.
+		n.jobs.applyAdvert(now, ad)
+	}
 	n.jobs.absorb(now)
 	n.settle(now)
-	return err
+	return id, err
 }

@@ -365,9 +365,7 @@ func (js *jobs) absorb(now time.Duration) {
 	fx.Handovers = append(fx.Handovers, jx.Handovers...)
 	fx.PrimaryChanges = append(fx.PrimaryChanges, jx.PrimaryChanges...)
 	fx.TaskBatches = append(fx.TaskBatches, jx.TaskBatches...)
-	fx.BundleAcks = append(fx.BundleAcks, jx.BundleAcks...)
 	fx.InputRequests = append(fx.InputRequests, jx.InputRequests...)
-	fx.BundleCollects = append(fx.BundleCollects, jx.BundleCollects...)
 	fx.DroppedJobs = append(fx.DroppedJobs, jx.DroppedJobs...)
 	if len(jx.Freed) > 0 {
 		js.slots.own.Free(jx.Freed)
@@ -418,17 +416,17 @@ func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, gra
 }
 
 // Collected answers a [Collect]. An empty err means that all results are stored. Otherwise err describes
-// the failure, and the worker counts as lost.
-func (n *Node) Collected(now time.Duration, key wire.Key, err string) {
-	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
-		p.Gang().Collected(now, key, clip(err), n.jobs.jobEffects())
+// the failure, and the worker or the tasks count as lost.
+func (n *Node) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string) {
+	if p := n.jobs.primary(id.Job); p != nil {
+		p.Collected(now, node, id, clip(err), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
 }
 
-// Retained answers a [Collect] after the launcher failed to store all results, and asked the node that has
-// them to store them at its site. The worker does not run again.
+// Retained answers a [Collect] after the launcher failed to store all results of a worker, and asked the node
+// that has them to store them at its site. The worker does not run again.
 func (n *Node) Retained(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
 		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.jobEffects())

@@ -228,11 +228,3 @@ func (js *jobs) countOpenJobs() (jobs int, managed bool) {
 	}
 	return jobs, managed
 }
-
-// TasksHanded reports that the hub has stored a bundle of task results after a [Handover].
-func (n *Node) TasksHanded(now time.Duration, id wire.JobID, bundle uint64) {
-	if c := n.jobs.hostedJob(id); c != nil {
-		c.TasksHanded(bundle)
-	}
-	n.settle(now)
-}

@@ -91,8 +91,8 @@ func TestPowersOfAManager(t *testing.T) {
 	} {
 		a.Receive(now, hubH.ID, m)
 	}
-	if fx := a.Ready(); len(fx.TaskBatches) != 1 || len(fx.Kills)+len(fx.BundleAcks)+len(fx.DroppedJobs) > 0 {
-		t.Errorf("batches %v, kills %v, bundle acks %v, dropped jobs %v; want one batch and nothing else", fx.TaskBatches, fx.Kills, fx.BundleAcks, fx.DroppedJobs)
+	if fx := a.Ready(); len(fx.TaskBatches) != 1 || len(fx.Kills)+len(fx.Discards)+len(fx.DroppedJobs) > 0 {
+		t.Errorf("batches %v, kills %v, discards %v, dropped jobs %v; want one batch and nothing else", fx.TaskBatches, fx.Kills, fx.Discards, fx.DroppedJobs)
 	}
 	a.Receive(time.Minute, hubH.ID, &wire.Renew{Job: id, Epoch: 1, Seq: 1, Lease: time.Hour})
 	if a.Tick(63 * time.Second); len(a.Ready().Kills) != 1 {

@@ -59,7 +59,6 @@ type (
 	Start    = job.Start
 	Kill     = job.Kill
 	Collect  = job.Collect
-	Discard  = job.Discard
 	Handover = job.Handover
 )
 
@@ -105,10 +104,6 @@ type Effects struct {
 	// Roles: pilot.
 	Quotas []Quota
 
-	// BundleAcks name the bundles of task results that the launcher has stored. The shell removes them.
-	// Roles: pilot, hub.
-	BundleAcks []BundleAck
-
 	// Starts are the workers to start. Each is answered with [Node.Started] if its process
 	// starts, and in any case with [Node.Exited].
 	// Roles: pilot.
@@ -118,12 +113,13 @@ type Effects struct {
 	// Roles: pilot.
 	Kills []Kill
 
-	// Discards are the exited workers whose files and output are no longer needed.
+	// Discards are the bundles that are no longer needed. The shell removes them, and for a worker also its
+	// working directory. Every worker that was started is discarded once it has exited.
 	// Roles: pilot, hub.
-	Discards []Discard
+	Discards []wire.BundleID
 
-	// Handovers are the results to give to the site's hub. The shell retries until the hub has
-	// them or they are discarded. Each is answered with [Node.WorkerHanded] or [Node.TasksHanded].
+	// Handovers are the bundles to give to the site's hub. The shell retries until the hub has
+	// them or they are discarded. Each is answered with [Node.Handed].
 	// Roles: pilot.
 	Handovers []Handover
 
@@ -152,15 +148,11 @@ type Effects struct {
 	// Roles: launcher, hub.
 	InputRequests []InputRequest
 
-	// BundleCollects are the bundles of task results to download. Each is answered with [Node.Gathered].
-	// Roles: launcher.
-	BundleCollects []BundleCollect
-
 	// Takeovers are the sweeps that this node now manages in place of their launcher. The shell logs them.
 	// Roles: all.
 	Takeovers []wire.JobID
 
-	// Collects are the results of workers to download. Each is answered with [Node.Collected] or
+	// Collects are the bundles to download. Each is answered with [Node.Collected] or
 	// [Node.Retained]. Only the primary of a job gets them.
 	// Roles: all.
 	Collects []Collect

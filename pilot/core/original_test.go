@@ -116,7 +116,7 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 					again = true
 				}
 				for _, c := range fx.Collects {
-					n.Collected(*now, c.Key, "")
+					n.Collected(*now, c.Node, c.ID(), "")
 					again = true
 				}
 				sum.Sends, sum.Events = append(sum.Sends, fx.Sends...), append(sum.Events, fx.Events...)

@@ -190,30 +190,29 @@ func (s *stage) command(line string) {
 		}
 	case "collected": // NAME JOB RANK.ATTEMPT... [error=]
 		for _, a := range args[2:] {
-			n.Collected(s.now, key(arg(1), a), opt["error"])
+			n.Collected(s.now, wire.NodeID{}, key(arg(1), a).Bundle(), opt["error"])
 		}
 	case "stay": // NAME JOB RANK.ATTEMPT REASON
 		n.Retained(s.now, key(arg(1), arg(2)), arg(3))
 	case "keep": // HUB PILOT JOB RANK.ATTEMPT [root=NUMBER] [saved=yes]: the hub has stored the results that the pilot handed over
 		k := key(arg(2), arg(3))
-		m := &wire.Handover{Job: k.Job, Epoch: 1, Primary: nodeID("L"), Lease: time.Minute, Worker: wire.Attempt{Rank: k.Rank, Attempt: k.Attempt},
-			Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{byte(number(opt["root"]))}}}
+		result := wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{byte(number(opt["root"]))}}
 		if opt["saved"] != "" {
-			m.Result.Exit.Reason = wire.ExitDrained
+			result.Exit.Reason = wire.ExitDrained
 		}
-		if err := n.Hold(s.now, s.peers[arg(1)].ID, m); err != nil {
+		m := &wire.Handover{Job: k.Job, Epoch: 1, Primary: nodeID("L"), Lease: time.Minute, Bundle: wire.WorkerBundle(k.Bundle().Worker, result)}
+		if _, err := n.Hold(s.now, s.peers[arg(1)].ID, m); err != nil {
 			s.printf("error: %v", err)
 		}
 	case "ended": // NAME JOB BUNDLE TASK...
 		n.TasksEnded(s.now, jobID(arg(1)), bundle(args[2:]))
 	case "keeptasks": // HUB PILOT JOB BUNDLE TASK...: the hub has stored the bundle
-		b := bundle(args[3:])
-		m := &wire.Handover{Job: jobID(arg(2)), Epoch: 1, Primary: nodeID("L"), Lease: 16 * time.Hour, Bundle: &b}
-		if _, err := n.HoldTasks(s.now, s.peers[arg(1)].ID, m); err != nil {
+		m := &wire.Handover{Job: jobID(arg(2)), Epoch: 1, Primary: nodeID("L"), Lease: 16 * time.Hour, Bundle: bundle(args[3:])}
+		if _, err := n.Hold(s.now, s.peers[arg(1)].ID, m); err != nil {
 			s.printf("error: %v", err)
 		}
 	case "gathered": // NAME JOB NODE BUNDLE [error=]
-		n.Gathered(s.now, jobID(arg(1)), nodeID(arg(2)), uint64(number(arg(3))), opt["error"])
+		n.Collected(s.now, nodeID(arg(2)), wire.BundleID{Job: jobID(arg(1)), Seq: uint64(number(arg(3)))}, opt["error"])
 	case "drain": // NAME GRACE
 		n.Drain(s.now, wire.Reason{Code: wire.ReasonWalltime}, span(arg(1)))
 	case "pause": // NAME
@@ -235,7 +234,7 @@ func (s *stage) command(line string) {
 		n.DrainBy(s.now, wire.Reason{Code: wire.ReasonSignal}, 15*time.Second, 25*time.Second)
 		n.Terminate(s.now)
 	case "handed": // NAME JOB RANK.ATTEMPT
-		n.WorkerHanded(s.now, key(arg(1), arg(2)))
+		n.Handed(s.now, key(arg(1), arg(2)).Bundle())
 	case "expect": // NAME SITE WITHIN
 		n.Expect(s.now, arg(1), span(arg(2)))
 	case "remains": // NAME TEXT: the node's cleanup will fail to remove TEXT
@@ -365,26 +364,20 @@ func (s *stage) apply(name string, fx core.Effects) {
 		if x.Save {
 			what = "save"
 		}
-		s.printf("%s: %s %s from %s", name, what, keyName(x.Key), nodeName(x.Node))
+		tasks := ""
+		if !x.ID().IsWorker() {
+			tasks = fmt.Sprintf(": tasks %v", indices(x.Bundle.Ended))
+		}
+		s.printf("%s: %s %s from %s%s", name, what, bundleName(x.ID()), nodeName(x.Node), tasks)
 	}
 	for _, x := range fx.Discards {
-		s.printf("%s: discard %s", name, keyName(x.Key))
+		s.printf("%s: discard %s", name, bundleName(x))
 	}
 	for _, x := range fx.TaskBatches {
 		s.printf("%s: batch of %s: %v, recall=%v", name, jobName(x.Job), x.Batch.Ranges, x.Batch.Recall)
 	}
-	for _, x := range fx.BundleCollects {
-		s.printf("%s: gather bundle %d of %s from %s: tasks %v", name, x.Bundle.Seq, jobName(x.Job), nodeName(x.Node), indices(x.Bundle.Ended))
-	}
-	for _, x := range fx.BundleAcks {
-		s.printf("%s: remove bundles of %s up to %d", name, jobName(x.Job), x.Bundle)
-	}
 	for _, x := range fx.Handovers {
-		if x.Tasks {
-			s.printf("%s: hand task results of %s over to %s", name, jobName(x.Key.Job), nodeName(x.Hub))
-			continue
-		}
-		s.printf("%s: hand %s over to %s", name, keyName(x.Key), nodeName(x.Hub))
+		s.printf("%s: hand %s over to %s", name, bundleName(x.Msg.Bundle.ID(x.Msg.Job)), nodeName(x.Hub))
 	}
 	for _, x := range fx.DroppedJobs {
 		s.printf("%s: drop files of %s", name, jobName(x))
@@ -437,6 +430,13 @@ func (s *stage) apply(name string, fx core.Effects) {
 			}
 		}
 	}
+}
+
+func bundleName(id wire.BundleID) string {
+	if id.IsWorker() {
+		return keyName(id.Key())
+	}
+	return fmt.Sprintf("bundle %d of %s", id.Seq, jobName(id.Job))
 }
 
 func keyName(k wire.Key) string { return fmt.Sprintf("%s/%d.%d", jobName(k.Job), k.Rank, k.Attempt) }

@@ -10,10 +10,8 @@ import (
 // The effects that concern the tasks of sweeps. See [Effects] for their handling, and package sweep
 // for the protocol.
 type (
-	TaskBatch     = sweep.TaskBatch
-	BundleAck     = sweep.BundleAck
-	InputRequest  = sweep.InputRequest
-	BundleCollect = sweep.BundleCollect
+	TaskBatch    = sweep.TaskBatch
+	InputRequest = sweep.InputRequest
 )
 
 // TasksEnded reports that tasks of a [TaskBatch] have ended. Bundle b describes their results.
@@ -30,16 +28,6 @@ func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
 		p.Sweep().Prepared(now, batch, root, times, clip(err), n.jobs.jobEffects())
-		n.jobs.absorbJob(now, p)
-	}
-	n.settle(now)
-}
-
-// Gathered answers a [BundleCollect]. An empty err means that all results of the bundle were fetched.
-// Otherwise err describes the failure, and the tasks run again.
-func (n *Node) Gathered(now time.Duration, id wire.JobID, node wire.NodeID, bundle uint64, err string) {
-	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
-		p.Sweep().Gathered(now, node, bundle, clip(err), n.jobs.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)

@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// An attempt is one start of a worker. It lives from a [core.Start] effect until the matching
-// [core.Discard], and so outlives the worker's process.
+// An attempt is one start of a worker. It lives from a [core.Start] effect until its results are
+// discarded, and so outlives the worker's process.
 type attempt struct {
 	x          *Executor
 	start      core.Start
@@ -34,7 +34,6 @@ type attempt struct {
 
 	// The following fields remain valid after the worker has exited.
 	workDir   *process.WorkDir
-	outputs   []*output // stdout and stderr
 	results   *resultSet
 	collected atomic.Bool // set when all result files have been collected
 }
@@ -50,7 +49,7 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 	}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.gate = newGate(t.ctx)
-	t.results = x.newResultSet(t.ctx, s.Key.Job, t.log)
+	t.results = x.newResultSet(t.ctx, s.Key.Job, t.log, t.discard)
 	starting, cancelStart := context.WithCancel(t.ctx)
 	t.killer.cancelStart = cancelStart
 	return t, starting
@@ -151,20 +150,6 @@ func (t *attempt) discard() {
 		if err := t.workDir.Remove(); err != nil {
 			t.log.Warn("cannot remove working directory", "error", err)
 		}
-	}
-}
-
-// handOver gives the attempt's results to a hub.
-func (t *attempt) handOver(h core.Handover) {
-	select {
-	case <-t.done:
-	case <-t.ctx.Done():
-		return
-	}
-	m := &wire.Handover{Worker: wire.Attempt{Rank: h.Key.Rank, Attempt: h.Key.Attempt}, Result: h.Result}
-	if t.results.handOver(h, m, t.outputs) {
-		t.log.Info("worker results handed over to the hub", "handed_to", h.Hub.Short())
-		t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.WorkerHanded(now, h.Key) })
 	}
 }
 

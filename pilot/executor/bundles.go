@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -32,36 +32,42 @@ type bundles struct {
 	dir string
 	log *slog.Logger
 
+	removing sync.Mutex // held while a bundle is removed, because thousands may be discarded at once
+
 	mu            sync.Mutex
-	err           error          // error from creating dir
-	created       bool           // creation of dir has been attempted
-	first         time.Time      // when the first task ended
-	current       *bundle        // the bundle to which new results are added, or nil
-	last          uint64         // number of the newest bundle
-	closed        []*bundle      // completed bundles not yet reported to the node's state machine, in order
-	reporting     bool           // a goroutine is running reportClosed
-	reported      []*bundle      // reported bundles that the launcher has not stored yet
-	hub           *core.Handover // the hub that receives the reported bundles, or nil
-	handovers     int            // number of goroutines running handOverPending
-	lastDiskCheck time.Time      // time of the last disk check
-	diskFull      bool           // the disk was full at the last check
+	err           error              // error from creating dir
+	created       bool               // creation of dir has been attempted
+	first         time.Time          // when the first task ended
+	current       *bundle            // the bundle to which new results are added, or nil
+	last          uint64             // number of the newest bundle
+	closed        []*bundle          // completed bundles not yet reported to the node's state machine, in order
+	reporting     bool               // a goroutine is running reportClosed
+	reported      map[uint64]*bundle // reported bundles that the launcher has not stored yet, by number
+	lastDiskCheck time.Time          // time of the last disk check
+	diskFull      bool               // the disk was full at the last check
 }
 
 // bundle holds the results of tasks that ended at about the same time.
 type bundle struct {
 	wire.Bundle
-	set             *resultSet
-	dir             string
-	created         bool        // dir exists
-	root            *os.Root    // the open directory dir; open while its files can be downloaded
-	times           []time.Time // end time of each task
-	packed          []byte      // short stdout and stderr of the tasks, in the format of [sweep.Output]
-	closeTimer      *time.Timer
-	handoverStarted bool // the handover to the hub has begun
+	set        *resultSet
+	dir        string
+	created    bool        // dir exists
+	root       *os.Root    // the open directory dir; open while its files can be downloaded
+	times      []time.Time // end time of each task
+	packed     []byte      // short stdout and stderr of the tasks, in the format of [sweep.Output]
+	closeTimer *time.Timer
 }
 
 func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
-	return &bundles{x: x, job: job, ctx: ctx, dir: x.Dir.Own("tasks-" + job.Short()), log: x.Log.With("job", job.Short())}
+	return &bundles{
+		x:        x,
+		job:      job,
+		ctx:      ctx,
+		dir:      x.Dir.Own("tasks-" + job.Short()),
+		log:      x.Log.With("job", job.Short()),
+		reported: make(map[uint64]*bundle),
+	}
 }
 
 // ready creates the directory for the bundles on the first call. Every call returns the error from
@@ -129,7 +135,7 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 	if b == nil {
 		s.last++
 		b = &bundle{Bundle: wire.Bundle{Seq: s.last}, dir: filepath.Join(s.dir, strconv.FormatUint(s.last, 10))}
-		b.set = s.x.newResultSet(s.ctx, s.job, s.log.With("bundle", b.Seq))
+		b.set = s.x.newResultSet(s.ctx, s.job, s.log.With("bundle", b.Seq), func() { s.remove(b) })
 		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
 		s.current = b
 	}
@@ -221,13 +227,12 @@ func (s *bundles) reportClosed() {
 		if len(s.reported) >= maxInlineBundles {
 			b.Outputs = nil
 		}
-		s.reported = append(s.reported, b) // from now on the bundle may be transferred to the hub
+		s.reported[b.Seq] = b
 		s.mu.Unlock()
 		if s.ctx.Err() != nil {
-			s.removeThrough(b.Seq) // the job was dropped meanwhile
+			s.remove(b) // the job was dropped meanwhile
 		}
 		s.x.tasksEnded(s.job, b.Bundle)
-		s.startHandovers()
 	}
 }
 
@@ -307,91 +312,35 @@ func (b *bundle) noteMissing(found *staging.Collected) {
 func (s *bundles) find(seq uint64) *resultSet {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := slices.IndexFunc(s.reported, func(b *bundle) bool { return b.Seq == seq })
-	if i < 0 {
-		return nil
+	if b := s.reported[seq]; b != nil {
+		return b.set
 	}
-	return s.reported[i].set
+	return nil
 }
 
-// maxHandovers is the number of result bundles that are sent to the hub concurrently. A pilot that is
-// leaving has little time, and there may be thousands of bundles after the launcher was offline overnight.
-const maxHandovers = 8
-
-// handOver transfers to a hub the result bundles that the launcher has not stored yet, and all later ones.
-func (s *bundles) handOver(h core.Handover) {
+// remove withdraws a reported bundle and deletes its files. Further calls do nothing.
+func (s *bundles) remove(b *bundle) {
+	s.removing.Lock()
+	defer s.removing.Unlock()
 	s.mu.Lock()
-	s.hub = &h
+	removed := s.reported[b.Seq] == nil
+	delete(s.reported, b.Seq)
 	s.mu.Unlock()
-	s.startHandovers()
-}
-
-// startHandovers starts goroutines that transfer result bundles to the hub, if [bundles.handOver] has been
-// called.
-func (s *bundles) startHandovers() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.hub == nil {
+	if removed {
 		return
 	}
-	for ; s.handovers < maxHandovers && slices.ContainsFunc(s.reported, (*bundle).awaitsHandover); s.handovers++ {
-		s.x.running.Go(s.handOverPending)
-	}
-}
 
-func (b *bundle) awaitsHandover() bool { return !b.handoverStarted }
-
-// handOverPending transfers result bundles to the hub one at a time until none is left.
-func (s *bundles) handOverPending() {
-	for {
-		s.mu.Lock()
-		i := slices.IndexFunc(s.reported, (*bundle).awaitsHandover)
-		if i < 0 || s.ctx.Err() != nil {
-			s.handovers--
-			s.mu.Unlock()
-			return
-		}
-		b, h := s.reported[i], *s.hub
-		b.handoverStarted = true
-		s.mu.Unlock()
-		if !b.set.handOver(h, &wire.Handover{Bundle: &b.Bundle}, nil) {
-			continue
-		}
-		s.log.Info("task results handed over to the hub", "handed_to", h.Hub.Short(), "bundle", b.Seq, "tasks", len(b.Ended))
-		s.x.Agent.Do(func(now time.Duration, n *core.Node) {
-			if s.ctx.Err() == nil {
-				n.TasksHanded(now, s.job, b.Seq)
-			}
-		})
-	}
-}
-
-// removeThrough removes the bundles up to and including seq, which the launcher has stored.
-func (s *bundles) removeThrough(seq uint64) {
-	s.mu.Lock()
-	n := slices.IndexFunc(s.reported, func(b *bundle) bool { return b.Seq > seq })
-	if n < 0 {
-		n = len(s.reported)
-	}
-	stored := slices.Clone(s.reported[:n])
-	s.reported = slices.Delete(s.reported, 0, n)
-	s.mu.Unlock()
-	for _, b := range stored {
-		if err := s.remove(b); err != nil {
-			s.log.Warn("cannot remove delivered results", "error", err)
-		}
-	}
-}
-
-func (s *bundles) remove(b *bundle) (err error) {
 	b.set.withdraw()
+	var err error
 	if b.root != nil {
 		err = b.root.Close()
 	}
 	if b.created {
 		err = errors.Join(err, disk.Remove(b.dir))
 	}
-	return err
+	if err != nil {
+		s.log.Warn("cannot remove delivered results", "error", err)
+	}
 }
 
 // close removes all bundles and their directory.
@@ -401,8 +350,11 @@ func (s *bundles) close() error {
 		s.current.closeTimer.Stop()
 	}
 	made := s.created && s.err == nil
+	reported := slices.Collect(maps.Values(s.reported))
 	s.mu.Unlock()
-	s.removeThrough(s.last)
+	for _, b := range reported {
+		s.remove(b)
+	}
 	if !made {
 		return nil
 	}

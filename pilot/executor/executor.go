@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -94,7 +96,8 @@ type Executor struct {
 	namespaces    func() error                 // returns why the host cannot run containers itself; calls probeNamespaces once
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
 	parked        *sessiondir.Results
-	watchdog      *watchdog // nil unless the policy has limits
+	handovers     *semaphore.Weighted // limits the concurrent transfers of results to a hub
+	watchdog      *watchdog           // nil unless the policy has limits
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
 	// pilot supplied Apptainer.
@@ -172,6 +175,7 @@ func New(cfg Config) (*Executor, error) {
 		submitPaths:  submitPaths{linked: make(chan struct{}, 1)},
 		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
 		parked:       sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
+		handovers:    semaphore.NewWeighted(maxHandovers),
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),
 		siteInputs:   make(map[wire.JobID][]*siteInput),
@@ -240,11 +244,6 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	for _, s := range fx.Quotas {
 		x.tasksOf(ctx, s.Job).setQuota(s.Workers)
 	}
-	for _, f := range fx.BundleAcks {
-		if s := x.tasks[f.Job]; s != nil {
-			x.running.Go(func() { s.results.removeThrough(f.Bundle) })
-		}
-	}
 	for _, s := range fx.Starts {
 		t, starting := newAttempt(ctx, x, s)
 		t.siteInputs = x.fetchSiteInputs(ctx, s)
@@ -259,21 +258,15 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 			t.kill(k.Grace, k.Save)
 		}
 	}
-	for _, d := range fx.Discards {
-		if t := x.attempts[d.Key]; t != nil {
-			delete(x.attempts, d.Key)
-			x.running.Go(t.discard)
+	for _, id := range fx.Discards {
+		if r := x.findResultSet(id); r != nil {
+			delete(x.attempts, id.Key())
+			x.running.Go(r.discard)
 		}
 	}
 	for _, h := range fx.Handovers {
-		if h.Tasks {
-			if s := x.tasks[h.Key.Job]; s != nil {
-				s.results.handOver(h)
-			}
-			continue
-		}
-		if t := x.attempts[h.Key]; t != nil {
-			x.running.Go(func() { t.handOver(h) })
+		if r := x.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {
+			x.running.Go(func() { r.handOver(h) })
 		}
 	}
 	for _, news := range fx.Membership {

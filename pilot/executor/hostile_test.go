@@ -27,7 +27,7 @@ func TestHostileReplies(t *testing.T) {
 
 	set := &resultSet{x: x, ctx: ctx}
 	handover := hostile.Message[*wire.Handover](t)
-	peer.Refuses(t, func() error { return set.tryHandOver(peer.ID, handover, nil) }, wire.KindAccepted)
+	peer.Refuses(t, func() error { return set.tryHandOver(peer.ID, handover) }, wire.KindAccepted)
 
 	worker := &attempt{x: x}
 	worker.start.Primary = peer.ID

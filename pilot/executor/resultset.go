@@ -20,24 +20,26 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// A resultSet holds the output files of one worker, or of the tasks in one bundle. The pilot offers the
-// set for download, and withdraws it when the launcher has stored it. Before that, the set may be handed
+// A resultSet holds the files of one [wire.Bundle]: the results of a worker, or of some tasks. The pilot offers
+// the set for download, and discards it when the launcher has stored it. Before that, the set may be handed
 // over to a hub, or parked: retained in a directory on a host for a later download.
 type resultSet struct {
-	x      *Executor
-	job    wire.JobID
-	log    *slog.Logger
-	ctx    context.Context // ends when the set is withdrawn
-	cancel context.CancelFunc
+	x       *Executor
+	job     wire.JobID
+	log     *slog.Logger
+	ctx     context.Context // ends when the set is withdrawn
+	cancel  context.CancelFunc
+	discard func() // withdraws the set and removes its files
 
 	// The following fields are set before the results are reported to the node's state machine, and do not
 	// change afterwards.
-	dir   sessiondir.Movable // contains the files; nil if there is no directory
-	files *staging.Collected // nil if there are no files
+	dir     sessiondir.Movable // contains the files; nil if there is no directory
+	files   *staging.Collected // nil if there are no files
+	outputs []*output          // a worker's stdout and stderr; those of tasks are among the files
 }
 
-func (x *Executor) newResultSet(ctx context.Context, job wire.JobID, log *slog.Logger) *resultSet {
-	r := &resultSet{x: x, job: job, log: log}
+func (x *Executor) newResultSet(ctx context.Context, job wire.JobID, log *slog.Logger, discard func()) *resultSet {
+	r := &resultSet{x: x, job: job, log: log, discard: discard}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	return r
 }
@@ -98,27 +100,38 @@ func outputWarnings(unmatched, environments []string) (warnings []string) {
 // handoverBackoff paces the attempts to transfer results to a hub.
 var handoverBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
 
-// handOver transfers the result files to a hub, and reports whether the hub has them. It retries until
-// [resultSet.withdraw] is called. The caller sets m.Worker or m.Bundle. The worker's stdout and stderr
-// follow m on the stream.
-func (r *resultSet) handOver(h core.Handover, m *wire.Handover, outputs []*output) bool {
-	m.Job = r.job
-	m.Epoch = h.Epoch
-	m.Primary = h.Primary
-	m.Lease = h.Lease
+// maxHandovers is the number of result sets that are sent to the hub concurrently. A pilot that is leaving has
+// little time, and there may be thousands of sets after the launcher was offline overnight.
+const maxHandovers = 16
+
+// handOver transfers the set to a hub, and reports that to the core. It retries until the set is withdrawn.
+func (r *resultSet) handOver(h core.Handover) {
+	m := &h.Msg
 	m.Size = r.hubBytes()
-	for wait := handoverBackoff.First; r.ctx.Err() == nil; wait = handoverBackoff.Next(wait) {
-		err := r.tryHandOver(h.Hub, m, outputs)
-		if err == nil {
-			return true
+
+	// Each try waits for a new turn, so that sets which the hub refuses do not block the others. The turn
+	// includes the pause after a failure, which limits the rate of all retries.
+	for wait := handoverBackoff.First; r.x.handovers.Acquire(r.ctx, 1) == nil; wait = handoverBackoff.Next(wait) {
+		err := r.tryHandOver(h.Hub, m)
+		if err != nil {
+			r.log.Warn("cannot hand over results to the hub, retrying", "error", err)
+			backoff.Sleep(r.ctx, wait)
 		}
-		r.log.Warn("cannot hand over results to the hub, retrying", "error", err)
-		backoff.Sleep(r.ctx, wait)
+		r.x.handovers.Release(1)
+		if err == nil {
+			r.log.Info("results handed over to the hub", "handed_to", h.Hub.Short(), "tasks", len(m.Bundle.Ended))
+			break
+		}
 	}
-	return false
+
+	r.x.Agent.Do(func(now time.Duration, n *core.Node) {
+		if r.ctx.Err() == nil { // otherwise the hub may lack the set, or a new set may have the same identity
+			n.Handed(now, m.Bundle.ID(r.job))
+		}
+	})
 }
 
-func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*output) error {
+func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
 	m.Now = clock.Now()
 	s, err := transport.Send(r.ctx, r.x.Agent, hub, wire.StreamHandover, m)
 	if err != nil {
@@ -126,7 +139,7 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover, outputs []*ou
 	}
 	defer s.Close()
 	defer context.AfterFunc(r.ctx, func() { s.Close() })()
-	for _, o := range outputs {
+	for _, o := range r.outputs {
 		if err := o.spool.HandOver(s); err != nil {
 			return err
 		}
@@ -152,7 +165,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 	)
 	err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
 		hub, refused = n.MayRetain(from, m)
-		set = x.findResultSet(m)
+		set = x.findResultSet(m.Bundle)
 	})
 	switch {
 	case err != nil:
@@ -174,15 +187,13 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 	return wire.Retained{Dir: place}, err
 }
 
-// findResultSet returns the result files that a request names, or nil. It is called on the agent's loop.
-func (x *Executor) findResultSet(m *wire.Retain) *resultSet {
-	if m.Worker == nil {
-		if s := x.tasks[m.Job]; s != nil {
-			return s.results.find(m.Bundle)
-		}
-		return nil
+// findResultSet returns the files of a bundle that has been reported to the core, or nil. It is called on the
+// agent's loop.
+func (x *Executor) findResultSet(id wire.BundleID) *resultSet {
+	if s := x.tasks[id.Job]; s != nil && !id.IsWorker() {
+		return s.results.find(id.Seq)
 	}
-	t := x.attempts[wire.Key{Job: m.Job, Rank: m.Worker.Rank, Attempt: m.Worker.Attempt}]
+	t := x.attempts[id.Key()]
 	if t == nil || !t.collected.Load() {
 		return nil
 	}

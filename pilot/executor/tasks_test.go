@@ -393,7 +393,11 @@ func TestAcknowledgedBundlesRemoved(t *testing.T) {
 	s := newSweep(t, 2, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("echo one"), taskWithArgs("echo two > file"))
 	s.sendBatch(false, 0, 2)
 	s.awaitEnds(2)
-	s.x.tasks[s.job].results.removeThrough(2)
+	for seq := uint64(1); seq <= 2; seq++ {
+		if set := s.x.findResultSet(wire.BundleID{Job: s.job, Seq: seq}); set != nil { // the tasks may share a bundle
+			set.discard()
+		}
+	}
 	left, err := os.ReadDir(s.x.tasks[s.job].results.dir)
 	left = slices.DeleteFunc(left, func(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), "of-") }) // these directories receive the output of later tasks
 	if err != nil || len(left) > 0 {
@@ -539,7 +543,7 @@ func TestTasksWaitForDiskSpace(t *testing.T) {
 		t.Fatalf("a task ran although the disk is full: %+v", b)
 	case <-time.After(diskCheckInterval / 4): // a task that is not held back ends within milliseconds
 	}
-	s.x.Apply(t.Context(), core.Effects{BundleAcks: []core.BundleAck{{Job: s.job, Bundle: 1}}})
+	s.x.Apply(t.Context(), core.Effects{Discards: []wire.BundleID{{Job: s.job, Seq: 1}}})
 	s.awaitEnds(1)
 }
 

@@ -21,7 +21,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	t.started(l, proc.PID())
 	stdout := t.streamOutput(1, proc.Stdout)
 	stderr := t.streamOutput(2, proc.Stderr)
-	t.outputs = []*output{stdout, stderr}
+	t.results.outputs = []*output{stdout, stderr}
 
 	exit := l.wait(proc)
 	took := time.Since(started)
@@ -42,7 +42,7 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	if !save {
 		l.follower.Finish(t.ctx, !o.Exit.OK() && !t.killer.wasKilled())
 	}
-	for _, out := range t.outputs {
+	for _, out := range t.results.outputs {
 		if !out.drain(t.ctx, holdProbe) {
 			t.log.Warn("another process holds the output pipe of an exited worker open", "fd", out.fd)
 		}

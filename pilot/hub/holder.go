@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -40,37 +44,34 @@ type holder struct {
 	parked   *sessiondir.Results
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
+	outputs  atomic.Int64  // number of stdout and stderr streams that are stored here
 
 	mu       sync.Mutex
 	jobs     map[wire.JobID]*heldJob
-	workers  int   // the number of workers, of all jobs, whose results are stored here
 	reserved int64 // bytes reserved for the results that are arriving
 	limit    int64 // bytes that a new file store for a job's results may use
 	busy     sync.WaitGroup
 }
 
-// A heldJob has the result sets of one job, from all pilots that had to leave. Their files are
-// in one store, which is removed when all sets have been delivered.
+// A heldJob has the bundles of one job, from all pilots that had to leave. Their files are
+// in one store, which is removed when all bundles have been delivered.
 type heldJob struct {
 	id    wire.JobID
 	dir   string
 	store *staging.Store
 
 	// The following fields are guarded by holder.mu.
-	users     int // requests in progress
-	workers   map[wire.Attempt]*heldWorker
-	last      uint64 // number of the newest bundle of task results, as returned by [core.Node.HoldTasks]
-	delivered uint64 // number of the newest bundle of task results that the launcher has stored
+	users   int                           // requests and removals in progress
+	bundles map[wire.BundleID]*heldBundle // by the identity that [core.Node.Hold] has returned
 }
 
-// A heldWorker has the part of a worker's stdout and stderr that the launcher has not acknowledged.
-type heldWorker struct {
-	pilot    wire.NodeID
-	output   []*spool.Spool
-	ctx      context.Context // context for sending the output
-	cancel   context.CancelFunc
-	sending  sync.WaitGroup
-	complete bool // the pilot has transferred all results of the worker; guarded by holder.mu
+// A heldBundle is the part of a bundle that is not in the job's store. Only the bundle of a worker has any:
+// the stdout and stderr that the launcher has not acknowledged, and a directory for "zorilla gc".
+type heldBundle struct {
+	output  []*spool.Spool
+	ctx     context.Context // ends when the bundle is removed
+	cancel  context.CancelFunc
+	working sync.WaitGroup // goroutines that send the output and write the directory
 }
 
 func newHolder(ctx context.Context, cfg Config) *holder {
@@ -86,27 +87,26 @@ func newHolder(ctx context.Context, cfg Config) *holder {
 	}
 }
 
-// serveHandover stores the results that a leaving pilot transfers to this hub. The worker's stdout and
-// stderr follow the request on the stream.
+// serveHandover stores a bundle that a leaving pilot transfers to this hub.
 func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
 	if err := k.receive(ctx, s, h); err != nil {
-		k.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "rank", h.Worker.Rank, "error", err)
+		k.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "pilot", s.Peer().ID.Short(), "error", err)
 		answer.Error = wire.Text(err.Error())
 	}
 	transport.Reply(s, answer)
 }
 
+// receive reads a bundle's stdout and stderr from the stream, fetches its files, and passes it to the core.
 func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
-	if h.Bundle != nil { // convert the times before any wait
-		now := clock.Now()
-		h.Bundle = h.Bundle.Shifted(now-h.Now, now)
-	}
+	now := clock.Now()
+	h.Bundle = *h.Bundle.Shifted(now-h.Now, now) // convert the times before any wait
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")
 	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { refusal = n.MayHold(pilot, h) }); err != nil || refusal != nil {
 		return errors.Join(err, refusal)
 	}
+
 	ctx, done, err := k.admit(ctx)
 	if err != nil {
 		return err
@@ -118,82 +118,97 @@ func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hando
 		return err
 	}
 	defer release()
-	if h.Bundle != nil {
-		return k.receiveBundle(ctx, j, pilot, h)
+
+	b := new(heldBundle)
+	b.ctx, b.cancel = context.WithCancel(k.ctx)
+	err = k.readOutput(s, j, b, h.Bundle.Worker)
+	if set := filesOf(&h.Bundle); err == nil && !set.Root.IsZero() {
+		err = j.store.Fetch(ctx, k.request(j.id, set, pilot))
 	}
-	w, duplicate, err := k.addWorker(j, h.Worker, pilot)
-	if err != nil || duplicate {
+	if err != nil {
+		k.closeBundle(b)
 		return err
 	}
-	if err := k.receiveWorker(ctx, j, w, s, h); err != nil {
-		k.removeWorker(j, h.Worker)
-		return err
+	return k.hold(j, b, pilot, h)
+}
+
+func filesOf(b *wire.Bundle) staging.Name { return staging.Name{Root: b.Root, Times: b.Times} }
+
+// readOutput reads the stdout and stderr of worker w into b. It does nothing if w is nil.
+func (k *holder) readOutput(r io.Reader, j *heldJob, b *heldBundle, w *wire.WorkerEnd) error {
+	if w == nil {
+		return nil
 	}
-	if h.Result.Exit.Reason == wire.ExitProgram && !h.Result.Root.IsZero() {
-		k.expose(j, w, h)
+	if k.outputs.Load() >= 2*maxHeldWorkers {
+		return fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
+	}
+	for i, size := range []int64{w.Result.Stdout, w.Result.Stderr} {
+		key := wire.Output{Job: j.id, Rank: w.Attempt.Rank, Attempt: w.Attempt.Attempt, FD: uint8(i + 1)}
+		o, err := spool.TakeOver(r, key, size, j.dir, k.log)
+		if err != nil {
+			return err
+		}
+		k.outputs.Add(1)
+		b.output = append(b.output, o)
 	}
 	return nil
 }
 
-// receiveBundle fetches the results of tasks, and passes them to the core.
-func (k *holder) receiveBundle(ctx context.Context, j *heldJob, pilot wire.NodeID, h *wire.Handover) error {
-	if err := k.fetch(ctx, j, staging.Name{Root: h.Bundle.Root, Times: h.Bundle.Times}, pilot); err != nil {
-		return err
-	}
-	return k.announce(func(now time.Duration, n *core.Node) error {
-		seq, err := n.HoldTasks(now, pilot, h)
-		if err == nil {
-			j.last = seq
-		}
-		return err
-	})
-}
-
-// receiveWorker reads a worker's stdout and stderr from the stream, fetches its files, and reports the
-// worker to the node's state machine.
-func (k *holder) receiveWorker(ctx context.Context, j *heldJob, w *heldWorker, s *transport.Stream, h *wire.Handover) error {
-	for i, size := range []int64{h.Result.Stdout, h.Result.Stderr} {
-		key := wire.Output{Job: h.Job, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt, FD: uint8(i + 1)}
-		o, err := spool.TakeOver(s, key, size, j.dir, k.log)
-		if err != nil {
-			return err
-		}
-		w.output = append(w.output, o)
-	}
-	if err := k.fetch(ctx, j, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, w.pilot); err != nil {
-		return err
-	}
-	w.send(k, h.Primary) // start now, because the launcher accepts the output as soon as it learns that the hub has the results
-	return k.announce(func(now time.Duration, n *core.Node) error {
-		err := n.Hold(now, w.pilot, h)
-		w.complete = err == nil
-		return err
-	})
-}
-
-// expose writes a worker's output files to a directory in the background, and creates a symbolic link to
-// that directory, as a pilot does. If the launcher is dead, "zorilla gc" finds and fetches the files by
-// the link.
-func (k *holder) expose(j *heldJob, w *heldWorker, h *wire.Handover) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	j.users++
-	k.busy.Go(func() {
-		dir := filepath.Join(j.dir, sessiondir.WorkerName(h.Worker))
-		err := materialize(w.ctx, staging.Name{Root: h.Result.Root, Times: h.Result.Times}, j.store, dir)
+// hold passes a complete bundle to the core, and adds it to j. It closes b if the core refuses the bundle or
+// already has it. It does not use the context of the pilot's request: the pilot may be killed now, and results
+// that the core has accepted must not be removed.
+func (k *holder) hold(j *heldJob, b *heldBundle, pilot wire.NodeID, h *wire.Handover) error {
+	var refusal error
+	var added bool
+	err := k.agent.Call(k.agent.Context(), func(now time.Duration, n *core.Node) {
+		var id wire.BundleID
+		id, refusal = n.Hold(now, pilot, h)
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if j.workers[h.Worker] == w { // otherwise the launcher already has the files
-			if err == nil {
-				err = os.Symlink(dir, k.link(wire.Key{Job: j.id, Rank: h.Worker.Rank, Attempt: h.Worker.Attempt}))
-			}
-			if err != nil {
-				k.log.Warn("cannot link a worker's results, so zorilla gc will not find them", "rank", h.Worker.Rank, "error", err)
-			}
+		added = refusal == nil && j.bundles[id] == nil
+		if added {
+			j.bundles[id] = b
+			k.deliver(j, b, h)
 		}
-		j.users--
-		k.removeIfUnused(j)
 	})
+	if !added {
+		k.closeBundle(b)
+	}
+	return errors.Join(err, refusal)
+}
+
+// deliver starts to send a bundle's stdout and stderr to the launcher, and to expose a finished worker's files.
+func (k *holder) deliver(j *heldJob, b *heldBundle, h *wire.Handover) {
+	for _, o := range b.output {
+		b.working.Go(func() {
+			err := o.Deliver(b.ctx, func(ctx context.Context) (staging.Stream, error) {
+				return k.agent.OpenStream(ctx, h.Primary, wire.StreamOutput)
+			})
+			if err != nil && b.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
+				k.log.Warn("cannot deliver a worker's output to the launcher", "error", err)
+			}
+		})
+	}
+	if w := h.Bundle.Worker; w != nil && w.Result.Exit.Reason == wire.ExitProgram && !h.Bundle.Root.IsZero() {
+		b.working.Go(func() { k.expose(b.ctx, j, &h.Bundle) })
+	}
+}
+
+// expose writes a worker's output files to a directory, and links to that directory until ctx ends, as a pilot
+// does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
+func (k *holder) expose(ctx context.Context, j *heldJob, b *wire.Bundle) {
+	id := b.ID(j.id)
+	dir, link := filepath.Join(j.dir, sessiondir.WorkerName(id.Worker)), k.link(id.Key())
+	err := materialize(ctx, filesOf(b), j.store, dir)
+	if err == nil {
+		err = os.Symlink(dir, link)
+	}
+	if err != nil && ctx.Err() == nil {
+		k.log.Warn("cannot link a worker's results, so zorilla gc will not find them", "rank", id.Worker.Rank, "error", err)
+	}
+
+	<-ctx.Done()
+	os.Remove(link)
 }
 
 // materialize writes a file set to a new directory. After an error the directory is removed.
@@ -209,29 +224,6 @@ func materialize(ctx context.Context, set staging.Name, store *staging.Store, di
 		return errors.Join(err, disk.Remove(dir))
 	}
 	return nil
-}
-
-// fetch copies a result set from a pilot to the job's store.
-func (k *holder) fetch(ctx context.Context, j *heldJob, set staging.Name, pilot wire.NodeID) error {
-	if set.Root.IsZero() {
-		return nil
-	}
-	return j.store.Fetch(ctx, k.request(j.id, set, pilot))
-}
-
-// announce calls f on the agent's loop with k.mu held. It does not use the context of the pilot's request:
-// the pilot may be killed now, and results that the node's state machine has accepted must not be removed.
-func (k *holder) announce(f func(time.Duration, *core.Node) error) error {
-	result := make(chan error, 1)
-	err := k.agent.Call(k.ctx, func(now time.Duration, n *core.Node) {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		result <- f(now, n)
-	})
-	if err != nil {
-		return err
-	}
-	return <-result
 }
 
 // admit waits until fewer than maxIncoming result sets are arriving. The returned context also ends when the
@@ -269,7 +261,7 @@ func (k *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func()
 		if err != nil {
 			return nil, nil, err
 		}
-		j = &heldJob{id: id, dir: dir, workers: make(map[wire.Attempt]*heldWorker)}
+		j = &heldJob{id: id, dir: dir, bundles: make(map[wire.BundleID]*heldBundle)}
 		if j.store, err = staging.OpenStore(filepath.Join(dir, "files"), k.limit); err != nil {
 			os.Remove(dir)
 			return nil, nil, err
@@ -286,27 +278,6 @@ func (k *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func()
 		k.reserved -= bytes
 		k.removeIfUnused(j)
 	}, nil
-}
-
-// addWorker registers a worker whose results are about to arrive. duplicate reports that the same pilot
-// has already transferred them.
-func (k *holder) addWorker(j *heldJob, a wire.Attempt, pilot wire.NodeID) (w *heldWorker, duplicate bool, err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if old := j.workers[a]; old != nil {
-		if old.complete && old.pilot == pilot {
-			return nil, true, nil
-		}
-		return nil, false, errors.New("another transfer of this worker's results is in progress")
-	}
-	if k.workers >= maxHeldWorkers {
-		return nil, false, fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
-	}
-	w = &heldWorker{pilot: pilot}
-	w.ctx, w.cancel = context.WithCancel(k.ctx)
-	j.workers[a] = w
-	k.workers++
-	return w, false, nil
 }
 
 // checkSpace creates the directory for stored results, and returns an error if it has no space for the
@@ -326,69 +297,54 @@ func (k *holder) checkSpace(bytes int64) error {
 	return nil
 }
 
-// send starts to send the worker's stdout and stderr to the launcher.
-func (w *heldWorker) send(k *holder, launcher wire.NodeID) {
-	for _, o := range w.output {
-		w.sending.Go(func() {
-			err := o.Deliver(w.ctx, func(ctx context.Context) (staging.Stream, error) {
-				return k.agent.OpenStream(ctx, launcher, wire.StreamOutput)
-			})
-			if err != nil && w.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
-				k.log.Warn("cannot deliver a worker's output to the launcher", "error", err)
-			}
-		})
-	}
-}
-
 // apply removes the results that the core no longer needs.
 func (k *holder) apply(fx core.Effects) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, f := range fx.BundleAcks {
-		if j := k.jobs[f.Job]; j != nil {
-			j.delivered = min(f.Bundle, j.last)
-			k.removeIfUnused(j)
-		}
+	for _, id := range fx.Discards {
+		k.remove(id)
 	}
-	for _, id := range fx.DroppedJobs {
-		if j := k.jobs[id]; j != nil {
-			j.last, j.delivered = 0, 0 // later bundles are numbered from 1 again
-			k.removeIfUnused(j)
-		}
-	}
-	for _, d := range fx.Discards {
-		if j := k.jobs[d.Key.Job]; j != nil {
-			k.busy.Go(func() { k.removeWorker(j, wire.Attempt{Rank: d.Key.Rank, Attempt: d.Key.Attempt}) })
+	for _, job := range fx.DroppedJobs {
+		if j := k.jobs[job]; j != nil {
+			for id := range j.bundles {
+				k.remove(id)
+			}
 		}
 	}
 }
 
-// removeWorker removes a worker's output. Its files are removed with the job's store.
-func (k *holder) removeWorker(j *heldJob, a wire.Attempt) {
-	k.mu.Lock()
-	w := j.workers[a]
-	k.mu.Unlock()
-	if w == nil {
+// remove starts to remove a bundle. Its files are removed with the job's store. The caller holds k.mu.
+func (k *holder) remove(id wire.BundleID) {
+	j := k.jobs[id.Job]
+	if j == nil || j.bundles[id] == nil {
 		return
 	}
-	w.cancel()
-	w.sending.Wait()
-	for _, o := range w.output {
-		o.Drop()
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if j.workers[a] == w {
-		delete(j.workers, a)
-		os.Remove(k.link(wire.Key{Job: j.id, Rank: a.Rank, Attempt: a.Attempt}))
-		k.workers--
+	b := j.bundles[id]
+	delete(j.bundles, id)
+
+	j.users++
+	k.busy.Go(func() {
+		k.closeBundle(b)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		j.users--
 		k.removeIfUnused(j)
+	})
+}
+
+// closeBundle stops the work on a bundle, and removes its stdout and stderr.
+func (k *holder) closeBundle(b *heldBundle) {
+	b.cancel()
+	b.working.Wait()
+	for _, o := range b.output {
+		o.Drop()
+		k.outputs.Add(-1)
 	}
 }
 
 // removeIfUnused removes a job's file store if all its results have been delivered. The caller holds k.mu.
 func (k *holder) removeIfUnused(j *heldJob) {
-	if j.users > 0 || len(j.workers) > 0 || j.delivered != j.last || k.jobs[j.id] != j {
+	if j.users > 0 || len(j.bundles) > 0 || k.jobs[j.id] != j {
 		return
 	}
 	delete(k.jobs, j.id)
@@ -410,13 +366,6 @@ func (k *holder) close() {
 		k.incoming <- struct{}{} // filling the semaphore waits for the arriving results, and blocks new ones
 	}
 	k.busy.Wait()
-	var all core.Effects
-	for id, j := range k.jobs {
-		all.DroppedJobs = append(all.DroppedJobs, id)
-		for a := range j.workers {
-			all.Discards = append(all.Discards, core.Discard{Key: wire.Key{Job: id, Rank: a.Rank, Attempt: a.Attempt}})
-		}
-	}
-	k.apply(all)
+	k.apply(core.Effects{DroppedJobs: slices.Collect(maps.Keys(k.jobs))})
 	k.busy.Wait()
 }

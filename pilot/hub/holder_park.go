@@ -33,7 +33,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 		return none, err
 	}
 	defer done()
-	j, release, err := k.reserve(m.Job, m.Size)
+	j, release, err := k.reserve(m.Bundle.Job, m.Size)
 	if err != nil {
 		return none, err
 	}
@@ -51,7 +51,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 	if from == m.Primary {
 		err = staging.Materialize(ctx, set, j.store, root)
 	} else {
-		request := staging.ResultRequest{Request: k.request(m.Job, set, from), Room: max(m.Size, 1)}
+		request := staging.ResultRequest{Request: k.request(m.Bundle.Job, set, from), Room: max(m.Size, 1)}
 		_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	}
 	if err := errors.Join(err, root.Close()); err != nil {

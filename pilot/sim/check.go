@@ -50,7 +50,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 		w.violate("a worker of an unknown job was started")
 		return
 	}
-	if n.workDirs[key] {
+	if n.bundles[key.Bundle()] {
 		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
 	}
 	if j.spec.Managers != nil { // skip the remaining checks: each node that manages part of the job assigns its own ranks

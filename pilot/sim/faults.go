@@ -194,7 +194,7 @@ func (w *world) crash(n *node, machine bool) {
 	}
 	n.alive = false
 	n.spot.trouble = w.k.Now()
-	n.processes, n.workDirs = nil, nil
+	n.processes, n.bundles = nil, nil
 	seen := resetTime
 	if machine {
 		seen = deadAfter

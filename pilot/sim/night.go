@@ -208,26 +208,20 @@ func (w *world) queueJob(s *spot) string {
 	return fmt.Sprint(w.ids)
 }
 
-// handOver passes a pilot's current and future bundles of task results to a hub, which stores them.
+// handOver passes a pilot's bundle to a hub. It retries until the hub has stored the bundle.
 func (w *world) handOver(n *node, h core.Handover) {
-	id, hub := h.Key.Job, w.byID[h.Hub]
-	t := n.tasks[id]
-	if !n.alive || !hub.alive || t == nil {
+	id, hub := h.Msg.Bundle.ID(h.Msg.Job), w.byID[h.Hub]
+	if !n.alive || !hub.alive || !n.bundles[id] {
 		return
 	}
-	for t.handed = max(t.handed, t.removed); n.alive && t.handed < t.seq && !blocked(n.spot, hub.spot); t.handed++ {
-		b := t.bundles[t.handed]
-		seq, err := hub.core.HoldTasks(w.local(hub), n.id, &wire.Handover{Job: id, Primary: h.Primary, Lease: h.Lease, Bundle: &b})
-		if err != nil {
-			break
+	if !blocked(n.spot, hub.spot) {
+		if held, err := hub.core.Hold(w.local(hub), n.id, &h.Msg); err == nil {
+			hub.bundles[held] = true
+			hub.tasksOf(id.Job).seq = held.Seq
+			w.settle(hub)
+			w.input(n, func(n *node) { n.core.Handed(w.local(n), id) })
+			return
 		}
-		hub.tasksOf(id).seq = seq
-		w.settle(hub)
-		w.input(n, func(n *node) { n.core.TasksHanded(w.local(n), id, b.Seq) })
 	}
-	w.k.After(500*time.Millisecond, func() {
-		if n.tasks[id] == t {
-			w.handOver(n, h)
-		}
-	})
+	w.k.After(500*time.Millisecond, func() { w.handOver(n, h) })
 }

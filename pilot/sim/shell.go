@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -9,12 +10,12 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// shell is the simulated environment of a node: its processes, working directories, files, and outputs
-// that are being collected.
+// shell is the simulated environment of a node: its processes, its results, and the outputs that are being
+// collected.
 type shell struct {
 	slots     []*process // the process in each slot, or nil
 	processes map[wire.Key]*process
-	workDirs  map[wire.Key]bool
+	bundles   map[wire.BundleID]bool // stored results; those of a worker exist from its start
 	collects  map[wire.Key]bool
 	tasks     map[wire.JobID]*pilotTasks
 }
@@ -31,7 +32,7 @@ type process struct {
 func (s *shell) init(slots int) {
 	s.slots = make([]*process, slots)
 	s.processes = make(map[wire.Key]*process)
-	s.workDirs = make(map[wire.Key]bool)
+	s.bundles = make(map[wire.BundleID]bool)
 	s.collects = make(map[wire.Key]bool)
 }
 
@@ -69,14 +70,21 @@ func (w *world) apply(n *node, fx core.Effects) {
 		w.kill(n, x)
 	}
 	for _, c := range fx.Collects {
-		n.collects[c.Key] = true
-		w.collect(n, c)
-	}
-	for _, d := range fx.Discards {
-		if n.processes[d.Key] != nil {
-			w.violate("node %s discards a worker that is still running", n.id.Short())
+		if c.ID().IsWorker() {
+			n.collects[c.ID().Key()] = true
+			w.collect(n, c)
+		} else {
+			w.gather(n, c, w.k.Now()+time.Minute)
 		}
-		delete(n.workDirs, d.Key)
+	}
+	for _, id := range fx.Discards {
+		if !n.bundles[id] || n.processes[id.Key()] != nil {
+			w.violate("%s discards %+v, which it does not have or which is still running", n.spot.name(), id)
+		}
+		delete(n.bundles, id)
+	}
+	for _, h := range fx.Handovers {
+		w.k.After(0, func() { w.handOver(n, h) })
 	}
 	w.applyTasks(n, fx)
 	for _, news := range fx.Membership {
@@ -84,6 +92,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 	}
 	for _, id := range fx.DroppedJobs {
 		delete(n.tasks, id)
+		maps.DeleteFunc(n.bundles, func(b wire.BundleID, _ bool) bool { return b.Job == id })
 	}
 	for _, e := range fx.Events {
 		w.event(n, e)
@@ -120,7 +129,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 		n.slots[i] = p
 	}
 	n.processes[s.Key] = p
-	n.workDirs[s.Key] = true
+	n.bundles[s.Key.Bundle()] = true
 	w.k.Trace(3, uint64(n.spot.index), uint64(s.Key.Rank), uint64(s.Key.Attempt))
 	j := w.jobOf[s.Key.Job]
 	w.k.After(w.opDelay(n, 5*time.Millisecond, 50*time.Millisecond), func() {
@@ -193,8 +202,9 @@ func (w *world) kill(n *node, x core.Kill) {
 // collect fetches a worker's output files for n, the node that manages the job. It retries until it
 // reaches the worker's node or the files are no longer wanted.
 func (w *world) collect(n *node, c core.Collect) {
+	key := c.ID().Key()
 	w.k.After(w.opDelay(n, 10*time.Millisecond, 500*time.Millisecond), func() {
-		if !n.alive || !n.collects[c.Key] {
+		if !n.alive || !n.collects[key] {
 			return
 		}
 		o := w.byID[c.Node]
@@ -202,21 +212,21 @@ func (w *world) collect(n *node, c core.Collect) {
 			w.collect(n, c)
 			return
 		}
-		delete(n.collects, c.Key)
+		delete(n.collects, key)
 		err := ""
-		if !o.workDirs[c.Key] {
+		if !o.bundles[c.ID()] {
 			err = "the worker's directory does not exist"
 		}
 		w.input(n, func(n *node) {
 			if err == "" && w.transferFails(0.002) {
-				n.core.Retained(w.local(n), c.Key, "simulated full disk")
+				n.core.Retained(w.local(n), key, "simulated full disk")
 				return
 			}
-			j := w.jobOf[c.Key.Job]
-			if c.Save && err == "" && j.granted[c.Key.Rank] == c.Node && j.newest[c.Key.Rank] == c.Key.Attempt {
-				j.saved[c.Key.Rank] = c.Result.Root
+			j := w.jobOf[key.Job]
+			if c.Save && err == "" && j.granted[key.Rank] == c.Node && j.newest[key.Rank] == key.Attempt {
+				j.saved[key.Rank] = c.Bundle.Root
 			}
-			n.core.Collected(w.local(n), c.Key, err)
+			n.core.Collected(w.local(n), c.Node, c.ID(), err)
 		})
 	})
 }

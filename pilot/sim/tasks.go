@@ -15,9 +15,6 @@ type pilotTasks struct {
 	idle    []*process     // workers without a task
 	ended   []wire.TaskEnd // ended tasks for the next bundle, a group of task results that is reported together
 	seq     uint64         // sequence number of the latest bundle
-	removed uint64         // bundles up to this number have been deleted
-	bundles []wire.Bundle  // all bundles of task results; stored only in a simulation with batch schedulers
-	handed  uint64         // bundles up to this number have been passed to the hub
 	first   time.Duration  // when the first task ended here
 	closing bool           // a timer is pending that will report the ended tasks as a bundle
 }
@@ -50,27 +47,12 @@ func (w *world) applyTasks(n *node, fx core.Effects) {
 	for _, h := range fx.TaskBatches {
 		w.queueTasks(n, h)
 	}
-	for _, h := range fx.Handovers {
-		if h.Tasks && w.cfg.Alone > 0 {
-			w.k.After(0, func() { w.handOver(n, h) })
-		}
-	}
-	for _, f := range fx.BundleAcks {
-		t := n.tasksOf(f.Job)
-		if f.Bundle > t.seq {
-			w.violate("%s must remove bundle %d, but has only %d", n.spot.name(), f.Bundle, t.seq)
-		}
-		t.removed = f.Bundle
-	}
 	for _, p := range fx.InputRequests {
 		w.k.After(w.opDelay(n, time.Millisecond, 50*time.Millisecond), func() {
 			w.input(n, func(n *node) {
 				n.core.Prepared(w.local(n), p.Job, p.Batch.Seq, wire.Digest{2}, wire.Digest{}, "")
 			})
 		})
-	}
-	for _, g := range fx.BundleCollects {
-		w.gather(n, g, w.k.Now()+time.Minute)
 	}
 }
 
@@ -197,16 +179,14 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 		t.seq++
 		b := wire.Bundle{Seq: t.seq, Ended: t.ended[:min(len(t.ended), wire.MaxEnded)], Root: wire.Digest{1}}
 		t.ended = append([]wire.TaskEnd(nil), t.ended[len(b.Ended):]...)
-		if w.cfg.Alone > 0 {
-			t.bundles = append(t.bundles, b)
-		}
+		n.bundles[b.ID(id)] = true
 		w.input(n, func(n *node) { n.core.TasksEnded(w.local(n), id, b) })
 	}
 }
 
 // gather fetches a bundle of task results for n, the node that manages the job. While there is no route,
 // it retries up to the time until.
-func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
+func (w *world) gather(n *node, g core.Collect, until time.Duration) {
 	o := w.byID[g.Node]
 	_, far := w.findRoute(n, o)
 	w.k.After(far+w.opDelay(n, 5*time.Millisecond, 50*time.Millisecond), func() {
@@ -224,13 +204,13 @@ func (w *world) gather(n *node, g core.BundleCollect, until time.Duration) {
 			err = "no route to the node with the bundle"
 		case t == nil || t.seq < g.Bundle.Seq:
 			err = "the bundle does not exist"
-		case t.removed >= g.Bundle.Seq && !w.jobOf[g.Job].ended:
+		case !o.bundles[g.ID()] && !w.jobOf[g.Job].ended:
 			w.violate("bundle %d of %s was removed before the launcher fetched it", g.Bundle.Seq, o.spot.name())
 		}
 		if w.transferFails(0.002) {
 			err = "simulated full disk"
 		}
-		w.input(n, func(n *node) { n.core.Gathered(w.local(n), g.Job, g.Node, g.Bundle.Seq, err) })
+		w.input(n, func(n *node) { n.core.Collected(w.local(n), g.Node, g.ID(), err) })
 	})
 }
 

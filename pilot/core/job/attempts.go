@@ -93,6 +93,11 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	}
 }
 
+// Collected answers a [Collect] for a bundle at node. If err is not empty, the bundle could not be fetched.
+func (p *Primary) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
+	p.policy.collected(now, node, id, err, fx)
+}
+
 // update reports a change of the newest attempt of rank i. The caller may complete the returned Update.
 func (p *Primary) update(fx *Effects, i uint32, c Change, reason wire.Reason) *Update {
 	r := &p.ranks.all[i]

@@ -46,23 +46,9 @@ type Kill struct {
 	Save   bool // save all changed files for the next attempt
 }
 
-// Discard asks for the working directory and the outputs of a worker that has ended to be removed.
-type Discard struct {
-	Key wire.Key
-}
-
-// Collect asks the agent that manages a job to download a worker's results: its output files, and its
-// output streams up to the sizes in Result. The request is cancelled once the worker is reported as [Lost]
-// or the job has ended.
-type Collect struct {
-	Key    wire.Key
-	Node   wire.NodeID // the worker's pilot
-	Result wire.Result
-
-	// Save is set for a worker that was asked to stop. Its files are the state for its next attempt, whose
-	// [Start].From will have Result.Root.
-	Save bool
-}
+// Collect asks the agent that manages a job to download a bundle. A request for a worker's results is cancelled
+// once the worker is reported as [Lost] or the job has ended.
+type Collect = sweep.Collect
 
 // Update is a [Change] of an attempt.
 type Update struct {
@@ -114,7 +100,7 @@ type Effects struct {
 	Starts        []Start
 	Kills         []Kill
 	Collects      []Collect
-	Discards      []Discard
+	Discards      []wire.BundleID
 	DroppedJobs   []wire.JobID   // jobs whose files can be removed
 	Freed         []int          // slots that workers no longer use
 	Adverts       []*wire.Advert // requests for slots to send
@@ -129,9 +115,7 @@ type Effects struct {
 	// The following effects concern sweeps.
 	PrimaryChanges []PrimaryChange
 	TaskBatches    []sweep.TaskBatch
-	BundleAcks     []sweep.BundleAck
 	InputRequests  []sweep.InputRequest
-	BundleCollects []sweep.BundleCollect
 	TasksDone      []sweep.Done
 	TasksAgain     []sweep.Again
 }

@@ -101,8 +101,9 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 func (g *Gang) collect(i uint32, save bool, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	r.state = rankExited
-	key := g.p.update(fx, i, Exited, wire.Reason{}).Key
-	fx.Collects = append(fx.Collects, Collect{Key: key, Node: r.node, Result: *r.result, Save: save})
+	g.p.update(fx, i, Exited, wire.Reason{})
+	bundle := wire.WorkerBundle(g.p.ranks.newest(i), *r.result)
+	fx.Collects = append(fx.Collects, Collect{Job: g.p.spec.ID, Node: r.node, Bundle: bundle, Save: save})
 }
 
 // collecting returns the rank of an attempt whose outputs are being collected, or nil.
@@ -114,8 +115,9 @@ func (g *Gang) collecting(key wire.Key) *rank {
 	return r
 }
 
-// Collected answers a [Collect]. If err is not empty, the outputs could not be fetched and the attempt is lost.
-func (g *Gang) Collected(now time.Duration, key wire.Key, err string, fx *Effects) {
+// collected counts the attempt as lost if its outputs could not be fetched.
+func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err string, fx *Effects) {
+	key := id.Key()
 	r := g.collecting(key)
 	if r == nil {
 		return

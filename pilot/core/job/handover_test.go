@@ -71,7 +71,7 @@ func TestHubHoldsTasksOnlyForItsSite(t *testing.T) {
 		p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
 		p.Sweep().Report(time.Hour, hub, tt.hubSite, &wire.TaskReport{Job: id, Term: 1, Life: 1, Bundles: []wire.Bundle{
 			{Seq: 1, Of: tt.of, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}}}, fx)
-		if taken := len(fx.BundleCollects) == 1 && fx.BundleCollects[0].Node == hub; taken != tt.taken {
+		if taken := len(fx.Collects) == 1 && fx.Collects[0].Node == hub; taken != tt.taken {
 			t.Errorf("%s: accepted %v, want %v", name, taken, tt.taken)
 		}
 	}

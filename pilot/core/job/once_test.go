@@ -53,7 +53,7 @@ func TestProgramRunsOnlyInWorkerZero(t *testing.T) {
 		}
 		collect := func() {
 			for _, c := range fx.Collects {
-				p.Gang().Collected(1, c.Key, "", &fx)
+				p.Collected(1, c.Node, c.ID(), "", &fx)
 			}
 		}
 		for i, step := range strings.Fields(c.steps) {

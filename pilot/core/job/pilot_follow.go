@@ -169,10 +169,3 @@ func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 		c.handOverTasks(hub, fx)
 	}
 }
-
-// TasksHanded records that the hub has stored the bundle of task results with number seq.
-func (c *Pilot) TasksHanded(seq uint64) {
-	if c.queue != nil {
-		c.queue.Handed(seq)
-	}
-}

@@ -13,20 +13,15 @@ import (
 // does not manage the job.
 var ErrNotPrimary = errors.New("the job has ended or has a different primary")
 
-// A worker's results remain on its pilot until the launcher has collected them. A pilot that must leave at
-// a known time hands them over to its site's hub, which outlives it. The hub holds a [Pilot] for such
-// workers and takes the pilot's place towards the primary. It reports the workers and serves their
-// results. It drops them when the primary orders that or the job's lease ends.
+// Results remain on their pilot until the launcher has collected them. A pilot that must leave at a known
+// time hands them over to its site's hub, which outlives it. The hub holds a [Pilot] for such results and
+// takes the pilot's place towards the primary. It reports the results and serves them. It drops them when
+// the primary orders that or the job's lease ends.
 
-// Handover asks a pilot to transfer a worker's results to a hub. The transfer has no timeout.
+// Handover asks a pilot to transfer a bundle to a hub. The transfer has no timeout.
 type Handover struct {
-	Key     wire.Key
-	Tasks   bool // hand over all current and future task bundles that are not yet acknowledged
-	Hub     wire.NodeID
-	Epoch   uint32
-	Primary wire.NodeID
-	Lease   time.Duration // the job's lease
-	Result  wire.Result
+	Hub wire.NodeID
+	Msg wire.Handover // the sender sets Size and Now
 }
 
 // HandOver transfers to the hub the results of workers that ended at least pause ago. The pause lets the
@@ -41,7 +36,8 @@ func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects)
 				next = w.ended + pause
 			}
 		default:
-			c.handOver(w, hub, fx)
+			w.handed = true
+			c.handOver(wire.WorkerBundle(w.local, *w.result), hub, fx)
 		}
 	}
 	switch {
@@ -59,20 +55,26 @@ func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects)
 	return next
 }
 
+// handOverTasks transfers the undelivered bundles of tasks to the hub. [Pilot.TasksEnded] transfers later ones.
 func (c *Pilot) handOverTasks(hub wire.NodeID, fx *Effects) {
-	c.handed, c.hub = true, hub
-	fx.Handovers = append(fx.Handovers, Handover{Key: wire.Key{Job: c.job}, Tasks: true, Hub: hub, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease})
+	c.handed = true
+	for _, b := range c.queue.HandOver() {
+		c.handOver(b, hub, fx)
+	}
 }
 
-func (c *Pilot) handOver(w *worker, hub wire.NodeID, fx *Effects) {
-	w.handed, c.hub = true, hub
-	fx.Handovers = append(fx.Handovers, Handover{Key: c.key(w), Hub: hub, Epoch: c.epoch, Primary: c.primary, Lease: c.lease, Result: *w.result})
+func (c *Pilot) handOver(b wire.Bundle, hub wire.NodeID, fx *Effects) {
+	c.hub = hub
+	m := wire.Handover{Job: c.job, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease, Bundle: b}
+	fx.Handovers = append(fx.Handovers, Handover{hub, m})
 }
 
-// WorkerHanded records that the hub has stored the results of a worker.
-func (c *Pilot) WorkerHanded(key wire.Key) {
-	if w := c.worker(key); w != nil {
+// Handed records that the hub has stored a bundle.
+func (c *Pilot) Handed(id wire.BundleID) {
+	if w := c.worker(id.Key()); w != nil {
 		w.stored = true
+	} else if c.queue != nil {
+		c.queue.Handed(id.Seq)
 	}
 }
 
@@ -113,33 +115,33 @@ func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	return c
 }
 
-// HoldWorker records on a hub that a leaving pilot has transferred a worker's results to it.
-func (c *Pilot) HoldWorker(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) error {
-	i, found := c.find(m.Worker)
+// Hold records on a hub that a leaving pilot has transferred a bundle to it. It returns the bundle's identity on
+// the hub, which numbers the bundles of tasks anew.
+func (c *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
+	id := m.Bundle.ID(c.job)
 	switch {
-	case c.closing || c.primary != m.Primary:
-		return ErrNotPrimary
+	case c.closing || id.IsWorker() && c.primary != m.Primary:
+		return id, ErrNotPrimary
+	case id.IsWorker():
+		return id, c.holdWorker(now, pilot, m.Bundle.Worker, fx)
+	case c.queue == nil:
+		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
+	}
+	c.withQueue(fx, func(sx *sweep.Effects) { id.Seq = c.queue.Hold(now, pilot, m.Bundle, sx) })
+	return id, nil
+}
+
+func (c *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, fx *Effects) error {
+	i, found := c.find(end.Attempt)
+	switch {
 	case found && c.workers[i].of != pilot:
 		return errors.New("another pilot has already handed over the results of this worker")
 	case found:
 		return nil
 	}
-	w := &worker{Attempt: m.Worker, local: m.Worker, state: wire.WorkerExited, started: true, result: &m.Result, of: pilot}
+	w := &worker{Attempt: end.Attempt, local: end.Attempt, state: wire.WorkerExited, started: true, result: &end.Result, of: pilot}
 	c.workers = slices.Insert(c.workers, i, w)
 	c.touch(w)
 	c.report(now, fx)
 	return nil
-}
-
-// HoldTasks records on a hub that a leaving pilot has transferred a bundle of task results to it. It
-// returns the number under which the bundle will be acknowledged.
-func (c *Pilot) HoldTasks(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (seq uint64, err error) {
-	if c.closing {
-		return 0, ErrNotPrimary
-	}
-	if c.queue == nil {
-		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
-	}
-	c.withQueue(fx, func(sx *sweep.Effects) { seq = c.queue.Hold(now, pilot, *m.Bundle, sx) })
-	return seq, nil
 }

@@ -103,7 +103,7 @@ func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, defau
 // remove drops a worker that has ended, and notifies the job's managing node.
 func (c *Pilot) remove(w *worker, fx *Effects) {
 	if w.started {
-		fx.Discards = append(fx.Discards, Discard{Key: c.key(w)})
+		fx.Discards = append(fx.Discards, c.key(w).Bundle())
 	}
 	c.workers = slices.DeleteFunc(c.workers, func(x *worker) bool { return x == w })
 	if !c.closing && w.Rank != noRank {

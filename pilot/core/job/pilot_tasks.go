@@ -25,12 +25,15 @@ func (c *Pilot) withQueue(fx *Effects, do func(sx *sweep.Effects)) {
 		fx.send(c.primary, r)
 	}
 	fx.TaskBatches = append(fx.TaskBatches, sx.TaskBatches...)
-	fx.BundleAcks = append(fx.BundleAcks, sx.BundleAcks...)
+	fx.Discards = append(fx.Discards, sx.Discards...)
 }
 
 // TasksEnded records the executor's next bundle of task results.
 func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
 	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Ended(now, b, sx) })
+	if c.queue != nil && c.handed {
+		c.handOverTasks(c.hub, fx)
+	}
 }
 
 // Recall withdraws the tasks that have not started, because the pilot is leaving. It reports whether the

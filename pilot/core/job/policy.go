@@ -32,6 +32,8 @@ type demand interface {
 type recovery interface {
 	// exited is called when pilot m has reported the result of rank i, which is stored in the rank.
 	exited(now time.Duration, m *member, i uint32, fx *Effects)
+	// collected implements [Primary.Collected].
+	collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects)
 	// lost is called when the attempt of rank i has been taken from its pilot, unless the job is
 	// being stopped. It must reopen or finish the rank.
 	lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects)

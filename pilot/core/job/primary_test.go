@@ -62,7 +62,7 @@ func TestExitStatus(t *testing.T) {
 			p.Report(time.Second, pilot, &wire.Report{Job: id, Epoch: 1, Seq: uint64(rank + 1), Workers: []wire.Status{status(uint32(rank), 1, exit)}}, fx)
 		}
 		for _, c := range fx.Collects {
-			p.Gang().Collected(2*time.Second, c.Key, "", fx)
+			p.Collected(2*time.Second, c.Node, c.ID(), "", fx)
 		}
 		if end := p.Ended(); end == nil || end.Outcome != tt.outcome || end.Exit != tt.status {
 			t.Errorf("%s: %+v, want %v with exit status %d", name, end, tt.outcome, tt.status)

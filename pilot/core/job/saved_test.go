@@ -48,7 +48,7 @@ func TestRestartsWhileWorkerMakesProgress(t *testing.T) {
 					if tt.lost != nil {
 						why = tt.lost(attempt)
 					}
-					p.Gang().Collected(now, c.Key, why, fx)
+					p.Collected(now, c.Node, c.ID(), why, fx)
 				}
 				if p.Ended() != nil {
 					break
@@ -92,7 +92,7 @@ func TestSavedFilesStayAtTheirSite(t *testing.T) {
 				r := wire.Result{Root: wire.Digest{byte(attempt)}, FullWalltime: true, Exit: wire.Exit{Reason: wire.ExitDrained}}
 				status := wire.Status{Attempt: wire.Attempt{Attempt: attempt}, State: wire.WorkerExited, Result: &r}
 				p.Report(now, lastGranted(t, fx), &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{status}}, fx)
-				p.Gang().Collected(now, wire.Key{Job: id, Attempt: attempt}, "", fx)
+				p.Collected(now, wire.NodeID{}, wire.Key{Job: id, Attempt: attempt}.Bundle(), "", fx)
 			}
 			stop(1)
 			before := "site"

@@ -78,10 +78,9 @@ func (s *Sweep) Prepared(now time.Duration, batch uint64, root, times wire.Diges
 	s.p.finish(now, fx)
 }
 
-// Gathered reports that a bundle of task results was downloaded or, if err is not empty, that the download
-// failed. It answers a [sweep.BundleCollect].
-func (s *Sweep) Gathered(now time.Duration, node wire.NodeID, bundle uint64, err string, fx *Effects) {
-	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Gathered(now, node, bundle, err, sx) })
+// collected runs the bundle's tasks again if their results could not be fetched.
+func (s *Sweep) collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Collected(now, node, id.Seq, err, sx) })
 	if s.p.stopping != nil && err == "" {
 		// Extend the deadline while downloads succeed: thousands of result bundles may have accumulated
 		// while the launcher was offline.
@@ -108,7 +107,7 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 		fx.send(o.To, o.Msg)
 	}
 	fx.InputRequests = append(fx.InputRequests, sx.InputRequests...)
-	fx.BundleCollects = append(fx.BundleCollects, sx.BundleCollects...)
+	fx.Collects = append(fx.Collects, sx.Collects...)
 	if !s.IsManager() { // only the launcher records results
 		fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
 		fx.TasksDone = append(fx.TasksDone, sx.Done...)

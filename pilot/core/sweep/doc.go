@@ -9,8 +9,8 @@
 //	InputRequest  <───  own inputs of a batch
 //	Prepared      ───>  Tasks: batches, recalls         ───>  TaskBatch    ───>  runs them
 //	                    TaskReport: bundles of results  <───  TasksEnded   <───  a bundle
-//	BundleCollect <───  results that count
-//	Gathered      ───>  Tasks: the last stored bundle   ───>  BundleAck    ───>  removes them
+//	Collect       <───  results that count
+//	Collected     ───>  Tasks: the last stored bundle   ───>  Discards     ───>  removes them
 //
 // Each start of a task is an attempt, and only one attempt counts. Normally that is the newest. The
 // previous attempt counts instead if its pilot was lost and then returns with the result first. The
@@ -35,16 +35,16 @@
 // that was recalled, or whose worker was asked to stop, has the exit reason [wire.ExitDrained]. Such a
 // task runs elsewhere, and its answer is sent without waiting for other tasks. Bundles are numbered
 // consecutively from 1 and passed to the node's TasksEnded. [BundleWait] and BundleBytes determine when a
-// bundle is closed. The executor stores a bundle's files until a [BundleAck] names that bundle or a later
-// one. The program's wall time limit applies to each task.
+// bundle is closed. The executor stores a bundle's files until the effect Discards names it.
+// The program's wall time limit applies to each task.
 //
 // A bundle that has only short outputs may carry a copy of them, so that the launcher need not download it.
 //
-// The launcher's contract is as follows. A [BundleCollect] requests the results of a bundle, and is
+// The launcher's contract is as follows. A [Collect] requests the results of a bundle, and is
 // answered once. The launcher moves the results into place only when a TasksDone event names their tasks,
 // because another attempt may have become the one that counts in the meantime. A finished task can run
 // again if its host turns out to be broken. The TasksAgain event reports that, and the later attempt's
-// output files replace the earlier ones. Results that the launcher cannot store count as gathered once it
+// output files replace the earlier ones. Results that the launcher cannot store count as collected once it
 // has arranged for them to remain on their host (see [wire.Retain]). The launcher answers each TasksDone
 // with Recorded when the results and their rows in the table are on its disk. Only then is the bundle
 // delivered, so neither a killed launcher nor a power cut loses a result.

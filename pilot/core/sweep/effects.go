@@ -26,26 +26,25 @@ type TaskBatch struct {
 	Batch wire.Batch // read-only
 }
 
-// BundleAck reports that the launcher has stored all bundles of task results up to and including number
-// Bundle, so their files can be removed.
-type BundleAck struct {
-	Job    wire.JobID
-	Bundle uint64
-}
-
 // InputRequest asks the launcher for the file set with the per-task inputs of a batch.
 type InputRequest struct {
 	Job   wire.JobID
 	Batch wire.Batch // the tasks whose inputs are requested; read-only
 }
 
-// BundleCollect asks the launcher to fetch the results of tasks. Its bundle lists only the tasks whose
-// results are needed.
-type BundleCollect struct {
+// Collect asks the launcher to download a bundle. For a worker, that includes its stdout and stderr up to the
+// sizes in its result.
+type Collect struct {
 	Job    wire.JobID
 	Node   wire.NodeID // node that stores the bundle
-	Bundle wire.Bundle // read-only
+	Bundle wire.Bundle // read-only; lists only the tasks whose results are needed
+
+	// Save is set for a worker that was asked to stop. Its files are the state for its next attempt.
+	Save bool
 }
+
+// ID returns the identity of the bundle at c.Node.
+func (c Collect) ID() wire.BundleID { return c.Bundle.ID(c.Job) }
 
 // Done reports that results of tasks have reached the launcher.
 type Done struct {
@@ -77,14 +76,14 @@ type Order struct {
 // Effects holds the actions that a [Dispatcher] or a [Queue] requests. Their methods append to the Effects
 // that the caller passes.
 type Effects struct {
-	Orders         []Order
-	InputRequests  []InputRequest
-	BundleCollects []BundleCollect
-	Done           []Done
-	Again          []Again
-	Broken         []Broken
+	Orders        []Order
+	InputRequests []InputRequest
+	Collects      []Collect
+	Done          []Done
+	Again         []Again
+	Broken        []Broken
 
 	Reports     []*wire.TaskReport // messages for the sweep's managing node
 	TaskBatches []TaskBatch
-	BundleAcks  []BundleAck
+	Discards    []wire.BundleID // bundles that the launcher has stored
 }

@@ -38,6 +38,7 @@ type Queue struct {
 	managed  bool // the managing node only stands in for the launcher, so its acknowledgements do not remove results
 
 	bundles   []wire.Bundle   // bundles of task results that the launcher has not stored yet
+	offered   uint64          // newest bundle that [Queue.HandOver] has returned
 	handed    map[uint64]bool // undelivered bundles that the hub has a copy of
 	known     uint64          // number of the newest result bundle that the managing node knows of
 	last      uint64          // number of the newest result bundle
@@ -102,8 +103,8 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 			q.noteDelivered(&q.bundles[0])
 			delete(q.handed, q.delivered+1)
 			q.bundles[0], q.bundles = wire.Bundle{}, q.bundles[1:]
+			fx.Discards = append(fx.Discards, wire.BundleID{Job: q.job, Seq: q.delivered + 1})
 		}
-		fx.BundleAcks = append(fx.BundleAcks, BundleAck{q.job, q.delivered})
 	}
 	q.Tick(now, fx)
 }

@@ -87,6 +87,14 @@ func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool 
 	return true
 }
 
+// HandOver returns the undelivered bundles that no earlier call has returned. The slice is valid until the
+// queue changes.
+func (q *Queue) HandOver() []wire.Bundle {
+	first := max(q.offered, q.delivered)
+	q.offered = q.last
+	return q.bundles[first-q.delivered:]
+}
+
 // Handed records that the hub has a copy of the bundle of task results with number seq.
 func (q *Queue) Handed(seq uint64) {
 	if seq <= q.delivered || seq > q.last {

@@ -193,7 +193,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 	}
 	at.gathers = append(at.gathers, g)
 	c := d.collectorOf(at)
-	c.queue = append(c.queue, BundleCollect{d.job, at.id, g.bundle})
+	c.queue = append(c.queue, Collect{Job: d.job, Node: at.id, Bundle: g.bundle})
 	c.request(fx)
 }
 
@@ -211,8 +211,8 @@ func (d *Dispatcher) succeededAt(p *pilot, t *task, took time.Duration, fx *Effe
 
 // A collector limits the concurrent downloads of results.
 type collector struct {
-	queue   []BundleCollect // requests that wait until earlier ones are answered
-	running int             // number of unanswered requests
+	queue   []Collect // requests that wait until earlier ones are answered
+	running int       // number of unanswered requests
 }
 
 func (d *Dispatcher) collectorOf(p *pilot) *collector {
@@ -226,7 +226,7 @@ func (d *Dispatcher) collectorOf(p *pilot) *collector {
 // of result bundles may wait after the launcher was offline overnight.
 func (c *collector) request(fx *Effects) {
 	for len(c.queue) > 0 && c.running < maxCollecting {
-		fx.BundleCollects = append(fx.BundleCollects, c.queue[0])
+		fx.Collects = append(fx.Collects, c.queue[0])
 		c.queue = c.queue[1:]
 		c.running++
 	}
@@ -349,9 +349,9 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 	d.roundUpChecks()
 }
 
-// Gathered records that the launcher has fetched the results of a bundle. If err is not empty, the fetch
+// Collected records that the launcher has fetched the results of a bundle. If err is not empty, the fetch
 // has failed and the bundle's tasks run again.
-func (d *Dispatcher) Gathered(now time.Duration, node wire.NodeID, seq uint64, err string, fx *Effects) {
+func (d *Dispatcher) Collected(now time.Duration, node wire.NodeID, seq uint64, err string, fx *Effects) {
 	p := d.index[node]
 	if p == nil {
 		return

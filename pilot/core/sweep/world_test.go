@@ -162,7 +162,7 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 			w.primary(func(fx *sweep.Effects) { w.d.Prepared(w.now, p.Batch.Seq, wire.Digest{1}, wire.Digest{}, "", fx) })
 		})
 	}
-	for _, g := range fx.BundleCollects {
+	for _, g := range fx.Collects {
 		w.gather(g)
 	}
 	for _, x := range fx.Again {
@@ -189,7 +189,7 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 	}
 }
 
-func (w *world) gather(g sweep.BundleCollect) {
+func (w *world) gather(g sweep.Collect) {
 	m := w.nodes[int(g.Node[0])+int(g.Node[1])<<8-1]
 	if m == w.stalls {
 		return
@@ -208,7 +208,7 @@ func (w *world) gather(g sweep.BundleCollect) {
 		case w.fetch != nil:
 			err = w.fetch(m)
 		}
-		w.primary(func(fx *sweep.Effects) { w.d.Gathered(w.now, g.Node, g.Bundle.Seq, err, fx) })
+		w.primary(func(fx *sweep.Effects) { w.d.Collected(w.now, g.Node, g.Bundle.Seq, err, fx) })
 	})
 }
 
@@ -248,12 +248,8 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 			w.after(0, func() { w.flush(m) })
 		}
 	}
-	for _, x := range fx.BundleAcks {
-		for seq := range m.kept {
-			if seq <= x.Bundle {
-				delete(m.kept, seq)
-			}
-		}
+	for _, id := range fx.Discards {
+		delete(m.kept, id.Seq)
 	}
 	w.work(m)
 	if next, ok := m.q.Next(); ok && next != m.ticking {

@@ -38,8 +38,8 @@ func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 	if place, err = s.place(m); err != nil {
 		return "", err
 	}
-	if m.Worker != nil {
-		return place, from.MoveTo(filepath.Join(place, WorkerName(*m.Worker)))
+	if m.Bundle.IsWorker() {
+		return place, from.MoveTo(filepath.Join(place, WorkerName(m.Bundle.Worker)))
 	}
 	bundle := from.Path()
 	if err := unpackOutputs(bundle); err != nil {
@@ -64,10 +64,10 @@ func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 1
 // subdirectory of the directory whose modification time records the expiry, because that time must not
 // change when results are added.
 func (s *Results) place(m *wire.Retain) (string, error) {
-	if place, ok := s.places[m.Job]; ok {
+	if place, ok := s.places[m.Bundle.Job]; ok {
 		return place, disk.CheckDir(place)
 	}
-	outer, inner := s.own("job-"+m.Job.Short()), placePrefix+s.session
+	outer, inner := s.own("job-"+m.Bundle.Job.Short()), placePrefix+s.session
 	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
 		return "", err
 	}
@@ -75,8 +75,8 @@ func (s *Results) place(m *wire.Retain) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s.places[m.Job] = filepath.Join(outer, inner)
-	return s.places[m.Job], nil
+	s.places[m.Bundle.Job] = filepath.Join(outer, inner)
+	return s.places[m.Bundle.Job], nil
 }
 
 // unpackOutputs extracts the stdout and stderr of a bundle of finished tasks from its pack file into the

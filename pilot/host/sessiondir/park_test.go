@@ -40,7 +40,7 @@ func TestPark(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(worker, "result"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := results.Park(sessiondir.Folder(worker), &wire.Retain{Lease: time.Hour, Worker: &wire.Attempt{Rank: 3, Attempt: 1}}); err != nil {
+	if _, err := results.Park(sessiondir.Folder(worker), &wire.Retain{Lease: time.Hour, Bundle: wire.Key{Rank: 3, Attempt: 1}.Bundle()}); err != nil {
 		t.Fatal(err)
 	}
 	if err := dir.Leave(); err != nil {
