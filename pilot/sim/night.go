@@ -217,7 +217,8 @@ func (w *world) handOver(n *node, h core.Handover) {
 	if !blocked(n.spot, hub.spot) {
 		if held, err := hub.core.Hold(w.local(hub), n.id, &h.Msg); err == nil {
 			hub.bundles[held] = true
-			hub.tasksOf(id.Job).seq = held.Seq
+			t := hub.tasksOf(id.Job)
+			t.seq = max(t.seq, held.Seq)
 			w.settle(hub)
 			w.input(n, func(n *node) { n.core.Handed(w.local(n), id) })
 			return

@@ -46,6 +46,7 @@ func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep
 		r.claim = 0 // a hub offers no slots, so the attempt has no claim number there
 		r.confirmed = true
 		p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{})
+		p.policy.workersChanged(now, pilot, fx)
 	}
 	p.Report(now, hub, rep, fx)
 }

@@ -76,3 +76,19 @@ func TestHubHoldsTasksOnlyForItsSite(t *testing.T) {
 		}
 	}
 }
+
+// A pilot gets no more tasks after its hub has reported the end of its last worker.
+func TestNoTasksForWorkerHeldByHub(t *testing.T) {
+	s := spec(1)
+	s.Sweep, s.Program.Table = &sweep.Spec{Tasks: 2}, "tasks"
+	p, fx := start(t, s)
+	held := status(0, 1, wire.Exit{Reason: wire.ExitDrained})
+	held.Of = pilot
+	p.HeldByHub(time.Second, wire.NodeID{8}, "site", &wire.Report{Job: id, Seq: 1, Workers: []wire.Status{held}}, fx)
+	p.PilotsDown(time.Second, []wire.NodeID{pilot}, wire.Reason{Code: wire.ReasonKilled}, fx)
+
+	p.Tick(2*time.Second, fx)
+	if p.Sweep().Dispatcher().Busy(pilot) {
+		t.Error("tasks are assigned to the dead pilot")
+	}
+}
